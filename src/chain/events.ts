@@ -16,6 +16,8 @@ export type NewBatch = Omit<Batch, 'base' | 'end'> & {
    * to this partition must then start at sequence 0.
    */
   readonly isOfOwnEpoch?: boolean
+  /** Of the batch as its producer sent it. */
+  readonly fingerprint?: number | undefined
   /** Identifies the client's connection, whose batches keep their order even without sequence numbers. */
   readonly sender?: number | undefined
   /** The topic's segment limits. If omitted, only `rollBytes` and `rollRecords` apply. */

@@ -3,7 +3,7 @@
  * in their stored form, and the decoder reads their offsets and producer fields from the batch headers.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
-import { producerTable } from '../log/producer-table.ts'
+import { originFields, producerTable } from '../log/producer-table.ts'
 import type { ProducerState } from '../log/producers.ts'
 import { betweenNodes, enumIndexOf, enumValueAt, type Kinds, kind, PeerMessageUnionCodec } from '../wire/kinds.ts'
 import {
@@ -20,7 +20,8 @@ import {
   uint32,
   uuid,
 } from '../wire/messages/schema.ts'
-import type { ChainMessage, ReplicaCondition, Unfit } from './messages.ts'
+import type { BatchOrigin, StoredBatch } from '../wire/record-batch.ts'
+import type { Batch, ChainMessage, ReplicaCondition, Unfit } from './messages.ts'
 import { batchOf, payloadOf } from './payload.ts'
 
 const segmentId = int64 as Type<SegmentId>
@@ -28,6 +29,21 @@ const offset = int64 as Type<Offset>
 const partitionId = struct({ topicId: uuid, index: int32 })
 
 const producers = nullableArray(producerTable as Type<ProducerState>)
+
+/** The origins of a message's forwarded batches, each with the batch's index in the message. */
+const origins = tagged(1, 0, array(struct({ index: int32, ...originFields })))
+type Origins = readonly (BatchOrigin & { readonly index: number })[]
+const noOrigins: Origins = []
+
+function originsOf(batches: readonly Batch[]): Origins {
+  if (batches.every(({ origin }) => origin === undefined)) return noOrigins
+  return batches.flatMap(({ origin }, index) => (origin === undefined ? [] : { index, ...origin }))
+}
+
+function batchesOf(stored: readonly StoredBatch[], origins: Origins): Batch[] {
+  for (const { index, ...origin } of origins) Object.assign(stored[index]?.header ?? {}, { origin })
+  return stored.map(batchOf)
+}
 
 /** On the wire, a value is encoded as its index in these lists. */
 const reasons: readonly Unfit[] = ['dirty', 'damaged', 'stranger']
@@ -47,17 +63,18 @@ const kinds: Kinds<ChainMessage> = {
       body: {
         ...{ partition: partitionId, ...ofSegment, segmentBase: offset, commit: offset, producers },
         mayWait: tagged(0, 0, bool, false),
+        origins,
       },
     }),
     // The fields are listed explicitly, because this runs for each batch and a spread would cost more than the
     // encoding.
     ({ partition, segment, epoch, segmentBase, commit, producers, batches }) => {
       const mayWait = batches.length > 0 && batches.every(batch => payloadOf(batch).mayWait === true)
-      return { partition, segment, epoch, segmentBase, commit, producers, mayWait }
+      return { partition, segment, epoch, segmentBase, commit, producers, mayWait, origins: originsOf(batches) }
     },
-    ({ partition, segment, epoch, segmentBase, commit, producers, mayWait }, stored) => {
-      const batches = stored.map(batch => batchOf(mayWait ? Object.assign(batch, { mayWait }) : batch))
-      return { partition, segment, epoch, segmentBase, commit, producers, batches }
+    ({ partition, segment, epoch, segmentBase, commit, producers, mayWait, origins }, stored) => {
+      if (mayWait) for (const batch of stored) Object.assign(batch, { mayWait })
+      return { partition, segment, epoch, segmentBase, commit, producers, batches: batchesOf(stored, origins) }
     },
   ),
   ack: kind(33, message({ ...named('ChainAck'), body: { ...ofSegment, end: offset } })),
@@ -90,10 +107,11 @@ const kinds: Kinds<ChainMessage> = {
       body: {
         ...{ partition: partitionId, ...ofSegment, segmentBase: offset, producers },
         commit: tagged(0, 0, offset, 0 as Offset),
+        origins,
       },
     }),
-    ({ batches: _, ...row }) => row,
-    (row, batches) => ({ ...row, batches: batches.map(batchOf) }),
+    ({ batches, ...row }) => ({ ...row, origins: originsOf(batches) }),
+    ({ origins, ...row }, stored) => ({ ...row, batches: batchesOf(stored, origins) }),
   ),
   recoveryAck: kind(41, message({ ...named('ChainRecoveryAck'), body: { ...ofSegment, end: offset, isGap: bool } })),
   read: kind(
@@ -104,9 +122,9 @@ const kinds: Kinds<ChainMessage> = {
   ),
   readReply: kind(
     43,
-    message({ ...named('ChainReadReply'), body: { ...ofSegment, from: offset, producers } }),
-    ({ batches: _, epoch, ...row }) => ({ ...row, epoch: toEpoch(epoch) }),
-    ({ epoch, ...row }, batches) => ({ ...row, epoch: fromEpoch(epoch), batches: batches.map(batchOf) }),
+    message({ ...named('ChainReadReply'), body: { ...ofSegment, from: offset, producers, origins } }),
+    ({ batches, epoch, ...row }) => ({ ...row, epoch: toEpoch(epoch), origins: originsOf(batches) }),
+    ({ epoch, origins, ...row }, stored) => ({ ...row, epoch: fromEpoch(epoch), batches: batchesOf(stored, origins) }),
   ),
   summary: kind(44, message({ ...named('ChainSummary'), body: { ...ofSegment, end: offset } })),
   summaryReply: kind(

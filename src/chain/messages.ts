@@ -6,6 +6,7 @@
 import type { DiskId, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
 import type { TransactionPart } from '../wire/control-batch.ts'
+import type { BatchOrigin } from '../wire/record-batch.ts'
 import type { PartitionId } from './segment.ts'
 
 /** The sender of a message. The connection's handshake has verified this identity and the cluster id. */
@@ -30,6 +31,7 @@ export interface Batch {
   readonly baseSequence: number
   /** The batch's role in its producer's transaction. Omitted for a non-transactional batch. */
   readonly transaction?: TransactionPart
+  readonly origin?: BatchOrigin | undefined
   readonly payload: unknown
 }
 

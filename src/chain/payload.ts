@@ -1,6 +1,6 @@
 /**
  * The payload of a replicated `Batch` outside the simulators: the Kafka record batch as it is stored. All other fields
- * of `Batch` can be derived from it, so only these bytes are sent and stored.
+ * of `Batch` but `origin` can be derived from its bytes.
  */
 import { advance } from '../base/ids.ts'
 import { transactionPart } from '../wire/control-batch.ts'
@@ -31,6 +31,7 @@ export function batchOf(payload: BatchPayload): Batch {
     producerEpoch,
     baseSequence,
     transaction,
+    origin: payload.header.origin,
     payload,
   }
 }

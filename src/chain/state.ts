@@ -323,8 +323,8 @@ export interface Entry {
   readonly token: number
   readonly acks: Acks
   isAnswered: boolean
-  /** The producer's retries that wait for this batch. `base` is -1 for the retry of an earlier batch. */
-  retries: { readonly token: number; readonly acks: Acks; readonly base: Offset; isAnswered: boolean }[] | null
+  /** The producer's retries that arrived while this batch was in flight. */
+  retries: { readonly token: number; readonly acks: Acks; isAnswered: boolean }[] | null
 }
 
 export interface Produce {

@@ -7,7 +7,7 @@
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
-import { checkBatch, noteRefusal, withoutCopied } from '../log/producers.ts'
+import { checkBatch, withoutCopied } from '../log/producers.ts'
 import {
   earnCredit,
   isFullFor,
@@ -218,8 +218,8 @@ function append(context: StepContext, writer: Writer, { token, batch, acks }: Pr
   }
   const isFirst = batch.isOfOwnEpoch === true && producers?.has(batch.producerId) === false
   if (isFirst && batch.baseSequence > 0) return refuse(context, token, 'OUT_OF_ORDER_SEQUENCE_NUMBER', true)
-  const verdict = producers === null ? null : checkBatch(producers, placed, placed.transaction ?? null)
-  if (verdict?.kind === 'refuse' && local.producers !== null) noteRefusal(local.producers, placed)
+  const verdict =
+    producers === null ? null : checkBatch(producers, placed, placed.transaction ?? null, batch.fingerprint)
   if (verdict?.kind === 'refuse') return refuse(context, token, verdict.error, true)
   if (verdict?.kind === 'duplicate') {
     answerDuplicate(context, writer, { base: verdict.of.base, end: verdict.of.end, token, acks })
@@ -263,6 +263,7 @@ function placedBatch(batch: NewBatch, base: Offset): Batch {
     producerEpoch: batch.producerEpoch,
     baseSequence: batch.baseSequence,
     transaction: batch.transaction ?? null,
+    origin: batch.origin,
     payload: batch.payload,
   }
 }
@@ -319,7 +320,7 @@ function answerDuplicate(
   if (isDone || entry === undefined) answer(context, writer, token, base)
   else {
     entry.retries ??= []
-    entry.retries.push({ token, acks, base, isAnswered: false })
+    entry.retries.push({ token, acks, isAnswered: false })
   }
 }
 
@@ -605,7 +606,7 @@ function answerEntry(context: StepContext, writer: Writer, entry: Entry, isCommi
   for (const retry of entry.retries) {
     if (retry.isAnswered || !(isCommitted || retry.acks === 1)) continue
     retry.isAnswered = true
-    answer(context, writer, retry.token, retry.base)
+    answer(context, writer, retry.token, entry.base)
   }
 }
 

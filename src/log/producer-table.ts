@@ -1,19 +1,22 @@
 /** The format of an idempotent producer's state in checkpoints, seal files, replica entries and messages between nodes. */
 import type { Offset } from '../base/ids.ts'
-import { array, int16, int32, int64, struct, tagged, uint32 } from '../wire/messages/schema.ts'
-import type { ProducerState } from './producers.ts'
+import { array, int16, int32, int64, struct, type Type, tagged } from '../wire/messages/schema.ts'
+import type { ForwardedBatch, ProducerState } from './producers.ts'
+
+const batchFields = { firstSequence: int32, lastSequence: int32, base: int64, end: int64 }
+export const originFields = { relay: int32, fingerprint: int64 }
 
 export const producerTable = struct({
   producerId: int64,
   epoch: int16,
   seenAtMs: int64,
-  batches: array(struct({ firstSequence: int32, lastSequence: int32, base: int64, end: int64 })),
+  batches: array(struct(batchFields)),
   /** Set only for a producer that has been in a transaction. */
   coordinatorEpoch: tagged(0, 0, int32, -1),
   transactionStart: tagged(1, 0, int64, -1),
   unsequencedEnd: tagged(2, 0, int64, 0),
-  gapless: tagged(3, 0, int32, 0),
-  firstFingerprint: tagged(4, 0, uint32, 0),
+  // Release 0.5.0 wrote tags 3 and 4, which must not be used again.
+  forwarded: tagged(5, 0, array(struct({ ...batchFields, ...originFields }) as Type<ForwardedBatch>)),
 })
 
 interface ProducerRow extends Omit<ProducerState, 'batches' | 'transactionStart'> {

@@ -37,11 +37,14 @@ interface Sent {
   readonly epoch: number
   readonly first: number
   readonly count: number
+  readonly relay?: number | undefined
+  /** Stands for the fingerprint. */
+  readonly contents?: number
 }
 
 const template = readBatchHeader(buildBatch([{ value: 'x' }]))
 
-function header({ producerId, epoch, first, count }: Sent): BatchHeader {
+function header({ producerId, epoch, first, count, relay, contents = 0 }: Sent): BatchHeader {
   return {
     ...template,
     producerId,
@@ -49,6 +52,7 @@ function header({ producerId, epoch, first, count }: Sent): BatchHeader {
     baseSequence: first,
     lastOffsetDelta: count - 1,
     recordCount: count,
+    origin: relay === undefined ? undefined : { relay, fingerprint: contents },
   }
 }
 
@@ -65,11 +69,14 @@ class Model {
     const window = mine.filter(({ epoch }) => epoch === newest.epoch).slice(-5)
     const original = window.find(({ first, count }) => first === sent.first && count === sent.count)
     if (original !== undefined) return `duplicate of ${original.base}`
-    const older = mine.filter(({ epoch }) => epoch === newest.epoch).slice(0, -5)
-    const numbersOf = ({ first, count }: Sent) => Array.from({ length: count }, (_, i) => (first + i) % sequences)
-    const stored = older.flatMap(numbersOf)
-    const isRecognized = sent.first !== 0 || older.some(({ first }) => first === 0)
-    if (isRecognized && numbersOf(sent).every(number => stored.includes(number))) return 'duplicate of -1'
+    const forwarded = mine.filter(({ epoch, relay }) => epoch === newest.epoch && relay !== undefined)
+    const isRecent = (one: (typeof mine)[number]) =>
+      forwarded
+        .filter(({ relay }) => relay === one.relay)
+        .slice(-5)
+        .includes(one)
+    const same = forwarded.find(one => one.contents === sent.contents && isRecent(one))
+    if (same !== undefined) return `duplicate of ${same.base}`
     let next = newest.first
     for (let i = 0; i < newest.count; i++) next = next === sequences - 1 ? 0 : next + 1
     return sent.first === next ? 'append' : 'OUT_OF_ORDER_SEQUENCE_NUMBER'
@@ -85,9 +92,10 @@ function told(verdict: Verdict): string {
 const step = fc.record({
   producerId: fc.integer({ min: 0, max: 2 }),
   count: fc.integer({ min: 1, max: 9 }),
+  relay: fc.constantFrom(undefined, 1, 1, 1, 2, 3),
   move: fc.oneof(
     { weight: 6, arbitrary: fc.constant({ kind: 'next' as const, by: 0 }) },
-    { weight: 3, arbitrary: fc.record({ kind: fc.constant('retry' as const), by: fc.nat(7) }) },
+    { weight: 3, arbitrary: fc.record({ kind: fc.constantFrom('retry' as const, 'reuse' as const), by: fc.nat(7) }) },
     { weight: 1, arbitrary: fc.record({ kind: fc.constant('jump' as const), by: fc.integer({ min: -20, max: 20 }) }) },
     { weight: 1, arbitrary: fc.record({ kind: fc.constant('epoch' as const), by: fc.integer({ min: -1, max: 2 }) }) },
     { weight: 1, arbitrary: fc.record({ kind: fc.constant('anywhere' as const), by: fc.nat(sequences - 1) }) },
@@ -104,7 +112,7 @@ function play(
   const model = new Model()
   const sentBy = new Map<number, Sent[]>()
   let offset = 0
-  for (const { producerId, count, move } of script) {
+  for (const { producerId, count, relay, move } of script) {
     const before = sentBy.get(producerId) ?? []
     const last = before.at(-1)
     const next = last === undefined ? start : (last.first + last.count) % sequences
@@ -117,10 +125,11 @@ function play(
           : move.kind === 'anywhere'
             ? move.by
             : next
-    const retried = move.kind === 'retry' ? before.at(-1 - move.by) : undefined
-    const sent = retried ?? { producerId, epoch, first, count }
+    const retried = move.kind === 'retry' || move.kind === 'reuse' ? before.at(-1 - move.by) : undefined
+    const contents = move.kind === 'retry' ? (retried?.contents ?? offset) : offset
+    const sent = { ...(retried ?? { producerId, epoch, first, count }), relay, contents }
     const expected = model.judge(sent)
-    assert.equal(told(checkBatch(producers, header(sent))), expected)
+    assert.equal(told(check(producers, header(sent), null, contents)), expected)
     if (expected === 'append') {
       noteBatch(producers, header(sent), offset as Offset, (offset + sent.count) as Offset, offset)
       model.accepted.push({ ...sent, base: offset })
@@ -148,46 +157,24 @@ describe('an idempotent producer', () => {
     fc.assert(fc.property(script, start, (steps, first) => void play(steps, first, copy)))
   })
 
-  it('gets the offsets of its last five batches, and no offset for an earlier one', () => {
-    const producers: ProducerTable = new Map()
-    const sent = Array.from({ length: 6 }, (_, i) => ({ producerId: 1, epoch: 0, first: i, count: 1 }))
-    sent.forEach((one, i) => void noteBatch(producers, header(one), i as Offset, (i + 1) as Offset, 0))
-    const verdicts = sent.map(one => told(checkBatch(producers, header(one))))
-    assert.deepEqual(
-      verdicts,
-      [-1, 1, 2, 3, 4, 5].map(base => `duplicate of ${base}`),
-    )
-  })
-
-  it('has no batch confirmed that is not known to be stored', () => {
-    const one = (first: number, count = 1) => header({ producerId: 1, epoch: 0, first, count })
-    /** Stores 0 to 6, changes the state, and stores seven batches from `next` on. */
-    const confirmed = (next: number, change: (producers: ProducerTable) => void, copiedEnd = 0) => {
-      const producers: ProducerTable = new Map()
-      for (let at = 0; at < 14; at++) {
-        if (at === 7) change(producers)
-        noteBatch(producers, one(at < 7 ? at : next + at - 7), at as Offset, (at + 1) as Offset, 0)
-      }
-      const local = withoutCopied(producers, 1, copiedEnd)
-      return [...Array(30).keys()].filter(first => told(checkBatch(local, one(first))) === 'duplicate of -1')
+  it('has the last five forwarded batches of three relays confirmed, also from checkpoint entries', () => {
+    const sent = Array.from({ length: 60 }, (_, first) => {
+      const relay = first < 40 ? Math.floor(first / 10) : undefined
+      return { producerId: 1, epoch: 0, first, count: 1, relay, contents: first }
+    })
+    const [whole, merged] = [tableOf([]), tableOf([])]
+    for (const one of sent) {
+      const entry = tableOf([])
+      for (const table of [whole, entry])
+        noteBatch(table, header(one), one.first as Offset, (one.first + 1) as Offset, 0)
+      mergeProducer(merged, entry.get(1)!)
     }
-    const restore = (producers: ProducerTable) => putProducer(producers, withLoss(producers.get(1)!, 7 as Offset))
-    const expire = (producers: ProducerTable) => expireProducers(producers, 1)
-    const downgrade = (producers: ProducerTable) => putProducer(producers, { ...producers.get(1)!, ...noHistory })
-    const keep = () => {}
-    assert.deepEqual(confirmed(7, keep), [0, 1, 2, 3, 4, 5, 6, 7, 8])
-    assert.deepEqual(confirmed(10, restore), [10, 11])
-    assert.deepEqual(confirmed(10, expire), [10, 11])
-    assert.deepEqual(confirmed(7, downgrade), [7, 8])
-    assert.deepEqual(confirmed(7, keep, 7), [7, 8])
-
-    // All sequence numbers but the last few are stored. A low one is now ahead, behind a gap.
-    const producers: ProducerTable = new Map()
-    const count = sequences / 16 - 1
-    for (let at = 0; at < 16 * count; at += count)
-      noteBatch(producers, one(at, count), at as Offset, (at + count) as Offset, 0)
-    assert.equal(told(checkBatch(producers, one(3))), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
-    assert.equal(told(checkBatch(producers, one(10 * count, count))), 'duplicate of -1')
+    assert.deepEqual(merged, whole)
+    const confirmed = (changed: number) =>
+      sent.flatMap(one => (check(whole, header(one), null, one.contents + changed).kind === 'refuse' ? [] : one.first))
+    const fiveFrom = (first: number) => [0, 1, 2, 3, 4].map(i => first + i)
+    assert.deepEqual(confirmed(0), [15, 25, 35, 55].flatMap(fiveFrom))
+    assert.deepEqual(confirmed(1), fiveFrom(55))
   })
 
   it('goes on with a gap where later batches of it may be lost, and its retries are known', () => {

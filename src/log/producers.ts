@@ -5,13 +5,12 @@
  * checkpoints and seal files, and is replayed with the journal.
  *
  * The rules are those of KIP-98, with one addition (decision 96). A Java producer has five batches in flight for each
- * connection, so a forwarded batch can be retried after many later ones. The state therefore also counts the sequence
- * numbers that are stored without a gap.
+ * connection, so a forwarded batch can be retried after many later ones. The state therefore also has the fingerprints
+ * of the latest forwarded batches. Sequence numbers alone prove nothing, because clients reuse them for new records.
  */
-import { crc32c, joinCrc32c } from '../base/crc32c.ts'
 import type { Offset } from '../base/ids.ts'
 import type { TransactionPart } from '../wire/control-batch.ts'
-import { type BatchHeader, writeInt64 } from '../wire/record-batch.ts'
+import type { BatchHeader, BatchOrigin } from '../wire/record-batch.ts'
 
 export interface ProducerBatch {
   readonly firstSequence: number
@@ -19,6 +18,8 @@ export interface ProducerBatch {
   readonly base: Offset
   readonly end: Offset
 }
+
+export interface ForwardedBatch extends ProducerBatch, BatchOrigin {}
 
 export interface ProducerState {
   readonly producerId: number
@@ -39,25 +40,21 @@ export interface ProducerState {
    * group has staged); 0 if there was none.
    */
   readonly unsequencedEnd: number
-  /** How many sequence numbers, up to the last of the newest batch, are known to be stored without a gap. */
-  readonly gapless: number
-  /** The fingerprint of this epoch's batch with sequence number 0; 0 if it is unknown. */
-  readonly firstFingerprint: number
+  /** The last five batches of this epoch that each relay has forwarded, oldest first; `forwardedMax` at most. */
+  readonly forwarded: readonly ForwardedBatch[]
 }
 
-/** The field values of a producer that has never been in a transaction, and has no known range of sequence numbers. */
+/** The field values of a producer that has never been in a transaction, and has no forwarded batch. */
 export const noHistory = {
   coordinatorEpoch: -1,
   transactionStart: -1,
   unsequencedEnd: 0,
-  gapless: 0,
-  firstFingerprint: 0,
+  forwarded: [],
 } as const
 
 export type Verdict =
   | { readonly kind: 'append' }
-  /** If the original is older than the last five batches, `base` is -1, and `end` is that of a later batch. */
-  | { readonly kind: 'duplicate'; readonly of: Pick<ProducerBatch, 'base' | 'end'> }
+  | { readonly kind: 'duplicate'; readonly of: ProducerBatch }
   | {
       readonly kind: 'refuse'
       readonly error:
@@ -71,8 +68,7 @@ export type Verdict =
 
 const windowBatches = 5
 const sequenceCount = 0x8000_0000
-/** A sequence number that is further behind counts as a later one that has wrapped around. */
-const gaplessMax = sequenceCount / 2
+const forwardedMax = 3 * windowBatches
 /**
  * The most producers remembered per partition. Beyond that, the one idle for longest is forgotten as if it had expired.
  * Kafka has no such limit, so a client that invents ids could fill its memory. Producers with an open transaction are
@@ -82,11 +78,8 @@ export const producersMax = 100_000
 
 const append: Verdict = { kind: 'append' }
 
-/** A batch's position in a producer's sequence, and its fingerprint. A header and a replicated batch both fit as they are. */
-export type Sequenced = Pick<
-  BatchHeader,
-  'producerId' | 'producerEpoch' | 'baseSequence' | 'crc' | 'bytes' | 'maxTimestamp'
-> &
+/** A batch's position in a producer's sequence. A header and a replicated batch both fit as they are. */
+export type Sequenced = Pick<BatchHeader, 'producerId' | 'producerEpoch' | 'baseSequence' | 'origin'> &
   (Pick<BatchHeader, 'lastOffsetDelta'> | Pick<ProducerBatch, 'base' | 'end'>)
 
 const lastDeltaOf = (batch: Sequenced) =>
@@ -139,8 +132,7 @@ export function localState(state: ProducerState | undefined, copiedEnd: number):
   const hasMarker = state.unsequencedEnd > copiedEnd
   if (!hasMarker && (newestBatch(state)?.end ?? 0) <= copiedEnd && state.transactionStart < 0) return undefined
   const batches = state.batches.filter(({ base }) => base >= copiedEnd)
-  const gapless = Math.min(state.gapless, (newestBatch({ batches })?.end ?? copiedEnd) - copiedEnd)
-  return { ...state, batches, gapless, coordinatorEpoch: hasMarker ? state.coordinatorEpoch : -1 }
+  return { ...state, batches, coordinatorEpoch: hasMarker ? state.coordinatorEpoch : -1 }
 }
 
 /** A table for checking a batch of that producer, in a partition whose batches below `copiedEnd` are copies. */
@@ -150,8 +142,16 @@ export function withoutCopied(table: ProducerTable, producerId: number, copiedEn
   return tableOf(state === undefined ? [] : [state])
 }
 
-/** Validates a batch against the producer's epoch, sequence number and transaction. Changes nothing. */
-export function checkBatch(table: ProducerTable, header: Sequenced, part: TransactionPart): Verdict {
+/**
+ * Validates a batch against the producer's epoch, sequence number and transaction. Changes nothing. `fingerprint` is
+ * that of the batch as its producer sent it.
+ */
+export function checkBatch(
+  table: ProducerTable,
+  header: Sequenced,
+  part: TransactionPart,
+  fingerprint?: number,
+): Verdict {
   if (header.producerId < 0) return append
   const state = table.get(header.producerId)
   // The producer is new, or was forgotten through expiry or retention. As in Kafka, any sequence number is accepted.
@@ -176,7 +176,7 @@ export function checkBatch(table: ProducerTable, header: Sequenced, part: Transa
   if (header.producerEpoch > state.epoch) {
     return header.baseSequence === 0 || isLost(state.batches.at(-1)) ? append : notFromZero(header)
   }
-  return checkSequence(header, state)
+  return checkSequence(header, state, fingerprint)
 }
 
 function checkMarker(
@@ -213,6 +213,8 @@ export function noteBatch(
   const known = ofEpoch?.batches ?? []
   const isSequenced = header.baseSequence >= 0
   const { coordinatorEpoch, transactionStart, unsequencedEnd } = state ?? noHistory
+  const { forwarded } = ofEpoch ?? noHistory
+  const { origin } = header
   putProducer(table, {
     producerId: header.producerId,
     epoch: header.producerEpoch,
@@ -221,39 +223,15 @@ export function noteBatch(
     coordinatorEpoch: isMarker ? part.coordinatorEpoch : coordinatorEpoch,
     transactionStart: isMarker ? -1 : part === 'records' && transactionStart < 0 ? base : transactionStart,
     unsequencedEnd: isSequenced ? unsequencedEnd : end,
-    gapless: isSequenced ? gaplessWith(ofEpoch, header.baseSequence, lastDeltaOf(header) + 1) : (ofEpoch?.gapless ?? 0),
-    firstFingerprint: header.baseSequence === 0 ? fingerprintOf(header) : (ofEpoch?.firstFingerprint ?? 0),
+    forwarded:
+      origin === undefined ? forwarded : forwardedWith(forwarded, Object.assign(batchAt(header, base, end), origin)),
   })
 }
 
-/** The value of `gapless` after `count` sequence numbers from `first` on are stored in the epoch of `state`. */
-function gaplessWith(state: ProducerState | undefined, first: number, count: number): number {
-  const newest = state && newestBatch(state)
-  const follows = state !== undefined && newest !== undefined && first === sequenceAfter(newest.lastSequence, 1)
-  return Math.min(follows ? state.gapless + count : count, gaplessMax)
-}
-
-const timestampBytes = Buffer.alloc(8)
-/** The position after the maximum timestamp in a batch. */
-const timestampEnd = 43
-
-/**
- * A batch's checksum without the share of its maximum timestamp, which LogAppendTime sets anew for each attempt. A CRC
- * is linear, so adding that share again removes it.
- */
-function fingerprintOf({ crc, bytes, maxTimestamp }: Sequenced): number {
-  writeInt64(timestampBytes, maxTimestamp, 0)
-  return joinCrc32c(crc32c(timestampBytes), crc, bytes - timestampEnd) || 1
-}
-
-/**
- * Records that `checkBatch` refused a batch. Some clients lose their sequence numbers and send new records from 0 in the
- * same epoch. The batches that follow such a first one must not be taken for retries.
- */
-export function noteRefusal(table: ProducerTable, header: Sequenced): void {
-  const state = table.get(header.producerId)
-  if (header.baseSequence !== 0 || state?.epoch !== header.producerEpoch || state.firstFingerprint === 0) return
-  if (state.firstFingerprint !== fingerprintOf(header)) table.set(state.producerId, { ...state, gapless: 0 })
+/** A producer has one connection to a relay, so it has the response to every batch before that relay's last five. */
+function forwardedWith(known: readonly ForwardedBatch[], batch: ForwardedBatch): readonly ForwardedBatch[] {
+  const oldest = known.filter(({ relay }) => relay === batch.relay).at(-windowBatches) ?? known.at(-forwardedMax)
+  return [...known.filter(one => one !== oldest), batch]
 }
 
 function batchAt(header: Sequenced, base: Offset, end: Offset): ProducerBatch {
@@ -288,13 +266,12 @@ export function mergeProducer(table: ProducerTable, later: ProducerState): void 
   if (state !== undefined && endOfState(later) <= known) return
   const news = later.batches.filter(batch => batch.base >= known)
   const ofEpoch = state?.epoch === later.epoch ? state : undefined
-  const newest = newestBatch({ batches: news })
-  const first = newest && sequenceAfter(newest.lastSequence, sequenceCount + 1 - later.gapless)
   putProducer(table, {
     ...later,
     batches: windowOf([...(ofEpoch?.batches ?? []), ...news]),
-    gapless: first === undefined ? (ofEpoch?.gapless ?? 0) : gaplessWith(ofEpoch, first, later.gapless),
-    firstFingerprint: later.firstFingerprint || (ofEpoch?.firstFingerprint ?? 0),
+    forwarded: later.forwarded
+      .filter(({ base }) => base >= known)
+      .reduce(forwardedWith, (ofEpoch ?? noHistory).forwarded),
     // The later epoch may be the lower one, if the earlier marker was copied from another cluster.
     coordinatorEpoch: later.coordinatorEpoch < 0 ? (state?.coordinatorEpoch ?? -1) : later.coordinatorEpoch,
   })
@@ -320,38 +297,27 @@ export const unexpired = (
 ): readonly ProducerState[] | null =>
   states?.some(state => isExpired(state, beforeMs)) ? states.filter(state => !isExpired(state, beforeMs)) : states
 
-function checkSequence(header: Sequenced, state: ProducerState): Verdict {
+function checkSequence(header: Sequenced, state: ProducerState, fingerprint: number | undefined): Verdict {
   const last = state.batches.at(-1)
   // The producer has no batch in this epoch yet, because a transaction marker has just raised the epoch.
   if (last === undefined) return header.baseSequence === 0 ? append : notFromZero(header)
   const lastSequence = sequenceAfter(header.baseSequence, lastDeltaOf(header))
-  const original = state.batches.find(
-    batch => batch.firstSequence === header.baseSequence && batch.lastSequence === lastSequence,
-  )
+  const hasSameSequences = (batch: ProducerBatch) =>
+    batch.firstSequence === header.baseSequence && batch.lastSequence === lastSequence
+  const original = state.batches.find(hasSameSequences)
   if (original !== undefined) return { kind: 'duplicate', of: original }
   const known = newestBatch(state)
   if (known === undefined || (isLost(last) && isLaterSequence(header.baseSequence, known.lastSequence))) return append
   const expected = sequenceAfter(known.lastSequence, 1)
   if (header.baseSequence === expected) return append
-  if (isOldRetry(header, state, known))
-    return { kind: 'duplicate', of: { base: -1 as Offset, end: state.batches[0]!.end } }
+  const forwarded = state.forwarded.find(batch => hasSameSequences(batch) && batch.fingerprint === fingerprint)
+  if (forwarded !== undefined) return { kind: 'duplicate', of: forwarded }
   // Any other sequence number below the expected one also gets this error, and not DUPLICATE_SEQUENCE_NUMBER.
   // Clients treat that error as success, and it is unknown here whether the batch was stored.
   return refuse(
     'OUT_OF_ORDER_SEQUENCE_NUMBER',
     `producer ${header.producerId} sent sequence ${header.baseSequence}; expected was ${expected}`,
   )
-}
-
-/**
- * Whether a batch lies in the gapless range, and before the last five batches. Among those only an exact match is a
- * retry, because kafkajs gives the sequence numbers of a failed request to its next records.
- */
-function isOldRetry(header: Sequenced, state: ProducerState, newest: ProducerBatch): boolean {
-  const countFrom = (sequence: number) => sequenceAfter(newest.lastSequence, sequenceCount - sequence) + 1
-  const behind = countFrom(header.baseSequence)
-  if (behind > state.gapless || behind - lastDeltaOf(header) <= countFrom(state.batches[0]!.firstSequence)) return false
-  return header.baseSequence !== 0 || fingerprintOf(header) === state.firstFingerprint
 }
 
 /**

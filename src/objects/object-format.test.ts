@@ -163,9 +163,7 @@ describe('an object of a partition', () => {
     const { object } = written([{ hole: 0, records: 2, fill: 1, timeMs: 1 }], 1)
     assert.equal(object.part.knowsProducers, false)
     const batch = { firstSequence: 1000, lastSequence: 1001, base: 1000, end: 1002 }
-    assert.deepEqual(object.part.producers, [
-      { producerId: 4, epoch: 0, seenAtMs: 77, batches: [batch], ...noHistory, gapless: 2 },
-    ])
+    assert.deepEqual(object.part.producers, [{ producerId: 4, epoch: 0, seenAtMs: 77, batches: [batch], ...noHistory }])
     const last = new PartitionObjectWriter(clusterId, name, about)
     last.skip(1010 as Offset)
     const { part } = last.finish({ producers: [], isAll: true }, true)

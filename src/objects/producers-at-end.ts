@@ -44,8 +44,8 @@ export async function producersAtEnd(
     for (const one of toProducers(producers)) mergeProducer(table, goingOn(table.get(one.producerId), one))
   }
   if (isExact && found[0]?.knowsProducers === true) return [...table.values()]
-  // An earlier object may be missing too, so no range of sequence numbers is known to be complete.
-  return Array.from(table.values(), state => withLoss({ ...state, gapless: 0 }, end))
+  // An earlier object may be missing too, so no older batch is known to be stored.
+  return Array.from(table.values(), state => withLoss({ ...state, forwarded: [] }, end))
 }
 
 /**

@@ -46,7 +46,24 @@ export interface BatchHeader {
   readonly producerEpoch: number
   readonly baseSequence: number
   readonly recordCount: number
+  /** Is not in the batch's bytes, so a header that was read from a file lacks it. */
+  readonly origin?: BatchOrigin | undefined
 }
+
+/** Where an idempotent producer's batch came from, if another node forwarded it to the leader. */
+export interface BatchOrigin {
+  /** The id of that node; -1 if it did not say. */
+  readonly relay: number
+  /** Of the batch as its producer sent it. */
+  readonly fingerprint: number
+}
+
+/**
+ * Identifies a batch's contents in 53 bits. The checksum covers the producer, the sequence numbers, the records and their
+ * timestamps. The other bits tell most batches apart whose checksums collide.
+ */
+export const fingerprintOf = ({ crc, bytes, baseTimestamp }: BatchHeader): number =>
+  ((baseTimestamp ^ (bytes << 10)) & 0x1f_ffff) * 2 ** 32 + crc
 
 /** A batch in the format that it has in memory, on disk and between nodes. Its header holds all of its metadata. */
 export interface StoredBatch {

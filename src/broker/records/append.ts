@@ -21,6 +21,7 @@ import {
   type BatchHeader,
   batchHeaderBytes,
   codecOfBatch,
+  fingerprintOf,
   noTimestamp,
   readBatchHeaderOfRope,
   transactionalBit,
@@ -163,7 +164,8 @@ export function appendBatch(
   const { untilMs, place } = kafka
   const refusal = place?.order.arrive(place, header, partition) ?? null
   if (refusal !== null) return refusal
-  const timed = { header, bytes, untilMs, place, whyNoValues }
+  const fingerprint = header.producerId < 0 ? undefined : fingerprintOf(header)
+  const timed = { header, bytes, untilMs, place, whyNoValues, fingerprint }
   return isTransactional ? kafka.inTransaction(timed) : partition.append(timed, acks)
 }
 

@@ -97,6 +97,7 @@ export class ForwardedAppends {
       index: partition.index,
       records,
       mayWait: order.mayWait === true,
+      relay: this.#deps.storage.nodeId,
     }
     const kind = isAcrossZones ? 'ordered' : 'direct'
     const how = { timeoutMs, kind, delaysStop: true } as const
@@ -112,8 +113,9 @@ export class ForwardedAppends {
 function restore(records: Rope, sent: BatchHeader): void {
   // A worker thread may still be validating the refused batch, so its memory must not be reused for another request.
   holdMemory(records.chunks)
-  // Undo a LogAppendTime stamp from the former leader, because a leader refuses a batch that arrives already stamped.
+  // Undo the former leader's changes of the timestamp. A leader refuses a batch that already has a LogAppendTime, and its
+  // fingerprint must be that of the client's retry.
   const header = readBatchHeaderOfRope(records) as BatchHeader
-  if ((header.attributes & ~sent.attributes & logAppendTimeBit) !== 0)
+  if (header.crc !== sent.crc && (sent.attributes & logAppendTimeBit) === 0)
     stampCreateTime(records, header, sent.maxTimestamp)
 }

@@ -83,6 +83,8 @@ export const relayedAppendApi = nodeApi(
     records,
     /** Whether the batch may wait for a group commit with later batches. */
     mayWait: tagged(0, 0, bool, false),
+    /** The forwarding node. Releases up to 0.5.0 omit it. */
+    relay: tagged(1, 0, int32, -1),
   },
   {
     errorCode: int16,

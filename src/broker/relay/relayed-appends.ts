@@ -64,13 +64,14 @@ export function relayedAppendHandler(): Handler {
   })
 }
 
-function placeOf(arrivals: StreamState, { number, settled, topicId, index, mayWait }: Request): OrderedPlace {
+function placeOf(arrivals: StreamState, { number, settled, topicId, index, mayWait, relay }: Request): OrderedPlace {
   const refusalNow = () => {
     const first = arrivals.refused?.get(`${topicId}-${index}`) ?? 0
     return first > settled && first < number ? behindRefused : null
   }
   return {
     order: { id: arrivals.id, mayWait, arrive: refusalNow },
+    relay,
     get refusal() {
       return refusalNow()
     },

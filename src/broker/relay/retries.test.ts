@@ -4,13 +4,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type Rope, ropeOf } from '../../base/rope.ts'
 import { MemoryStore } from '../../engine/tiering/testing/tiering.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { apis } from '../../wire/api-keys.ts'
+import { buildBatch } from '../../wire/build-batch.ts'
 import { transactionalBatch } from '../testing/committed-reader.ts'
 import { startNode } from '../testing/engine-broker.ts'
 import { EngineCluster } from '../testing/engine-cluster.ts'
-import { batchOf, errorIn, type TestClient } from '../testing/test-broker.ts'
+import { errorIn, type TestClient } from '../testing/test-broker.ts'
 
 type Client = Pick<TestClient, 'ask'>
 
@@ -22,54 +24,61 @@ async function createTopic({ ask }: Client, brokerIds: number[], set: Record<str
 }
 
 /** Returns the batch's offset, or its error. */
-async function produce({ ask }: Client, records: ReturnType<typeof batchOf>, transactionalId: string | null = null) {
+async function produce({ ask }: Client, records: Rope, transactionalId: string | null = null) {
   const topicData = [{ name: 't', partitionData: [{ index: 0, records }] }]
   const { responses } = await ask(apis.produce, 12, { transactionalId, acks: -1, timeoutMs: 30_000, topicData })
   const told = responses[0]?.partitionResponses[0]
-  if (told?.baseOffset === -1) assert.equal(told.logAppendTimeMs, -1)
   return errorIn(told) === 'NONE' ? told?.baseOffset : errorIn(told)
 }
 
-const send = (client: Client, sequences: number[], value = 'x') =>
+const sentMs = Date.now()
+const send = (client: Client, sequences: number[], value = 'x', timestampMs = sentMs) =>
   Promise.all(
-    sequences.map(baseSequence => produce(client, batchOf([value], { producerId: 7, producerEpoch: 0, baseSequence }))),
+    sequences.map(baseSequence =>
+      produce(client, ropeOf(buildBatch([{ value, timestampMs }], { producerId: 7, producerEpoch: 0, baseSequence }))),
+    ),
   )
 
 const outOfOrder = 'OUT_OF_ORDER_SEQUENCE_NUMBER'
+const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i)
 
-for (const set of [{}, { 'message.timestamp.type': 'LogAppendTime' }, { 'tidelog.flush': 'store' }]) {
-  test(`retries of forwarded batches succeed and store nothing, also at the next leader: ${JSON.stringify(set)}`, async () => {
+const topicConfigs = [
+  {},
+  { 'message.timestamp.type': 'LogAppendTime' },
+  { 'compression.type': 'gzip' },
+  { 'tidelog.flush': 'store' },
+]
+for (const set of topicConfigs) {
+  test(`only true retries of forwarded batches succeed, also at the next leader: ${JSON.stringify(set)}`, async () => {
     await using all = await EngineCluster.start(3, 'tidelog.flush' in set ? { store: new MemoryStore() } : {})
     await Promise.all([1, 2, 3].map(id => all.node(id).engine.whenAllVote()))
     await createTopic(all.node(1), [2, 1, 3], set)
     const partitionAt = (id: number) => all.node(id).engine.topicByName('t')?.partitions[0]
     await all.until('node 2 leads', () => partitionAt(2)?.isReady === true)
-    assert.deepEqual(await send(all.node(1), [0, 1, 2, 3, 4]), [0, 1, 2, 3, 4])
-    assert.deepEqual(await send(all.node(2), [5, 6, 7]), [5, 6, 7])
-    assert.deepEqual(await send(all.node(2), [0, 1, 2, 3, 4]), [-1, -1, -1, 3, 4])
+    assert.deepEqual(await send(all.node(1), range(0, 5)), range(0, 5))
+    assert.deepEqual(await send(all.node(3), range(5, 40)), range(5, 40))
+    assert.deepEqual(await send(all.node(2), range(40, 50)), range(40, 50))
+    const check = async (node: Client) => {
+      assert.deepEqual(await send(node, [1], 'y'), [outOfOrder], 'other records')
+      assert.deepEqual(await send(node, [1], 'x', sentMs + 1), [outOfOrder], 'another timestamp')
+      assert.deepEqual(await send(node, [34]), [outOfOrder], 'before the last five of its relay')
+      assert.deepEqual(await send(node, [44]), [outOfOrder], 'not forwarded')
+      const retries = [...range(0, 5), ...range(35, 40), ...range(45, 50)]
+      assert.deepEqual(await send(node, retries), retries)
+    }
+    await check(all.node(2))
     await all.stop(2)
     await all.until('another node leads', () => [1, 3].some(id => partitionAt(id)?.isReady))
-    for (const id of [1, 3]) assert.deepEqual(await send(all.node(id), [0, 1, 2, 3, 4]), [-1, -1, -1, 3, 4])
-    assert.deepEqual(await send(all.node(1), [8]), [8])
+    for (const id of [1, 3]) await check(all.node(id))
+    assert.deepEqual(await send(all.node(1), [50]), [50])
   })
 }
 
-test('a restarted broker recognizes old retries, and nothing below the first batch that it stored', async () => {
-  const disk = new MemoryDisk()
-  {
-    await using node = await startNode(disk)
-    await createTopic(node, [1])
-    await send(node, [3, 4, 5, 6, 7, 8, 9])
-  }
-  await using node = await startNode(disk.kill())
-  assert.deepEqual(await send(node, [0, 2, 3, 4, 5, 10]), [outOfOrder, outOfOrder, -1, -1, 2, 7])
-})
-
-test('new records of a producer that starts its sequence over in one epoch are not taken for retries', async () => {
+test('a standalone broker refuses every batch before the last five, as Kafka does', async () => {
   await using node = await startNode(new MemoryDisk())
   await createTopic(node, [1])
-  await send(node, [0, 1, 2, 3, 4, 5, 6, 7])
-  assert.deepEqual(await send(node, [0, 1, 2], 'y'), [outOfOrder, outOfOrder, outOfOrder])
+  await send(node, range(0, 8))
+  for (const value of ['y', 'x']) assert.deepEqual(await send(node, [1, 2, 0], value), Array(3).fill(outOfOrder))
 })
 
 test('a transactional batch that overtakes a forwarded one is retried, and a gap that stays is reported', async () => {

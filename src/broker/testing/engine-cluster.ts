@@ -26,7 +26,8 @@ import { frameLengthBytes } from '../../wire/frame.ts'
 import { peerVersions } from '../../wire/kinds.ts'
 import { readPeerFrame } from '../../wire/peer.ts'
 import { machineClock, testLogSettings } from './engine-broker.ts'
-import { clientOf, noCompute, type TestClient } from './test-broker.ts'
+import { inlineCompute } from './inline-compute.ts'
+import { clientOf, type TestClient } from './test-broker.ts'
 
 const version = peerVersions[1]
 
@@ -166,7 +167,7 @@ export class EngineCluster implements AsyncDisposable {
       disk,
       clock: this.#options.clockOf?.(identity.nodeId) ?? machineClock,
       random,
-      compute: noCompute,
+      compute: inlineCompute,
       store,
     }
     const fail = (error: unknown) => {

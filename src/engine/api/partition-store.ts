@@ -240,6 +240,8 @@ export interface Batch {
   readonly untilMs?: number
   /** The batch's position among the batches of its connection, whose order is preserved. */
   readonly place?: BatchOrder | null
+  /** Of an idempotent producer's batch as it arrived, before any recompression or LogAppendTime. */
+  readonly fingerprint?: number | undefined
   /** True for a batch of a linked topic. It is stored unchanged, and only if the log ends at its base offset. */
   readonly isCopy?: boolean
   /** For a compacted topic: the batch is refused with this message unless all its records are tombstones. */
@@ -253,6 +255,8 @@ export interface BatchOrder {
    * share a commit with later batches.
    */
   readonly order: { readonly id: number; readonly mayWait?: boolean }
+  /** The node that forwarded the batch; -1 if it did not say. Absent if the client is connected to this node. */
+  readonly relay?: number
   /** The error that this batch inherits from an earlier refused batch; null if it may be appended. */
   readonly refusal: Refused | null
   /** Must be called as soon as this batch is refused, before a later batch can be appended. */

@@ -164,7 +164,14 @@ export class PartitionAppends {
     // A transactional batch is never delayed to share a commit with later batches, because the transaction's next step
     // waits for it.
     const mayWait = batch.place?.order.mayWait === true && transaction === null
-    const payload = new ProducedBatchPayload(header, batch.bytes, mayWait)
+    const { fingerprint } = batch
+    const relay = batch.place?.relay
+    const origin = relay === undefined || fingerprint === undefined ? undefined : { relay, fingerprint }
+    const payload = new ProducedBatchPayload(
+      origin === undefined ? header : { ...header, origin },
+      batch.bytes,
+      mayWait,
+    )
     const base = acks === 0 ? this.#state.logEndOffset : (0 as Offset)
     const records = lastOffsetDelta + 1
     const limits = this.#state.deps.settings()
@@ -178,6 +185,8 @@ export class PartitionAppends {
       baseSequence,
       transaction,
       payload,
+      origin,
+      fingerprint,
       isOfOwnEpoch: batch.isOfOwnEpoch === true,
       sender: batch.place?.order.id,
       limits,
@@ -217,7 +226,7 @@ export class PartitionAppends {
   }
 
   #outcomeOf(result: ProduceResult, batch: Batch, appendTimeMs: number): AppendOutcome {
-    if (result.ok) return this.#accepted(result.base, result.base < 0 ? -1 : appendTimeMs)
+    if (result.ok) return this.#accepted(result.base, appendTimeMs)
     if (this.#state.isClosed) return gone
     const isBehindGap = result.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' && this.#isAhead(batch.header)
     const refusal = isBehindGap ? behindGap : refusalOf(result.error)

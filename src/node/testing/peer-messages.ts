@@ -73,27 +73,36 @@ const raftMessages: Fields<RaftMessage> = {
 
 const partition = fc.record({ topicId, index: int32 })
 const ofSegment = { segment, epoch: count }
+const origin = { relay: int32, fingerprint: fc.maxSafeNat() }
 const batch: fc.Arbitrary<Batch> = fc
-  .record({ baseOffset: fc.nat(), producerId: fc.integer({ min: -1, max: 9 }), value: bytes, records: fc.nat(3) })
-  .map(({ value, records, ...options }) => {
+  .record({
+    baseOffset: fc.nat(),
+    producerId: fc.integer({ min: -1, max: 9 }),
+    value: bytes,
+    records: fc.nat(3),
+    from: fc.option(fc.record(origin)),
+  })
+  .map(({ value, records, from, ...options }) => {
     const stored = buildBatch(
       Array.from({ length: records + 1 }, () => ({ value })),
       options,
     )
-    return batchOf({ header: readBatchHeader(stored), bytes: ropeFrom([stored]) })
+    return batchOf({
+      header: { ...readBatchHeader(stored), ...(from && { origin: { ...from } }) },
+      bytes: ropeFrom([stored]),
+    })
   })
 const batches = fc.array(batch, { maxLength: 3 })
-const window = fc.record({ firstSequence: int32, lastSequence: int32, base: offset, end: offset })
+const stored = { firstSequence: int32, lastSequence: int32, base: offset, end: offset }
 const producer = fc.record({
   producerId: count,
   epoch: fc.nat(0x7fff),
   seenAtMs: count,
-  batches: fc.array(window, { maxLength: 5 }),
+  batches: fc.array(fc.record(stored), { maxLength: 5 }),
   coordinatorEpoch: int32,
   transactionStart: fc.oneof(offset, fc.constant(-1 as const)),
   unsequencedEnd: count,
-  gapless: fc.nat(),
-  firstFingerprint: fc.nat(),
+  forwarded: fc.array(fc.record({ ...stored, ...origin }), { maxLength: 2 }),
 })
 const producers = fc.option(fc.array(producer, { maxLength: 3 }))
 const reason = fc.constantFrom<Unfit>('dirty', 'damaged', 'stranger')

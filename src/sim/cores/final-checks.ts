@@ -39,16 +39,6 @@ export function runFinalChecks(
   if (end < log.acknowledgedEnd) say('lost write', `acknowledged up to ${log.acknowledgedEnd}, but it ends at ${end}`)
   checkWeakClaims(log, start, end, promised.tellsWriterLosses, say)
   checkProducers(log, start, end, batches, say)
-  checkWithoutOffset(log, start, say)
-}
-
-/** A batch that was acknowledged without an offset must be in the log, unless it may have been trimmed or destroyed. */
-function checkWithoutOffset(log: LogOracle, start: number, say: Report): void {
-  for (const { batch, bases, floor } of log.withoutOffset) {
-    if (bases.length > 0 || floor < start || log.destroyed.some(({ what, to }) => what === 'everything' && floor < to))
-      continue
-    say('lost write', `serial ${batch.serials[0]} was acknowledged without an offset, and is not in the log`)
-  }
 }
 
 function checkReadable(log: LogOracle, start: number, end: number, replicasMin: number, say: Report): void {

@@ -76,8 +76,6 @@ export class LogOracle {
   readonly leaderEpochs: (number | undefined)[] = []
   /** For each offset, a bitmask of the nodes that served it in the final read. */
   readonly finalReads: (number | undefined)[] = []
-  /** Old retries that were acknowledged without an offset. */
-  readonly withoutOffset = new Set<BatchFacts>()
   readonly weakClaims: WeakClaim[] = []
   readonly destroyed: Destroyed[] = []
   readonly drains: Drained[] = []
@@ -111,10 +109,6 @@ export class LogOracle {
 
   acknowledged({ facts, node, atMs: sentAtMs }: Sending, base: number, epoch: number | null, nowMs: number): void {
     const { batch } = facts
-    if (base < 0) {
-      this.withoutOffset.add(facts)
-      return
-    }
     const end = base + batch.serials.length
     // An acknowledgement with an unknown epoch is not attributed to any writer. With acks=all, its records must still
     // be there.

@@ -230,50 +230,10 @@ test('a sealed segment without a copy stays a hole, and nothing else comes there
   assert.ok(other.includes('inconsistent offsets'))
 })
 
-test('a batch that is acknowledged without an offset must be in the log', () => {
-  for (const isStored of [true, false]) {
-    const story = new Story()
-    const [a, b] = [story.batch(1, by(0)), story.batch(1, by(1))]
-    story.ok(a, 0).ok(b, -1)
-    story.drained(isStored ? log(0, [a], [b]) : log(0, [a]))
-    assert.deepEqual(kinds(story), isStored ? [] : ['lost write'])
-  }
-})
-
-test('a batch without an offset may be missing only if a trim or a total loss can have taken it', () => {
-  const missing = (happen: (story: Story) => unknown, logStart = 0) => {
-    const story = new Story()
-    const [a, b, c] = [story.batch(), story.batch(1, by(0)), story.batch()]
-    happen(story.ok(a, 0).ok(b, -1).ok(c, 1))
-    return kinds(story.drained(log(0, [a], [c]).slice(logStart), { logStart }))
-  }
-  assert.deepEqual(
-    missing(story => story.trim(2), 2),
-    [],
-  )
-  assert.deepEqual(
-    missing(story => story.trim(1), 1),
-    ['lost write'],
-  )
-  assert.deepEqual(
-    missing(story => story.destroyed({ from: 1, to: 2, what: 'everything' })),
-    [],
-  )
-  assert.deepEqual(
-    missing(story => story.destroyed({ from: 0, to: 1, what: 'everything' })),
-    ['lost write'],
-  )
-  assert.deepEqual(
-    missing(story => story.destroyed({ from: 1, to: 2, what: 'writer only' })),
-    ['lost write'],
-  )
-})
-
-test('a retry that is confirmed without an offset must not be stored again', () => {
+test('an acknowledgement without an offset is an anomaly, even if the batch is in the log', () => {
   const story = new Story()
   const a = story.batch(1, by(0))
-  story.ok(a, 0).ok(a, -1)
-  assert.ok(kinds(story.drained(log(0, [a], [a]))).includes('duplicate'))
+  assert.notDeepEqual(kinds(story.ok(a, -1).drained(log(0, [a]))), [])
 })
 
 test('a batch that is acknowledged in an unknown leader epoch must be in the log', () => {

@@ -128,21 +128,12 @@ test('a sound history has no anomaly', () => {
   assert.deepEqual(check(story.events), [])
 })
 
-test('a retry may be confirmed without an offset only if its batch is stored, and stored once', () => {
-  const kinds = (firstOffset: number, bases: number[]) => {
-    const story = new Story()
-    const a = story.batch(1, producer(0))
-    story.ok(a, firstOffset).ok(a, -1)
-    story.drained(
-      bases.map(base => at(base, a)),
-      upTo(bases.length),
-    )
-    return kindsOf(story)
-  }
-  assert.deepEqual(kinds(0, [0]), [])
-  assert.ok(kinds(-1, []).includes('lost write'))
-  assert.ok(kinds(0, []).includes('lost write'))
-  assert.ok(kinds(0, [0, 1]).includes('duplicate'))
+test('a retry must get the offset of its original', () => {
+  const story = new Story()
+  const a = story.batch(1, producer(0))
+  story.ok(a, 0).ok(a, -1)
+  story.drained([at(0, a)], upTo(1))
+  assert.ok(kindsOf(story).includes('duplicate'))
 })
 
 test('a relaxed topic may lose its newest records with the power, and only then', () => {

@@ -102,12 +102,6 @@ export class PartitionOracle {
     if (this.#around.syncFailed) {
       this.#report('ack after failed sync', `batch ${batch.id} is acknowledged at ${baseOffset} after a sync failed`)
     }
-    // Producers send their open batches in order, so only the repeat of an acknowledged one is too old for an offset.
-    if (baseOffset < 0) {
-      if (sent.acknowledgedAt === null)
-        this.#report('lost write', `batch ${batch.id} is confirmed, and was never stored`)
-      return
-    }
     const isAgain = sent.acknowledgedAt !== null && sent.acknowledgedAt !== baseOffset && batch.producer !== null
     if (isAgain && !this.#around.damageReported) {
       this.#report('duplicate', `batch ${batch.id} is acknowledged at ${sent.acknowledgedAt} and at ${baseOffset}`)

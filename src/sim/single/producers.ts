@@ -150,7 +150,7 @@ class Session {
   }
 
   #note(made: MadeBatch): void {
-    this.#acknowledged = [...this.#acknowledged.slice(-11), made]
+    this.#acknowledged = [...this.#acknowledged.slice(-4), made]
   }
 }
 

@@ -8,14 +8,14 @@ export const forwardingMutants = [
   {
     ...withFaults,
     name: "a retry is recognized only among its producer's last five batches",
-    kinds: ['stuck client'],
-    edits: [{ file: 'src/log/producers.ts', find: 'if (isOldRetry(header, state, known))', replace: 'if (false)' }],
+    kinds: ['produce error'],
+    edits: [{ file: 'src/log/producers.ts', find: 'if (forwarded !== undefined)', replace: 'if (false)' }],
   },
   {
     ...withFaults,
-    name: 'a batch outside the stored range of sequence numbers is confirmed',
-    kinds: ['stuck client'],
-    edits: [{ file: 'src/log/producers.ts', find: 'behind > state.gapless ||', replace: '' }],
+    name: 'new records with the sequence numbers of a forwarded batch are confirmed',
+    kinds: ['lost write'],
+    edits: [{ file: 'src/log/producers.ts', find: ' && batch.fingerprint === fingerprint', replace: '' }],
   },
   {
     ...withMoves,

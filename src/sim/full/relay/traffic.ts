@@ -4,6 +4,8 @@
  *
  * Every consumer checks three things. The first occurrences of a producer's batches are in send order. An idempotent
  * producer's batches occur once. No batch occurs more often than its producer sent it.
+ *
+ * Idempotent producers also send new records with old sequence numbers, as real clients do. None may be confirmed.
  */
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import { sharedBrokerId } from '../../../cluster/shared-address.ts'
@@ -44,6 +46,10 @@ interface Producer extends Place {
   acknowledged: number
   /** Batches that were acknowledged before earlier ones, and are not sent again. */
   readonly acknowledgedEarly: Set<number>
+  /** The highest serial number that is known to be stored. */
+  newestStored: number
+  /** The batches whose responses were lost after a relay had forwarded them, each with the nodes' incarnations then. */
+  readonly forwarded: Map<number, readonly unknown[]>
   /** How often each batch was sent, by serial number. */
   readonly sends: number[]
 }
@@ -104,6 +110,8 @@ export class RelayTraffic {
           acks,
           acknowledged: 0,
           acknowledgedEarly: new Set<number>(),
+          newestStored: -1,
+          forwarded: new Map(),
           sends: [],
         }
         this.#producers.push(producer)
@@ -188,8 +196,21 @@ export class RelayTraffic {
       // A partition accepts any first sequence number, so the first batch must not be overtaken.
       if (mayOverlap && producer.acknowledged > 0 && this.#state === 'running')
         sent = Math.max(sent, await this.#sendOnTwoConnections(client, producer))
+      if (producer.isIdempotent) await this.#reuseSequence(client, leader, producer)
       await this.#ground.sleep(backOffMs)
     }
+  }
+
+  /** Sends other records with the sequence number of a batch before the last five. */
+  async #reuseSequence(client: ZoneClient, node: number, producer: Producer): Promise<void> {
+    const ground = this.#ground
+    const serial = producer.newestStored - inFlightMax - ground.prng.between(0, inFlightMax)
+    if (serial < 0) return
+    const response = await produceAt(client, node, producer, this.#batchOf(producer, serial, serial + 1))
+    const error = kafkaErrorName(response?.responses[0]?.partitionResponses[0]?.errorCode ?? -1)
+    if (error === 'OUT_OF_ORDER_SEQUENCE_NUMBER') ground.count('reused sequence numbers')
+    if (error === 'NONE')
+      ground.broken('lost write', `${producer.topic}-${producer.index} confirms new records with sequence ${serial}`)
   }
 
   /**
@@ -197,40 +218,60 @@ export class RelayTraffic {
    * the next. The first node's responses are then lost, so the caller retries. Returns the next unused serial number.
    */
   async #sendOnTwoConnections(client: ZoneClient, producer: Producer): Promise<number> {
+    const { topic, index, acknowledged, sends, forwarded } = producer
+    const [first, second] = [client.anyNode(), client.anyNode()]
+    const seenAtFirst = () =>
+      this.#ground.machines.get(first)?.incarnation?.engine?.topicByName(topic)?.partitions[index]
+    const { leader, leaderEpoch } = seenAtFirst() ?? {}
+    const incarnations = this.#incarnations()
     const underWay: Promise<boolean>[] = []
-    for (const node of [client.anyNode(), client.anyNode()]) {
+    for (const node of [first, second]) {
       for (let left = inFlightMax; left > 0; left--)
-        underWay.push(this.#send(client, node, producer, producer.acknowledged + underWay.length))
+        underWay.push(this.#send(client, node, producer, acknowledged + underWay.length))
       await this.#ground.sleep(this.#ground.prng.pick([0, this.#load.pauseMs]))
     }
-    for (const [at, isStored] of (await Promise.all(underWay)).entries())
-      if (isStored && at >= inFlightMax) producer.acknowledgedEarly.add(producer.acknowledged + at)
-    return producer.acknowledged + underWay.length
+    const outcomes = await Promise.all(underWay)
+    const hasForwarded = first !== second && first !== leader && seenAtFirst()?.leaderEpoch === leaderEpoch
+    forwarded.clear()
+    for (const [at, isStored] of outcomes.entries()) {
+      if (isStored && at >= inFlightMax) producer.acknowledgedEarly.add(acknowledged + at)
+      else if (isStored && hasForwarded && sends[acknowledged + at] === 1)
+        forwarded.set(acknowledged + at, incarnations)
+    }
+    return acknowledged + underWay.length
   }
 
-  async #send(client: ZoneClient, leader: number, producer: Producer, serial: number): Promise<boolean> {
-    if (producer.acknowledgedEarly.has(serial)) return true
-    const ground = this.#ground
-    const { topic, index, number, isIdempotent, acks, sends } = producer
+  #incarnations(): unknown[] {
+    return Array.from(this.#ground.machines.values(), ({ incarnation }) => incarnation)
+  }
+
+  #batchOf({ index, number, isIdempotent }: Producer, serial: number, id = serial): Buffer {
     const { batchBytes } = this.#load
-    const batch = makeBatch({
-      id: serial,
+    return makeBatch({
+      id,
       timestampsMs: [this.#firstMs + serial * zones.length + number],
       fillBytes: batchBytes[(serial * serial + (serial >> 2) + index) % batchBytes.length] as number,
       codec: 'none',
       producer: isIdempotent ? { id: 1e9 + number, epoch: 0, sequence: serial } : null,
     })
-    const topicData = [{ name: topic, partitionData: [{ index, records: ropeOf(batch) }] }]
+  }
+
+  /** Returns whether the batch is known to be stored. */
+  async #send(client: ZoneClient, leader: number, producer: Producer, serial: number): Promise<boolean> {
+    if (producer.acknowledgedEarly.has(serial)) return true
+    const ground = this.#ground
+    const { topic, index, acks, sends } = producer
+    const batch = this.#batchOf(producer, serial)
     const { signal } = client.connectionTo(leader)?.closed ?? {}
     sends[serial] = (sends[serial] ?? 0) + 1
-    const response = await client.send(leader, apis.produce, 11, { acks, timeoutMs: 8000, topicData })
+    const response = await produceAt(client, leader, producer, batch)
     const told = response?.responses[0]?.partitionResponses[0]
     const isSilentSuccess = acks === 0 && signal?.aborted === false
     const error = told === undefined ? (isSilentSuccess ? 'NONE' : 'no response') : kafkaErrorName(told.errorCode)
     if (error !== 'NONE' && this.#load.isCalm === true)
       ground.broken('produce error', `${topic}-${index} at node ${leader}: ${error}, ${told?.errorMessage}`)
     ground.count(error === 'NONE' ? 'zones: bytes produced' : `zones: ${error}`, error === 'NONE' ? batch.length : 1)
-    if (error === 'NONE' && told?.baseOffset === -1) ground.count('old retries')
+    if (error === 'NONE') producer.newestStored = Math.max(producer.newestStored, serial)
     const hint = told?.currentLeader.leaderId ?? -1
     const rackOf = (nodeId: number) => ground.machines.get(nodeId)?.rack
     // A serving node considers itself up, unless it has been partitioned from the cluster.
@@ -239,7 +280,15 @@ export class RelayTraffic {
       if (rackOf(hint) !== client.zone && response?.nodeEndpoints.length !== 0)
         ground.broken('hint leaves the zone', `node ${leader} sends a client of zone ${client.zone} to node ${hint}`)
     }
-    return error === 'NONE'
+    const isOld = producer.isIdempotent && serial <= producer.newestStored - inFlightMax
+    if (isOld && error === 'NONE') ground.count('old retries')
+    if (error !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') return error === 'NONE'
+    // Kafka refuses a retry before the last five batches. That of a forwarded one must succeed, also after a failover,
+    // unless a restarted node has lost its fingerprint.
+    const before = producer.forwarded.get(serial)
+    if (before !== undefined && this.#incarnations().every(one => one === null || before.includes(one)))
+      ground.broken('produce error', `${topic}-${index} refuses the retry of forwarded batch ${serial}`)
+    return isOld
   }
 
   #isUpForItself(nodeId: number): boolean {
@@ -338,4 +387,9 @@ export class RelayTraffic {
         this.#ground.broken('end went back', `${topic}-${index}: ${end} after ${offset}`)
     }
   }
+}
+
+function produceAt(client: ZoneClient, node: number, { topic, index, acks }: Producer, batch: Buffer) {
+  const topicData = [{ name: topic, partitionData: [{ index, records: ropeOf(batch) }] }]
+  return client.send(node, apis.produce, 11, { acks, timeoutMs: 8000, topicData })
 }

@@ -21,7 +21,7 @@ interface ServingIncarnation {
   readonly isOver: boolean
   readonly isServing: boolean
   readonly broker: Broker | null
-  readonly engine: Pick<Storage, 'nodes'> | null
+  readonly engine: Pick<Storage, 'nodes' | 'topicByName'> | null
 }
 
 /** The parts of a run that the clients need. */
