@@ -201,7 +201,7 @@ function restoredReplica(restored: RestoredSegment): LocalSegment {
     writer: null,
     recoverer: null,
     recoveryEpoch: 0,
-    atStart: sealedEnd === null ? { bytes, producers } : null,
+    atStart: sealedEnd === null ? { bytes, producers, epoch } : null,
   }
 }
 

@@ -1,31 +1,22 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createChain } from './core.ts'
-import type { Peer } from './messages.ts'
-import { mayLackCarried } from './resume.ts'
-import type { Partition, Segment } from './segment.ts'
+import { runScript } from './testing/script.ts'
 
-/** Whether node 1 recovers the only replica of a segment in its second incarnation, instead of resuming it. */
-function recovers({ replicas = 3, minInsync = 1, replicasBefore = 1, openedIn = 1, isStandalone = false }): boolean {
-  const chain = createChain({ self: { nodeId: 1, incarnation: 2 } as Peer, restored: [], isStandalone })
-  const segment = (id: number, length: number) =>
-    ({
-      id,
-      replicas: Array.from({ length }, (_, i) => ({ nodeId: i + 1, incarnation: openedIn })),
-    }) as unknown as Segment
-  const open = segment(2, 1)
-  const record = { config: { replicas, minInsync }, chain: [segment(1, replicasBefore), open] } as unknown as Partition
-  return mayLackCarried(chain, record, open)
+/** Node 1 acknowledges a batch with acks=1, rolls to a segment with no other replica, and crashes after `steps`. */
+function failsOver(config: string, steps: readonly string[]): boolean {
+  const commands = [
+    ...['nodes 2', 'topic writer=1 on=1,2 min-insync=1', 'lease 1 until=60000', 'crash 2'],
+    ...['produce 1 a acks=1', 'sync 1', 'down 1 peer=2', 'placement 1 reason=replica-lost writer=1 on=1', 'decide 1'],
+    ...[`configure ${config}`, ...steps, 'crash 1', 'restart 1 resumes'],
+  ]
+  return runScript(commands.map(command => `${command}\n----\nok\n`).join('\n')).includes('beginRecovery')
 }
 
-test('a restart is a failover if the partition may have shrunk to one replica', () => {
-  assert.equal(recovers({}), true)
-  assert.equal(recovers({ replicas: 1, replicasBefore: 3 }), true, 'its replication factor was lowered')
-})
-
-test('every other segment with one replica is resumed', () => {
-  assert.equal(recovers({ replicas: 1 }), false)
-  assert.equal(recovers({ minInsync: 2 }), false, 'the topic is growing, and no segment could follow on one node')
-  assert.equal(recovers({ isStandalone: true }), false)
-  assert.equal(recovers({ openedIn: 2 }), false, 'this incarnation still has the batches')
-})
+for (const config of ['replicas=2 min-insync=1', 'replicas=2 min-insync=2', 'replicas=1 min-insync=1']) {
+  test(`a restart is a failover until the carried batches are durable: ${config}`, () => {
+    assert.equal(failsOver(config, []), true, 'before the roll is known')
+    assert.equal(failsOver(config, ['learn 1', 'sync 1 writes=1']), true, 'the old replica is dropped')
+    assert.equal(failsOver(config, ['learn 1', 'sync 1 writes=2']), true, 'the new replica is empty')
+    assert.equal(failsOver(config, ['learn 1', 'sync 1', 'sync 1']), false, 'it has the batch')
+  })
+}

@@ -44,22 +44,20 @@ export const isLeaseBound = ({ config }: Partition, segment: Segment): boolean =
 export function isPerhapsLost(chain: Chain, record: Partition, open: Segment): boolean {
   if (chain.segments.has(open.id)) return false
   const mayLackOwn = chain.mayHaveLost && record.config.flush !== 'sync' && isOfEarlierStart(chain, open)
-  return mayLackOwn || mayLackCarried(chain, record, open)
+  return mayLackOwn || mayLackCarried(chain, open)
 }
 
 const isOfEarlierStart = ({ self }: Chain, { replicas }: Segment): boolean =>
   replicas.some(each => each.nodeId === self.nodeId && each.incarnation !== self.incarnation)
 
 /**
- * Whether an earlier incarnation may have rolled to this segment from one with more replicas. It then carried its
- * uncommitted batches over in memory, and may have acknowledged them with acks=1. The metadata keeps no empty segment,
- * so the previous one may be unknown, and every partition counts that may shrink to one replica.
+ * Whether an earlier incarnation may have crashed while it carried batches over to this sole replica, after it had
+ * acknowledged them with acks=1. The replica's write epoch is on disk only once it has them (`Writer.carriedEnd`).
  */
-export function mayLackCarried(chain: Chain, record: Partition, open: Segment): boolean {
-  const { replicas, minInsync } = record.config
-  if (open.replicas.length > 1 || isDiskless(open) || !isOfEarlierStart(chain, open)) return false
-  if (chain.isStandalone || minInsync > 1) return false
-  return replicas > 1 || (predecessor(record, open.id)?.replicas.length ?? 1) > 1
+function mayLackCarried(chain: Chain, open: Segment): boolean {
+  if (chain.isStandalone || open.replicas.length > 1 || isDiskless(open)) return false
+  const local = chain.segments.get(open.id)
+  return local === undefined ? isOfEarlierStart(chain, open) : local.atStart?.epoch === 0
 }
 
 /**
@@ -81,7 +79,7 @@ export function resumeWriting(context: StepContext, state: PartitionState, recor
   // Sealed on disk but open in the metadata: this disk comes from a newer backup than the metadata, and a new cluster
   // generation is about to begin.
   if (local?.sealedEnd != null) return
-  if (local?.standing !== 'clean' || mayLackCarried(chain, record, open)) {
+  if (local?.standing !== 'clean' || mayLackCarried(chain, open)) {
     recoverFirst(context, state, open)
     return
   }

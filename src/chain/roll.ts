@@ -15,7 +15,7 @@ import { type ProducerState, withLoss } from '../log/producers.ts'
 import { isCompleting, uncommittedBytes } from './backpressure.ts'
 import type { ChainCommand, ChainEvent, ProposalOutcome } from './events.ts'
 import type { Batch, MessageOf } from './messages.ts'
-import { learnProducers, openLocal, segmentRecord, stateOf } from './replica.ts'
+import { learnEpoch, learnProducers, openLocal, segmentRecord, stateOf } from './replica.ts'
 import {
   isDiskless,
   isGivenUp,
@@ -330,7 +330,17 @@ export function beginWriting(
   const { id, base, writeEpoch } = segment
   const writer = addWriter(chain, partition, segment, isLeaseBound, { end: base, bytes: 0 })
   const known = producers === null ? null : atBase(context, writer, producers)
-  const local = openLocal(context, partition, id, base, writeEpoch, known, writer.isCache)
+  if (hasNoRemoteReplicas(writer) && !writer.isCache) writer.carriedEnd = carried?.batches.at(-1)?.end ?? null
+  const local = openLocal(
+    context,
+    partition,
+    id,
+    base,
+    writer.carriedEnd === null ? writeEpoch : 0,
+    known,
+    writer.isCache,
+  )
+  learnEpoch(local, segment)
   local.writer = chain.self.nodeId
   if (carried !== null) takeOver(context, writer, carried)
   if (producers !== null) startWriting(context, writer)
@@ -388,6 +398,7 @@ export function addWriter(
     bufferBytes: 0,
     isCutOff: false,
     isFull: false,
+    carriedEnd: null,
     place: null,
     roll: null,
     before: (record && predecessor(record, id)?.id) ?? null,

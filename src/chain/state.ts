@@ -214,10 +214,10 @@ export interface LocalSegment {
   recoverer: NodeId | null
   recoveryEpoch: number
   /**
-   * The size and producer state of an unsealed replica as found at startup, kept until the metadata shows which node
-   * continues the segment.
+   * The size, producer state and write epoch of an unsealed replica as found at startup, kept until the metadata shows
+   * which node continues the segment.
    */
-  atStart: Pick<RestoredSegment, 'bytes' | 'producers'> | null
+  atStart: Pick<RestoredSegment, 'bytes' | 'producers' | 'epoch'> | null
 }
 
 export interface ProducerUndo {
@@ -278,6 +278,11 @@ export interface Writer {
   isCutOff: boolean
   /** True if the segment has reached a limit of its topic. It will be sealed after all appended batches. */
   isFull: boolean
+  /**
+   * The end of the batches that were carried over to a sole replica, until they are committed. The replica has epoch 0
+   * on disk until then, which tells the next incarnation that it may lack them.
+   */
+  carriedEnd: Offset | null
   /** The pending request for the next segment's writer and replicas, or null. */
   place: { readonly reason: SealReason; readonly avoid: NodeId[]; askedMs: number } | null
   roll: Roll | null

@@ -35,6 +35,7 @@ import {
   type StepContext,
   send,
   type Writer,
+  write,
 } from './state.ts'
 import { later } from './store.ts'
 
@@ -552,6 +553,11 @@ function advanceCommit(context: StepContext, writer: Writer): void {
   if (commit <= writer.commit) return
   const before = uncommittedBytes(writer)
   writer.commit = commit
+  if (writer.carriedEnd !== null && commit >= writer.carriedEnd) {
+    const { partition, segment, base, epoch } = writer
+    writer.carriedEnd = null
+    write(context, { kind: 'open', partition, segment, base, epoch, producers: null })
+  }
   if (writer.roll !== null) writer.roll.advancedMs = chain.pacedMs
   if (!hasNoRemoteReplicas(writer)) chain.unpublished.add(writer.segment)
   learnCommit(context, ownReplica(chain, writer), commit)

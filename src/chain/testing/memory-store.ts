@@ -146,7 +146,10 @@ function apply(image: Image, record: ChainRecord): void {
   const held = image.get(record.segment)
   if (record.kind === 'open') {
     if (held === undefined) image.set(record.segment, opened(record))
-    else held.producersAtBase ??= record.producers
+    else {
+      held.epoch = Math.max(held.epoch, record.epoch)
+      held.producersAtBase ??= record.producers
+    }
     return
   }
   invariant(held !== undefined, 'a segment is opened before anything else is written of it')

@@ -109,6 +109,12 @@ const commands: Readonly<Record<string, (world: ScriptWorld, words: Words, line:
     world.apply({ do: 'openFirst', version: 0, next: world.placement(words.number('writer'), on) })
     for (const id of world.nodes.keys()) world.learn(id)
   },
+  /** configure replicas=1 min-insync=1: an operator changes the topic. No node knows it yet. */
+  configure: (world, words) => {
+    const { config, version } = world.record!
+    const changes = { replicas: words.number('replicas'), minInsync: words.number('min-insync') }
+    world.apply({ do: 'configure', version, config: { ...config, ...changes } })
+  },
   /**
    * produce 1 a records=2 acks=all producer=7:0:3 (id, epoch, sequence); produce 1 a transactional; produce 1 a marker: of a transaction that
    * is ended by a higher epoch. sender=1: its connection; segment-records=2: the limit of its topic.
