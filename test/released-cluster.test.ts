@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { type ClusterContents, clusterContentsOf, clusterIn, type Sample } from './released/cluster-contents.ts'
 import { assertLevel13, assertLevel13Metadata, hasLevel13 } from './released/level-13.ts'
+import { continueLevel14, hasLevel14, mergedTopics } from './released/level-14.ts'
 import { assertJobs } from './released/queues.ts'
 import { folderOf, releasesWith, soonAfter } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
@@ -57,6 +58,7 @@ async function goOn(cluster: Machines, contents: ClusterContents): Promise<void>
   }
   await eventually(waitMs, 'health', isHealthy).catch(() => assert.fail(`asked with the release's password: ${health}`))
   if (hasLevel13(contents)) await assertLevel13(cluster.node(1), admin)
+  if (hasLevel14(contents)) await continueLevel14(cluster.node(1).httpPort, admin)
 }
 
 function recorded(release: string, sample: Sample) {
@@ -100,21 +102,24 @@ for (const release of releasesWith('cluster')) {
       await goOn(cluster, contents)
     })
 
-    it('comes back from its object store with the tiered topic, groups, users, ACLs and quotas', async () => {
+    it('comes back from its object store with tiered topics, groups, users, ACLs and quotas', async () => {
       await using dir = await tempDir()
       await using cluster = await unpacked(dir.path)
       for (const { options } of cluster.nodes) rmSync(options.dataDir, { recursive: true })
       const first = cluster.node(1)
       first.options = { ...first.options, flags: [...(first.options.flags ?? []), '--restore', '--take-over'] }
       await cluster.startAll()
-      // Only the tiered topic has its records in the store; a group that read another topic is set back to its start.
+      // Only tiered topics have their records in the store; a group that read another topic is set back to its start.
       const stored = ({ topics, committed, groups: { billing }, ...rest }: ClusterContents) => ({
         ...rest,
         billing,
         topics: Object.entries(topics).map(([name, { id, configs, partitions }]) => ({
           id,
           configs,
-          ...(name === 'tiered' && { batches: partitions[0]?.batches, committed: committed[name] }),
+          ...((name === 'tiered' || name in mergedTopics) && {
+            batches: partitions[0]?.batches,
+            committed: committed[name],
+          }),
         })),
       })
       await assertHolds(cluster, now => assert.deepEqual(stored(now), stored(contents)))

@@ -11,6 +11,7 @@ import { apis } from '../src/wire/api-keys.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
 import { type Contents, contentsOf } from './released/contents.ts'
 import { assertLevel13, continueLevel13, hasLevel13 } from './released/level-13.ts'
+import { continueLevel14, hasLevel14 } from './released/level-14.ts'
 import { assertDelayedJobs, delayMs, finishJobs } from './released/queues.ts'
 import { folderOf, releases, soonAfter } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
@@ -85,7 +86,7 @@ for (const release of releases)
       })
 
       if ('mail' in contents.groups)
-        it(`has each job in its state, and what level 13 adds, where the release was ${name}`, async () => {
+        it(`has each job in its state, and what later levels add, where the release was ${name}`, async () => {
           await using dir = await tempDir()
           unpack(join(folder, `${name}.tar.gz`), dir.path)
           const startAfter = (atMs: number) => Tidelog.start({ dataDir: dir.path, httpPort: 0, env: soonAfter(atMs) })
@@ -94,6 +95,7 @@ for (const release of releases)
             await using tidelog = await startAfter(leftAtMs)
             await finishJobs(tidelog.httpPort, lock)
             if (hasLevel13(contents)) await assertLevel13(tidelog)
+            if (hasLevel14(contents)) await continueLevel14(tidelog.httpPort)
           }
           await using tidelog = await startAfter(leftAtMs + delayMs)
           await assertDelayedJobs(tidelog.httpPort, lock)

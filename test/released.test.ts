@@ -16,6 +16,8 @@ import { program as fourthProgram } from './released/198ae79/program.ts'
 import type * as fourth from './released/198ae79/types.ts'
 import { program as thirdProgram } from './released/001570d/program.ts'
 import type * as third from './released/001570d/types.ts'
+import { program as fifthProgram } from './released/bfb291b/program.ts'
+import type * as fifth from './released/bfb291b/types.ts'
 import { program as secondProgram } from './released/c701309/program.ts'
 import type * as second from './released/c701309/types.ts'
 import { program } from './released/cc061a2/program.ts'
@@ -140,4 +142,10 @@ it('a program written for release 198ae79 compiles and runs', async () => {
   const modules: [fourth.Module, fourth.TestingModule, fourth.QueueModule] = [today, testing, queue]
   assert.equal(typeof modules[2].connect, 'function')
   await fourthProgram()
+})
+
+it('a program written for release bfb291b compiles and runs', async () => {
+  const modules: [fifth.Module, fifth.TestingModule, fifth.QueueModule] = [today, testing, queue]
+  assert.equal(typeof modules[2].connect, 'function')
+  await fifthProgram()
 })

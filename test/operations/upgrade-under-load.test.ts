@@ -83,7 +83,7 @@ async function underLoad(cluster: Machines, steps: readonly (() => Promise<void>
   }
 }
 
-for (const commit of ['c701309', '001570d', '198ae79'])
+for (const commit of ['c701309', '001570d', '198ae79', 'bfb291b'])
   describe(`release ${commit}`, { skip: isHistoryMissing(commit) }, () => {
     const releaseIn = (folder: string) => ({ program: programOf(commit, folder), under: [process.execPath] })
 

@@ -7,8 +7,15 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { clusterIn } from '../released/cluster-contents.ts'
+import { clusterIn, samples } from '../released/cluster-contents.ts'
 import { assertLevel13, leaveLevel13, tenantCommands } from '../released/level-13.ts'
+import {
+  assertLevel14,
+  assertMergedSegments,
+  continueLevel14,
+  leaveLevel14,
+  leaveMergedSegments,
+} from '../released/level-14.ts'
 import { assertJobs, leaveJobs } from '../released/queues.ts'
 import { Cli } from '../support/cli.ts'
 import { ask } from '../support/http.ts'
@@ -22,7 +29,7 @@ import { Program } from './program.ts'
 /** The last one that knew feature levels up to 6 only, and so no users. */
 const withoutUsers = 'f1ea62d'
 const { UPGRADE_FROM } = process.env
-const commits = UPGRADE_FROM === undefined ? [withoutUsers, 'c701309', '001570d', '198ae79'] : [UPGRADE_FROM]
+const commits = UPGRADE_FROM === undefined ? [withoutUsers, 'c701309', '001570d', '198ae79', 'bfb291b'] : [UPGRADE_FROM]
 const administrator = { user: 'admin', password: 'low water' }
 const todays = { program, under: [] }
 
@@ -70,9 +77,11 @@ for (const commit of commits)
 for (const [commit, level] of [
   ['001570d', 12],
   ['198ae79', 13],
+  ['bfb291b', 14],
 ] as const)
   describe(`a cluster of ${commit} at feature level ${level}`, { skip: isHistoryMissing(commit) }, () => {
-    for (const sample of ['joined', 'stateless'] as const)
+    // Only `cluster` rolls segments often enough for merges.
+    for (const sample of samples.filter(name => name !== 'cluster' || level >= 14))
       it(`is upgraded and goes back with the jobs of its queue, and no program has an error (${sample})`, async test => {
         await using source = await tempDir()
         await using dir = await tempDir()
@@ -83,8 +92,10 @@ for (const [commit, level] of [
         const cli = new Cli(cluster.address)
         await cli.text(['cluster', 'health', '--wait', '1m'])
         await leaveJobs(cluster.node(1).httpPort)
-        const admin = level === 13 ? administrator : undefined
-        if (level === 13) {
+        if (level >= 14) await leaveLevel14(cluster.node(1).httpPort)
+        if (sample === 'cluster') await leaveMergedSegments(cluster)
+        const admin = level >= 13 ? administrator : undefined
+        if (level >= 13) {
           await leaveLevel13(cluster.node(1), earlier)
           for (const words of ['user add admin', ...tenantCommands]) await cli.text(words.split(' '), admin?.password)
         }
@@ -95,9 +106,12 @@ for (const [commit, level] of [
         for (const options of [todays, earlier])
           for (const node of cluster.nodes) {
             await restart(node, options, service, admin)
-            if (level === 13) await assertLevel13(node, admin)
+            if (level >= 13) await assertLevel13(node, admin)
+            if (level >= 14) await assertLevel14(node.httpPort, admin)
+            if (sample === 'cluster') await assertMergedSegments(cluster)
           }
-        await assertJobs(cluster.node(1).httpPort, admin, level === 13 ? 'either' : 'lost')
+        if (level >= 14) await continueLevel14(cluster.node(1).httpPort, admin)
+        await assertJobs(cluster.node(1).httpPort, admin, level >= 13 ? 'either' : 'lost')
         test.diagnostic(`${await service.stop()} records written and read`)
       })
   })

@@ -10,6 +10,7 @@
  *   end all were killed, so that the newest records are only in their journals in the store.
  *
  * From release 198ae79 on, each also has the contents of `level-13.ts`, and so that feature level.
+ * From release bfb291b on, the same holds for `level-14.ts`. Only `cluster` has its merged segments.
  *
  * `SAMPLE.tar.gz` has the files, and `SAMPLE.json` what the release itself read last. Both are made once, by the release, and never again.
  */
@@ -25,6 +26,7 @@ import { TransactionalProducer } from '../support/transactional-producer.ts'
 import { eventually } from '../support/waiting.ts'
 import { clusterContentsOf, clusterIn, samples } from './cluster-contents.ts'
 import { leaveLevel13, tenantCommands } from './level-13.ts'
+import { leaveLevel14, leaveMergedSegments } from './level-14.ts'
 import { leaveJobs } from './queues.ts'
 
 const [checkout, target] = process.argv.slice(2, 4).map(path => resolve(path))
@@ -66,6 +68,8 @@ async function fillCluster(): Promise<void> {
   // It reads snapshots, which are rare from feature level 11 on.
   await whenStored(join(dir.path, 'store'), { tiered: 18, __consumer_offsets: await offsetsLogged() })
   await leaveLevel13(first, { program })
+  await leaveLevel14(first.httpPort)
+  await leaveMergedSegments(cluster)
   await secure()
   await cluster.whole()
 }
@@ -75,7 +79,7 @@ async function fillJoined(): Promise<void> {
   await fillPlainTopics([4, 2, 1])
   createTopic('diskless', ['tidelog.flush=store'])
   await send(first, 'diskless', ['only in the store'])
-  await useLevels12And13()
+  await useLevelsFrom12()
 }
 
 async function fillStateless(): Promise<void> {
@@ -83,14 +87,14 @@ async function fillStateless(): Promise<void> {
   await compact()
   await wipe()
   await cluster.startAll()
-  await useLevels12And13()
+  await useLevelsFrom12()
   const keys = () => readdirSync(join(dir.path, 'store'), { recursive: true, encoding: 'utf8' })
   await eventually(2 * waitMs, 'a shared object', () => keys().some(key => /\/b\/.+\/./.test(key)), 500)
   await send(first, 'plain', ['only in a journal'])
 }
 
 /** A dynamic broker config, a queue and a member with `group.protocol=consumer`, beside a transaction, a classic group and users. */
-async function useLevels12And13(): Promise<void> {
+async function useLevelsFrom12(): Promise<void> {
   run('cluster health --wait 1m')
   await using client = await KafkaClient.connect(first.port)
   const configs = [{ name: 'log.retention.ms', configOperation: 0, value: '864000000' }]
@@ -100,6 +104,7 @@ async function useLevels12And13(): Promise<void> {
   await readAs(first, 'readers', 'plain', 9)
   await leaveJobs(first.httpPort)
   await leaveLevel13(first, { program })
+  await leaveLevel14(first.httpPort)
   await leaveMember(client)
   run('cluster health --wait 1m')
   await secure()
