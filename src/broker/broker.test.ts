@@ -10,6 +10,7 @@ import { decodeRequest, decodeResponse, encodeRequest, encodeResponse } from '..
 import { type KafkaErrorName, kafkaErrorName } from '../wire/kafka-errors.ts'
 import { type Draft, versionsOf } from '../wire/messages/schema.ts'
 import { ProtocolError } from '../wire/protocol-error.ts'
+import { describeLogDirs } from './handlers/describe-log-dirs.ts'
 import { handlers } from './handlers/index.ts'
 import { batchOf, errorIn, type TestBroker, testBroker, testConnection } from './testing/test-broker.ts'
 
@@ -429,4 +430,18 @@ test('Produce without acks that fails closes the connection', () => {
   const handler = handlers.find(({ api }) => api.key === apis.produce.key)!
   const request = { acks: 0, topicData: [] } as never
   assert.equal(handler.failed(request, 'UNKNOWN_SERVER_ERROR', { version: 9 } as never), null)
+})
+
+test('a response that cannot be encoded fails only its request', async () => {
+  const { storage, ask, faults } = await testBroker()
+  storage.logDirs = async () => [{ path: '/data', totalBytes: 2 ** 63, usableBytes: 0 }]
+  assert.equal(errorIn(await ask(apis.describeLogDirs, 4, { topics: null })), 'UNKNOWN_SERVER_ERROR')
+  assert.match(String(faults[0]?.error), /cannot be encoded.*int64/)
+})
+
+test('an error response that cannot be encoded either closes only its connection', async t => {
+  const { storage, ask } = await testBroker()
+  storage.logDirs = () => Promise.reject(new Error('a bug'))
+  t.mock.method(describeLogDirs, 'failed', () => ({ errorCode: 2 ** 20, results: [] }))
+  await assert.rejects(ask(apis.describeLogDirs, 4, { topics: null }), ProtocolError)
 })

@@ -2,7 +2,7 @@
  * Dispatches Kafka requests: takes a request frame and returns a response frame. The socket layer knows nothing of the
  * steps in between: finding the API and version, choosing the handler, and handling a failed request.
  */
-import { isClosed } from '../base/errors.ts'
+import { asError, isClosed } from '../base/errors.ts'
 import { invariant } from '../base/invariant.ts'
 import { emptyRope, type Rope, sliceRope } from '../base/rope.ts'
 import { type ConnectionQuotas, connectionQuotas } from '../config/dynamic-configs.ts'
@@ -178,14 +178,14 @@ export class Broker implements AsyncDisposable {
     const context = this.#contextOf(header, connection, beganMs, frame.release)
     let busyMs = 0
     const encode = (answer: HandlerResponse<Api>) => {
+      const plain = answer === null ? null : encodeOrFail(api, version, correlationId, answer)
       this.requests.note(api, answer, this.#handlerDeps.clock.monotonicMs() - beganMs)
-      const plain = answer === null ? null : encodeResponse(api, version, correlationId, answer)
       const hasQuota = this.#quotas.isOn && isOfClient(connection)
       const usage = { api, busyMs, requestBytes: frame.length, answerBytes: plain?.length ?? 0 }
       const quietMs = hasQuota ? this.#quotas.chargeRequest(context, usage) : 0
       if (quietMs === 0) return plain === null ? null : withReleases(plain, context.releases)
       if (answer === null) return { ...emptyRope, quietMs }
-      const told = encodeResponse(api, version, correlationId, { ...answer, throttleTimeMs: quietMs })
+      const told = encodeOrFail(api, version, correlationId, { ...answer, throttleTimeMs: quietMs })
       return { ...withReleases(told, context.releases), quietMs }
     }
     try {
@@ -211,7 +211,12 @@ export class Broker implements AsyncDisposable {
       if (isOurs) this.#deps.onFault(error, { api: api.name, version, clientId: header.clientId })
       const answer = handler.failed(body, isOurs ? 'UNKNOWN_SERVER_ERROR' : 'REQUEST_TIMED_OUT', context)
       if (answer === null) throw new ProtocolError(`${api.name} failed, and no response can be sent`)
-      return encode(answer)
+      try {
+        return encode(answer)
+      } catch (again) {
+        for (const release of context.releases) release()
+        throw isFatal(again) ? again : new ProtocolError(`${api.name} failed: ${asError(again).message}`)
+      }
     }
   }
 
@@ -286,6 +291,20 @@ async function meet(
   if (answer === null)
     throw new ProtocolError(`the response to ${handler.api.name} cannot carry the error ${met.error}`)
   return answer
+}
+
+/** Encoding changes no state, so a value that violates the encoder's invariants need not stop the node. */
+function encodeOrFail(
+  api: Api,
+  version: number,
+  correlationId: number,
+  body: NonNullable<HandlerResponse<Api>>,
+): SentRope {
+  try {
+    return encodeResponse(api, version, correlationId, body)
+  } catch (cause) {
+    throw isFatal(cause) ? new Error(`the response cannot be encoded: ${cause}`, { cause }) : cause
+  }
 }
 
 function withReleases(answer: SentRope, releases: readonly (() => void)[]): ResponseFrame {

@@ -188,6 +188,13 @@ describeBothWays('the machine’s disk', calls => {
     assert.equal(spaceOf('/data', { ...untold, type: 0xef53, bsize: 65_536 } as typeof stats).freeBytes, 16 << 20)
   })
 
+  it('reports sizes that can be encoded, even for the 8 EiB of Amazon EFS', () => {
+    const stats = { type: 0x6969, bsize: 1 << 20, frsize: 1 << 20, blocks: 2 ** 43, bfree: 0, files: 0, ffree: 0 }
+    const { totalBytes, freeBytes } = spaceOf('/data', { ...stats, bavail: 2 ** 43 - 5 })
+    assert.deepEqual([totalBytes, freeBytes], [Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER])
+    assert.equal(spaceOf('/data', { ...stats, bavail: -5 }).freeBytes, 0)
+  })
+
   it('does without the sync of folders where there is none, and says so once', {
     skip: process.platform !== 'linux' && 'needs /proc, whose folders cannot be synced',
   }, async () => {

@@ -433,7 +433,9 @@ export function spaceOf(path: string, stats: fs.StatsFs): DiskSpace {
   const { type, bsize, blocks, bavail } = stats
   const { frsize } = stats as { readonly frsize?: number }
   const blockBytes = frsize || (type === fuseType ? Math.min(bsize, 4096) : bsize)
-  return { path, totalBytes: blocks * blockBytes, freeBytes: bavail * blockBytes }
+  // Elastic file systems report 8 EiB, which is beyond the exact integers that responses can hold.
+  const bytesOf = (count: number) => Math.min(Math.max(count * blockBytes, 0), Number.MAX_SAFE_INTEGER)
+  return { path, totalBytes: bytesOf(blocks), freeBytes: bytesOf(bavail) }
 }
 
 function settled(
