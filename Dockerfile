@@ -20,6 +20,6 @@ VOLUME /var/lib/tidelog
 EXPOSE 9092 9091 8080
 # Any other user ID works too.
 USER 1000
-HEALTHCHECK --interval=10s --start-period=5m CMD ["tidelog", "health", "--http", "localhost:8080"]
+HEALTHCHECK --interval=10s --start-period=5m CMD ["tidelog", "health", "--http", "localhost:8080", "--allow-hung-disk"]
 ENTRYPOINT ["tidelog"]
 CMD ["start"]

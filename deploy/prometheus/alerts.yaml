@@ -14,6 +14,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.instance }} is full: producers wait or get errors"
+      - alert: TidelogDiskHung
+        expr: tidelog_disk_hung == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.disk }} disk of {{ $labels.instance }} does not respond"
       - alert: TidelogDiskFillsUp
         expr: tidelog_disk_free_bytes / tidelog_disk_total_bytes < 0.15 and predict_linear(tidelog_disk_free_bytes[6h], 86400) < 0
         for: 15m

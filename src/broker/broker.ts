@@ -294,12 +294,7 @@ async function meet(
 }
 
 /** Encoding changes no state, so a value that violates the encoder's invariants need not stop the node. */
-function encodeOrFail(
-  api: Api,
-  version: number,
-  correlationId: number,
-  body: NonNullable<HandlerResponse<Api>>,
-): SentRope {
+function encodeOrFail(api: Api, version: number, correlationId: number, body: HandlerResponse<Api>): SentRope {
   try {
     return encodeResponse(api, version, correlationId, body)
   } catch (cause) {

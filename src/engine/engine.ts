@@ -33,11 +33,12 @@ import { Node } from '../node/node.ts'
 import { DiskBackedNodeStore } from '../node/node-disk.ts'
 import { recoverReplicas } from '../node/replicas-on-disk.ts'
 import { BrokerConfigStore } from './api/broker-config-store.ts'
+import { within } from './api/deadline.ts'
 import { Features, newGroups } from './api/features.ts'
 import { GroupConfigStore } from './api/group-config-store.ts'
 import { MetadataStore } from './api/metadata-store.ts'
 import { SecurityStore } from './api/security-store.ts'
-import type { Storage } from './api/storage.ts'
+import type { LogDir, Storage } from './api/storage.ts'
 import { withDynamicConfigs } from './dynamic-settings.ts'
 import { ClusterEventReporter } from './health/cluster-health.ts'
 import { JoinBalanceReporter } from './health/join-balance.ts'
@@ -59,6 +60,8 @@ import { bootOf, clusterClockOf, nodeSettingsOf, standaloneConfig } from './star
 import { type EngineFigures, figuresOf } from './stats.ts'
 import { historyOf } from './tiering/restore-history.ts'
 import { TopicAdmin } from './topics.ts'
+
+const spaceMsMax = 1000
 
 export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   readonly nodeId: NodeId
@@ -276,6 +279,14 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     }
   }
 
+  /** Falls back on the last known sizes, because metrics and health reports must not wait for a hung disk. */
+  async logDirs(): Promise<readonly LogDir[]> {
+    const { clock, disk } = this.io
+    const current = this.#store.hungDisks.length > 0 ? null : await within(clock, spaceMsMax, disk.space())
+    const space = current ?? this.#store.spaceMonitor.space
+    return space === null ? [] : [{ path: space.path, totalBytes: space.totalBytes, usableBytes: space.freeBytes }]
+  }
+
   /** Resolves once this incarnation is registered. Rejects if the cluster refuses it permanently. */
   get whenRegistered(): Promise<void> {
     return this.#registered.promise
@@ -289,7 +300,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     const self = { nodeId: this.nodeId, diskId: this.identity.diskId }
     const initialMembership = this.identity.isGuest ? [] : [{ ...self, role: 'voter' as const }]
     const { restored, kept } = await loadRaft(disk, this.#store.raft.splice(0), initialMembership)
-    const raft = new RaftStore(disk, this.#store.journal, kept, {
+    const raft = new RaftStore(this.#store.io.disk, this.#store.journal, kept, {
       untilSaved: task => this.#store.whenRoom(task),
       onFailure: error => this.#fail(error),
     })

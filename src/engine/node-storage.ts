@@ -12,7 +12,6 @@ import type {
   CreateOutcome,
   Election,
   GrowOutcome,
-  LogDir,
   Move,
   Quorum,
   RemoteReplicas,
@@ -150,11 +149,6 @@ export abstract class NodeStorage {
     const outcome = await this.node.propose({ do: 'allocateProducerIds', nodeId: this.nodeId, count })
     if (!outcome.ok) throw new TidelogError('REFUSED', outcome.message)
     return { first: outcome.value, count }
-  }
-
-  async logDirs(): Promise<readonly LogDir[]> {
-    const { path, totalBytes, freeBytes } = await this.io.disk.space()
-    return [{ path, totalBytes, usableBytes: freeBytes }]
   }
 
   sweeping(): Sweeping | null {

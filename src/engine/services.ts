@@ -109,13 +109,12 @@ export class BackgroundServices {
     })
     const waitsForStore = () => this.diskless?.isStalled === true
     const serviceFailures = () => [...(compute.failures ?? []), ...(this.tiering?.deps.lifetime.failures ?? [])]
-    const isDiskFull = () => store.room.isFull
     this.health = new ClusterHealth({
       clock,
       node,
       storage,
       others,
-      isDiskFull,
+      disks: store,
       waitsForStore,
       schemasBytesMax: settings.schemasBytesMax ?? Infinity,
       serviceFailures,

@@ -16,6 +16,7 @@ import type { Rope } from '../base/rope.ts'
 import { type Clock, sleep, type Timer } from '../io/clock.ts'
 import { DiskFullTracker } from './disk-full-tracker.ts'
 import { GroupCommitPolicy } from './group-commit-policy.ts'
+import type { HangDetector } from './hang-detector.ts'
 import type { JournalFile, JournalFiles, JournalSettings } from './journal-files.ts'
 import {
   addEntryChecksum,
@@ -130,6 +131,7 @@ export class Journal {
   readonly #onShort: () => void
   readonly #forwarded: EntryForwarder
   readonly #room: DiskFullTracker
+  readonly #hangs: HangDetector | undefined
   readonly #queue = new JournalQueue()
   readonly #pace: GroupCommitPolicy | null
   /** Ends the current wait for more batches. Null while the journal is not waiting. */
@@ -177,6 +179,7 @@ export class Journal {
     onShort?: () => void
     forwarded?: EntryForwarder
     room?: DiskFullTracker
+    hangs?: HangDetector
   }) {
     this.#clock = options.clock
     this.#files = options.files
@@ -186,6 +189,7 @@ export class Journal {
     this.#onShort = options.onShort ?? (() => {})
     this.#forwarded = options.forwarded ?? { isDue: false, begin: () => [] }
     this.#room = options.room ?? new DiskFullTracker()
+    this.#hangs = options.hangs
     this.#pace =
       options.settings.pace === undefined ? null : new GroupCommitPolicy(options.clock, options.settings.pace)
     this.#file = options.at.file
@@ -369,6 +373,7 @@ export class Journal {
   /** Call only when the group's sync has returned. */
   #endGroup(group: Group): void {
     const { entries, bytes } = group
+    this.#hangs?.end(group, true)
     this.stats.syncMs.record(this.#clock.monotonicMs() - group.beganMs)
     tellWritten(group)
     this.#stalled = false
@@ -528,6 +533,7 @@ export class Journal {
     const { file } = group.file
     group.beganMs = this.#clock.monotonicMs()
     if (group.isEager || this.#settled !== file) return this.#writeThenSync(group)
+    this.#hangs?.begin(group)
     return file.writeSynced(group.chunks, group.position)
   }
 
@@ -547,6 +553,7 @@ export class Journal {
   async #writeAgain(group: Group, firstError: unknown): Promise<boolean> {
     const { file, name } = group.file
     for (let error = firstError, isRenewed = true, closingAttempts = 0; ; ) {
+      this.#hangs?.end(group, false)
       const isPassed = isDiskFull(error) || (!isRenewed && isTransient(error))
       if (!isPassed) throw asFailure(error, `cannot write the journal file ${name}`)
       this.#room.refuse('journal', error)

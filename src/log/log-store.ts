@@ -28,12 +28,14 @@ import {
   takeRow,
   toProgress,
 } from './found-segment.ts'
+import { HangDetector } from './hang-detector.ts'
 import { Journal } from './journal.ts'
 import { JournalBypass, type JournalBypassSettings } from './journal-bypass.ts'
 import { type Identity, type JournalFile, JournalFiles, type JournalSettings, journalFolder } from './journal-files.ts'
 import { type EntryHeader, entryKinds } from './journal-format.ts'
 import { findJournalFiles, type ReplayEnd, replayJournal, settleLastGroup } from './journal-replay.ts'
 import { LogCache } from './log-cache.ts'
+import type { LogStoreHooks } from './log-hooks.ts'
 import type { PartitionFlusher } from './partition-flush.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { topicsFolder } from './paths.ts'
@@ -43,6 +45,7 @@ import { ReadAhead, type ReadAheadSettings } from './read-ahead.ts'
 import { JournalRecoveryBatchCache } from './replay-cache.ts'
 import { dropEntry, factsOf, type ReplicaFacts, replicaEntry } from './replica-facts.ts'
 import { VerifiedRanges } from './verified-ranges.ts'
+import { watchedDisk } from './watched-disk.ts'
 import { decodeOrThrowCorrupt, syncFolder } from './whole-file.ts'
 
 export interface LogStoreSettings {
@@ -59,35 +62,6 @@ export interface LogStoreSettings {
   readonly lentBytesMin?: number
   /** Absent disables read-ahead. */
   readonly readAhead?: ReadAheadSettings | undefined
-}
-
-/** Events of the log store that are reported to the operator. */
-export type LogEvent =
-  | { readonly event: 'recovered'; readonly groups: number; readonly batches: number; readonly torn: boolean }
-  | { readonly event: 'damage'; readonly what: string }
-  /** The flusher is blocked for a reason other than a full disk. */
-  | { readonly event: 'blocked'; readonly why: string }
-  | { readonly event: 'unblocked' }
-  | { readonly event: 'disk full'; readonly why: string; readonly isStart: boolean }
-  | { readonly event: 'disk has room' }
-  | {
-      readonly event: 'little room'
-      readonly freeBytes: number
-      readonly totalBytes: number
-      readonly of: MonitoredDisk
-    }
-
-export interface LogStoreHooks {
-  readonly report: (event: LogEvent) => void
-  /** Stops the process, because the disk can no longer be trusted. */
-  readonly fail: (error: TidelogError) => void
-  /** Saves the metadata so that the journal no longer needs the entries of its Raft log. */
-  readonly saveMetadata: () => Promise<void>
-  /**
-   * The node's current incarnation number, once that is durable in the identity file. 0 before that, or if incarnations
-   * are not counted.
-   */
-  readonly boot?: () => number
 }
 
 export interface LogIo {
@@ -169,6 +143,8 @@ export class LogStore {
   raftMayBeDamaged = false
   readonly #forwarding: JournalForwarding
   readonly spaceMonitor: DiskSpaceMonitor
+  /** Has `journal` only if the journal has its own directory. */
+  readonly #hangs: { readonly data: HangDetector; readonly journal?: HangDetector }
   readonly #partitions = new Set<PartitionLog>()
   readonly #found = new Map<SegmentId, FoundSegment>()
   readonly #replayCache: JournalRecoveryBatchCache
@@ -178,7 +154,12 @@ export class LogStore {
   #wasBlocked = false
   #isRecovered = false
 
-  private constructor(io: LogIo, identity: Identity, settings: LogStoreSettings, hooks: LogStoreHooks) {
+  private constructor(given: LogIo, identity: Identity, settings: LogStoreSettings, hooks: LogStoreHooks) {
+    const detectorOf = (of: MonitoredDisk) =>
+      new HangDetector(given.clock, isHung => hooks.report({ event: isHung ? 'disk hangs' : 'disk responds', of }))
+    const data = detectorOf('data')
+    this.#hangs = given.disk.hasJournalApart === true ? { data, journal: detectorOf('journal') } : { data }
+    const io = { ...given, disk: watchedDisk(given.disk, data, this.#hangs.journal ?? data) }
     this.io = io
     this.settings = settings
     this.hooks = hooks
@@ -340,6 +321,10 @@ export class LogStore {
     return this.flusher.blocked || (this.journal.stalled && this.files.diskFull)
   }
 
+  get hungDisks(): readonly MonitoredDisk[] {
+    return (['data', 'journal'] as const).filter(of => this.#hangs[of]?.isHung)
+  }
+
   /** Calls `waiter` whenever space may have become available. Returns a function that unsubscribes it. */
   onRoom(waiter: () => void): () => void {
     this.#roomWaiters.add(waiter)
@@ -411,6 +396,7 @@ export class LogStore {
     await this.#journal?.close()
     await this.files.close()
     await this.descriptors.close()
+    for (const detector of Object.values(this.#hangs)) detector.stop()
   }
 
   /** Runs a task that a starting node cannot do without, and retries it for as long as the disk is full. */
@@ -486,6 +472,7 @@ export class LogStore {
         this.flusher.freeJournal()
       },
       forwarded: this.#forwarding,
+      hangs: this.#hangs.journal ?? this.#hangs.data,
       room: this.room,
     })
     await this.#journal.open()

@@ -72,7 +72,7 @@ export interface NodeStore extends SegmentStore {
    */
   write(write: number, record: ChainRecord): void
   saveIdentity(identity: IncarnationIdentity): void
-  /** True while the disk is full. Other nodes then send this one no new work if they can avoid it. */
+  /** True while the disk is full or hangs. Other nodes then send this one no new work if they can avoid it. */
   readonly isFull: boolean
   /**
    * The sequence number of the journal's last synced group commit. It never decreases, even across restarts. Absent if

@@ -15,7 +15,8 @@ import { isFatal } from '../engine/api/faults.ts'
 import type { Engine } from '../engine/engine.ts'
 import { metadataAtStart } from '../engine/recovery/metadata-at-start.ts'
 import type { EngineIo } from '../engine/settings.ts'
-import type { LogEvent, LogStoreSettings } from '../log/log-store.ts'
+import type { LogEvent } from '../log/log-hooks.ts'
+import type { LogStoreSettings } from '../log/log-store.ts'
 import { nodeSettings } from '../node/settings.ts'
 import { whileAlive } from '../platform/clock.ts'
 import { version } from '../platform/version.ts'
@@ -254,6 +255,12 @@ function report(log: Logger, event: LogEvent): void {
       )
       break
     }
+    case 'disk hangs':
+      log.error(`the ${event.of} disk hangs: an operation has waited for 10 s; check the volume of --${event.of}-dir`)
+      break
+    case 'disk responds':
+      log.info(`the ${event.of} disk responds again`)
+      break
     case 'disk has room':
       log.info('the disk has free space again: writes resume')
       break

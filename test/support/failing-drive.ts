@@ -2,7 +2,8 @@
  * A drive of its own for a test, with ext4, that can be made to fail every write: a loop device over a file, which the kernel cannot write once
  * it is immutable. Unlike strace that reaches what goes through io_uring. Needs the right to mount.
  */
-import { execFileSync, spawnSync } from 'node:child_process'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -26,6 +27,20 @@ export class FailingDrive implements Disposable {
 
   fail(): void {
     run('chattr', '+i', this.#image)
+  }
+
+  /** Makes every write hang. A shell thaws the drive when its input ends, and so even if this process is killed. */
+  async freeze(): Promise<AsyncDisposable & { thaw(): Promise<void> }> {
+    const script = 'trap "" PIPE; mountpoint -q "$0" && fsfreeze -f "$0" && { echo; read -r _; fsfreeze -u "$0"; }'
+    const shell = spawn('sh', ['-c', script, this.path], { detached: true, stdio: ['pipe', 'pipe', 'inherit'] })
+    const ended = once(shell, 'exit')
+    await Promise.race([once(shell.stdout, 'data'), ended])
+    if (shell.exitCode !== null) throw new Error(`${this.path} cannot be frozen`)
+    const thaw = async () => {
+      shell.stdin.end()
+      await ended
+    }
+    return { thaw, [Symbol.asyncDispose]: thaw }
   }
 
   /** As behind a power loss: what had not reached the drive is gone. */

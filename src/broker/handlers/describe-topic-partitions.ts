@@ -18,6 +18,7 @@ import { accessRules, authorizedOperations } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { partitionDescriber } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
+import { closeIfStale } from '../request/nodes.ts'
 
 type TopicAnswer = DescribeTopicPartitionsResponse['topics'][number]
 
@@ -30,6 +31,7 @@ export const describeTopicPartitions = handler({
   topicsOf: ({ topics }: DescribeTopicPartitionsRequest) => topics,
 
   handle(request: DescribeTopicPartitionsRequest, context): DescribeTopicPartitionsResponse {
+    closeIfStale(context)
     const { topics, cursor } = request
     const all = topics.length === 0
     const isOnAsked = cursor === null || topics.some(({ name }) => name === cursor.topicName)

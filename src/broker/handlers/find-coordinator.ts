@@ -15,7 +15,7 @@ import {
 import { type AccessRule, accessRules } from '../access/api-permissions.ts'
 import type { BrokerDeps, RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
-import { nodeSeenBy } from '../request/nodes.ts'
+import { closeIfStale, nodeSeenBy } from '../request/nodes.ts'
 import { mapPaced } from '../request/paced.ts'
 
 interface Found {
@@ -30,6 +30,7 @@ export const findCoordinator = handler({
   api: apis.findCoordinator,
 
   async handle(request: FindCoordinatorRequest, context): Promise<FindCoordinatorResponse> {
+    closeIfStale(context)
     if (context.version < 4) return find(request.key, request.keyType, context)
     const keys = request.coordinatorKeys
     const found = await mapPaced(context, keys, key => find(key, request.keyType, context))

@@ -21,7 +21,7 @@ import { logTopicCreation } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic, partitionDescriber } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
-import { controllerSeenBy, nodesSeenBy } from '../request/nodes.ts'
+import { closeIfStale, controllerSeenBy, nodesSeenBy } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 import { TopicNameValidator } from '../request/topic-creation.ts'
 
@@ -44,6 +44,8 @@ export const metadata = handler({
     const { topics: asked } = request
     const all = asked === null || (context.version === 0 && asked.length === 0)
     if (!all && context.version < 12 && asked.some(usesId)) return failure(request, 'INVALID_REQUEST', context)
+    // A request for the brokers alone is served, because it shows the client where else to ask.
+    if (all || asked.length > 0) closeIfStale(context)
     const topics = all ? allTopics(request, context) : await askedTopics(asked, request, context)
     return { ...clusterPart(request, context), topics }
   },

@@ -8,6 +8,7 @@ import { hasBrokerRole } from '../../cluster/eligibility.ts'
 import { hostSeen } from '../../cluster/metadata.ts'
 import { addressFor, type SharedListener, sharedBrokerId, sharedListener } from '../../cluster/shared-address.ts'
 import type { ClusterNode, PartitionStore, Storage } from '../../engine/api/storage.ts'
+import { ProtocolError } from '../../wire/protocol-error.ts'
 import { isOfClient, type RequestContext } from './context.ts'
 
 export interface NodeEndpoint {
@@ -57,6 +58,15 @@ export function takesForwarded(storage: Storage, nodeId: NodeId): boolean {
 /** Whether another node leads the partition and accepts forwarded requests. */
 export function hasRemoteLeader(storage: Storage, { leader }: PartitionStore): boolean {
   return leader !== storage.nodeId && takesForwarded(storage, leader)
+}
+
+/**
+ * Call before naming leaders or coordinators. A node with a hung disk cannot apply metadata changes, and loses its lease
+ * at the first one. The connection is then closed, because after an error code clients would ask the same node again.
+ */
+export function closeIfStale({ deps: { storage }, connection }: Asker): void {
+  if (!storage.isLeased && isOfClient(connection) && storage.health.hungDisks.length > 0)
+    throw new ProtocolError('a hung disk has cut off this node from the metadata, so the client should ask another one')
 }
 
 export function nodesSeenBy(asker: Asker): readonly NodeEndpoint[] {

@@ -12,5 +12,6 @@ export function define(program: Command): void {
     .addOption(outputOption())
     .addOption(httpOption())
     .option('--wait <DURATION>', 'wait up to this long for the broker to be ready: 30s', parseDuration)
+    .option('--allow-hung-disk', 'exit with 0 while a disk hangs, which a restart would not cure')
     .action(async flags => (await import('./run.ts')).checkHealth(flags))
 }

@@ -20,7 +20,7 @@ interface Health {
 type Reason = { readonly code: string; readonly message?: string }
 
 export async function checkHealth(
-  flags: BrokerFlags & HttpFlags & OutputFlags & { readonly wait?: number },
+  flags: BrokerFlags & HttpFlags & OutputFlags & { readonly wait?: number; readonly allowHungDisk?: boolean },
 ): Promise<void> {
   const { endpoint, health } = await pollUntil(
     flags.wait ?? 0,
@@ -38,6 +38,7 @@ export async function checkHealth(
     table: () => healthText(health),
   })
   if (health.status === 'ready') return
+  if (flags.allowHungDisk === true && health.reasons.some(({ code }) => code === 'DISK_HUNG')) return
   const why = health.reasons.map(wordsOf).join('; ')
   const todo = flags.wait === undefined ? '; --wait 30s waits for it' : ''
   throw new CliError(exitCodes.unhealthy, `the broker at ${urlOf(endpoint.address)} is not ready: ${why}${todo}`)

@@ -171,6 +171,8 @@ export interface Health {
   addNotes(source: () => readonly ClusterNote[]): void
   /** Warnings that leave the cluster healthy, and that only this node knows of. */
   ownNotes(): readonly ClusterNote[]
+  /** This node's disks that have stopped responding. A journal inside the data directory counts as `data`. */
+  readonly hungDisks: readonly ('data' | 'journal')[]
   /** The corrupt replicas of this node. */
   ownCorruption(): CorruptionReport
   /** True if this node started from a backup and the metadata may still list replicas that the backup lacks. */

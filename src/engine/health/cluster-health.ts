@@ -30,9 +30,10 @@ import { skewTexts } from './clock-skew.ts'
 import { viewCluster } from './cluster-view.ts'
 import { type ReplicasByNode, reportOf } from './corruption-report.ts'
 import { NodeDepartures } from './departures.ts'
+import { type Disks, diskProblems } from './disk-problems.ts'
 import { loggedTopics } from './logged-topics.ts'
 import { sizeNotes } from './metadata-size.ts'
-import { askNodeHealth } from './node-health.ts'
+import { askDownNodes, askNodeHealth } from './node-health.ts'
 import { sharingFindings } from './shared-listeners.ts'
 import { storeUnavailable, storeUnreachable, takeoverFindings } from './stored-topics.ts'
 
@@ -45,7 +46,7 @@ export interface ClusterHealthDeps {
   >
   readonly others: () => RemoteReplicas | null
   readonly schemasBytesMax: number
-  readonly isDiskFull: () => boolean
+  readonly disks: Disks
   readonly waitsForStore: () => boolean
   readonly serviceFailures: () => readonly string[]
   readonly onEvent: (event: BrokerEvent) => void
@@ -140,29 +141,14 @@ export class ClusterHealth implements Health {
   }
 
   ownProblems(): readonly NodeProblem[] {
-    const missing = this.#deps.storage.tiering?.missingObjects() ?? []
-    return [...missing, ...this.#diskProblems(), ...this.#sources.flatMap(source => source())]
+    const { disks, node, storage } = this.#deps
+    const ofDisks = diskProblems(disks, node(), () => storage.topics())
+    const missing = storage.tiering?.missingObjects() ?? []
+    return [...missing, ...ofDisks, ...this.#sources.flatMap(source => source())]
   }
 
-  /**
-   * Reports a full disk. Other nodes take over the full node's partitions where they can, so only the partitions that
-   * it still leads cannot be written.
-   */
-  #diskProblems(): NodeProblem[] {
-    const { isDiskFull, node, storage } = this.#deps
-    if (!isDiskFull()) return []
-    const { nodeId } = node().peer
-    const unnamed = { places: [], total: 0 }
-    const full: NodeProblem = {
-      code: 'DISK_FULL',
-      message: `the disk of node ${nodeId} is full: free some space, or enlarge it`,
-      ...unnamed,
-    }
-    const led = storage
-      .topics()
-      .flatMap(({ partitions }) => partitions.filter(({ leader }) => leader === nodeId)).length
-    const message = `node ${nodeId} leads ${led === 1 ? '1 partition' : `${led} partitions`} on a full disk: producers wait there`
-    return led === 0 ? [full] : [full, { code: 'LEADER_DISK_FULL', message, ...unnamed }]
+  get hungDisks(): Disks['hungDisks'] {
+    return this.#deps.disks.hungDisks
   }
 
   addNotes(source: () => readonly ClusterNote[]): void {
@@ -192,6 +178,7 @@ export class ClusterHealth implements Health {
   async askNodes(): ReturnType<Health['askNodes']> {
     await this.countReplicas()
     const ask = this.#deps.others()?.ask
+    const ofDown = ask === undefined ? [] : askDownNodes(this.#deps.node(), ask)
     const responses = ask === undefined ? [] : [...(await askNodeHealth(this.#deps.node(), ask))]
     const replicas = new Map(responses.map(([nodeId, health]) => [nodeId, health?.corruptReplicas ?? null]))
     const storeProblems = responses.flatMap(([nodeId, health]) =>
@@ -205,7 +192,7 @@ export class ClusterHealth implements Health {
     )
     const failing = responses.flatMap(([nodeId, health]) => servicesFailing(nodeId, health?.serviceFailures ?? []))
     const others = responses.flatMap(([, health]) => (health?.problems ?? []) as readonly NodeProblem[])
-    const nodeProblems = [...others, ...storeProblems, ...waiting, ...restoring, ...failing]
+    const nodeProblems = [...others, ...(await ofDown), ...storeProblems, ...waiting, ...restoring, ...failing]
     const nodeNotes = responses.flatMap(([, health]) => (health?.notes ?? []) as readonly ClusterNote[])
     return { corruption: this.#corruptionWith(replicas), nodeProblems, nodeNotes }
   }

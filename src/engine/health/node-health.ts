@@ -24,6 +24,8 @@ import { type AskNode, nodeApi } from '../api/peer-api.ts'
 import type { CorruptReplica } from '../api/services.ts'
 
 const responseMsMax = 3000
+/** Shorter, because a node that is down often does not respond, and the report is needed most then. */
+const downResponseMsMax = 500
 
 const place = struct({ topic: string, text: string })
 const problem = struct({ code: string, message: string, places: array(place), total: int32 })
@@ -72,6 +74,16 @@ export async function askNodeHealth(node: Node, ask: AskNode): Promise<ReadonlyM
     return [nodeId, response?.errorCode === 0 ? response : null] as const
   })
   return new Map(await Promise.all(responses))
+}
+
+/** A node whose disk hangs counts as down, but stays connected and can name the cause. Its other findings are stale. */
+export async function askDownNodes({ connectedPeers, metadata }: Node, ask: AskNode): Promise<NodeProblem[]> {
+  const responses = connectedPeers.map(async ({ nodeId }) => {
+    const known = metadata.nodes.get(nodeId)
+    if (known?.isUp !== false || known.featureLevel < repairs) return []
+    return (await ask(nodeId, nodeHealthApi, {}, downResponseMsMax))?.problems ?? []
+  })
+  return (await Promise.all(responses)).flat().filter(({ code }) => code === 'DISK_HUNG') as NodeProblem[]
 }
 
 /** Skips nodes that are down or not connected, which health reports anyway, and nodes of an earlier release. */

@@ -135,13 +135,18 @@ class HttpReadService {
     }
   }
 
-  async #metricsFor({ headers }: IncomingMessage): Promise<EncodedResponse> {
-    const isGzipped = acceptsGzip(headers['accept-encoding'])
+  async #metricsFor(request: IncomingMessage): Promise<EncodedResponse> {
+    const isGzipped = this.#mayGzip(request)
     return new EncodedResponse(
       this.#metrics.contentType,
       await this.#metrics.as(isGzipped ? 'gzip' : 'text'),
       isGzipped,
     )
+  }
+
+  /** Compression runs in the thread pool, all of whose threads may be waiting for a hung disk. */
+  #mayGzip({ headers }: IncomingMessage): boolean {
+    return acceptsGzip(headers['accept-encoding']) && this.#options.subject.engine().health.hungDisks.length === 0
   }
 
   async #metricsOfTenant(tenant: string, seen: CallerView): Promise<EncodedResponse> {
@@ -157,7 +162,8 @@ class HttpReadService {
     more: OutgoingHttpHeaders = {},
   ): Promise<void> {
     const given = result instanceof EncodedResponse ? result : JSON.stringify(result)
-    const { contentType, bytes, isGzipped } = typeof given === 'string' ? await packedFor(response.req, given) : given
+    const { contentType, bytes, isGzipped } =
+      typeof given === 'string' ? await packed(given, () => this.#mayGzip(response.req)) : given
     this.#options.pace.charge(costOf(given))
     const headers = {
       ...more,
@@ -266,9 +272,9 @@ const packedBytesMin = 2_048
  * Encodes a JSON response body, with gzip if it is long and the client accepts that. It ends with a newline, for people
  * at a terminal.
  */
-async function packedFor({ headers }: IncomingMessage, json: string) {
+async function packed(json: string, mayGzip: () => boolean) {
   const text = `${json}\n`
-  const isGzipped = text.length >= packedBytesMin && acceptsGzip(headers['accept-encoding'])
+  const isGzipped = text.length >= packedBytesMin && mayGzip()
   return { contentType: jsonType, bytes: isGzipped ? await gzipText(text) : text, isGzipped }
 }
 

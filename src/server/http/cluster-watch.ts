@@ -7,6 +7,7 @@ import { servicesFailing } from '../../engine/api/cluster-findings.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { type ClusterView, viewCluster, whyNotCaughtUp } from '../../engine/health/cluster-view.ts'
 import { corruptionProblems } from '../../engine/health/corruption-report.ts'
+import { doOthersServe, hungText } from '../../engine/health/disk-problems.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { NodeReadiness } from './health.ts'
 
@@ -37,5 +38,11 @@ export function watchCluster(health: NodeReadiness, engine: Engine, clock: Clock
         ]
       : view().problems,
   )
+  health.watchDisks(() => {
+    const hung = engine.health.hungDisks.map(
+      disk => ({ code: 'DISK_HUNG', message: hungText(disk, engine.nodeId) }) as const,
+    )
+    return { hung, isReplaced: hung.length > 0 && (!engine.isLeased || doOthersServe(engine.node)) }
+  })
   health.watchReplicas(() => (isStandalone() ? [] : whyNotCaughtUp(view(), engine.nodeId)))
 }

@@ -26,6 +26,12 @@ interface StoreHealth {
   readonly warning: string | null
 }
 
+interface DiskHealth {
+  readonly hung: readonly Reason[]
+  /** Whether clients should go to other nodes. Otherwise a hung disk is only a warning. */
+  readonly isReplaced: boolean
+}
+
 const recovering: Reason = { code: 'RECOVERING', message: 'the node is recovering its data from disk' }
 const stopping: Reason = { code: 'STOPPING', message: 'the node is shutting down, and finishes in-flight requests' }
 
@@ -41,6 +47,7 @@ export class NodeReadiness {
   #cluster: () => readonly ClusterProblem[] = () => []
   #replicas: () => readonly ClusterProblem[] = () => []
   #queues: () => readonly Reason[] = () => []
+  #disks: () => DiskHealth = () => ({ hung: [], isReplaced: false })
   #store: () => StoreHealth | null = () => null
 
   /** Why the node is not ready. Empty if it is ready. */
@@ -83,6 +90,10 @@ export class NodeReadiness {
     this.#store = store
   }
 
+  watchDisks(disks: () => DiskHealth): void {
+    this.#disks = disks
+  }
+
   /**
    * The response of `/readyz`. A node without a quorum can do little for clients, so it is not ready, although its
    * listeners stay open. Other cluster problems are not specific to this node, and are only warnings.
@@ -93,13 +104,15 @@ export class NodeReadiness {
     readonly warnings?: readonly Reason[]
   } {
     if (!this.isReady) return { status: 'not ready', reasons: this.reasons }
-    // Take the object store's state from `#store`, not from the cluster problems. A standalone node does not report it
-    // there, and a cluster node's list may be a second old.
-    const problems = this.#cluster().filter(({ code }) => code !== 'STORE_STOPPED')
+    // The state of the object store and the disks does not come from the cluster problems. A standalone node does not
+    // report it there, and a cluster node's list may be a second old.
+    const problems = this.#cluster().filter(({ code }) => code !== 'STORE_STOPPED' && code !== 'DISK_HUNG')
+    const { hung, isReplaced } = this.#disks()
     const { problem: stopped = null, warning = null } = this.#store() ?? {}
     const ofStore: Reason[] = stopped === null ? [] : [{ code: 'STORE_STOPPED', message: stopped }]
-    const reasons = [...ofStore, ...problems.filter(({ code }) => code === 'NO_QUORUM')]
+    const reasons = [...(isReplaced ? hung : []), ...ofStore, ...problems.filter(({ code }) => code === 'NO_QUORUM')]
     const warnings: Reason[] = [
+      ...(isReplaced ? [] : hung),
       ...this.#warnings,
       ...problems.filter(({ code }) => code !== 'NO_QUORUM'),
       ...this.#ofSettings,
@@ -116,7 +129,7 @@ export class NodeReadiness {
    */
   replicasVerdict(): ReturnType<NodeReadiness['verdict']> {
     const verdict = this.verdict()
-    const reasons = verdict.status === 'ready' ? this.#replicas() : []
+    const reasons = verdict.status === 'ready' ? [...this.#disks().hung, ...this.#replicas()] : []
     return reasons.length === 0 ? verdict : { status: 'not ready', reasons }
   }
 

@@ -297,6 +297,17 @@ export const nodeMetrics: readonly Metric[] = [
     tell: ({ figures }) => Number(figures.isDiskFull),
   },
   {
+    name: 'tidelog_disk_hung',
+    type: 'gauge',
+    help: '1 while a disk has not responded for 10 s or more. The disk is data, or journal for that of --journal-dir.',
+    labels: ['disk'],
+    tell: ({ subject }) =>
+      (['data', 'journal'] as const).map(disk => ({
+        labels: { disk },
+        value: Number(subject.engine().health.hungDisks.includes(disk)),
+      })),
+  },
+  {
     name: 'tidelog_stored_bytes',
     type: 'gauge',
     help: 'Bytes of the segments of all topics on this node’s disk.',

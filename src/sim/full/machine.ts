@@ -119,6 +119,8 @@ export class Machine {
   /** Of the current `#incarnation`, once its engine is open. */
   #node: BrokerNode | null = null
   #incarnations = 0
+  /** The operations that wait for a hung disk. Null while the disk works. */
+  #hungOperations: (() => void)[] | null = null
 
   constructor(deps: MachineDeps) {
     this.nodeId = deps.nodeId
@@ -214,6 +216,17 @@ export class Machine {
       } else if (this.mayBeRefused) this.refusal = String(error)
       else onBroken('no start', `node ${this.nodeId}: ${formatError(error)}`)
     })
+  }
+
+  /** Makes the disk complete no operation, until the returned function is called. */
+  hangDisk(): () => void {
+    const operations: (() => void)[] = []
+    this.#hungOperations = operations
+    this.#deps.scheduler.note('has a hung disk', `node ${this.nodeId}`, 0, 0)
+    return () => {
+      this.#hungOperations = null
+      for (const operation of operations) this.#deps.scheduler.after(0, operation)
+    }
   }
 
   /** Simulates SIGKILL: completed writes survive. */
@@ -385,11 +398,13 @@ export class Machine {
         const isSync = kind === 'sync' || kind === 'writeSynced' || kind === 'syncDirectory'
         const draw = latency.float()
         const ms = isSync ? (latency.chance(0.02) ? 30 * draw : 0.1 + 2 * draw) : 0.01 + 0.3 * draw
-        scheduler.after(ms * this.#deps.slowness * this.slowness, () => {
+        const complete = () => {
           if (!isAlive()) return
+          if (this.#hungOperations !== null) return void this.#hungOperations.push(complete)
           scheduler.note(kind, `node ${this.nodeId} ${path}`, position, bytes)
           task()
-        })
+        }
+        scheduler.after(ms * this.#deps.slowness * this.slowness, complete)
       },
     }
   }

@@ -7,6 +7,7 @@ import { balanceScenarios } from './balance.ts'
 import { busyMetadata } from './busy-metadata.ts'
 import { disklessScenarios } from './diskless.ts'
 import { forwardingScenarios } from './forwarding.ts'
+import { hungDisks } from './hung-disks.ts'
 import { idlePartitions } from './idle-partitions.ts'
 import { joinScenarios } from './joins.ts'
 import { leavingScenarios } from './leaving.ts'
@@ -135,6 +136,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...linkScenarios,
   ...schemaScenarios,
   truncatedFiles,
+  hungDisks,
 ]
 
 /** Injects a fault a random number of times, with a pause before each. */

@@ -1,0 +1,33 @@
+/** What the log store reports to its owner, and asks of it. */
+import type { TidelogError } from '../base/errors.ts'
+import type { MonitoredDisk } from './disk-space-monitor.ts'
+
+/** Events of the log store that are reported to the operator. */
+export type LogEvent =
+  | { readonly event: 'recovered'; readonly groups: number; readonly batches: number; readonly torn: boolean }
+  | { readonly event: 'damage'; readonly what: string }
+  /** The flusher is blocked for a reason other than a full disk. */
+  | { readonly event: 'blocked'; readonly why: string }
+  | { readonly event: 'unblocked' }
+  | { readonly event: 'disk full'; readonly why: string; readonly isStart: boolean }
+  | { readonly event: 'disk has room' }
+  | { readonly event: 'disk hangs' | 'disk responds'; readonly of: MonitoredDisk }
+  | {
+      readonly event: 'little room'
+      readonly freeBytes: number
+      readonly totalBytes: number
+      readonly of: MonitoredDisk
+    }
+
+export interface LogStoreHooks {
+  readonly report: (event: LogEvent) => void
+  /** Stops the process, because the disk can no longer be trusted. */
+  readonly fail: (error: TidelogError) => void
+  /** Saves the metadata so that the journal no longer needs the entries of its Raft log. */
+  readonly saveMetadata: () => Promise<void>
+  /**
+   * The node's current incarnation number, once that is durable in the identity file. 0 before that, or if incarnations
+   * are not counted.
+   */
+  readonly boot?: () => number
+}
