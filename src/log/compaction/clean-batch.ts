@@ -249,7 +249,9 @@ function siftRecords(header: BatchHeader, { bytes, from, to }: Records, rules: C
  * Re-encodes the kept records with timestamp deltas relative to the delete horizon, which becomes the batch's base
  * timestamp.
  */
-function rebased(header: BatchHeader, bytes: Buffer, stretches: readonly number[], horizonMs: number): Kept {
+function rebased(header: BatchHeader, bytes: Buffer, stretches: readonly number[], dueMs: number): Kept {
+  // `delete.retention.ms` may have no limit, and the deltas must stay exact.
+  const horizonMs = Math.min(dueMs, 2 ** 52)
   const to = new WireWriter((stretches.at(-1) as number) - (stretches[0] as number))
   let count = 0
   let maxTimestamp = noTimestamp

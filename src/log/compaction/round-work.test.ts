@@ -97,6 +97,7 @@ function batchesIn(bytes: Buffer): WholeBatch[] {
 
 interface Round {
   readonly nowMs?: number
+  readonly deleteRetentionMs?: number
   readonly from?: number
   readonly keysMax?: number
   readonly aborted?: readonly AbortedTransaction[]
@@ -118,7 +119,7 @@ function compact(batches: readonly WholeBatch[], round: Round = {}, segmentSize 
       secret: Buffer.alloc(8, 7),
       dirtyFrom: from as Offset,
       nowMs,
-      deleteRetentionMs,
+      deleteRetentionMs: round.deleteRetentionMs ?? deleteRetentionMs,
       aborted,
       abortedInDirty: aborted,
       producers: round.producers ?? [],
@@ -272,6 +273,12 @@ test('records of an aborted transaction go, and hide nothing; its marker follows
   const fourth = compact(third.left, { nowMs: 1000 + deleteRetentionMs })
   assert.equal(markers(fourth.left), 0)
   assertSound(before, fourth.left)
+})
+
+test('a tombstone stays, and its batch keeps its timestamps, if delete.retention.ms has no limit', () => {
+  const before = logOf([{ entries: [...b1, { key: 'a', value: null }] }])
+  const round = { nowMs: 1_700_000_000_000, deleteRetentionMs: Number.MAX_SAFE_INTEGER }
+  assert.deepEqual(recordsOf(compact(compact(before, round).left, round).left), recordsOf(before))
 })
 
 test('the marker of a commit stays as long as records of the transaction do', () => {
