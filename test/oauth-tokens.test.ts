@@ -84,6 +84,28 @@ describe('client credentials', () => {
     assert.equal(await tokenOf(clientAt(provider.url)), 'opaque')
   })
 
+  const badClient = [401, { error: 'invalid_client' }] as const
+  const badScope = [400, { error: 'invalid_scope', error_description: 'kafak' }] as const
+  for (const [cause, inHeader, inBody, message] of [
+    ['a scope, after a refused header', badClient, badScope, /token: status 400, invalid_scope, kafak$/],
+    ['a scope, before a refused body', badScope, badClient, /token: status 400, invalid_scope, kafak$/],
+    ['a scope, with status 200', [200, badScope[1]], badClient, /token: status 200, invalid_scope, kafak$/],
+    [
+      'either of two',
+      badClient,
+      [400, { error: 'invalid_request' }],
+      /header: .*invalid_client; .*body: .*invalid_request/,
+    ],
+    ['the first of two', badClient, [403, {}], /header: .*invalid_client; .*body: status 403/],
+    ['an echo of the secret', badClient, [400, { error: encodeURIComponent(secret) }], /body: status 400, …/],
+  ] as const)
+    it(`are refused with the cause: ${cause}`, async () => {
+      using provider = await tokenEndpoint((): readonly [number, unknown] =>
+        provider.requests.at(-1)?.authorization === undefined ? inBody : inHeader,
+      )
+      await assert.rejects(tokenOf(clientAt(provider.url)), message)
+    })
+
   it('go only to a provider with a trusted certificate', async () => {
     await using dir = await tempDir()
     const authority = await TestAuthority.make(dir.path)

@@ -17,41 +17,70 @@ export interface ClientCredentials {
   readonly tls: ConnectionOptions
 }
 
+interface Response {
+  readonly status: number
+  readonly text: string
+}
+
 const outputCharsMax = 1 << 18
 const attemptsMax = 3
 const retryMs = 200
 const refusals = [400, 401]
+/** Errors that have nothing to do with the secret. Providers use all the others for a wrong secret too. */
+const otherCauses: readonly unknown[] = [
+  'invalid_scope',
+  'invalid_target',
+  'invalid_resource',
+  'unsupported_grant_type',
+]
 
 /** The client credentials grant. A redirect is not followed, because it would pass the secret on. */
 export async function requestToken(client: ClientCredentials, timeoutMs: number): Promise<string> {
   const signal = AbortSignal.timeout(timeoutMs)
   for (let attempts = 1; ; await sleep(retryMs * attempts++)) {
-    const { status, text } = await postEitherWay(client, signal).catch((error: Error) => {
+    const [last, inHeader] = await postEitherWay(client, signal).catch((error: Error): [Response] => {
       if (signal.aborted) throw new Error(`it did not respond within ${timeoutMs} ms`)
       const hint = /SELF_SIGNED|UNABLE_TO/.test(String((error as { code?: string }).code))
         ? '; set https.ca.location'
         : ''
-      return { status: 0, text: `${error.message || systemCode(error)}${hint}` }
+      return [{ status: 0, text: `${error.message || systemCode(error)}${hint}` }]
     })
-    if (status === 200) return text
+    const { status, text } = last
+    const { error, access_token: token } = fieldsOf(text)
+    if (status === 200 && (token || !error)) return text
     if (attempts < attemptsMax && (status === 0 || status === 429 || status >= 500)) continue
     if (status === 0) throw new Error(text)
-    const { error, error_description: description } = fieldsOf(text)
-    const said = [`status ${status}`, error, description].filter(one => typeof one === 'string').join(', ')
-    const mayNeedEncoding = refusals.includes(status) && !client.isEncoded && /[^\w.~-]/.test(client.id + client.secret)
-    const hint = mayNeedEncoding ? '; the provider may need sasl.oauthbearer.header.urlencode=true' : ''
-    throw new Error(excerptOf(said.replaceAll(client.secret, '…')) + hint)
+    const [first, second] = [inHeader ?? last, last].map(one => refusalText(one, client.secret))
+    if (inHeader === undefined) throw new Error(second)
+    const said = first === second ? first : `with the secret in the header: ${first}; in the body: ${second}`
+    const mayNeedEncoding = !client.isEncoded && /[^\w.~-]/.test(client.id + client.secret)
+    throw new Error(said + (mayNeedEncoding ? '; the provider may need sasl.oauthbearer.header.urlencode=true' : ''))
   }
 }
 
-/** The standard place for the secret is the header, but some providers accept it only in the body. */
-async function postEitherWay(client: ClientCredentials, signal: AbortSignal) {
+/**
+ * The standard place for the secret is the header, but some providers accept it only in the body. The refusal of the
+ * header is returned too if it may name the cause.
+ */
+async function postEitherWay(
+  client: ClientCredentials,
+  signal: AbortSignal,
+): Promise<[last: Response, inHeader?: Response]> {
   const { id, secret, isEncoded } = client
+  const hasOtherCause = ({ text }: Response) => otherCauses.includes(fieldsOf(text)['error'])
   const first = await post(client, [id, secret].map(isEncoded ? encodeURIComponent : String).join(':'), signal)
-  if (!refusals.includes(first.status)) return first
+  if (!refusals.includes(first.status) || hasOtherCause(first)) return [first]
   const parameters = { ...client.parameters, client_id: id, client_secret: secret }
   const second = await post({ ...client, parameters }, null, signal)
-  return refusals.includes(second.status) ? first : second
+  return hasOtherCause(second) ? [second] : [second, first]
+}
+
+/** A provider may repeat the secret in the form in which it was sent. */
+function refusalText({ status, text }: Response, secret: string): string {
+  const { error, error_description: description } = fieldsOf(text)
+  const said = [`status ${status}`, error, description].filter(one => typeof one === 'string').join(', ')
+  const forms = [new URLSearchParams({ '': secret }).toString().slice(1), encodeURIComponent(secret), secret]
+  return excerptOf(forms.reduce((rest, form) => rest.replaceAll(form, '…'), said))
 }
 
 async function post({ url, parameters, tls }: ClientCredentials, auth: string | null, signal: AbortSignal) {
