@@ -106,6 +106,7 @@ it("imports from a registry that throttles and cuts lists, and does not take a p
     const [, , area, subject, , version] = pathname.split('/')
     const send = (status: number, body: unknown) => void response.writeHead(status).end(JSON.stringify(body))
     if (++count % 100 === 0) send(429, {})
+    else if (area === 'config' && subject === undefined) send(200, { compatibilityLevel: 'BACKWARD' })
     else if (area === 'config') send(404, { error_code: 40408 })
     else if (subject === undefined) send(200, subjects.slice(Number(searchParams.get('offset'))).slice(0, 100))
     else if (version !== undefined)

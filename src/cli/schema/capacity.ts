@@ -8,7 +8,7 @@ import type { Capacity } from '../../services/registry/operations.ts'
 import { schemaIn } from '../../services/registry/request.ts'
 import { askRegistry } from '../client/registry.ts'
 import { CliError } from '../terminal/failure.ts'
-import type { SourceVersion } from './source-registry.ts'
+import type { SourceVersion } from './source-contents.ts'
 
 const versionsPerRequest = 1000
 const mib = 1 << 20

@@ -3,6 +3,7 @@
  * skipped, so the command keeps no state and can be repeated.
  */
 import { exitCodes } from '../../base/errors.ts'
+import type { Address } from '../../platform/sockets/address.ts'
 import { RegistryError } from '../../services/registry/errors.ts'
 import { hasContent, schemaIn } from '../../services/registry/request.ts'
 import { withCluster } from '../client/connection.ts'
@@ -12,7 +13,8 @@ import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, note, printable, show } from '../terminal/output.ts'
 import { requireCapacity } from './capacity.ts'
 import { readText } from './files.ts'
-import { SourceRegistry, type SourceVersion } from './source-registry.ts'
+import { levelNameOf, nameOf, readContents, type SourceContents, type SourceVersion } from './source-contents.ts'
+import { SourceRegistry } from './source-registry.ts'
 
 interface ImportFlags extends BrokerFlags, OutputFlags {
   readonly from: string
@@ -20,12 +22,11 @@ interface ImportFlags extends BrokerFlags, OutputFlags {
   readonly reuseDeletedIds?: boolean
 }
 
-const nameOf = ({ subject, version }: Pick<SourceVersion, 'subject' | 'version'>) => `version ${version} of ${subject}`
-
 export async function importSchemas(flags: ImportFlags): Promise<void> {
   const source = new SourceRegistry(flags.from, flags.fromCredentials && (await readText(flags.fromCredentials)).trim())
   await withCluster(flags.brokers, async ({ addresses }) => {
-    const { versions, levels } = await source.read()
+    const contents = await readContents(source)
+    const { versions, levels, gaps } = contents
     await requireCapacity(addresses, versions)
     await askRegistry(addresses, 'reserve', { highestId: versions.reduce((max, { id }) => Math.max(max, id), 0) })
     /** The number that each version of the source has here. */
@@ -33,12 +34,16 @@ export async function importSchemas(flags: ImportFlags): Promise<void> {
     const added: SourceVersion[] = []
     const refused = new Set<string>()
     let unchanged = 0
+    const refuse = (what: string, why: string) => {
+      refused.add(what)
+      note(printable(`${what} was not imported: ${why}`))
+    }
+    for (const [what, why] of gaps) refuse(what, why)
     /** A refusal concerns one item. Any other failure would meet the rest too, and ends the command. */
     const attempt = (what: string, copy: () => Promise<unknown>) =>
       copy().catch(error => {
         if (!(error instanceof RegistryError) && error.exitCode !== exitCodes.runtime) throw error
-        refused.add(what)
-        note(printable(`${what} was not imported: ${error.message}`))
+        refuse(what, error.message)
       })
     for (const one of referencesFirst(versions)) {
       const { subject, isDeleted, metadata, ...fields } = one
@@ -68,11 +73,8 @@ export async function importSchemas(flags: ImportFlags): Promise<void> {
         return added.push(one)
       })
     }
-    for (const [subject, compatibility] of levels) {
-      await attempt(`the compatibility level of ${subject || 'the registry'}`, () =>
-        askRegistry(addresses, subject === '' ? 'PUT /config' : 'PUT /config/:subject', { subject }, { compatibility }),
-      )
-    }
+    for (const subject of levels.keys())
+      await attempt(levelNameOf(subject), () => copyLevel(addresses, subject, contents))
     const subjects = [...new Set(added.map(({ subject }) => subject))].sort()
     const schemas = new Set(added.map(({ id }) => id)).size
     const before = unchanged === 0 ? '' : `; ${counted(unchanged, 'version')} imported earlier`
@@ -88,6 +90,27 @@ export async function importSchemas(flags: ImportFlags): Promise<void> {
       `the import is incomplete, with ${counted(refused.size, 'refusal')}; keep clients on the other registry, and see 'Import another registry' in docs/schemas.md`,
     )
   })
+}
+
+async function copyLevel(addresses: readonly Address[], subject: string, { levels, isApicurio }: SourceContents) {
+  const [compatibility, inherited] = [levels.get(subject), levels.get('')]
+  if (compatibility !== null)
+    return askRegistry(
+      addresses,
+      subject === '' ? 'PUT /config' : 'PUT /config/:subject',
+      { subject },
+      { compatibility },
+    )
+  const parameters = { subject, defaultToGlobal: 'true' }
+  const { compatibilityLevel: own } = await askRegistry<{ compatibilityLevel: string }>(
+    addresses,
+    'GET /config/:subject',
+    parameters,
+  )
+  if (inherited === undefined || own === inherited) return
+  // Imports of release 0.5.0 and earlier set this level. Any other may be an operator's choice.
+  if (isApicurio && own === 'NONE') return askRegistry(addresses, 'DELETE /config/:subject', { subject })
+  return note(printable(`${subject} keeps its level ${own} here, and has ${inherited} at the source`))
 }
 
 function referencesFirst(versions: readonly SourceVersion[]): SourceVersion[] {
