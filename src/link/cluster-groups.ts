@@ -15,8 +15,8 @@ interface GroupOffset {
 export interface ClusterGroup {
   readonly groupId: string
   readonly isShare: boolean
-  /** Whether it has members. */
-  readonly isActive: boolean
+  /** Whether it has members. Null if that is unknown, which is a problem. */
+  readonly isActive: boolean | null
   readonly offsets: readonly GroupOffset[]
 }
 
@@ -25,7 +25,7 @@ type Listed = Omit<ClusterGroup, 'offsets'>
 type Found = readonly GroupOffset[] | string
 
 export const groupsAtOnce = 100
-const withoutMembers: ReadonlySet<string> = new Set(['', 'Empty', 'Dead'])
+const isActiveIn = (state: string) => (state === '' ? null : state !== 'Empty' && state !== 'Dead')
 
 /** Asks the brokers of the cluster's latest metadata. With `problems`, groups may be missing. */
 export async function readGroups(
@@ -34,7 +34,8 @@ export async function readGroups(
   hasTopic: (name: string) => boolean,
 ): Promise<{ groups: ClusterGroup[]; problems: string[] }> {
   const groups: ClusterGroup[] = []
-  const problems: string[] = []
+  // No broker lists the groups of a partition without a leader, and none reports an error.
+  const problems = cluster.lacksCoordinator ? [`some groups of ${cluster.name} have no coordinator`] : []
   // A broker lists the groups that it coordinates.
   const readAt = async (nodeId: number) => {
     const response = await cluster.ask(nodeId, apis.listGroups, {})
@@ -42,26 +43,42 @@ export async function readGroups(
       throw new LinkError(`${cluster.name} does not list its groups: ${errorText(response)}`)
     const listed = response.groups.flatMap(({ groupId, groupType, groupState }): Listed[] => {
       const isShare = groupType.toLowerCase() === 'share'
-      return hasGroup(groupId) ? [{ groupId, isShare, isActive: !withoutMembers.has(groupState) }] : []
+      return hasGroup(groupId) ? [{ groupId, isShare, isActive: isActiveIn(groupState) }] : []
     })
     for (const [isShare, ofKind] of Map.groupBy(listed, one => one.isShare)) {
       for (const some of slices(ofKind, groupsAtOnce)) {
         const ids = some.map(({ groupId }) => groupId)
         const found = await (isShare ? startOffsets : committedOffsets)(cluster, nodeId, ids)
+        const wanted: ClusterGroup[] = []
         for (const group of some) {
           const all = found.get(group.groupId) ?? 'it is missing in the response'
           if (typeof all === 'string')
             problems.push(`${cluster.name} does not return the offsets of group ${group.groupId}: ${all}`)
           else {
             const offsets = all.filter(one => one.offset >= 0 && hasTopic(one.topic))
-            if (offsets.length > 0) groups.push({ ...group, offsets })
+            if (offsets.length > 0) wanted.push({ ...group, offsets })
           }
         }
+        groups.push(...(await withStates(cluster, nodeId, wanted, problems)))
       }
     }
   }
   await Promise.all(cluster.nodeIds.map(nodeId => readAt(nodeId).catch(error => problems.push(messageOf(error)))))
   return { groups: groups.sort((a, b) => (a.groupId < b.groupId ? -1 : 1)), problems }
+}
+
+/** Before 2.6, Kafka lists its groups without their states. */
+async function withStates(cluster: RemoteCluster, nodeId: number, all: readonly ClusterGroup[], problems: string[]) {
+  const groups = all.flatMap(({ groupId, isActive }) => (isActive === null ? groupId : []))
+  if (groups.length === 0) return all
+  const response = await cluster.ask(nodeId, apis.describeGroups, { groups })
+  return all.map(group => {
+    const found = response.groups.find(({ groupId }) => groupId === group.groupId) ?? { errorCode: -1, groupState: '' }
+    const isActive = group.isActive ?? (found.errorCode === 0 ? isActiveIn(found.groupState) : null)
+    if (isActive === null)
+      problems.push(`${cluster.name} does not say whether group ${group.groupId} has members: ${errorText(found)}`)
+    return { ...group, isActive }
+  })
 }
 
 async function committedOffsets(

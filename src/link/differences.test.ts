@@ -9,6 +9,7 @@ import { copyOffsetsApi } from '../services/links/messages.ts'
 import { type SourceLog, withoutEpoch } from '../sim/full/links/source.ts'
 import { apis } from '../wire/api-keys.ts'
 import { buildBatch, updateBatchCrc } from '../wire/build-batch.ts'
+import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { batchHeaderBytes, codecOfBatch, readBatchHeader } from '../wire/record-batch.ts'
 import { readRecords } from '../wire/records.ts'
 import { catchUp } from './promotion.ts'
@@ -215,6 +216,7 @@ describe('a compacted source', () => {
   it('has its messages of formats 0 and 1 copied at their offsets, across restarts and in small fetches', async () => {
     await using w = await world()
     const [log] = w.source.create('t', 1, compacted(86_400_000)) as [SourceLog]
+    Object.assign(w.source.defaults, { 'retention.ms': '604800000', 'retention.bytes': '-1' })
     for (const [text, ...records] of oldMessages) {
       log.batches.push(Buffer.from(text, 'base64'))
       log.end = Number.parseInt(records.at(-1) ?? '', 10) + 1
@@ -273,6 +275,7 @@ it("a source's lax default for timestamps comes along", async () => {
     [{ [after]: any, [before]: any, [difference]: any }, [any, undefined]],
     [{ [after]: any, [before]: any, [difference]: '5' }, ['5', '5']],
     [{ [difference]: any }, [any, undefined]],
+    [{}, [any, undefined]],
   ] as const) {
     w.source.defaults = defaults
     await w.copy(log)
@@ -281,6 +284,55 @@ it("a source's lax default for timestamps comes along", async () => {
   await w.promote()
   assert.equal(await w.produce({ baseTimestamp: w.node.time.nowMs() * 1000 }), 0)
   assert.equal(await w.produce({ baseTimestamp: w.node.time.nowMs() * 1e6 }), 'INVALID_TIMESTAMP')
+})
+
+it("Redpanda's inherited values come along, also those that Kafka spells differently", async () => {
+  await using w = await world()
+  const [log] = w.source.create('t') as [SourceLog]
+  const inherited = { 'max.message.bytes': '20971520', 'message.timestamp.type': 'LogAppendTime' }
+  const off = { 'cleanup.policy': 'none', 'delete.retention.ms': '-1', 'segment.ms': '-1' }
+  w.source.defaults = { ...inherited, ...off, 'min.cleanable.dirty.ratio': '0.50' }
+  await w.copy(log)
+  const { configs, settings } = w.topic()
+  assert.partialDeepStrictEqual(Object.fromEntries(configs), inherited)
+  const [deleteRetentionMs, segmentMs] = [1000 * 365 * 86_400_000, Number.MAX_SAFE_INTEGER]
+  assert.partialDeepStrictEqual(settings, { deletesOld: false, deleteRetentionMs, segmentMs })
+  assert.deepEqual([configs.has('min.cleanable.dirty.ratio'), w.reports], [false, []])
+})
+
+describe('a promotion does not overlook a group', () => {
+  it('whose state the source does not list', async () => {
+    await using w = await world()
+    w.source.create('t')
+    w.source.versionsMax.set(apis.listGroups, 3).set(apis.describeGroups, 1)
+    w.source.groups.set('g', { state: 'Stable', offsets: { t: [0] } })
+    const copier = w.copier()
+    await assert.rejects(catchUp(copier, w.waiting), /group g still has members/)
+    w.source.groups.set('g', { state: 'Empty', offsets: { t: [0] } })
+    w.source.groupErrors.set(apis.describeGroups, kafkaErrors.NOT_COORDINATOR)
+    await assert.rejects(catchUp(copier, w.waiting), /whether group g has members: NOT_COORDINATOR/)
+    w.source.groupErrors.clear()
+    assert.equal((await catchUp(copier, w.waiting)).groups.length, 1)
+  })
+
+  it('that has no coordinator', async () => {
+    await using w = await world()
+    for (const name of ['t', '__consumer_offsets']) w.source.create(name)
+    w.source.offline.add('__consumer_offsets')
+    const copier = w.copier()
+    await assert.rejects(catchUp(copier, w.waiting), /some groups of the source have no coordinator/)
+    w.source.offline.clear()
+    await catchUp(copier, w.waiting)
+  })
+
+  it('that is left out, and whose offsets it may not read', async () => {
+    await using w = await world()
+    w.source.create('t')
+    w.source.groups.set('g', { state: 'Stable', offsets: { t: [0] } })
+    w.source.groupErrors.set(apis.offsetFetch, kafkaErrors.GROUP_AUTHORIZATION_FAILED)
+    const copier = w.copier(undefined, () => false)
+    assert.match((await catchUp(copier, w.waiting)).remarks.join(), /may leave out.*group g: GROUP_AUTH/)
+  })
 })
 
 it('a promoted copy is named as stale if its source was used or created again', async () => {

@@ -87,10 +87,11 @@ export class GroupCopier {
   async leftOut(): Promise<string[]> {
     const { source, topics, hasGroup } = this.#deps
     const isLinked = (name: string) => topics.byName.get(name)?.state === 'copying'
-    const { groups } = await readGroups(source, id => !hasGroup(id), isLinked)
-    return groups.map(
+    const { groups, problems } = await readGroups(source, id => !hasGroup(id), isLinked)
+    const known = groups.map(
       one => `group ${one.groupId} reads ${one.offsets[0]?.topic} at the source, but --groups leaves it out`,
     )
+    return [...known, ...problems.map(why => `--groups may leave out a group that reads these topics: ${why}`)]
   }
 
   /** One remark for each group that has read more of a promoted topic at the source than here. */

@@ -57,6 +57,8 @@ export class RemoteCluster {
   readonly name: string
   /** Null until the first connection. */
   clusterId: string | null = null
+  /** Whether a partition of the offsets topic had no leader when all topics were last described. */
+  lacksCoordinator = false
   readonly #options: RemoteClusterOptions
   readonly #idle = new Map<string, Session[]>()
   #brokers = new Map<number, BrokerAddress>()
@@ -79,6 +81,8 @@ export class RemoteCluster {
     const topics = names?.map(name => ({ name })) ?? null
     const metadata = await this.ask(null, apis.metadata, { topics, allowAutoTopicCreation: false }, 12)
     this.#brokers = new Map(metadata.brokers.map(({ nodeId, host, port }) => [nodeId, { host, port }]))
+    const offsets = metadata.topics.find(({ name }) => name === '__consumer_offsets')?.partitions ?? []
+    if (names === null) this.lacksCoordinator = offsets.some(({ leaderId }) => !this.#brokers.has(leaderId))
     return metadata
   }
 

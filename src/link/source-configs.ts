@@ -1,6 +1,6 @@
 /** Chooses the configs of a source's topic that its copy gets. */
 import { configSources } from '../broker/admin/described-configs.ts'
-import { topicDefinition } from '../config/configs.ts'
+import { listItems, topicDefinition } from '../config/configs.ts'
 
 export interface Config {
   readonly name: string
@@ -13,23 +13,45 @@ type Described = readonly { readonly name: string; readonly value: string | null
 const alwaysCopied: ReadonlySet<string> = new Set(['cleanup.policy', 'retention.ms', 'retention.bytes'])
 const timestampLimits = ['message.timestamp.after.max.ms', 'message.timestamp.before.max.ms']
 const unlimited = '9223372036854775807'
+/** How Redpanda turns something off, and the value that does so here. */
+const equivalents: ReadonlyMap<string, string> = new Map([
+  ['cleanup.policy=none', ''],
+  // A thousand years, because a node of release 0.5.0 cannot compact without a limit.
+  ['delete.retention.ms=-1', '31536000000000'],
+  ['segment.ms=-1', unlimited],
+])
 
 const valueIn = (described: Described, name: string) => described.find(one => one.name === name)?.value ?? null
 
+/** The value counts, not only its origin: Redpanda calls all that a topic inherits a default, whoever has set it. */
 export function copiedConfigs(described: Described): Config[] {
-  const configs = new Map<string, string>()
-  for (const { name, value, configSource } of described) {
-    if (value !== null && (configSource !== configSources.default || alwaysCopied.has(name))) configs.set(name, value)
-  }
-  // Before 4.0, Kafka accepts any timestamp by default, and has one config for both limits, which 3.6 falls back on.
-  const ofBoth = valueIn(described, 'message.timestamp.difference.max.ms')
-  for (const name of timestampLimits) {
-    const own = valueIn(described, name)
-    const value = own === null || own === unlimited ? (ofBoth ?? own) : own
-    if (value !== null && (configs.has(name) || value !== topicDefinition(name)?.default)) configs.set(name, value)
-  }
-  return Array.from(configs, ([name, value]) => ({ name, value }))
+  const set = new Set(described.flatMap(one => (one.configSource === configSources.default ? [] : one.name)))
+  return Array.from(valuesInEffect(described), ([name, value]) => ({ name, value })).filter(
+    ({ name, value }) =>
+      set.has(name) || alwaysCopied.has(name) || !isSameValue(value, topicDefinition(name)?.default ?? value),
+  )
 }
+
+/** The configs of a source's topic, as this cluster would state them. */
+export function valuesInEffect(described: Described): Map<string, string> {
+  const values = new Map<string, string>()
+  for (const { name, value } of described)
+    if (value !== null) values.set(name, equivalents.get(`${name}=${value}`) ?? value)
+  // Before 4.0, Kafka accepts any timestamp by default, and has one config for both limits, which 3.6 falls back on.
+  // A Redpanda that has none of the three accepts any timestamp too.
+  const ofBoth = values.get('message.timestamp.difference.max.ms') ?? unlimited
+  for (const name of timestampLimits) if ((values.get(name) ?? unlimited) === unlimited) values.set(name, ofBoth)
+  return values
+}
+
+/** Brokers print lists and fractions in different ways. */
+export const isSameValue = (a: string, b: string): boolean => a === b || normalized(a) === normalized(b)
+
+const normalized = (value: string) =>
+  listItems(value.toLowerCase())
+    .map(item => (Number.isNaN(Number(item)) ? item : Number(item)))
+    .sort()
+    .join()
 
 /** How long the source keeps tombstones and transaction markers. -1 if it does not compact the topic. */
 export function deleteRetentionIn(described: Described): number {

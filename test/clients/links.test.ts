@@ -21,11 +21,16 @@ async function readWithKafkajs(bootstrap: string, count: number): Promise<string
   const kafka = new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.NOTHING })
   const consumer = kafka.consumer({ groupId: 'kafkajs', maxWaitTimeInMs: 100 })
   const values: string[] = []
+  // A consumer that leaves does not retry a commit that has failed.
+  let committed = 0
+  consumer.on(consumer.events.COMMIT_OFFSETS, () => {
+    committed = values.length
+  })
   const over = new AbortController()
   await consumer.subscribe({ topic: 'orders', fromBeginning: true })
   try {
     await runOn(consumer, over.signal, { eachMessage: async ({ message }) => void values.push(String(message.value)) })
-    await eventually(waitMsMax, `${count} records`, () => values.length >= count)
+    await eventually(waitMsMax, `the commit of ${count} records`, () => committed >= count)
   } finally {
     over.abort()
     await leave(consumer)
@@ -147,4 +152,22 @@ it('a promotion warns and refuses before it promotes, as its dry run does, and i
     copier.child.kill('SIGKILL')
     await copier.ended()
   }
+})
+
+it('verify and promote name a value that the copy inherits from this cluster', async () => {
+  await using dir = await tempDir()
+  await using source = await Tidelog.start({ dataDir: join(dir.path, 'source') })
+  await using target = await Tidelog.start({ dataDir: join(dir.path, 'target'), set: { 'message.max.bytes': 5000 } })
+  await new Cli(source.address).text(['topic', 'create', 'scans'])
+  const cli = new Cli(target.address)
+  const link = (...words: string[]) => ['link', ...words, '--from', source.address, '--topics', 'scans']
+  const copier = cli.start(link('copy'))
+  await eventually(waitMsMax, 'the copy', () => copier.stdout.includes('behind')).finally(() => copier.child.kill())
+  await copier.ended()
+  const difference = /scans: max.message.bytes is 1048588 in the source, and 5000 here/
+  assert.match((await cli.run(link('verify', '--timeout', '1s'))).stdout, difference)
+  assert.match((await cli.run(link('promote', '--dry-run'))).stderr, difference)
+  await cli.text(['topic', 'config', 'scans', '--set', 'max.message.bytes=1048588'])
+  await cli.text(link('verify'))
+  assert.partialDeepStrictEqual(await cli.run(link('promote')), { code: 0, stderr: '' })
 })

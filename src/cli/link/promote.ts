@@ -5,6 +5,7 @@ import { lateRecordsIn, staleText } from '../../link/late-records.ts'
 import { catchUp, lateRecords, PromotionError, promote, retrying } from '../../link/promotion.ts'
 import { messageOf } from '../../link/remote-cluster.ts'
 import { describeLinks } from '../../link/target-links.ts'
+import { compareConfigs } from '../../link/verify/configs.ts'
 import { messageCodecs as codecs } from '../../platform/compute/message-codecs.ts'
 import type { LinkStatus } from '../../services/links/messages.ts'
 import { linkSummaryOf } from '../../services/links/summary.ts'
@@ -89,6 +90,14 @@ export async function promoteTopics(flags: PromoteFlags): Promise<void> {
   for (const obstacle of obstacles) report(obstacle)
   if (obstacles.length > 0) throw new CliError(exitCodes.runtime, `${unchanged}; --exclude leaves a topic out`)
 
+  const compared = {
+    topic: chosen.flatMap(({ name, state }) => (state === 'linked' ? name : [])),
+    group: caughtUp.groups.flatMap(({ groupId, isShare }) => (isShare ? groupId : [])),
+  }
+  for (const kind of ['topic', 'group'] as const) {
+    const { findings } = await compareConfigs({ source, target, ignoredConfigs: [] }, kind, compared[kind])
+    for (const { text } of findings) warn(text)
+  }
   const promoted = await finish(chosen)
   for (const topic of chosen) {
     const { length } = caughtUp.groups.filter(({ offsets }) => offsets.some(one => one.topic === topic.name))

@@ -1,11 +1,11 @@
-/** Compares the configs of topics and of share groups. */
+/** Compares the configs that are in effect for topics and share groups, whether they are set or inherited. */
 import { resourceTypes } from '../../broker/admin/config-resources.ts'
-import { listItems, topicDefinition } from '../../config/configs.ts'
+import { topicDefinition } from '../../config/configs.ts'
 import { isLocalConfig } from '../../config/topic-link.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { slices } from '../linked-topics.ts'
 import { errorText, messageOf, type RemoteCluster } from '../remote-cluster.ts'
-import { copiedConfigs } from '../source-configs.ts'
+import { isSameValue, valuesInEffect } from '../source-configs.ts'
 import type { Finding } from './side.ts'
 
 export type Configs = ReadonlyMap<
@@ -22,6 +22,8 @@ export interface Clusters {
 const namesAtOnce = 100
 /** The `configSource` of a config that the resource itself sets. */
 const ownSources = { topic: 1, group: 8 }
+/** These decide which records a topic accepts and keeps, so a source must state them. */
+const essential = ['cleanup.policy', 'retention.ms', 'retention.bytes', 'max.message.bytes', 'message.timestamp.type']
 
 /** `described` has the configs at the source and here, if both are known. */
 export async function compareConfigs(
@@ -45,13 +47,24 @@ export async function compareConfigs(
         continue
       }
       described.set(resource, [a, b])
-      const expected = new Map(ownIn(b).map(({ name }) => [name, a.get(name)?.value]))
-      for (const { name, value } of kind === 'topic' ? copiedConfigs([...a.values()]) : ownIn(a))
-        expected.set(name, value)
-      for (const [name, value = 'not set'] of expected) {
-        const found = b.get(name)?.value ?? 'not set'
-        if (isCompared(name) && normalized(value) !== normalized(found))
-          findings.push({ kind: 'different', text: `${subject}: ${name} is ${value} in the source, and ${found} here` })
+      const ofShares = [...a.values()].filter(({ name }) => name.includes('share.') && b.has(name))
+      const expected =
+        kind === 'topic'
+          ? valuesInEffect([...a.values()])
+          : new Map([...ownIn(a), ...ofShares].map(({ name, value }) => [name, value]))
+      for (const { name } of ownIn(b)) if (!expected.has(name)) expected.set(name, a.get(name)?.value ?? 'not set')
+      for (const name of new Set([...expected.keys(), ...(kind === 'topic' ? essential : [])].filter(isCompared))) {
+        const [value, found = 'not set'] = [expected.get(name), b.get(name)?.value]
+        if (value === undefined)
+          findings.push({
+            kind: 'unknown',
+            text: `${subject}: the source does not describe ${name}, which is ${found} here`,
+          })
+        else if (!isSameValue(value, found))
+          findings.push({
+            kind: 'different',
+            text: `${subject}: ${name} is ${value || 'empty'} in the source, and ${found || 'empty'} here`,
+          })
       }
     }
   }
@@ -76,10 +89,3 @@ async function describe(cluster: RemoteCluster, kind: 'topic' | 'group', names: 
     )
   }
 }
-
-/** Brokers print lists and fractions in different ways. */
-const normalized = (value: string) =>
-  listItems(value.toLowerCase())
-    .map(item => (Number.isNaN(Number(item)) ? item : Number(item)))
-    .sort()
-    .join()

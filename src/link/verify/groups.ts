@@ -4,25 +4,19 @@
  */
 import { readGroups } from '../cluster-groups.ts'
 import { type Clusters, compareConfigs } from './configs.ts'
-import { type Finding, nameOf, type Side } from './side.ts'
+import { type Finding, nameOf } from './side.ts'
 
 export class GroupComparison {
   /** The groups of the source in the latest round. */
   count = 0
   readonly #options: Clusters & { hasGroup(id: string): boolean }
-  readonly #source: Side
   /** Whether each topic is promoted. */
   readonly #topics: ReadonlyMap<string, boolean>
   readonly #seen = new Map<string, { min: number; max: number; agrees: boolean }>()
   #hasAll = false
 
-  constructor(
-    options: Clusters & { hasGroup(id: string): boolean },
-    source: Side,
-    topics: ReadonlyMap<string, boolean>,
-  ) {
+  constructor(options: Clusters & { hasGroup(id: string): boolean }, topics: ReadonlyMap<string, boolean>) {
     this.#options = options
-    this.#source = source
     this.#topics = topics
   }
 
@@ -32,9 +26,6 @@ export class GroupComparison {
     const here = await readGroups(target, hasGroup, name => this.#topics.has(name))
     const there = await readGroups(source, hasGroup, name => this.#topics.has(name))
     const problems = [...here.problems, ...there.problems]
-    // No broker lists the groups of such a partition, and none reports an error.
-    if (this.#source.topics.get('__consumer_offsets')?.partitions.some(({ leaderId }) => leaderId < 0))
-      problems.push('some groups of the source have no coordinator')
     const findings = problems.map((text): Finding => ({ kind: 'unknown', text }))
     if (here.problems.length > 0) return findings
     const copies = new Map(here.groups.map(group => [group.groupId, group]))

@@ -223,7 +223,7 @@ describe('link verify accepts', () => {
     await using s = await scene()
     void s.copier().run()
     await s.node.wait(2000)
-    s.source.create('u')
+    s.source.create('u', 1, s.configs)
     s.source.topics.get('t')?.partitions.push(s.log)
     assert.partialDeepStrictEqual(await s.verify({ hasGroup: () => false }), { findings: '', partitions: 2 })
   })
@@ -326,6 +326,23 @@ describe('link verify finds', () => {
     /^different t: retention.ms is not set/,
   )
   check(
+    'another inherited config',
+    { after: s => Object.assign(s.source.defaults, { 'max.message.bytes': '5' }) },
+    /^different t: max.message.bytes is 5 in the source, and 1048588 here$/,
+  )
+  check(
+    'another inherited config of a share group',
+    {
+      before: s => s.source.groups.set('q', { state: 'Empty', isShare: true, offsets: { t: [0] } }),
+      after: s =>
+        Object.assign(s.source.groupDefaults, {
+          'share.delivery.count.limit': '9',
+          'consumer.session.timeout.ms': '9',
+        }),
+    },
+    /^different group q: share.delivery.count.limit is 9 in the source, and 5 here$/,
+  )
+  check(
     'a missing partition',
     { after: s => s.source.topics.get('t')?.partitions.push(s.log) },
     /^different t: the partition count is 2/,
@@ -340,6 +357,11 @@ describe('link verify finds', () => {
 })
 
 describe('link verify cannot compare', () => {
+  check(
+    'a limit that the source does not describe',
+    { before: s => delete s.source.defaults['max.message.bytes'] },
+    /^unknown t: the source does not describe max.message.bytes, which is 1048588 here$/,
+  )
   check(
     'records that it may not read',
     { after: onFetch(one => Object.assign(one, { errorCode: kafkaErrors.TOPIC_AUTHORIZATION_FAILED })) },

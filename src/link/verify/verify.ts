@@ -123,7 +123,7 @@ export class Verification {
   async #settle(partitions: readonly Partition[]) {
     const { clock, timeoutMs, onFinding, onWait } = this.#options
     const topics = new Map(partitions.map(one => [one.topic, one.promotedAt !== null]))
-    const groups = new GroupComparison(this.#options, this.#source, topics)
+    const groups = new GroupComparison(this.#options, topics)
     const untilMs = clock.monotonicMs() + timeoutMs
     for (let open = partitions; ; ) {
       // The copy first, so that it is ahead only if the source has lost records.

@@ -90,7 +90,18 @@ export class ModelSource {
   readonly topics = new Map<string, SourceTopic>()
   readonly groups = new Map<string, SourceGroup>()
   /** The defaults of topic configs. */
-  defaults: Record<string, string> = {}
+  defaults: Record<string, string> = {
+    'max.message.bytes': '1048588',
+    'message.timestamp.type': 'CreateTime',
+    'message.timestamp.after.max.ms': '3600000',
+  }
+  groupDefaults: Record<string, string> = {}
+  /** For an older broker. */
+  readonly versionsMax = new Map<Api, number>()
+  /** The error of DescribeGroups and OffsetFetch. */
+  readonly groupErrors = new Map<Api, number>()
+  /** Topics whose partitions have no leader. */
+  readonly offline = new Set<string>()
   latencyMs = 1
   fetchedBytes = 0
   readonly #clock: Clock
@@ -138,10 +149,10 @@ export class ModelSource {
   readonly #handlers: ReadonlyMap<Api, Serve<Api>> = new Map([
     serving(apis.apiVersions, () => ({
       errorCode: 0,
-      apiKeys: Array.from(this.#handlers.keys(), ({ key, versions }) => ({
-        apiKey: key,
-        minVersion: versions[0],
-        maxVersion: versions[1],
+      apiKeys: Array.from(this.#handlers.keys(), api => ({
+        apiKey: api.key,
+        minVersion: api.versions[0],
+        maxVersion: this.versionsMax.get(api) ?? api.versions[1],
       })),
     })),
     serving(apis.metadata, ({ topics }) => ({
@@ -152,7 +163,8 @@ export class ModelSource {
         .map(([name, { id: topicId, partitions }]) => ({
           ...{ errorCode: 0, name, topicId },
           partitions: partitions.map(({ leaderEpoch }, partitionIndex) => {
-            return { errorCode: 0, partitionIndex, leaderId: 1, leaderEpoch, replicaNodes: [1], isrNodes: [1] }
+            const leaderId = this.offline.has(name) ? -1 : 1
+            return { errorCode: 0, partitionIndex, leaderId, leaderEpoch, replicaNodes: [1], isrNodes: [1] }
           }),
         })),
     })),
@@ -160,10 +172,12 @@ export class ModelSource {
       results: resources.map(({ resourceType, resourceName }) => {
         const isTopic = resourceType === 2
         const own = (isTopic ? this.topics : this.groups).get(resourceName)?.configs ?? {}
-        const configs = Object.entries({ ...(isTopic && this.defaults), ...own }).map(([name, value]) => {
-          const configSource = isTopic ? (name in own ? 1 : 5) : 8
-          return { name, value, readOnly: false, configSource, isSensitive: false, synonyms: [] }
-        })
+        const configs = Object.entries({ ...(isTopic ? this.defaults : this.groupDefaults), ...own }).map(
+          ([name, value]) => {
+            const configSource = name in own ? (isTopic ? 1 : 8) : 5
+            return { name, value, readOnly: false, configSource, isSensitive: false, synonyms: [] }
+          },
+        )
         return { errorCode: 0, errorMessage: null, resourceType, resourceName, configs }
       }),
     })),
@@ -194,9 +208,17 @@ export class ModelSource {
         return { groupId, protocolType: '', groupState: state, groupType: isShare === true ? 'share' : 'classic' }
       }),
     })),
+    serving(apis.describeGroups, ({ groups }) => ({
+      groups: groups.map(groupId => {
+        const errorCode = this.groupErrors.get(apis.describeGroups) ?? 0
+        const groupState = errorCode === 0 ? (this.groups.get(groupId)?.state ?? 'Dead') : ''
+        return { errorCode, groupId, groupState, protocolType: '', protocolData: '', members: [] }
+      }),
+    })),
     serving(apis.offsetFetch, ({ groups }) => ({
       groups: groups.map(({ groupId }) => ({
         groupId,
+        errorCode: this.groupErrors.get(apis.offsetFetch) ?? 0,
         topics: Object.entries(this.groups.get(groupId)?.offsets ?? {}).map(([name, offsets]) => ({
           name,
           partitions: offsets.map((committedOffset, partitionIndex) => {
