@@ -3,7 +3,6 @@
  * arrival.
  */
 import * as fs from 'node:fs/promises'
-import { dirname } from 'node:path'
 import { crc32c } from '../../base/crc32c.ts'
 import { exitCodes } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
@@ -105,10 +104,7 @@ async function ask(files: readonly Fetched[], { broker, backup }: FetchDeps) {
   return pieces
 }
 
-async function openTarget(path: string): Promise<fs.FileHandle> {
-  await fs.mkdir(dirname(path), { recursive: true })
-  return await open(path, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o644)
-}
+const openTarget = (path: string) => open(path, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o644)
 
 /**
  * Writes and syncs piece by piece, because one sync of a whole file would stall a broker on the same disk. The broker

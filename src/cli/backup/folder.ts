@@ -4,7 +4,8 @@
  * links. The backup in progress is named `unfinished` until all of it is synced.
  */
 import * as fs from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
+import { crc32c } from '../../base/crc32c.ts'
 import { exitCodes, systemCode } from '../../base/errors.ts'
 import { syncFolder } from '../../platform/disk/folder-sync.ts'
 import { copyFile, open, rename, rm } from '../../platform/disk/held-files.ts'
@@ -54,6 +55,7 @@ export const disklessNote =
 const manifestName = 'backup.json'
 /** Lists the files that an unfinished backup has completed, one per line. */
 const progressName = 'backup.part'
+const checkedBytes = 1 << 20
 const unfinishedName = 'unfinished'
 const nameOfMoment = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ(\.\d+)?$/
 
@@ -126,6 +128,27 @@ export class BackupInProgress {
     return join(this.path, path)
   }
 
+  /**
+   * Takes a file from an earlier attempt, or else from the backup `before`, and returns whether it is there and synced.
+   * An unchanged file becomes a hard link where the file system has them. Any other is verified, because a power loss
+   * may have damaged it.
+   */
+  async reuse(file: StoredFile, before: Stored | null, isUnchanged: boolean): Promise<boolean> {
+    const [from, to] = [join(before?.path ?? '', file.path), this.at(file.path)]
+    if (this.has.get(file.path) !== file) {
+      await this.clear(file.path)
+      if (isUnchanged && (await succeeds(fs.link(from, to)))) return true
+      if (!(await succeeds(copyFile(from, to, fs.constants.COPYFILE_FICLONE)))) return false
+    }
+    return (await succeeds(syncFile(to))) && (await isIntact(to, file))
+  }
+
+  /** Prepares for a new file. An earlier attempt may have left a hard link, and a write would change the older backup. */
+  async clear(path: string): Promise<void> {
+    await fs.mkdir(dirname(this.at(path)), { recursive: true })
+    await rm(this.at(path), { force: true })
+  }
+
   /** Records a completed immutable file, so that a later attempt need not copy it again. */
   async note(file: StoredFile): Promise<void> {
     if (!file.isFinal) return
@@ -172,29 +195,46 @@ export async function syncFolders(folders: ReadonlySet<string>): Promise<void> {
   for (const folder of [...folders].sort((a, b) => b.length - a.length)) await syncFolder(folder)
 }
 
-/** Removes the oldest backups until `count` are left, and returns their names. */
-export async function keepNewest(folder: string, count: number): Promise<string[]> {
-  const old = (await backupsIn(folder)).slice(0, -count)
+/**
+ * Removes the oldest backups until `count` are left, and returns their names. `made` always stays, even if a clock that
+ * was ahead has given others later names.
+ */
+export async function keepNewest(folder: string, count: number, made: Stored): Promise<string[]> {
+  const others = (await backupsIn(folder)).filter(name => name !== basename(made.path))
+  const old = others.slice(0, Math.max(others.length + 1 - count, 0))
   for (const name of old) {
     // Remove the manifest first, so that a partly deleted directory does not count as a backup.
     await rm(join(folder, name, manifestName), { force: true })
+    await syncFolder(join(folder, name))
     await rm(join(folder, name), { recursive: true, force: true })
   }
   return old
 }
 
-/** Creates a hard link, or a copy if the file system does not support links. */
-export async function linkOrCopy(from: string, to: string): Promise<void> {
-  await fs.mkdir(dirname(to), { recursive: true })
-  await rm(to, { force: true })
-  await fs.link(from, to).catch(() => copy(from, to))
+const succeeds = (call: Promise<void>): Promise<boolean> =>
+  call.then(
+    () => true,
+    () => false,
+  )
+
+async function syncFile(path: string): Promise<void> {
+  await using file = await open(path, 'r+')
+  await file.sync()
 }
 
-/** Copies a file, as a reflink if the file system supports that. */
-export async function copy(from: string, to: string): Promise<void> {
-  await fs.mkdir(dirname(to), { recursive: true })
-  await rm(to, { force: true })
-  await copyFile(from, to, fs.constants.COPYFILE_FICLONE)
+/** Whether the file can be read, and has the length and the checksum that a manifest states. */
+export async function isIntact(path: string, { bytes, end, checksum }: StoredFile): Promise<boolean> {
+  await using file = await open(path, 'r').catch(() => null)
+  if (file === null || (await file.stat()).size !== bytes) return false
+  const piece = Buffer.allocUnsafe(Math.min(checkedBytes, end))
+  let sum = 0
+  for (let at = 0; at < end; ) {
+    const { bytesRead } = await file.read(piece, 0, Math.min(piece.length, end - at), at)
+    if (bytesRead === 0) return false
+    sum = crc32c(piece.subarray(0, bytesRead), sum)
+    at += bytesRead
+  }
+  return sum === checksum
 }
 
 export async function writeSynced(path: string, content: string | Uint8Array): Promise<void> {

@@ -16,7 +16,15 @@ import { CliError } from '../terminal/failure.ts'
 import type { OutputFlags } from '../terminal/options.ts'
 import { bytesText, counted, note, show, tableOf } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
-import { disklessNote, findBackup, isBackupPath, type Stored, type StoredFile, syncFolders } from './folder.ts'
+import {
+  disklessNote,
+  findBackup,
+  isBackupPath,
+  isIntact,
+  type Stored,
+  type StoredFile,
+  syncFolders,
+} from './folder.ts'
 import { restoreStore, volumesNote } from './store-backup.ts'
 
 const pieceBytes = 4 << 20
@@ -58,7 +66,6 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
         `${target} is not empty (${found[0]}); a backup can be restored only into an empty directory`,
       )
     await putBack(path, target, manifest.files)
-    await markNewGeneration(target)
   } finally {
     await lock.release()
   }
@@ -104,14 +111,19 @@ function tell({ path, manifest }: Stored, field: 'dataDir' | 'store', target: st
 }
 
 /**
- * Marks the data directory as restored to an older state, so that the next start begins a new cluster generation.
- * Clients may have seen data written after the backup, so the ids and epochs allocated since must not be reused.
+ * Writes the identity, marked as restored to an older state, so that the next start begins a new cluster generation.
+ * Clients may have seen data written after the backup, so the ids and epochs allocated since must not be reused. That
+ * takes one atomic step, because a broker would start from an identity without the mark.
  */
-async function markNewGeneration(target: string): Promise<void> {
-  const disk = nodeDisk(target)
-  const identity = await loadIdentity(disk)
-  if (identity !== null) await saveIdentity(disk, { ...identity, ...ofOlderState })
+async function putIdentity(from: string, target: string, file: StoredFile): Promise<void> {
+  const path = join(from, file.path)
+  const identity = (await isIntact(path, file)) ? await loadIdentity(nodeDisk(from)) : null
+  if (identity === null) throw damaged(path)
+  await saveIdentity(nodeDisk(target), { ...identity, ...ofOlderState })
 }
+
+const damaged = (path: string) =>
+  new CliError(exitCodes.runtime, `${path} does not match its checksum; use another backup`)
 
 async function putBack(from: string, target: string, files: readonly StoredFile[]): Promise<void> {
   const folders = new Set<string>([target])
@@ -126,7 +138,7 @@ async function putBack(from: string, target: string, files: readonly StoredFile[
         folders.add(folder)
       if (isLast(file)) await syncFolders(folders)
       await fs.mkdir(dirname(to), { recursive: true })
-      await copyChecked(join(from, file.path), to, file)
+      await (isLast(file) ? putIdentity(from, target, file) : copyChecked(join(from, file.path), to, file))
       progress.tell(() => `${++done} of ${counted(files.length, 'file')}`)
     }
     await syncFolders(folders)
@@ -144,9 +156,8 @@ async function putBack(from: string, target: string, files: readonly StoredFile[
  */
 async function copyChecked(from: string, to: string, { path, bytes, end, checksum }: StoredFile): Promise<void> {
   if (!isBackupPath(path)) throw new CliError(exitCodes.runtime, `the backup lists an invalid file: ${path}`)
-  const damaged = () => new CliError(exitCodes.runtime, `${from} does not match its checksum; use another backup`)
   const source = await open(from, 'r').catch(() => {
-    throw damaged()
+    throw damaged(from)
   })
   const target = await open(to, 'wx', 0o644)
   const piece = Buffer.allocUnsafe(Math.max(Math.min(pieceBytes, bytes), 1))
@@ -154,13 +165,13 @@ async function copyChecked(from: string, to: string, { path, bytes, end, checksu
   try {
     for (let at = 0; at < bytes; ) {
       const { bytesRead } = await source.read(piece, 0, Math.min(piece.length, bytes - at), at)
-      if (bytesRead === 0) throw damaged()
+      if (bytesRead === 0) throw damaged(from)
       sum = crc32c(piece.subarray(0, Math.max(Math.min(bytesRead, end - at), 0)), sum)
       for (let done = 0; done < bytesRead; )
         done += (await target.write(piece, done, bytesRead - done, at + done)).bytesWritten
       at += bytesRead
     }
-    if (sum !== checksum) throw damaged()
+    if (sum !== checksum) throw damaged(from)
     await target.sync()
   } finally {
     await source.close()

@@ -3,13 +3,13 @@
  * downloads the rest and verifies the new files.
  */
 
-import * as fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
 import { beginBackupApi, endBackupApi, listBackupApi, readBackupApi } from '../../broker/internal/messages.ts'
 import { open } from '../../platform/disk/held-files.ts'
+import { makeSyncedFolder } from '../../platform/disk/new-folder.ts'
 import { lowerPriority } from '../../platform/priority.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
@@ -29,13 +29,11 @@ import { type Fetched, fetchFiles, SnapshotLostError } from './fetch.ts'
 import {
   BackupInProgress,
   backupsIn,
-  copy,
   disklessNote,
   type FinishedBackup,
   findBackup,
   isBackupPath,
   keepNewest,
-  linkOrCopy,
   type Manifest,
   type Stored,
   type StoredFile,
@@ -70,7 +68,7 @@ export async function backup(
   flags: BrokerFlags & OutputFlags & { readonly keep?: number; readonly store?: string; readonly cluster?: string },
 ): Promise<void> {
   const signal = interrupted()
-  await fs.mkdir(folder, { recursive: true })
+  await makeSyncedFolder(folder)
   const lock = await lockDataDir(folder).catch(error => {
     if (!(error instanceof TidelogError) || error.code !== 'DATA_DIR_IN_USE') throw error
     throw new CliError(exitCodes.runtime, `${folder} is in use, by another backup or as the data directory of a broker`)
@@ -82,7 +80,7 @@ export async function backup(
         : await backUpStore(folder, flags.store, flags.cluster ?? null, signal)
     // Delete no older backups if the store has lost objects, because an older backup may have the only copy.
     const lacksObjects = made.manifest.store !== undefined && made.damaged.length > 0
-    const removed = flags.keep === undefined || lacksObjects ? [] : await keepNewest(folder, flags.keep)
+    const removed = flags.keep === undefined || lacksObjects ? [] : await keepNewest(folder, flags.keep, made)
     await tell(made, removed, flags)
   } catch (error) {
     if (!signal.aborted) throw error
@@ -249,16 +247,16 @@ async function takeKnown(deps: KnownDeps, files: StoredFile[]): Promise<Fetched[
     const target = unfinished.at(path)
     const known = knownOf(path)
     const isSame = end < 0 && known?.isFinal === true && same.has(path.replace(/\.\w+$/, ''))
-    if (known !== undefined && isSame) {
-      if (!unfinished.has.has(path)) await linkOrCopy(sourceOf(path), target)
+    if (known !== undefined && isSame && (await unfinished.reuse(known, before, true))) {
       files.push(known)
       continue
     }
     // Segment and journal files are append-only, so the local version is assumed to be a prefix. The broker verifies
     // that by checksum.
     const grows = /\.(log|journal)$/.test(path)
-    const isBeginning = grows && known !== undefined && known.end > 0 && (end < 0 || known.end <= end)
-    if (isBeginning && !unfinished.has.has(path)) await copy(sourceOf(path), target)
+    const mayBegin = grows && !isSame && known !== undefined && known.end > 0 && (end < 0 || known.end <= end)
+    const isBeginning = mayBegin && (await unfinished.reuse(known, before, false))
+    if (!isBeginning) await unfinished.clear(path)
     const begun = isBeginning ? { position: known.end, checksum: known.checksum } : { position: 0, checksum: 0 }
     missing.push({ path, file, target, bytes: end < 0 ? null : bytes, ...begun, isProven: false })
   }

@@ -1,6 +1,6 @@
 /** Backups of an object store, which has all data of a stateless cluster: `tidelog backup` and `tidelog restore` with `--store`. */
 import * as fs from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { forEachConcurrently } from '../../base/concurrently.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
@@ -13,7 +13,7 @@ import { claimKey, parseMetadataKey } from '../../objects/keys.ts'
 import { copyPointInTime } from '../../objects/point-in-time.ts'
 import { needsOperator, retryingStore } from '../../objects/retry.ts'
 import { nodeClock, whileAlive } from '../../platform/clock.ts'
-import { open, rm } from '../../platform/disk/held-files.ts'
+import { open } from '../../platform/disk/held-files.ts'
 import { openStore } from '../../platform/store/open.ts'
 import { CliError } from '../terminal/failure.ts'
 import { bytesText, counted } from '../terminal/output.ts'
@@ -24,7 +24,6 @@ import {
   backupsIn,
   type FinishedBackup,
   findBackup,
-  linkOrCopy,
   type Manifest,
   type Stored,
   type StoredFile,
@@ -69,13 +68,13 @@ export function backUpStore(
       // same keys.
       const isSame = (file?: StoredFile) => file?.bytes === entry.size && file.changedMs === entry.changedMs
       let file = [unfinished.has.get(path), had.get(path)].find(isSame)
-      if (file === undefined) {
+      if (file === undefined || !(await unfinished.reuse(file, before, true))) {
+        await unfinished.clear(path)
         file = await download(store, entry, path, unfinished.at(path))
         newBytes += entry.size
         progress.tell(() => `${bytesText(newBytes)} copied, ${counted(files.size, 'object')}`)
         await unfinished.note(file)
-      } else if (file !== unfinished.has.get(path))
-        await linkOrCopy(join(before?.path ?? '', path), unfinished.at(path))
+      }
       files.set(entry.key, file)
     }
     const { atMs, keys, missing, newestEra, metadata } = await copyPointInTime(
@@ -103,9 +102,6 @@ export function backUpStore(
 
 async function download(store: ObjectStore, entry: ObjectEntry, path: string, to: string): Promise<StoredFile> {
   const { key, size, changedMs } = entry
-  await fs.mkdir(dirname(to), { recursive: true })
-  // Remove any existing file first, because it may be a hard link to a file of an earlier backup.
-  await rm(to, { force: true })
   await using file = await open(to, 'wx', 0o644)
   let checksum = 0
   for (let from = 0; from < size; from += pieceBytes) {

@@ -1,8 +1,8 @@
 /** Issues certificates into a directory. Creates the CA that signs them if the directory has none yet. */
-import { mkdir } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
+import { makeSyncedFolder } from '../../platform/disk/new-folder.ts'
 import { type Authority, issue } from '../../server/tls/certificate.ts'
 import { lacksKey, makeAuthority, readAuthority, validityFor, writeIssued } from '../../server/tls/certificate-files.ts'
 import { CliError } from '../terminal/failure.ts'
@@ -23,7 +23,7 @@ export async function issueFor(
   const wrong = [name, ...hosts].find(text => !isName(text) && isIP(text) === 0)
   if (wrong !== undefined) throw new CliError(exitCodes.usage, `'${wrong}' is not a host name or IP address`)
   if (name === authorityName) throw new CliError(exitCodes.usage, `'${name}' is reserved for the files of the CA`)
-  await mkdir(dir, { recursive: true, mode: 0o700 })
+  await makeSyncedFolder(dir, 0o700)
   const authority = await authorityIn(dir)
   const issued = issue({ name, hosts: reachedAs(hosts), ...validityFor(days) }, authority)
   const file = name.replaceAll(':', '-')

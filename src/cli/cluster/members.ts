@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodes } from '../../base/errors.ts'
 import { changeNodeApi } from '../../broker/internal/messages.ts'
+import { syncFolder } from '../../platform/disk/folder-sync.ts'
 import { whileHeldSync } from '../../platform/disk/held-files.ts'
 import { makeDataDir } from '../../server/data-dir/data-dir.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -146,6 +147,8 @@ export class LocalClusterMembers {
     await makeDataDir(node.dataDir)
     const added = { nodeId, ...(rack !== undefined && { rack }), ...(roles !== undefined && { roles }) }
     this.#save({ ...this.#roster, added: [...this.#roster.added, added] })
+    // A later start must run the node that is about to join, also after a power loss.
+    await syncFolder(this.#options.layout.dataDir)
     return node
   }
 

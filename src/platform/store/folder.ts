@@ -19,6 +19,7 @@ import type { ListStart, ObjectEntry, ObjectRange, ObjectStore, StoreErrorCode }
 import { isDesktopFile } from '../disk/desktop-files.ts'
 import { syncFolder } from '../disk/folder-sync.ts'
 import { link, open, rename, unlink } from '../disk/held-files.ts'
+import { makeSyncedFolder } from '../disk/new-folder.ts'
 import { checkKey, listedMax, removedMax } from './keys.ts'
 import { type TimeLimits, withinTime } from './time-limit.ts'
 
@@ -50,9 +51,7 @@ export class FolderStore implements ObjectStore {
   }
 
   found(): Promise<void> {
-    return this.#try(0, 'making it', async () => {
-      await mkdir(join(this.#root, unfinished), { recursive: true })
-    })
+    return this.#try(0, 'making it', () => makeSyncedFolder(join(this.#root, unfinished)))
   }
 
   put(key: string, body: Rope, crc32c: number, onlyNew: boolean): Promise<'stored' | 'exists'> {

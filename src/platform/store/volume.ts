@@ -3,7 +3,7 @@
  * volume's id is part of every path. A request to a volume that was unmounted or swapped therefore fails, instead of
  * finding an empty journal.
  */
-import { mkdir, readdir } from 'node:fs/promises'
+import { readdir } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -65,9 +65,7 @@ export class FolderJournalVolume implements Volume {
   async #format(id: string): Promise<void> {
     const draft = join(this.path, `.new-${id}`)
     try {
-      await mkdir(draft, { recursive: true })
       await (await this.#storeAt(join(draft, id))).found()
-      for (const folder of [join(draft, id), draft]) await syncFolder(folder)
       await rename(draft, join(this.path, journals))
     } catch (error) {
       // The error code does not tell whether another node was first: Windows says EPERM.
