@@ -78,17 +78,11 @@ export const tieredStorage = 5
 export const compaction = 6
 /** The feature level for users, ACLs and quotas. */
 export const security = 7
-/**
- * The feature level for cluster generations, which let a cluster continue from an older state without reusing a leader
- * epoch.
- */
+/** The feature level for cluster generations, which continue from an older state without reusing a leader epoch. */
 const generations = 8
 /** The feature level for disabling tiered storage on a topic that still has uploaded segments. */
 export const untiering = 9
-/**
- * The feature level for repairs after data loss: accepting the loss of segments, and recovering a cluster that has lost
- * its majority.
- */
+/** The feature level for accepting the loss of segments, and for recovering a cluster that has lost its majority. */
 export const repairs = 10
 /** The feature level for dynamic broker configs. They came in the same release as `repairs`. */
 export const dynamicConfigs = 10
@@ -130,6 +124,8 @@ export const hugeTimestamps = 14
 export const schemaGuids = 14
 /** The feature level for the options of single jobs, such as priorities, which earlier releases would ignore. */
 export const jobOptions = 14
+/** The feature level for giving up records whose objects the store no longer has. */
+const lostObjects = 15
 /** The config that a topic has if it is or was linked (`config/topic-link.ts`). */
 export const linkStateConfig = 'tidelog.link.state'
 export const offsetsTopicName = '__consumer_offsets'
@@ -137,7 +133,7 @@ export const offsetsTopicName = '__consumer_offsets'
 export const transactionTopicName = '__transaction_state'
 export const schedulesTopicName = '__queue_schedules'
 /** The highest feature level of which this release knows every command. */
-export const newestFeatureLevel = merges
+export const newestFeatureLevel = lostObjects
 
 /** The error for metadata that a newer release wrote. `what` is the start of the message. */
 export function tooNew(what: string): TidelogError {
@@ -546,6 +542,8 @@ export const commandTables = {
   rewriteSealed: row(75, 'RewriteSealed', rewrite, 0, diskless),
   /** Like `rewriteSealed`, but a merge may have replicas, and segments without records may be of later leader epochs. */
   mergeSealed: row(78, 'MergeSealed', rewrite, 0, merges),
+  /** Gives up a sealed segment from its uploaded range at `base` on, whose `object` the store has lost. */
+  giveUpObjects: row(79, 'GiveUpObjects', { ...partition, base: offset, object: string }, 0, lostObjects),
   /** Removes the replica assignments of all partitions of a topic. `version` is the topic's version. */
   unassignReplicas: row(76, 'UnassignReplicas', { topicId: uuid, version: int64 }, 0, elastic),
   /**

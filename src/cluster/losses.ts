@@ -16,6 +16,7 @@ import {
   type PartitionKey,
   partitionKey,
   type Segment,
+  segmentAt,
   unsealed,
   uploadedBytes,
   uploadedEnd,
@@ -168,6 +169,19 @@ export function takeBack(
   }
   return changed({ ...partition, chain: partition.chain.toSpliced(at, 1, { ...part, end, bytes, checksum: 0 }, rest) })
 }
+
+/** Refused if the object was uploaded again meanwhile, or if a replica has its records. */
+export function giveUpObjects(partition: Partition, { base, object }: CommandOf<'giveUpObjects'>): Changed | Refused {
+  const segment = segmentAt(partition, base)
+  if (segment?.state !== 'sealed' || !segment.archive.some(range => range.base === base && range.object === object))
+    return refused('STALE', 'no sealed segment has that object')
+  if (!isDiskless(segment) && (segment.complete ?? []).length > 0)
+    return refused('INVALID', 'the segment has a replica')
+  return changed(withSegment(partition, givenUpFrom(segment, base)))
+}
+
+export const givenUpFrom = (segment: Segment, from: Offset): Segment =>
+  givenUp({ ...segment, archive: segment.archive.filter(({ base }) => base < from) })
 
 /**
  * Raises the leader epoch as a new cluster generation does, because clients may have seen offsets that will be assigned

@@ -39,7 +39,7 @@ import { beginGeneration, hasBegunSince, setStore } from './generations.ts'
 import { StoredGroupConfigs } from './group-configs.ts'
 import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'
 import { DisklessJournalRegistry } from './journals.ts'
-import { recoverCluster, recoverPartition, shortenReplica, takeBack } from './losses.ts'
+import { giveUpObjects, recoverCluster, recoverPartition, shortenReplica, takeBack } from './losses.ts'
 import { registerNode, removeNode, setFeatureLevel, setNodeUp } from './node-changes.ts'
 import { countPartition, type LoadByNode } from './node-load.ts'
 import { done, type Outcome, type Refused, refused, tooOld } from './outcome.ts'
@@ -475,6 +475,8 @@ export class Metadata {
       case 'rewriteSealed':
       case 'mergeSealed':
         return this.#change(command, partition => rewriteSealed(this, partition, command))
+      case 'giveUpObjects':
+        return this.#change(command, partition => giveUpObjects(partition, command))
       case 'shortenReplica':
         return this.#change(command, partition => shortenReplica(this, partition, command))
       case 'takeBack':

@@ -29,6 +29,7 @@ import { ReplicaIntegrity } from './integrity/integrity.ts'
 import { MinInsyncUpdater, type MinInsyncUpdaterDeps } from './min-insync-updater.ts'
 import type { OpenTopicRegistry } from './open-topics.ts'
 import { RetentionScheduler } from './retention-scheduler.ts'
+import { lostObjects } from './rewriting/lost-objects.ts'
 import { mergePermission } from './rewriting/merge-level.ts'
 import { SegmentMerger } from './rewriting/merger.ts'
 import type { SegmentRewriteDeps } from './rewriting/rewrite.ts'
@@ -207,6 +208,7 @@ function openTiering(deps: BackgroundServicesDeps): Tiering | null {
   return new Tiering({
     store,
     storeUrl,
+    lostObjects,
     older: { isKnown: identity.isOlder, note: deps.noteOlder, isAccepted: settings.log.acceptDataLoss },
     saveMetadata,
     clock,

@@ -75,3 +75,21 @@ export class TransactionScan {
     return Array.from(this.#open, ([producerId, firstOffset]) => ({ producerId, firstOffset }))
   }
 }
+
+/**
+ * Completes what a scan from `base` has `found` with the transactions that the range before it leaves open. The result
+ * has `ended` only if that range knew no more than its own batches either.
+ */
+export function continuing(before: SegmentTransactions, base: Offset, found: SegmentTransactions): SegmentTransactions {
+  const carried = [...before.open, ...before.aborted.filter(({ lastOffset }) => lastOffset >= base)]
+  const firstOf = new Map(carried.map(one => [one.producerId, one.firstOffset]))
+  const aborted = found.aborted.map(one =>
+    one.firstOffset === base ? { ...one, firstOffset: firstOf.get(one.producerId) ?? base } : one,
+  )
+  for (const producerId of found.ended ?? []) firstOf.delete(producerId)
+  const open = [
+    ...Array.from(firstOf, ([producerId, firstOffset]) => ({ producerId, firstOffset })),
+    ...found.open.filter(({ producerId }) => !firstOf.has(producerId)),
+  ].sort((a, b) => a.firstOffset - b.firstOffset)
+  return before.ended === undefined ? { aborted, open } : { ...found, aborted, open }
+}

@@ -3,7 +3,7 @@
  * time, and reads no records.
  */
 import { forEachConcurrently } from '../base/concurrently.ts'
-import { isDiskless, type PartitionId, type Segment, type UploadedRange } from '../chain/segment.ts'
+import { isDiskless, type PartitionId, partitionKey, type Segment, type UploadedRange } from '../chain/segment.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { isShared } from '../cluster/uploaded-segments.ts'
 import { type ObjectEntry, type ObjectStore, pagesOf } from '../io/object-store.ts'
@@ -82,7 +82,17 @@ export async function missingRanges(
 export function segmentToRead(metadata: Metadata, { partition, range }: ReferencedRange): Segment | undefined {
   const { chain = [], logStartOffset = 0 } = metadata.partition(partition) ?? {}
   if (range.end <= logStartOffset || range.length === 0) return undefined
-  return chain.find(({ archive }) => archive.some(({ object, base }) => object === range.object && base === range.base))
+  // A binary search, because all objects of a long chain may be missing, and each health report asks for them.
+  let low = 0
+  for (let high = chain.length; high - low > 1; ) {
+    const middle = (low + high) >>> 1
+    if ((chain[middle] as Segment).base <= range.base) low = middle
+    else high = middle
+  }
+  const segment = chain[low]
+  return segment?.archive.some(({ object, base }) => object === range.object && base === range.base)
+    ? segment
+    : undefined
 }
 
 /** For a running cluster: whether consumers may still fetch the range's records and no replica could serve them. */
@@ -90,6 +100,14 @@ export function isNeeded(metadata: Metadata, named: ReferencedRange): boolean {
   const segment = segmentToRead(metadata, named)
   return segment !== undefined && (isDiskless(segment) || (segment.complete ?? []).length === 0)
 }
+
+/** The ranges of each partition, oldest first. */
+export const byPartition = (ranges: readonly ReferencedRange[]): ReferencedRange[][] => [
+  ...Map.groupBy(
+    ranges.toSorted((a, b) => a.range.base - b.range.base),
+    ({ partition }) => partitionKey(partition),
+  ).values(),
+]
 
 export const rangeText = ({ topic, partition, range }: ReferencedRange): string =>
   `offsets ${range.base} to ${range.end - 1} of ${topic}-${partition.index}`
@@ -105,4 +123,4 @@ export function missingLines(missing: readonly ReferencedRange[]): string[] {
 export const missingAdvice = (isStateless: boolean): string =>
   isStateless
     ? 'put the objects back, or continue without their segments: stop all nodes, and start them once with empty data directories and --accept-data-loss'
-    : 'put the objects back, or delete the records up to their ends with tidelog topic trim'
+    : 'put the objects back, or list what is lost with tidelog cluster give-up, and continue without it by adding --accept-data-loss'

@@ -181,6 +181,11 @@ export class PartitionObjectWriter {
     return this.#size - objectHeaderBytes
   }
 
+  /** The checksum of the blocks so far. */
+  get crc(): number {
+    return this.#crc
+  }
+
   /** Adds whole batches that continue at `end`. Each must just have been verified against its own checksum. */
   add(batches: Buffer, seenAtMs: number): void {
     this.addChunks([batches], seenAtMs)

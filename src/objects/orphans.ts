@@ -6,7 +6,7 @@
  * restore may still use them.
  */
 import type { Offset } from '../base/ids.ts'
-import { isUploaded, type Partition, type PartitionId, partitionKey, uploadedEnd } from '../chain/segment.ts'
+import { isGivenUp, isUploaded, type Partition, type PartitionId, partitionKey, uploadedEnd } from '../chain/segment.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { folderOfObjects, folderOfShared, objectOf } from '../cluster/uploaded-segments.ts'
 import { firstRepairNumber, type JournalKey, type ObjectName, type PartitionObject, parsePartitionRef } from './keys.ts'
@@ -72,8 +72,9 @@ function knownOf({ chain, logStartOffset }: Partition): Known {
   let end = logStartOffset
   for (const segment of chain) {
     if (segment.end !== null && segment.end <= logStartOffset) continue
-    end = uploadedEnd(segment)
-    if (!isUploaded(segment)) break
+    // A restore takes no object for offsets that were given up, and goes on behind them.
+    end = isGivenUp(segment) ? (segment.end as Offset) : uploadedEnd(segment)
+    if (!isUploaded(segment) && !isGivenUp(segment)) break
   }
   return { objects, uploadedEnd: end }
 }

@@ -141,3 +141,15 @@ export function piecesOf(blocks: readonly PlacedBlock[]): PlacedBlock[][] {
   }
   return pieces
 }
+
+/** Fetches adjacent blocks. Rejects with CORRUPT unless all are valid. */
+export async function readPiece(store: Store, part: TieredPart, blocks: TieredPart['blocks']): Promise<Buffer> {
+  const from = blocks[0]!.position
+  const length = blocks.at(-1)!.position + blocks.at(-1)!.length - from
+  const bytes = flattenRope((await store.get(part.key, { from, length })).bytes)
+  const isSound = blocks.every(block =>
+    isValidBlock(bytes.subarray(block.position - from, block.position - from + block.length), part, block),
+  )
+  if (!isSound) throw new TidelogError('CORRUPT', `the object ${part.key} is corrupt behind byte ${from}`)
+  return bytes
+}

@@ -35,7 +35,7 @@ describe('a store that lacks objects', () => {
       const { code, stdout } = await cliAt(node).run(['cluster', 'health', '--output', 'json'])
       assert.notEqual(code, 0, stdout)
       said = stdout
-      return said.includes('OBJECTS_MISSING')
+      return /OBJECTS_MISSING.*put the objects back/s.test(said)
     })
     return said
   }
@@ -74,7 +74,7 @@ describe('a store that lacks objects', () => {
     await using at = await site(quick)
     await withoutSecondSegment(at)
     const node = await at.start('node', '--store', at.pathOf('store'), '--restore', '--take-over')
-    assert.match(await problemsOf(node), /delete the records up to their ends with tidelog topic trim/)
+    assert.match(await problemsOf(node), /list what is lost with tidelog cluster give-up/)
     await cliAt(node).text(['topic', 'trim', 'orders', '--before', '2', '--yes'])
     assert.deepEqual(await whenHealthy(node), ['three', 'four'])
   })

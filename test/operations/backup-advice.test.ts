@@ -7,9 +7,20 @@ import { newestFeatureLevel } from '../../src/cluster/commands.ts'
 import { decodeMetadata, encodeMetadata, fromFile, metadataFile } from '../../src/cluster/snapshot.ts'
 import { loadWhole, saveWhole } from '../../src/log/whole-file.ts'
 import { nodeDisk } from '../../src/platform/disk/disk.ts'
-import { append, create, healthyValues, lastWords, offline, small, untilHealthy } from '../support/advice.ts'
+import {
+  accept,
+  append,
+  create,
+  healthyValues,
+  lastWords,
+  offline,
+  reportOf,
+  small,
+  untilHealthy,
+} from '../support/advice.ts'
 import { cliAt, ready, site, waitMs } from '../support/stateless-site.ts'
 import { steadyPort, type Tidelog } from '../support/tidelog.ts'
+import { eventually } from '../support/waiting.ts'
 
 /** Returns the path of the new backup. */
 async function backUp(node: Tidelog, folder: string, ...flags: string[]): Promise<string> {
@@ -36,6 +47,53 @@ it('a directory of a newer release is left as it is, and the backup loses only t
   )
   await offline.text(['restore', at.pathOf('backups'), '--data-dir', at.pathOf('another')])
   assert.deepEqual(await healthyValues(await at.start('another')), ['before'])
+})
+
+it('a backup of a tiered topic gets its merged records back, and the trimmed ones are given up as health says', async () => {
+  const soon = [
+    'log.retention.check.interval.ms',
+    'remote.log.manager.task.interval.ms',
+    'tidelog.store.metadata.ms',
+    'tidelog.store.roll.ms',
+    'log.segment.delete.delay.ms',
+  ]
+  await using at = await site({ ...small, ...Object.fromEntries(soon.map(name => [name, 200])) })
+  const store = ['--store', at.pathOf('store')]
+  const node = await at.start('node', ...store)
+  const configs = [
+    'remote.storage.enable=true',
+    'retention.ms=-1',
+    'local.retention.bytes=1',
+    'tidelog.segment.records=1',
+  ]
+  await cliAt(node).text([
+    'topic',
+    'create',
+    'orders',
+    '--partitions',
+    '1',
+    ...configs.flatMap(one => ['--config', one]),
+  ])
+  for (const value of 'abcd') await append(node, 'orders', value)
+  const segmentFiles = () => at.objects(/\/0{19}[012]\.\d+\.log$/, 'node')
+  const uploads = () => at.objects(/\/0{19}[012]\.1-\d+-\d{1,6}$/)
+  await eventually(
+    waitMs,
+    'local retention',
+    async () => (await uploads()).length === 3 && (await segmentFiles()).length === 0,
+  )
+  await backUp(node, at.pathOf('backups'))
+  await cliAt(node).text(['topic', 'trim', 'orders', '--before', '1', '--yes'])
+  await cliAt(node).text(['topic', 'config', 'orders', '--add-config', 'tidelog.segment.records=2'])
+  await eventually(waitMs, 'the merge', async () => (await uploads()).length === 0)
+  await at.wipe(node)
+  await offline.text(['restore', at.pathOf('backups'), '--data-dir', node.dataDir])
+  const restored = await at.start('node', ...store, accept)
+  const advice = /tidelog cluster give-up, and continue without it by adding --accept-data-loss/
+  await reportOf(restored, ({ problems }) => problems.some(({ message }) => advice.test(message)))
+  assert.match(await cliAt(restored).text(['cluster', 'give-up']), /STATE\norders +0 +0 to 0 .* lost\n$/)
+  await cliAt(restored).text(['cluster', 'give-up', accept])
+  assert.deepEqual(await healthyValues(restored), ['b', 'c', 'd'])
 })
 
 describe('a corrupt backup', () => {

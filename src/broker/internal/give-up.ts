@@ -1,16 +1,16 @@
 /**
- * The request behind `tidelog cluster give-up`. It lists records whose replicas are all lost or corrupt, and drops them
- * from the log if the operator accepts the loss. Any node serves it. Such records are never dropped automatically:
- * until the operator gives them up, reads of them fail and the cluster is unhealthy.
+ * The request behind `tidelog cluster give-up`. It lists records whose replicas or objects are all lost or corrupt, and
+ * drops them from the log if the operator accepts the loss. Any node serves it. Such records are never dropped
+ * automatically: until the operator gives them up, reads of them fail and the cluster is unhealthy.
  */
 
 import { TidelogError } from '../../base/errors.ts'
 import type { Command } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { UnreadableRange } from '../../cluster/redundancy.ts'
-import { isUndecided } from '../../engine/api/faults.ts'
+import { canWait, isUndecided } from '../../engine/api/faults.ts'
 import { failureOf } from '../../engine/api/peer-api.ts'
-import type { CorruptSegment } from '../../engine/api/services.ts'
+import type { CorruptSegment, LostObjects } from '../../engine/api/services.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { isLostRange } from '../../engine/health/missing-replicas.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -53,19 +53,61 @@ export const giveUpHandler = internalHandler(
       return refused('UNKNOWN_TOPIC_OR_PARTITION', `there is no ${what}`)
     }
     const lost = lostIn(topics, index)
-    lost.push(...corruptIn(topics, index, (await storage.health.askNodes()).corruption.segments))
+    const { corruption, nodeProblems } = await storage.health.askNodes()
+    lost.push(...corruptIn(topics, index, corruption.segments))
     // Giving up a corrupt segment also drops its valid records, so the operator must name its partition.
     const due = lost.filter(({ isCorrupt }) => !isCorrupt || (name !== null && index >= 0))
-    const why = acceptsLoss ? await giveUp(due, context) : null
+    const whyNotReplicas = acceptsLoss ? await giveUp(due, context) : null
+    const partitions = topics.flatMap(topic => topic.partitions.filter(one => index < 0 || one.index === index))
+    // Only the controller notices that the store has a newer state of the cluster.
+    const isStopped = nodeProblems.some(({ code }) => code === 'STORE_STOPPED')
+    const inStore = await lostInStore(partitions, { acceptsLoss, isStopped }, context)
+    const why = whyNotReplicas ?? inStore.why
     const ranges = lost.map(one => ({
       ...offsetsOf(one),
       end: one.range.end ?? -1,
       isCorrupt: one.isCorrupt,
       isGivenUp: one.isGivenUp,
     }))
-    return { ...refused(why === null ? 'NONE' : 'INVALID_REQUEST', why), ranges }
+    return { ...refused(why === null ? 'NONE' : 'INVALID_REQUEST', why), ranges: [...ranges, ...inStore.ranges] }
   },
 )
+
+/** Lists the segments whose objects are lost, and gives them up if the loss is accepted. `why` is the first failure. */
+async function lostInStore(
+  partitions: readonly PartitionStore[],
+  { acceptsLoss, isStopped }: { readonly acceptsLoss: boolean; readonly isStopped: boolean },
+  context: RequestContext,
+) {
+  const offsetsIn = ({ topic, partition, base: start, end, bytes }: LostObjects) => ({
+    topic,
+    partition: partition.index,
+    start,
+    end,
+    bytes,
+  })
+  let lost: readonly LostObjects[] = []
+  let givenUp = 0
+  let why: string | null = null
+  try {
+    lost = (await context.deps.storage.tiering?.lostObjects(partitions, isStopped)) ?? []
+    for (const one of acceptsLoss ? lost : []) {
+      await one.giveUp()
+      givenUp++
+      logChange(context, { event: 'lost records given up', ...offsetsIn(one) })
+    }
+  } catch (error) {
+    if (!canWait(error)) throw error
+    why = `missing objects could not be ${lost.length === 0 ? 'listed' : 'given up'}: ${(error as Error).message}`
+  }
+  const ranges = lost.map((one, i) => ({
+    ...offsetsIn(one),
+    isCorrupt: false,
+    isCompacted: one.isCompacted,
+    isGivenUp: i < givenUp,
+  }))
+  return { ranges, why }
+}
 
 function lostIn(topics: readonly Topic[], index: number): Lost[] {
   return topics.flatMap(({ name: topic, partitions }) =>

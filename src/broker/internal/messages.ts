@@ -68,7 +68,7 @@ export const giveUpApi = toolApi(
     errorMessage: nullableString,
     /**
      * An `end` of -1 marks the open segment, which cannot be given up. With `isCorrupt`, the range is a whole segment
-     * in which some records are still valid.
+     * in which some records are still valid. With `isCompacted`, only the records that compaction removed are lost.
      */
     ranges: array(
       struct({
@@ -79,6 +79,7 @@ export const giveUpApi = toolApi(
         bytes: int64,
         isCorrupt: bool,
         isGivenUp: bool,
+        isCompacted: tagged(0, 0, bool, false),
       }),
     ),
   },

@@ -1,5 +1,5 @@
 /**
- * `cluster give-up`: lists the offset ranges whose replicas are all lost or corrupt, and gives them up with
+ * `cluster give-up`: lists the offset ranges whose replicas or objects are all lost or corrupt, and gives them up with
  * `--accept-data-loss`.
  */
 import { exitCodes } from '../../base/errors.ts'
@@ -38,10 +38,11 @@ export async function giveUp(flags: Flags): Promise<void> {
     },
   )
   const error = kafkaErrorName(errorCode)
-  const rows = ranges.map(({ isGivenUp, isCorrupt, end, ...range }) => ({
+  const rows = ranges.map(({ isGivenUp, isCorrupt, isCompacted, end, ...range }) => ({
     ...range,
     end: end < 0 ? null : end,
     corrupt: isCorrupt,
+    ...(isCompacted && { compacted: true }),
     givenUp: isGivenUp,
   }))
   if (error === 'NONE' || rows.length > 0) {
@@ -57,10 +58,15 @@ export async function giveUp(flags: Flags): Promise<void> {
   const isDue = ({ end, corrupt }: Row) => end !== null && (!corrupt || partition >= 0)
   const due = waiting.filter(isDue).length
   if (rows.length === 0) note('no records are lost')
-  if (givenUp > 0) note(`gave up ${counted(givenUp, 'range')}: consumers skip these offsets`)
+  const hasCompacted = rows.some(({ compacted }) => compacted)
+  const skipped = hasCompacted ? 'the lost records' : 'these offsets'
+  if (givenUp > 0) note(`gave up ${counted(givenUp, 'range')}: consumers skip ${skipped}`)
   if (due > 0) note(`nothing was changed; --accept-data-loss gives up ${counted(due, 'range')} for good`)
   if (waiting.some(({ corrupt }) => corrupt)) {
     note('a corrupt segment is given up whole, with its valid records: first read those that you need')
+  }
+  if (hasCompacted) {
+    note('a compacted range keeps the records that compaction has left; keys that changed after the backup may be gone')
   }
   const steps = [...new Set(waiting.filter(row => !isDue(row)).map(nextStep))]
   const last = acceptsLoss ? steps.pop() : undefined
@@ -83,6 +89,7 @@ interface Row {
   readonly end: number | null
   readonly bytes: number
   readonly corrupt: boolean
+  readonly compacted?: boolean
   readonly givenUp: boolean
 }
 
@@ -93,7 +100,11 @@ function rangeTable(rows: readonly Row[]): string {
       { title: 'partition', of: ({ partition }) => partition, right: true },
       { title: 'offsets', of: ({ start, end }) => (end === null ? `from ${start} on` : `${start} to ${end - 1}`) },
       { title: 'size', of: ({ end, bytes }) => (end === null ? null : bytesText(bytes)), right: true },
-      { title: 'state', of: ({ givenUp, corrupt }) => (givenUp ? 'given up' : corrupt ? 'corrupt' : 'lost') },
+      {
+        title: 'state',
+        of: ({ givenUp, corrupt, compacted }) =>
+          givenUp ? 'given up' : corrupt ? 'corrupt' : compacted ? 'compacted' : 'lost',
+      },
     ],
     rows,
   )

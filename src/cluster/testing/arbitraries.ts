@@ -229,6 +229,8 @@ export function commandFor(metadata: Metadata, step: Step): Command {
     case 'releaseCopies':
     case 'forgetArchive':
       return { do: what, ...versioned, segment: old }
+    case 'giveUpObjects':
+      return { do: what, ...ref, base: any?.base ?? (0 as Offset), object: any?.archive[0]?.object ?? 'p1-1-1' }
     case 'giveUpSegments':
       return { do: what, ...ref, segments: [old], areCorrupt: off > 0 }
     case 'forceFeatureLevel':

@@ -126,3 +126,16 @@ export interface RecoveryService {
 export interface Survivors {
   readonly askNode: AskNode
 }
+
+/** The offsets of a segment whose objects are missing, and whose batches no other object or replica has. */
+export interface LostObjects {
+  readonly topic: string
+  readonly partition: PartitionId
+  readonly base: Offset
+  readonly end: Offset
+  readonly bytes: number
+  /** Whether the store has a compacted version of these offsets. `giveUp` keeps its records. */
+  readonly isCompacted: boolean
+  /** Must be called in the order of a partition's offsets. */
+  giveUp(): Promise<void>
+}

@@ -29,6 +29,7 @@ import type { AskNode } from './peer-api.ts'
 import type { SecurityStore } from './security-store.ts'
 import type {
   CorruptionReport,
+  LostObjects,
   RecoveryService,
   RelayStore,
   RepairService,
@@ -141,6 +142,7 @@ export interface Storage {
     readonly problem: string | null
     readonly warning: string | null
     missingObjects(): readonly NodeProblem[]
+    lostObjects(partitions: readonly PartitionId[], isStopped: boolean): Promise<readonly LostObjects[]>
   } | null
   /** Null without an object store. */
   readonly diskless: { reachesStore(volume: string): Promise<boolean> } | null

@@ -9,8 +9,9 @@ import { diskless } from '../../cluster/commands.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
 import type { RoundStore } from '../../log/compaction/round.ts'
 import { raiseLevel } from '../api/propose-at-level.ts'
-import { rewriteStore, SegmentRewrite, type SegmentRewriteDeps } from '../rewriting/rewrite.ts'
+import { SegmentRewrite, type SegmentRewriteDeps } from '../rewriting/rewrite.ts'
 import { UploadedSegmentReader } from '../rewriting/store-reads.ts'
+import { rewriteStore } from '../tiering/rewrite-store.ts'
 
 const storedMsMax = 10_000
 

@@ -10,11 +10,9 @@ import { isDiskless, isGivenUp, isUploaded, type Partition, type Segment } from 
 import { completeReplicas } from '../../cluster/chain-changes.ts'
 import { diskless, untiering } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
-import { buildBatch } from '../../wire/build-batch.ts'
+import { batchOffsetsMax } from '../../log/empty-batches.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import { outdatedNodes } from '../api/propose-at-level.ts'
-
-const batchOffsetsMax = 2 ** 31
 
 export interface Expired {
   readonly segment: Segment
@@ -41,11 +39,3 @@ export function expiredInStore(metadata: Metadata, { chain, logStartOffset }: Pa
  */
 export const mayErase = (metadata: Metadata, { isOnDisks }: Expired): boolean =>
   outdatedNodes(metadata, isOnDisks ? untiering : diskless).length === 0
-
-/** Empty batches that cover the segment's offsets, as compaction writes them where it leaves no record. */
-export function* emptyBatchesOf({ base, end, leaderEpoch }: Segment): Generator<Buffer> {
-  for (let from: number = base; end !== null && from < end; from += batchOffsetsMax) {
-    const lastOffsetDelta = Math.min(end - from, batchOffsetsMax) - 1
-    yield buildBatch([], { baseOffset: from, leaderEpoch, baseTimestamp: -1, lastOffsetDelta })
-  }
-}

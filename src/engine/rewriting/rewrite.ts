@@ -11,15 +11,14 @@ import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { Partition, PartitionId, Segment, UploadedRange } from '../../chain/segment.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
-import type { ObjectStore } from '../../io/object-store.ts'
 import type { ByteRateLimiter } from '../../objects/byte-rate-limiter.ts'
 import { hasBody } from '../../objects/journal/shared-object.ts'
 import { type ObjectName, partitionObjectKey, partitionRef } from '../../objects/keys.ts'
 import { type KnownAtEnd, PartitionObjectWriter, rangeOf } from '../../objects/object-format.ts'
-import { withRetries } from '../../objects/retry.ts'
 import { batchUnsummedBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import type { Topic } from '../api/storage.ts'
 import { proposeOrNull, type TieringDeps } from '../tiering/deps.ts'
+import { type RewriteStore, rewriteStore } from '../tiering/rewrite-store.ts'
 import { mergedBytesMax } from './merge-policy.ts'
 import { UploadedSegmentReader } from './store-reads.ts'
 
@@ -33,31 +32,12 @@ export interface SegmentRewriteDeps extends TieringDeps {
   readonly configuredSettingsOf: (topic: Topic) => TopicSettings
 }
 
-export type RewriteStore = Pick<ObjectStore, 'get' | 'put' | 'remove'>
+type WriteDeps = Omit<SegmentRewriteDeps, 'mayMerge' | 'configuredSettingsOf'>
 
-/**
- * The longest retry backoff. A rewrite gives up during an outage, because it can be done later and other work may be
- * queued behind it.
- */
-const retryMsMax = 2000
 /** The delay before a retry after a concurrent change of the partition's metadata. */
 const staleMs = 50
 /** `add` yields after this many batches, so that it blocks the event loop for only about a millisecond. */
 const batchesPerStep = 2000
-
-export function rewriteStore({ storeFor, lifetime }: TieringDeps): RewriteStore {
-  const store = storeFor('upload')
-  const ask = <T>(request: () => Promise<T>) =>
-    withRetries(
-      () => lifetime.within(request),
-      (waitMs, error) => (waitMs > retryMsMax ? Promise.reject(error) : lifetime.sleep(waitMs)),
-    )
-  return {
-    get: (...args) => ask(() => store.get(...args)),
-    put: (...args) => ask(() => store.put(...args)),
-    remove: (...args) => ask(() => store.remove(...args)),
-  }
-}
 
 export interface Run {
   readonly partition: PartitionId
@@ -77,14 +57,14 @@ export const spansEpochs = (segments: Run['segments']): boolean =>
   segments[0]?.leaderEpoch !== segments.at(-1)?.leaderEpoch
 
 /** The reader of a merge's old segments, and the writer of its new one. */
-export function beginMerge(deps: SegmentRewriteDeps, run: Omit<Run, 'objectBytes' | 'reads'>) {
+export function beginMerge(deps: WriteDeps, run: Omit<Run, 'objectBytes' | 'reads'>) {
   const reads = new UploadedSegmentReader(deps, rewriteStore(deps), run.partition)
   const objectBytes = Math.min(deps.settings.objectBytes, mergedBytesMax)
   return { reads, rewrite: new SegmentRewrite(deps, { ...run, objectBytes, reads }) }
 }
 
 export class SegmentRewrite {
-  readonly #deps: SegmentRewriteDeps
+  readonly #deps: WriteDeps
   readonly #store: RewriteStore
   readonly #run: Run
   readonly #old: readonly SegmentId[]
@@ -97,7 +77,7 @@ export class SegmentRewrite {
   #checksum = 0
   #maxTimestamp = -1
 
-  constructor(deps: SegmentRewriteDeps, run: Run) {
+  constructor(deps: WriteDeps, run: Run) {
     this.#deps = deps
     this.#store = rewriteStore(deps)
     this.#run = run

@@ -6,7 +6,7 @@
 import { BoundedMap } from '../../base/bounded-map.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
-import { flattenRope, sliceRope } from '../../base/rope.ts'
+import { sliceRope } from '../../base/rope.ts'
 import {
   isDiskless,
   isUploaded,
@@ -22,8 +22,8 @@ import type { AbortedRange, SegmentTransactions } from '../../log/transactions.t
 import { isOfObject, loadParts } from '../../objects/directory.ts'
 import { partitionObjectKey } from '../../objects/keys.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
-import { isValidBlock, tieredPart, transactionsOf } from '../../objects/object-part.ts'
-import { completePart, endTimesOf, piecesOf } from '../../objects/part-scans.ts'
+import { tieredPart, transactionsOf } from '../../objects/object-part.ts'
+import { completePart, endTimesOf, piecesOf, readPiece } from '../../objects/part-scans.ts'
 import { producersAtEnd } from '../../objects/producers-at-end.ts'
 import type { TieringDeps } from '../tiering/deps.ts'
 
@@ -67,16 +67,7 @@ export class UploadedSegmentReader {
       if (part.hasHoles) throw lacking(segment)
       if (!part.timesSettled) this.#unsettled.add(id)
       for (const blocks of piecesOf(part.blocks)) {
-        const from = blocks[0]!.position
-        const length = blocks.at(-1)!.position + blocks.at(-1)!.length - from
-        yield await this.#again(range, async () => {
-          const bytes = flattenRope((await this.#get(part.key, { from, length })).bytes)
-          const isSound = blocks.every(block =>
-            isValidBlock(bytes.subarray(block.position - from, block.position - from + block.length), part, block),
-          )
-          if (!isSound) throw new TidelogError('CORRUPT', `the object ${part.key} is corrupt behind byte ${from}`)
-          return bytes
-        })
+        yield await this.#again(range, () => readPiece({ get: (key, piece) => this.#get(key, piece) }, part, blocks))
       }
     }
   }

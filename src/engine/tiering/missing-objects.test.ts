@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import type { TieringDeps } from './deps.ts'
 import { MissingObjectDetector } from './missing-objects.ts'
+import type { RecoveryDeps } from './object-recovery.ts'
 import { MemoryStore } from './testing/tiering.ts'
 
 test('a controller that learned after its start that the cluster is stateless checks as soon as health asks', async () => {
@@ -11,7 +11,8 @@ test('a controller that learned after its start that the cluster is stateless ch
     node: () => ({ metadata, isLeader: true }),
     lifetime: { sleep: () => new Promise(() => {}) },
     storeFor: () => ({}),
-  } as unknown as TieringDeps)
+    isOpen: () => true,
+  } as unknown as RecoveryDeps)
   await missing.check()
   metadata.isStateless = true
   assert.equal(missing.problems()[0]?.code, 'CATCHING_UP')
@@ -22,7 +23,7 @@ test('a controller that learned after its start that the cluster is stateless ch
 test('an object counts as missing only if a quorum confirms the metadata that references it', async () => {
   const topicId = 'a'.repeat(32)
   const archive = [{ object: 'p1-1-1', base: 0, end: 1, length: 100 }]
-  const partition = { chain: [{ state: 'sealed', archive, replicas: [] }] }
+  const partition = { chain: [{ state: 'sealed', base: 0, end: 1, leaderEpoch: 0, archive, replicas: [] }] }
   const metadata = {
     isStateless: true,
     topics: new Map([[topicId, { name: 't', isDeleting: false, partitions: [partition] }]]),
@@ -35,10 +36,12 @@ test('an object counts as missing only if a quorum confirms the metadata that re
     const missing = new MissingObjectDetector({
       clusterId: topicId,
       node: () => ({ metadata, isLeader: true, catchUp: async () => isCurrent }),
-      lifetime: { sleep: () => new Promise(() => resolve()) },
+      lifetime: { sleep: () => new Promise(() => resolve()), within: (task: () => unknown) => task() },
+      nextRepairName: () => ({ nodeId: 1, incarnation: 1, number: 2 }),
       storeFor: () => new MemoryStore(),
       report: () => (isReported = true),
-    } as unknown as TieringDeps)
+      isOpen: () => true,
+    } as unknown as RecoveryDeps)
     await Promise.race([missing.check(), checked])
     assert.deepEqual(
       [missing.problems()[0]?.code, isReported],

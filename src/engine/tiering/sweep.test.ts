@@ -6,7 +6,8 @@ import { Prng } from '../../base/prng.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { machineClock } from '../../broker/testing/engine-broker.ts'
 import type { PartitionId } from '../../chain/segment.ts'
-import { tieredStorage } from '../../cluster/commands.ts'
+import { newestFeatureLevel, tieredStorage } from '../../cluster/commands.ts'
+import { giveUpObjects } from '../../cluster/losses.ts'
 import { id, TestCluster } from '../../cluster/testing/cluster.ts'
 import { tieringSettings } from '../../config/tiering-settings.ts'
 import type { Clock, ClockTrust } from '../../io/clock.ts'
@@ -34,6 +35,8 @@ class Swept extends TestCluster {
   readonly bucket = new SimulatedBucket(noDelay, new Prng(1))
   readonly problems: string[] = []
   readonly sweeper: OrphanSweeper
+  readonly named: string[] = []
+  suspicions = 0
   counts = true
   trust: ClockTrust = 'full'
   #nowMs = 0
@@ -59,7 +62,7 @@ class Swept extends TestCluster {
       report: ({ what }: { readonly what: string }) => this.problems.push(what),
     }
     const replicas = { isOpen: true, checkAgain: async () => this.counts }
-    this.sweeper = new OrphanSweeper(parts as unknown as TieringDeps, replicas)
+    this.sweeper = new OrphanSweeper(parts as unknown as TieringDeps, replicas, () => this.suspicions++)
   }
 
   #archive(base: number): void {
@@ -69,6 +72,9 @@ class Swept extends TestCluster {
       { object: `p1-1-${base}`, position: 0, length: 1, base: base as Offset, end: end!, crc: 0, etag: '' },
     ]
     this.apply({ do: 'setArchived', topicId: this.partition0.topicId, partition: 0, version, segment, archive })
+    const key = this.key(`p1-1-${base}`, base)
+    this.named.push(key)
+    this.bucket.objects.set(key, { bytes: Buffer.from(key), changedMs: 0 })
   }
 
   key(object: string, base: number, partition = this.partition0): string {
@@ -88,8 +94,10 @@ class Swept extends TestCluster {
     }
   }
 
+  /** Besides the named objects, which must all be there. */
   get left(): string[] {
-    return [...this.bucket.objects.keys()].sort()
+    assert.ok(this.named.every(key => this.bucket.objects.has(key)))
+    return [...this.bucket.objects.keys()].filter(key => !this.named.includes(key)).sort()
   }
 }
 
@@ -142,14 +150,14 @@ describe('the sweep', () => {
 
   it('counts first, then deletes orphans that are old, and nothing else', async () => {
     const c = new Swept()
-    const [named, orphan, foreign] = [c.key('p1-1-10', 10), c.key('p1-1-7', 0), `${c.key('p1-1-7', 0)}.txt`]
+    const [orphan, foreign] = [c.key('p1-1-7', 0), `${c.key('p1-1-7', 0)}.txt`]
     const another = orphan.replace(clusterId, 'd'.repeat(32))
-    await c.put(named, orphan, foreign, another)
+    await c.put(orphan, foreign, another)
     await c.round()
     assert.equal(c.sweeper.figures.orphans, 0, 'it is young')
     c.bucket.clockAheadMs = dayMs + 1000
     await c.round()
-    assert.deepEqual(c.left, [named, foreign, another].sort())
+    assert.deepEqual(c.left, [foreign, another].sort())
     assert.deepEqual(c.sweeper.figures, { orphans: 0, removed: 1, stopped: null, examples: [] })
     const next = new Swept()
     await next.put(orphan)
@@ -168,6 +176,31 @@ describe('the sweep', () => {
     assert.deepEqual(next.problems, [])
   })
 
+  it('keeps what may have replaced a missing object, until its records are given up', async () => {
+    const c = new Swept()
+    const merged = c.key(`p1-1-${firstRepairNumber}`, 0)
+    await c.put(merged)
+    c.bucket.objects.delete(c.named.pop() as string)
+    c.bucket.clockAheadMs = dayMs + 1000
+    await c.round()
+    await c.round()
+    assert.deepEqual([c.left, c.suspicions], [[merged], 2])
+    const { version, chain } = c.partition(c.partition0)
+    const about = { topicId: c.partition0.topicId, partition: 0 }
+    const giveUp = { do: 'giveUpObjects', ...about, base: 10 as Offset, object: 'p1-1-10' } as const
+    assert.equal(giveUpObjects(c.partition(c.partition0), giveUp).ok, false, 'it has a replica')
+    c.apply({ do: 'releaseCopies', ...about, version, segment: chain[1]!.id })
+    assert.equal(giveUpObjects(c.partition(c.partition0), { ...giveUp, object: 'p1-1-9' }).ok, false)
+    c.apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
+    c.apply(giveUp)
+    await c.round()
+    assert.deepEqual(c.left, [])
+    await c.put(c.key('p1-1-7', 10))
+    c.bucket.clockAheadMs += dayMs + 1000
+    await c.round()
+    assert.deepEqual(c.left, [], 'the sweep does not end at the gap')
+  })
+
   it('goes on where it has stopped, also when it is at another folder while somebody allows it', async () => {
     const c = await stopped()
     const underWay = c.round()
@@ -178,7 +211,7 @@ describe('the sweep', () => {
 
   it('stops where it would delete much, until somebody allows it', async () => {
     const c = await stopped()
-    assert.match(c.problems.join(), /^101 of 101 objects in a folder/)
+    assert.match(c.problems.join(), /^101 of 103 objects in a folder/)
     assert.notEqual(c.sweeper.figures.stopped, null)
     assert.equal(c.sweeper.figures.examples.length, 10)
     c.sweeper.goOn()

@@ -6,11 +6,14 @@
  * - the first round after each start only counts orphans;
  * - an orphan's age is measured by the store's own clock;
  * - before each deletion, the sweeper checks that this cluster still owns the store;
+ * - a partition keeps its orphans while one of its objects is missing, because they may have replaced that object;
  * - if a folder has more than a few orphans, all deletion stops until the operator allows it (`goOn`).
  */
 
+import { partitionKey } from '../../chain/segment.ts'
 import { mayDeleteByAge } from '../../io/clock.ts'
 import { isStoreError, type ObjectStore, pagesOf } from '../../io/object-store.ts'
+import { missingRanges, segmentToRead } from '../../objects/inventory.ts'
 import { isSeal, type PartitionObject, parseJournalKey, parsePartitionKey } from '../../objects/keys.ts'
 import { OrphanDetector } from '../../objects/orphans.ts'
 import type { SweepFigures } from '../api/services.ts'
@@ -37,6 +40,7 @@ export class OrphanSweeper implements TieringTask {
   readonly name = 'the sweep of the object store'
   readonly #deps: TieringDeps
   readonly #replicas: Pick<MetadataSnapshots, 'isOpen' | 'checkAgain'>
+  readonly #onMissing: () => void
   readonly #orphans = new Map<number, number>()
   #folder = 0
   /** How many folders the first round, which deletes nothing, has counted so far. */
@@ -51,7 +55,8 @@ export class OrphanSweeper implements TieringTask {
   /** How many times the operator has resumed the sweep. */
   #wishes = 0
 
-  constructor(deps: TieringDeps, replicas: Pick<MetadataSnapshots, 'isOpen' | 'checkAgain'>) {
+  constructor(deps: TieringDeps, replicas: Pick<MetadataSnapshots, 'isOpen' | 'checkAgain'>, onMissing: () => void) {
+    this.#onMissing = onMissing
     this.#deps = deps
     this.#replicas = replicas
   }
@@ -135,7 +140,22 @@ export class OrphanSweeper implements TieringTask {
         if (storeTimeMs - changedMs > settings.sweepAgeMs && isOrphan(known, key)) orphans.push(key)
       }
     }
-    return { objects, orphans }
+    return { objects, orphans: await this.#withoutNeeded(orphans) }
+  }
+
+  async #withoutNeeded(orphans: readonly string[]): Promise<readonly string[]> {
+    const { clusterId, node, storeFor } = this.#deps
+    const ids = orphans.flatMap(key => parsePartitionKey(key)?.partition ?? [])
+    if (ids.length === 0) return orphans
+    const partitions = [...new Map(ids.map(id => [partitionKey(id), id])).values()]
+    const found = await missingRanges(storeFor('delete'), clusterId, node().metadata, partitions)
+    const missing = found.filter(one => segmentToRead(node().metadata, one) !== undefined)
+    if (missing.length > 0) this.#onMissing()
+    const kept = new Set(missing.map(({ partition }) => partitionKey(partition)))
+    return orphans.filter(key => {
+      const object = parsePartitionKey(key)
+      return object === null || !kept.has(partitionKey(object.partition))
+    })
   }
 
   async #remove(folder: number, keys: readonly string[]): Promise<void> {

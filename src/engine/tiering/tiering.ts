@@ -12,7 +12,7 @@ import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import { isDiskless, type PartitionId, type UploadedRange, writtenAs } from '../../chain/segment.ts'
 import type { Timer } from '../../io/clock.ts'
-import type { ObjectRange, ObjectStore } from '../../io/object-store.ts'
+import type { ObjectStore } from '../../io/object-store.ts'
 import type { ProducerState } from '../../log/producers.ts'
 import { isDurableInStore } from '../../node/stored-metadata.ts'
 import { isOfObject, loadParts } from '../../objects/directory.ts'
@@ -21,10 +21,11 @@ import { firstRepairNumber, type ObjectName, partitionObjectKey } from '../../ob
 import { type ObjectCorruption, ObjectReader } from '../../objects/object-reader.ts'
 import { completePart, endTimesOf } from '../../objects/part-scans.ts'
 import { producersAtEnd } from '../../objects/producers-at-end.ts'
-import { withRetries } from '../../objects/retry.ts'
+import { Replacements } from '../../objects/replacements.ts'
+import { retryingStore } from '../../objects/retry.ts'
 import type { NodeProblem } from '../api/cluster-findings.ts'
 import { within } from '../api/deadline.ts'
-import type { Sweeping } from '../api/services.ts'
+import type { LostObjects, Sweeping } from '../api/services.ts'
 import { ObjectCleaner } from './cleaner.ts'
 import type { TieringDeps, TieringTask } from './deps.ts'
 import { TieringDisablement } from './disablement.ts'
@@ -32,6 +33,7 @@ import { ServiceLifetime } from './lifetime.ts'
 import { LocalRetention } from './local-retention.ts'
 import { MetadataSnapshots, type MetadataSnapshotsDeps } from './metadata-snapshots.ts'
 import { MissingObjectDetector } from './missing-objects.ts'
+import type { RecoveryDeps } from './object-recovery.ts'
 import { RelayObjects } from './relay-objects.ts'
 import { ObjectScrubber } from './scrub.ts'
 import { ObjectStoreRequestMeter, type StoreStats } from './store-meter.ts'
@@ -47,6 +49,7 @@ export interface TieringOptions
   /** The store's URL as the operator writes it, without secrets. */
   readonly storeUrl: string
   readonly older: MetadataSnapshotsDeps['older']
+  readonly lostObjects: (deps: RecoveryDeps, partitions: readonly PartitionId[]) => Promise<readonly LostObjects[]>
   readonly saveMetadata: () => Promise<void>
   /** Stops the process: the disk can no longer be trusted, or an invariant is broken. */
   readonly fail: (error: unknown) => void
@@ -113,12 +116,12 @@ export class Tiering {
       onDamage: damage => this.#tellDamage(damage),
     })
     this.relayObjects = new RelayObjects(this.deps)
-    this.sweeper = new OrphanSweeper(this.deps, this.snapshots)
+    this.sweeper = new OrphanSweeper(this.deps, this.snapshots, () => this.#missing.suspect())
     this.uploader = new SegmentUploader(this.deps, {
       isOpen: () => this.snapshots.isOpen,
       onStored: (key, part) => this.reader.noteObject(key, [part]),
     })
-    this.#missing = new MissingObjectDetector(this.deps)
+    this.#missing = new MissingObjectDetector({ ...this.deps, isOpen: () => this.snapshots.isOpen })
     this.#tasks = [
       this.#missing,
       new UploadAssigner(this.deps, this.uploader),
@@ -164,13 +167,21 @@ export class Tiering {
       }
       await this.#lifetime.sleep(Math.min(waitMs, producersRetryMsMax))
     }
-    const patient = { get: (key: string, range: ObjectRange) => withRetries(() => store.get(key, range), wait) }
+    const patient = retryingStore(store, wait)
+    const replacements = new Replacements(patient, clusterId, id, chain)
+    // After the restore of a backup, the controller may not have uploaded a replaced object again yet.
+    const replacedPartsOf = async (range: UploadedRange) => {
+      const writer = (await replacements.rebuild(range))?.writer
+      return writer === undefined ? [] : [writer.finish(null, false, writer.scan.found ?? undefined).part]
+    }
     const partsOf = async (range: UploadedRange) => {
       const { base, end, object } = range
       const key = partitionObjectKey({ clusterId, partition: id, base, object })
       // Retry once, because the store may corrupt a response.
       const load = () => loadParts(patient, key, range)
-      const parts = await load().catch(error => (isOfObject(error) ? load() : Promise.reject(error)))
+      const parts = await load()
+        .catch(error => (isOfObject(error) ? load() : Promise.reject(error)))
+        .catch(error => (isOfObject(error) ? replacedPartsOf(range) : Promise.reject(error)))
       return Promise.all(parts.map(part => completePart(patient, key, part, endedMs.get(end) ?? null)))
     }
     const ended = chain[last]
@@ -224,6 +235,15 @@ export class Tiering {
 
   missingObjects(): readonly NodeProblem[] {
     return this.#missing.problems()
+  }
+
+  /**
+   * Like the health report, this looks for missing objects only in a restored cluster. `isStopped` means that another
+   * node has found that the cluster may not use the store.
+   */
+  async lostObjects(partitions: readonly PartitionId[], isStopped: boolean): Promise<readonly LostObjects[]> {
+    const isOpen = () => !isStopped && this.snapshots.isOpen
+    return this.#missing.isRestored ? this.#options.lostObjects({ ...this.deps, isOpen }, partitions) : []
   }
 
   /** Why requests to the store fail; null while they succeed. */

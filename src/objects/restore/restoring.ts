@@ -12,21 +12,31 @@ import { TidelogError } from '../../base/errors.ts'
 import { type DiskId, type LogIndex, type NodeId, type Term, type TopicId, topicIdText } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
 import { type Partition, partitionKey } from '../../chain/segment.ts'
-import { givenUp, withSegment } from '../../cluster/chain-changes.ts'
+import { withSegment } from '../../cluster/chain-changes.ts'
 import { diskless } from '../../cluster/commands.ts'
 import { skippedBetween } from '../../cluster/generations.ts'
-import { type NodeIdentity, newIdentity, saveIdentity } from '../../cluster/identity.ts'
+import { loadIdentity, type NodeIdentity, newIdentity, saveIdentity } from '../../cluster/identity.ts'
+import { givenUpFrom } from '../../cluster/losses.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
-import { decodeMetadata, encodeMetadata, metadataFile, toFile } from '../../cluster/snapshot.ts'
+import { decodeMetadata, encodeMetadata, fromFile, metadataFile, toFile } from '../../cluster/snapshot.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
+import type { Disk } from '../../io/disk.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
-import { saveWhole } from '../../log/whole-file.ts'
-import { missingAdvice, missingLines, missingRanges, type ReferencedRange, segmentToRead } from '../inventory.ts'
+import { loadWhole, saveWhole } from '../../log/whole-file.ts'
+import {
+  byPartition,
+  missingAdvice,
+  missingLines,
+  missingRanges,
+  type ReferencedRange,
+  segmentToRead,
+} from '../inventory.ts'
 import { takeInJournals } from '../journal/restore-journals.ts'
 import { type ClusterId, claimKey } from '../keys.ts'
 import { listMetadata } from '../metadata-folder.ts'
 import { isAfter, listLogAfter, replayLog } from '../metadata-log.ts'
 import { type ClusterSnapshot, decodeClusterSnapshot } from '../metadata-snapshot.ts'
+import { Replacements } from '../replacements.ts'
 import { type Kept, restoredIncarnation, restoredMetadata, type TopicLoss } from '../restore.ts'
 import { isLost, type RestoreIo } from '../restore-io.ts'
 import { isContested, type MetadataListing, newestEra, type SnapshotKey, storeOwnershipOf } from '../store-ownership.ts'
@@ -55,7 +65,7 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   const pending = missingRanges(store, clusterId, state)
   pending.catch(() => {})
   await takeInJournals(taking, state)
-  settleMissing(io, state, await pending)
+  settleMissing(io, state, await withoutReplaced(store, clusterId, state, await pending))
   const kept = await takeInAll(taking, state)
   const { metadata, incarnation, topics } = restoredMetadata(state, {
     ...self,
@@ -90,6 +100,22 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   return { nodeId: self.nodeId, era, topics, volumes: [...new Set(closed.map(journal => journal.store))] }
 }
 
+/** Leaves out the ranges that other objects have. The controller will upload them again. */
+async function withoutReplaced(
+  store: RestoreIo['store'],
+  clusterId: ClusterId,
+  state: Metadata,
+  missing: readonly ReferencedRange[],
+) {
+  const lost: ReferencedRange[] = []
+  for (const ranges of byPartition(missing.filter(one => segmentToRead(state, one) !== undefined))) {
+    const { partition } = ranges[0] as ReferencedRange
+    const replacements = new Replacements(store, clusterId, partition, state.partition(partition)?.chain ?? [])
+    for (const one of ranges) if ((await replacements.rebuild(one.range)) === null) lost.push(one)
+  }
+  return lost
+}
+
 /**
  * A missing object does not stop the restore. Its segment stays unchanged so that the object can be put back, unless
  * the operator has accepted the loss.
@@ -97,16 +123,15 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
 function settleMissing(
   { warn, acceptDataLoss, isStateless = false }: RestoreIo,
   state: Metadata,
-  found: ReferencedRange[],
+  missing: readonly ReferencedRange[],
 ) {
-  const missing = found.filter(one => segmentToRead(state, one) !== undefined)
   if (missing.length === 0) return
   for (const line of missingLines(missing)) warn(line)
   if (acceptDataLoss !== true) return warn(`consumers stop at these offsets; ${missingAdvice(isStateless)}`)
   for (const one of missing) {
     const segment = segmentToRead(state, one)
     if (segment === undefined) continue
-    const rest = givenUp({ ...segment, archive: segment.archive.filter(({ base }) => base < one.range.base) })
+    const rest = givenUpFrom(segment, one.range.base)
     const partition = withSegment(state.partition(one.partition) as Partition, rest)
     state.putPartitions([{ id: one.partition, partition }])
   }
@@ -197,6 +222,13 @@ export interface OwnDirectory {
   readonly identity: NodeIdentity
   /** The state in the directory's metadata snapshot. Null if there is none yet. */
   readonly metadata: Metadata | null
+}
+
+export async function ownDirectory(disk: Disk): Promise<OwnDirectory | null> {
+  const identity = await loadIdentity(disk)
+  if (identity === null) return null
+  const file = await loadWhole(disk, 'metadata', metadataFile)
+  return { identity, metadata: file === null ? null : decodeMetadata(fromFile(file).state) }
 }
 
 /** The most attempts to claim an era. Nodes of a cluster that start together collide at most this often. */

@@ -7,19 +7,22 @@ import { resolve } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
 import { type NodeId, type TopicId, topicIdText } from '../../base/ids.ts'
 import { firstFeatureLevel, newestFeatureLevel } from '../../cluster/commands.ts'
-import { loadIdentity } from '../../cluster/identity.ts'
-import { decodeMetadata, fromFile, metadataFile } from '../../cluster/snapshot.ts'
 import { StoredTransactionOutcomes } from '../../coordinator/transactions/stored-outcomes.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Disk } from '../../io/disk.ts'
 import { firstEntry, isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import type { Random } from '../../io/random.ts'
-import { loadWhole } from '../../log/whole-file.ts'
 import { kindOf, nameOf, severalClusters } from '../../objects/cluster-kinds.ts'
 import { heartbeatKey } from '../../objects/keys.ts'
 import { clustersIn, listMetadata } from '../../objects/metadata-folder.ts'
 import { listLogAfter } from '../../objects/metadata-log.ts'
-import { type OwnDirectory, type Restored, restoreDisk, takeOver } from '../../objects/restore/restoring.ts'
+import {
+  type OwnDirectory,
+  ownDirectory,
+  type Restored,
+  restoreDisk,
+  takeOver,
+} from '../../objects/restore/restoring.ts'
 import { firstWaitMs, needsOperator, retryingStore } from '../../objects/retry.ts'
 import { newestEra } from '../../objects/store-ownership.ts'
 import { whileAlive } from '../../platform/clock.ts'
@@ -64,13 +67,6 @@ export async function settleStore(deps: RestoreDeps): Promise<void> {
   if (settings.restore && (await isToBeRestored(settings, disk, own))) {
     await restore({ ...deps, store: awaitedStore(deps) })
   } else if (own !== null && (settings.takeOver || settings.acceptDataLoss)) await goOn(deps, own)
-}
-
-async function ownDirectory(disk: Disk): Promise<OwnDirectory | null> {
-  const identity = await loadIdentity(disk)
-  if (identity === null) return null
-  const file = await loadWhole(disk, 'metadata', metadataFile)
-  return { identity, metadata: file === null ? null : decodeMetadata(fromFile(file).state) }
 }
 
 /**

@@ -22,6 +22,7 @@ import { ObsoleteDirectoryWatch } from '../../engine/stateless/watch.ts'
 import { topicsFolder } from '../../log/paths.ts'
 import type { InProcessLink, InProcessLinks } from '../../node/links.ts'
 import type { NodeSettings } from '../../node/ports.ts'
+import { ownDirectory, takeOver } from '../../objects/restore/restoring.ts'
 import { settingsOf, simulatedCompute } from '../single/node.ts'
 import type { NodeTuning } from '../single/tuning.ts'
 import { formatError } from '../single/world.ts'
@@ -88,6 +89,8 @@ export class Machine {
   volume: SimulatedVolume | null = null
   /** Its `--accept-data-loss`, from the next start on. */
   acceptsDataLoss = false
+  /** As with `--take-over`. */
+  takesOver = false
   /** Its `--roles`, from the next start on. */
   role: NodeRole = 'both'
   /** Its inter-node address, from the next start on. */
@@ -310,6 +313,9 @@ export class Machine {
       if (isAlive()) this.#node = node
       return node
     }
+    const own = this.takesOver ? await ownDirectory(io.disk) : null
+    if (own !== null && io.store !== undefined)
+      await takeOver({ ...io, store: io.store }, own, { leaveRestored: true, leaveNewer: this.acceptsDataLoss })
     if (this.isAlone) {
       assemble(await openEngine(standalone), standalone)
       incarnation.isServing = true

@@ -1,4 +1,4 @@
-/** Planted bugs that the simulated year must find. Each takes out something that frees or bounds. */
+/** Planted bugs that the simulated year must find. Each takes out something that frees, bounds or restores. */
 import type { NodesMutant } from '../full/mutants/mutant.ts'
 
 const [season, cluster, floods] = ['season-standalone', 'season-cluster', 'floods-standalone']
@@ -58,6 +58,11 @@ export const yearMutants: readonly NodesMutant[] = [
     'engine/rewriting/merge-policy.ts',
     '!topic.internal && isTieredTopic(topic)',
     'false',
+  ]),
+  bug('a restore does not look into merged objects', season, 'a restored backup lacks', [
+    'objects/replacements.ts',
+    'extend([], base)',
+    '',
   ]),
   bug('the configs of deleted queues stay', season, 'StoredGroupConfigs', [
     'broker/queues/deleted-queues.ts',

@@ -13,6 +13,7 @@ import { Churn } from './churn.ts'
 import { principal } from './client.ts'
 import { floodConfigs, floodCoordinators, floodTenant } from './floods.ts'
 import { Levels } from './levels.ts'
+import { backUp, backupAgesDays, coldDays, type OldBackup, restoreEach, writeCold } from './restores.ts'
 
 const dayMs = 86_400_000
 /** The skips of half a day. A timer fires once in each, and an upload or a deletion takes several timers in a row. */
@@ -82,13 +83,15 @@ function scenario(name: string, who: string, days: number, shape: Partial<NodesS
       ...{ offsetsRewriteBytesMin: 1 << 14, offsetsRewriteBatchBytes: 1 << 14 },
     }),
     async run(run) {
-      await live(run, days)
+      const backups: OldBackup[] = []
+      await live(run, days, backups)
+      if (!run.isBroken) await restoreEach(run, backups)
       if (!run.isBroken) await flood(run)
     },
   }
 }
 
-async function live(run: NodesRun, days: number): Promise<void> {
+async function live(run: NodesRun, days: number, backups: OldBackup[]): Promise<void> {
   const churn = new Churn(run)
   const [stored, entries] = [new Levels(), new Levels()]
   await complete(run, churn.begin())
@@ -99,6 +102,7 @@ async function live(run: NodesRun, days: number): Promise<void> {
     await complete(run, churn.round())
     for (let half = 0; half < 2; half++) {
       await complete(run, churn.cron())
+      if (days - day <= coldDays) await complete(run, writeCold(run))
       for (const ms of skipsMs) {
         run.scheduler.skip(ms, wakeMs)
         await run.pass(wakeMs + settleMs)
@@ -106,6 +110,7 @@ async function live(run: NodesRun, days: number): Promise<void> {
     }
     for (const [name, value] of Object.entries(measureStored(run))) stored.note(name, isLate, value)
     checkSegments(run)
+    if (backupAgesDays.includes(days - day)) backups.push(await backUp(run))
     if (restarts || (day + 1) % Math.floor(days / 2 / censuses) !== 0) continue
     const nodes = Array.from(run.machines.values(), ({ incarnation }) => countEntries({ ...incarnation }, isLeftOut))
     for (const name of new Set(nodes.flatMap(counts => [...counts.keys()])))

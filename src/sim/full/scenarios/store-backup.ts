@@ -62,13 +62,7 @@ export const storeBackup: NodesScenario = {
     const copy = await copyOf(run, bucket, stopWriting)
     stopWriting()
     if (copy === null) return
-    for (const nodeId of nodeIds) run.wipe(nodeId)
-    // Lets the dead nodes' in-flight requests finish.
-    await run.pass(2000)
-    bucket.objects.clear()
-    for (const [key, object] of copy.objects) bucket.objects.set(key, object)
-    run.forgetMetadata()
-    for (const nodeId of nodeIds) run.start(nodeId)
+    await startFromCopy(run, bucket, copy.objects)
     if (!(await run.until(() => nodeIds.every((_, index) => leaderOf(run, index) !== undefined), startLimitMs)))
       return run.broken('no start', 'the cluster does not start from the copy')
     const ends = nodeIds.map((_, index) => leaderOf(run, index)?.highWatermark ?? 0)
@@ -82,11 +76,25 @@ export const storeBackup: NodesScenario = {
   },
 }
 
+export async function startFromCopy(
+  run: NodesRun,
+  bucket: SimulatedBucket,
+  objects: ReadonlyMap<string, StoredObject>,
+): Promise<void> {
+  for (const nodeId of run.nodeIds) run.wipe(nodeId)
+  // Lets the dead nodes' in-flight requests finish.
+  await run.pass(2000)
+  bucket.objects.clear()
+  for (const [key, object] of objects) bucket.objects.set(key, object)
+  run.forgetMetadata()
+  for (const nodeId of run.nodeIds) run.start(nodeId)
+}
+
 /**
  * The cluster trims its journals far more often than by default, so a copy from a slow store may give up. Its error
  * advises to run it again under less load, which `reduceLoad` arranges.
  */
-async function copyOf(
+export async function copyOf(
   run: NodesRun,
   bucket: SimulatedBucket,
   reduceLoad: (() => void) | null,

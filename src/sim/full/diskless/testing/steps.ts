@@ -39,12 +39,12 @@ export async function setFlush(ground: DisklessFixture, name: string, flush: str
 }
 
 /** Restores the cluster from the object store onto a new disk, while the old nodes keep running. */
-export async function restore(ground: Pick<DisklessFixture, 'run' | 'bucket' | 'finish'>) {
+export async function restore(ground: Pick<DisklessFixture, 'run' | 'bucket' | 'finish'>, acceptDataLoss = false) {
   const { run, bucket } = ground
   const files = new FileSystem()
   const disk = new MemoryDisk({ files, prng: run.prng.fork() })
   const io = { store: bucket.connect(), disk, random: run.prng.fork(), nowMs: run.scheduler.wallMs, warn: () => {} }
-  const { topics } = await ground.finish(restoreDisk(io, run.clusterId, 1 as NodeId))
+  const { topics } = await ground.finish(restoreDisk({ ...io, acceptDataLoss }, run.clusterId, 1 as NodeId))
   const start = async () => {
     for (const nodeId of run.nodeIds) run.kill(nodeId)
     run.forgetMetadata()
