@@ -47,6 +47,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
   windows: ['test/windows/*.test.ts'],
   kills: ['test/kills/*.test.ts'],
   schemas: ['conformance/schemas/*.test.ts'],
+  producers: ['conformance/producers/*.test.ts'],
   applications: ['conformance/applications/*.test.ts'],
 }
 

@@ -37,6 +37,9 @@ static const struct {
     {"deleteTopic", delete_topic},
     {"produce", produce},
     {"produceMany", produce_many},
+    {"openProducer", open_producer},
+    {"send", send_records},
+    {"sent", sent},
     {"initTransactions", init_transactions},
     {"writeInTransaction", write_in_transaction},
     {"endTransaction", end_transaction},
@@ -210,6 +213,7 @@ int main(void) {
   free(line);
   leave_all();
   close_transactional();
+  close_shared();
   close_admin();
   free(bootstrap);
   json_decref(security);

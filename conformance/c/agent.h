@@ -58,6 +58,10 @@ void close_admin(void);
 /* produce.c */
 json_t *produce(const json_t *request);
 json_t *produce_many(const json_t *request);
+json_t *open_producer(const json_t *request);
+json_t *send_records(const json_t *request);
+json_t *sent(const json_t *request);
+void close_shared(void);
 
 /* transactions.c */
 json_t *init_transactions(const json_t *request);

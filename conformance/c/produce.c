@@ -1,5 +1,6 @@
 /*
  * Producing: a producer for each request, so that none inherits what an earlier one could not send.
+ * Only the requests `send` share one.
  */
 #include "agent.h"
 
@@ -167,4 +168,57 @@ json_t *produce_many(const json_t *request) {
   rd_kafka_destroy(producer);
   if (delivery.first_error) return kafka_failure(delivery.first_error, NULL);
   return ok(json_pack("{s:I}", "acknowledged", (json_int_t)delivery.acknowledged));
+}
+
+static rd_kafka_t *shared;
+static json_t *outcomes;
+
+static void note_outcome(json_t *key, rd_kafka_resp_err_t err) {
+  json_array_append_new(outcomes, json_pack("{s:o, s:s?}", "key", key, "error", err ? rd_kafka_err2str(err) : NULL));
+}
+
+static void on_shared_delivery(rd_kafka_t *producer, const rd_kafka_message_t *message, void *opaque) {
+  (void)producer;
+  (void)opaque;
+  note_outcome(text_json(message->key, message->key_len), message->err);
+}
+
+json_t *open_producer(const json_t *request) {
+  rd_kafka_conf_t *conf = new_conf();
+  set(conf, "enable.idempotence", truth_of(request, "idempotent") ? "true" : "false");
+  set_number(conf, "socket.timeout.ms", number_of(request, "requestTimeoutMs"));
+  rd_kafka_conf_set_dr_msg_cb(conf, on_shared_delivery);
+  char why[256];
+  shared = rd_kafka_new(RD_KAFKA_PRODUCER, conf, why, sizeof(why));
+  if (shared == NULL) {
+    rd_kafka_conf_destroy(conf);
+    return failure("CLIENT", why);
+  }
+  outcomes = json_array();
+  return ok(NULL);
+}
+
+json_t *send_records(const json_t *request) {
+  if (shared == NULL) return failure("CLIENT", "no producer is open");
+  size_t i;
+  json_t *record;
+  json_array_foreach(json_object_get(request, "records"), i, record) {
+    rd_kafka_resp_err_t err = enqueue(shared, text_of(record, "topic"), record, i);
+    if (err) note_outcome(json_string(text_of(record, "key")), err);
+  }
+  return ok(NULL);
+}
+
+json_t *sent(const json_t *request) {
+  (void)request;
+  if (shared == NULL) return failure("CLIENT", "no producer is open");
+  rd_kafka_poll(shared, 0);
+  json_t *answer = ok(json_pack("{s:o}", "outcomes", outcomes));
+  outcomes = json_array();
+  return answer;
+}
+
+void close_shared(void) {
+  if (shared != NULL) rd_kafka_destroy(shared);
+  json_decref(outcomes);
 }

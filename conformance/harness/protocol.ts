@@ -30,6 +30,20 @@ export interface ProduceRecord {
   readonly timestamp?: number
 }
 
+/** A record for the shared producer. Its key identifies it. */
+export interface SendRecord {
+  readonly topic: string
+  readonly partition: number
+  readonly key: string
+  readonly valueBytes: number
+}
+
+export interface SendOutcome {
+  readonly key: string
+  /** Null if the library has confirmed the record. */
+  readonly error: string | null
+}
+
 export interface ConsumedRecord {
   readonly offset: number
   readonly key: string | null
@@ -110,6 +124,9 @@ export interface Verbs {
     },
     { acknowledged: number },
   ]
+  openProducer: [{ readonly idempotent: boolean; readonly requestTimeoutMs: number }, Empty]
+  send: [{ readonly records: readonly SendRecord[] }, Empty]
+  sent: [Empty, { outcomes: SendOutcome[] }]
   consume: [
     InPartition & {
       readonly from: number
@@ -189,6 +206,9 @@ const promised: { readonly [V in Verb]: { readonly [F in keyof Ok<V>]-?: FieldTy
   deleteTopic: {},
   produce: { offsets: 'array' },
   produceMany: { acknowledged: 'number' },
+  openProducer: {},
+  send: {},
+  sent: { outcomes: 'array' },
   consume: { records: 'array' },
   countAll: { received: 'number', distinct: 'number' },
   offsets: { offset: 'number' },

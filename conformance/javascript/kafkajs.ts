@@ -18,7 +18,7 @@ import { registerCodecs } from './kafkajs-codecs.ts'
 import { Member } from './kafkajs-members.ts'
 import { rangeAssigner } from './kafkajs-range.ts'
 import { Transactions, transform } from './kafkajs-transactions.ts'
-import { BulkCount, bulkValue, CannotDo, CodedError, type Handlers, inTime, serve } from './serve.ts'
+import { BulkCount, bulkValue, CannotDo, CodedError, type Handlers, inTime, serve, sharedProducer } from './serve.ts'
 
 registerCodecs()
 
@@ -376,6 +376,21 @@ const handlers: Handlers = {
   },
   produce,
   produceMany: fields => inTime(115_000, 'produceMany', produceMany(fields)),
+  ...sharedProducer(async ({ idempotent, requestTimeoutMs }) => {
+    const shared = new kafkajs.Kafka({ ...settings, requestTimeout: requestTimeoutMs }).producer({
+      idempotent,
+      allowAutoTopicCreation: false,
+      retry: produceRetry,
+    })
+    await shared.connect()
+    return records =>
+      shared.sendBatch({
+        topicMessages: records.map(record => ({
+          topic: record.topic,
+          messages: [{ partition: record.partition, key: record.key, value: valueOfRecord(record) }],
+        })),
+      })
+  }),
   consume,
   countAll,
   offsets,

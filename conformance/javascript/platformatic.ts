@@ -17,7 +17,7 @@ import type { ConsumedRecord, Fields, Ok, ProduceRecord, Security } from '../har
 import { heardConsumer } from './platformatic-consumer.ts'
 import { Member, rangeAssigner } from './platformatic-members.ts'
 import { Transactions, transform } from './platformatic-transactions.ts'
-import { BulkCount, bulkValue, CannotDo, CodedError, type Handlers, inTime, serve } from './serve.ts'
+import { BulkCount, bulkValue, CannotDo, CodedError, type Handlers, inTime, serve, sharedProducer } from './serve.ts'
 
 const manifest = new URL('../package.json', import.meta.resolve('@platformatic/kafka'))
 const { version } = JSON.parse(readFileSync(manifest, 'utf8')) as { version: string }
@@ -295,6 +295,12 @@ const handlers: Handlers = {
   },
   produce,
   produceMany: fields => inTime(115_000, 'produceMany', produceMany(fields)),
+  ...sharedProducer(async ({ idempotent, requestTimeoutMs }) => {
+    const timeouts = { timeout: requestTimeoutMs, requestTimeout: requestTimeoutMs }
+    const shared = new Producer({ ...base, ...timeouts, idempotent, autocreateTopics: false })
+    // The library ignores `acks` among the producer's options.
+    return records => shared.send({ acks: -1, messages: records.map(record => messageOf(record.topic, record)) })
+  }),
   consume,
   countAll,
   offsets,

@@ -2,7 +2,7 @@
  * The agent's side of PROTOCOL.md for agents in TypeScript: requests in, answers out, one at a time, until the input ends.
  */
 import { createInterface } from 'node:readline'
-import type { Fields, Ok, Verb } from '../harness/protocol.ts'
+import type { Fields, Ok, SendOutcome, SendRecord, Verb } from '../harness/protocol.ts'
 
 /** What a client library does for each verb. One that it leaves out is answered `unsupported` with `absent`'s sentence. */
 export type Handlers = { readonly [V in Verb]?: (fields: Fields<V>) => Promise<Ok<V>> | Ok<V> }
@@ -80,6 +80,27 @@ export async function inTime<T>(limitMs: number, what: string, promise: Promise<
     return await Promise.race([promise, late])
   } finally {
     clearTimeout(timer)
+  }
+}
+
+type Send = (records: readonly SendRecord[]) => Promise<unknown>
+
+/** The verbs of the shared producer, for a library whose calls succeed or fail as a whole. */
+export function sharedProducer(open: (fields: Fields<'openProducer'>) => Promise<Send>): Handlers {
+  const outcomes: SendOutcome[] = []
+  let send: Send
+  return {
+    async openProducer(fields) {
+      send = await open(fields)
+      return {}
+    },
+    send({ records }) {
+      void send(records)
+        .then(() => null, wordsOf)
+        .then(error => outcomes.push(...records.map(({ key }) => ({ key, error }))))
+      return {}
+    },
+    sent: () => ({ outcomes: outcomes.splice(0) }),
   }
 }
 

@@ -30,6 +30,8 @@ type Client interface {
 	Produce(ctx context.Context, how Producing, records []Record) ([]int64, error)
 	// ProduceMany sends record 0 to count-1, and returns how many were acknowledged.
 	ProduceMany(ctx context.Context, how Producing, count int, record func(int) Record) (int, error)
+	// OpenProducer makes the shared producer. It calls report once for each record that it was given.
+	OpenProducer(idempotent bool, requestTimeout time.Duration, report func(key []byte, err error)) (send func(Record), err error)
 
 	// Consume gives the records of partitions, each from an offset or Earliest, to take, until that returns false; the end of
 	// the context is no error.

@@ -24,6 +24,7 @@ type session struct {
 	members map[string]*member
 	sharers map[string]ShareMember
 	joined  int
+	shared  sharedProducer
 }
 
 type member struct {

@@ -101,6 +101,9 @@ func init() {
 		"deleteGroup": verb(short, func(talk *session, ctx context.Context, ask groupRequest) (any, error) {
 			return nothing{}, talk.client.DeleteGroup(ctx, ask.Group)
 		}),
+		"openProducer":     verb(short, (*session).openProducer),
+		"send":             verb(short, (*session).send),
+		"sent":             verb(short, (*session).sent),
 		"shareJoin":        verb(short, (*session).shareJoin),
 		"sharePoll":        verb(func(ask sharePollRequest) time.Duration { return millis(ask.TimeoutMs) }, (*session).sharePoll),
 		"shareAcknowledge": verb(short, (*session).shareAcknowledge),

@@ -101,6 +101,23 @@ func (c *client) ProduceMany(ctx context.Context, how agent.Producing, count int
 	return int(acknowledged.Load()), nil
 }
 
+func (c *client) OpenProducer(idempotent bool, requestTimeout time.Duration, report func([]byte, error)) (func(agent.Record), error) {
+	opts := []kgo.Opt{
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()),
+		// kgo waits for the sum of these two.
+		kgo.ProduceRequestTimeout(requestTimeout / 2),
+		kgo.RequestTimeoutOverhead(requestTimeout / 2),
+	}
+	if !idempotent {
+		opts = append(opts, kgo.DisableIdempotentWrite())
+	}
+	producer, err := c.open(opts...)
+	return func(record agent.Record) {
+		producer.Produce(context.Background(), written(record), func(_ *kgo.Record, err error) { report(record.Key, err) })
+	}, err
+}
+
 func written(record agent.Record) *kgo.Record {
 	out := &kgo.Record{Topic: record.Topic, Partition: record.Partition, Key: record.Key, Value: record.Value}
 	for _, header := range record.Headers {

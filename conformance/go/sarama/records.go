@@ -102,6 +102,18 @@ func (c *client) ProduceMany(ctx context.Context, how agent.Producing, count int
 	return acknowledged, nil
 }
 
+func (c *client) OpenProducer(idempotent bool, requestTimeout time.Duration, report func([]byte, error)) (func(agent.Record), error) {
+	conf := c.producing(agent.Producing{Codec: "none", Acks: -1, Idempotent: idempotent})
+	conf.Net.ReadTimeout = requestTimeout
+	producer, err := sarama.NewSyncProducer([]string{c.bootstrap}, conf)
+	return func(record agent.Record) {
+		go func() {
+			_, _, err := producer.SendMessage(written(record))
+			report(record.Key, err)
+		}()
+	}, named(err)
+}
+
 func written(record agent.Record) *sarama.ProducerMessage {
 	message := &sarama.ProducerMessage{Topic: record.Topic, Partition: record.Partition}
 	if record.Key != nil {

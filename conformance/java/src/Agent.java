@@ -79,6 +79,10 @@ public class Agent {
     Writing writing = new Writing(client);
     verbs.put("produce", writing::produce);
     verbs.put("produceMany", writing::produceMany);
+    SharedProducer shared = new SharedProducer(client);
+    verbs.put("openProducer", shared::open);
+    verbs.put("send", shared::send);
+    verbs.put("sent", shared::sent);
     Reading reading = new Reading(client);
     verbs.put("consume", reading::consume);
     verbs.put("countAll", reading::countAll);

@@ -1,0 +1,46 @@
+/** Each loss or duplicate that the judge puts down to the client, beside the nearest that it puts down to the broker. */
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { type Attempt, judge } from './judge.ts'
+
+/** A batch of one record. Without a sequence number it has no producer id. */
+const batch = (key: string, offset: number, sequence = -1, error = 'NONE') => ({
+  producer: sequence < 0 ? null : '1/0',
+  sequence,
+  keys: [key],
+  offset,
+  sentAtMs: 0,
+  response: { error, offset, atMs: 1 },
+})
+const causes = (attempts: Attempt[], log: ReturnType<typeof batch>[], confirmed = ['a']) =>
+  judge({ attempts, log, confirmed }).map(({ cause }) => cause)
+
+it('a missing record is the fault of a broker that acknowledged it, whatever the library reported', () => {
+  const refused = batch('a', -1, 0, 'NOT_LEADER_OR_FOLLOWER')
+  assert.deepEqual(causes([refused], [], []), [])
+  assert.deepEqual(causes([refused], []), ['lost without a successful response'])
+  assert.deepEqual(causes([batch('a', 0)], [batch('b', 0)], []), ['lost by the broker'])
+})
+
+it('reused sequence numbers excuse a loss only within the last five batches', () => {
+  const log = [0, 1, 2, 3, 4, 5].map(at => batch(`earlier ${at}`, at, at))
+  const reusing = (offset: number, sequence: number, sentAtMs = 2) =>
+    causes([...log, { ...batch('a', offset, sequence), sentAtMs }], log)
+  for (const found of [reusing(1, 1), reusing(0, 0, 0)])
+    assert.deepEqual(found, ['lost with the sequence numbers of a recent batch'])
+  for (const found of [reusing(0, 0), reusing(-1, 1), reusing(1, 2)]) assert.deepEqual(found, ['lost by the broker'])
+})
+
+it('each duplicate needs an attempt of its own that was not refused', () => {
+  const log = [batch('a', 0), batch('a', 1)]
+  const after = (error: string) => causes([batch('a', -1, -1, error), batch('a', 1)], log)
+  assert.deepEqual(after('REQUEST_TIMED_OUT'), ['doubled by a retry without idempotence'])
+  assert.deepEqual(after('NOT_ENOUGH_REPLICAS'), ['doubled by the broker'])
+  assert.deepEqual(causes(log.slice(1), log), ['doubled by the broker'])
+})
+
+it('an idempotent duplicate needs new sequence numbers', () => {
+  const [renumbered, repeated] = [1, 0].map(sequence => [batch('a', 0, 0), batch('a', 1, sequence)])
+  assert.deepEqual(causes(renumbered!, renumbered!), ['doubled with new sequence numbers'])
+  assert.deepEqual(causes(repeated!, repeated!), ['doubled by the broker'])
+})

@@ -1,0 +1,102 @@
+/** An agent's shared producer with topics of its own: what it was given, and what it has confirmed. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { eventually } from '../../test/support/waiting.ts'
+import type { Agent } from '../harness/agent.ts'
+import type { Fields, Ok, SendRecord, Verb } from '../harness/protocol.ts'
+import { type Cluster, waitMsMax } from './cluster.ts'
+import { type Attempt, batchOf, type History } from './judge.ts'
+import { type Direction, Hold } from './network.ts'
+
+export const partitions = [0, 1, 2]
+export const requestTimeoutMs = 3_000
+const pollMs = 20
+let topicCount = 0
+
+export class Producer {
+  readonly cluster: Cluster
+  readonly topic = newTopicName()
+  /** By key. Null stands for a confirmation. */
+  readonly errors = new Map<string, string | null>()
+  readonly #records = new Map<string, SendRecord>()
+  readonly #agent: Agent
+  #lastRequest: Promise<unknown> = Promise.resolve()
+
+  constructor(cluster: Cluster, agent: Agent) {
+    this.cluster = cluster
+    this.#agent = agent
+  }
+
+  /** Returns once the producer has written to every partition, so that faults meet a working producer. */
+  async open(idempotent: boolean): Promise<void> {
+    await this.cluster.createTopic(this.topic, partitions.length)
+    await this.#ask('openProducer', { idempotent, requestTimeoutMs })
+    await eventually(waitMsMax, `the first send of ${this.#agent.client}`, async () => {
+      const records = partitions.flatMap(partition => this.records(1, { partition }))
+      await this.send(records, waitMsMax)
+      return records.every(({ key }) => this.errors.get(key) === null)
+    })
+  }
+
+  records(count: number, { topic = this.topic, partition = 0, valueBytes = 10 } = {}): SendRecord[] {
+    return Array.from({ length: count }, () => {
+      const record = { topic, partition, valueBytes, key: `${this.topic}:${this.#records.size}` }
+      this.#records.set(record.key, record)
+      return record
+    })
+  }
+
+  /** Waits for the outcome for at most `waitMs`, because it may depend on the caller's next step. */
+  async send(records: readonly SendRecord[], waitMs = 0): Promise<void> {
+    await this.#ask('send', { records })
+    await this.waitFor(() => records.every(({ key }) => this.errors.has(key)), waitMs)
+  }
+
+  /** Collects outcomes meanwhile, and returns whether the condition came true. */
+  async waitFor(isTrue: () => boolean, waitMs: number): Promise<boolean> {
+    for (const untilMs = performance.now() + waitMs; !isTrue() && performance.now() < untilMs; ) {
+      await sleep(pollMs)
+      for (const { key, error } of (await this.#ask('sent', {})).outcomes) this.errors.set(key, error)
+    }
+    return isTrue()
+  }
+
+  get pendingCount(): number {
+    return this.#records.size - this.errors.size
+  }
+
+  /** Holds up the next request with one of these records, or with any of this producer. */
+  hold(direction: Direction, records?: readonly SendRecord[]): Hold {
+    const hold = new Hold(direction, key => records?.some(record => record.key === key) ?? this.#records.has(key))
+    this.cluster.network.holds.add(hold)
+    return hold
+  }
+
+  attemptsOf(records: readonly SendRecord[]): Attempt[] {
+    const keys = new Set(records.map(({ key }) => key))
+    return this.cluster.network.attempts(key => keys.has(key))
+  }
+
+  /** Ends the agent, and returns the history of each partition. */
+  async finish(): Promise<History[]> {
+    await this.#agent.kill()
+    const groups = Map.groupBy(this.#records.values(), ({ topic, partition }) => `${topic} ${partition}`)
+    const histories = [...groups.values()].map(async records => {
+      const confirmed = records.map(({ key }) => key).filter(key => this.errors.get(key) === null)
+      const attempts = this.attemptsOf(records)
+      const stored = await this.cluster.read(records[0]!.topic, records[0]!.partition)
+      return { confirmed, attempts, log: stored.map(batch => ({ ...batchOf(batch), offset: batch.baseOffset })) }
+    })
+    return await Promise.all(histories)
+  }
+
+  /** An agent takes one request at a time. */
+  #ask<V extends Verb>(verb: V, fields: Fields<V>): Promise<Ok<V>> {
+    const response = this.#lastRequest.then(() => this.#agent.ask(verb, fields))
+    this.#lastRequest = response
+    return response
+  }
+}
+
+export function newTopicName(): string {
+  return `t${++topicCount}`
+}
