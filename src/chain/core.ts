@@ -50,6 +50,7 @@ import { resumeLoaded, watchUnresumed } from './resume.ts'
 import {
   onPlacement,
   onProducersReply,
+  onReplicaSynced,
   onSealOutcome,
   onWriterFenced,
   producersLoaded,
@@ -187,6 +188,8 @@ function restoredReplica(restored: RestoredSegment): LocalSegment {
     durableEnd: end,
     syncedEnd: end,
     earlyEnd: base,
+    transactionalEnd: base,
+    relaxedBy: restored.isRelaxed === true ? 0 : null,
     commit: sealedEnd ?? commit,
     proposed: null,
     sealedEnd,
@@ -341,6 +344,7 @@ function onMessage(context: StepContext, from: Peer, message: ChainMessage): voi
       break
     case 'summaryReply':
       onSummaryReply(context, message)
+      onReplicaSynced(context, from, message)
       break
     case 'producers':
       onProducers(context, from, message)

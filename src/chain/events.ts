@@ -222,6 +222,8 @@ export type ChainRecord =
        * after a restart.
        */
       readonly isCache?: true
+      /** Sets or clears the mark of an existing replica that acknowledges before its sync. */
+      readonly isRelaxed?: boolean
     }
   | { readonly kind: 'batch'; readonly segment: SegmentId; readonly batch: Batch }
   | { readonly kind: 'fence'; readonly segment: SegmentId; readonly epoch: number }
@@ -297,6 +299,8 @@ export interface RestoredSegment {
    * records.
    */
   readonly isUnsynced?: boolean
+  /** True if the replica was acknowledging before its sync, whatever the topic's config is by now. */
+  readonly isRelaxed?: boolean
   /**
    * The producer state at the base of an unsealed replica. Null if unknown, and for sealed replicas, whose state is
    * read from the store.

@@ -136,7 +136,7 @@ function producersAtBase({ store }: StepContext, local: LocalSegment): readonly 
 function givableEnd({ chain }: StepContext, local: LocalSegment, epoch: number | null): Offset | null {
   if (epoch === null || isSealedInEarlierGeneration(chain, local)) return local.sealedEnd
   const isFencedSo = local.fenceEpoch === epoch && local.durableFence === epoch
-  return isFencedSo && local.standing === 'clean' ? local.syncedEnd : null
+  return isFencedSo && local.standing !== 'damaged' ? local.syncedEnd : null
 }
 
 export function onSummary(context: StepContext, asker: Peer, message: MessageOf<'summary'>): void {

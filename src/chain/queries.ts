@@ -179,3 +179,8 @@ export function forgetProducers(chain: Chain, partition: PartitionId | null, see
   }
   return count
 }
+
+/** Whether a replica may lack records that it acknowledged, and its segment is not sealed yet. */
+export function hasDirtyReplica({ segments }: Chain): boolean {
+  return segments.values().some(({ standing, isClosed }) => standing === 'dirty' && !isClosed)
+}

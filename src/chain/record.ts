@@ -10,7 +10,7 @@ import { producersAtEnd, verifyAndSeal } from './local-replicas.ts'
 import { noteRecovered } from './recoverer.ts'
 import { dropReplica, dropSurplus, evictCaches, noteRemovals } from './removal.ts'
 import { fitRepair } from './repair.ts'
-import { learnEpoch, noteCommit, segmentRecord, stateOf } from './replica.ts'
+import { learnEpoch, markRelaxed, noteCommit, segmentRecord, stateOf } from './replica.ts'
 import { isLeaseBound, isPerhapsLost, producersBefore, resumeWriting } from './resume.ts'
 import { askProducers, beginWriting, type Carried, endWriting, refuseWaiting, stopWriting } from './roll.ts'
 import {
@@ -44,6 +44,7 @@ export function onRecord(context: StepContext, partition: PartitionId, record: P
   const shown = highWatermarkOf(context.chain, state)
   const changed = changedSegments(state, record)
   state.record = record
+  if (record.config.flush === 'relaxed') state.relaxedThrough = record.chain.at(-1)?.id ?? -1
   const written = state.writing
   const carried = endOldWriter(context, state, record)
   const here = producersHere(context, state, record)
@@ -173,7 +174,9 @@ function judge({ self, isCurrent }: Chain, local: LocalSegment, segment: Segment
   if (found === null) return
   if (isCurrent) local.found = null
   const isOnly = segment.replicas.length === 1 && isReplica(segment, self)
-  const isLacking = found.isUnsynced === true && config.flush === 'relaxed' && mayAckUnsynced(segment)
+  // A sole replica has no mark, and neither has one that release 0.5.0 wrote.
+  const isRelaxed = local.relaxedBy !== null || (config.flush === 'relaxed' && mayAckUnsynced(segment))
+  const isLacking = found.isUnsynced === true && isRelaxed
   if (found.standing === 'damaged' && !isOnly) local.standing = 'damaged'
   else if (found.standing === 'dirty' || isLacking) local.standing = 'dirty'
   else local.standing = 'clean'
@@ -230,7 +233,7 @@ function isReplacedEmpty(local: LocalSegment, { chain, config }: Partition): boo
   const epoch = Math.max(local.epoch, local.fenceEpoch)
   const isReplaced = chain.some(({ base, writeEpoch }) => base === local.base && writeEpoch > epoch)
   const isLoss = config.uncleanSeal && local.end > local.base
-  return isReplaced && !isLoss && local.sealedEnd === null && local.commit === local.base
+  return isReplaced && !isLoss && local.sealedEnd === null && Math.min(local.commit, local.end) === local.base
 }
 
 /**
@@ -258,7 +261,10 @@ function sealLocal(context: StepContext, local: LocalSegment, segment: Segment):
   const end = segment.end as Offset
   local.isClosed = true
   chain.behind.delete(local.id)
-  if (knowsOtherEnd(local, end) && mayLackCommitted(stateOf(chain, local.partition).record as Partition, segment)) {
+  const { record, relaxedThrough } = stateOf(chain, local.partition)
+  // With `flush: relaxed`, a failover may lose committed records, but none that a replica still has.
+  const mayLackUnsynced = local.id <= relaxedThrough && local.sealedEnd === null && (local.isCache || local.end <= end)
+  if (knowsOtherEnd(local, end) && (mayLackUnsynced || mayLackCommitted(record as Partition, segment))) {
     // This replica knows of committed records beyond the segment's end, and cannot truncate those. Drop it, so that it
     // is copied again from a replica that ends where the metadata says.
     if (local.sealedEnd !== null || local.end > end) {
@@ -380,10 +386,13 @@ function passProducersOn(context: StepContext, segment: SegmentId, record: Parti
 
 /**
  * Rolls the segment if the topic has become diskless or stopped being diskless, because new records then belong in the
- * next segment.
+ * next segment. Clears the mark of a clean replica whose topic is no longer relaxed.
  */
 function followFlush(context: StepContext, record: Partition): void {
   const open = unsealed(record)
+  const local = open === null ? undefined : context.chain.segments.get(open.id)
+  if (local?.relaxedBy != null && !local.isClosed && local.standing === 'clean' && record.config.flush !== 'relaxed')
+    markRelaxed(context, local, false)
   const writer = open === null ? undefined : context.chain.writers.get(open.id)
   if (writer === undefined || isFrozen(writer) || (writer.storedEnd !== null) === (record.config.flush === 'store'))
     return

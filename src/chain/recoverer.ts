@@ -11,6 +11,9 @@
  * acknowledged the record before it was fenced. Keeping records beyond the commit offset is safe, because no producer
  * got a definite error for them.
  *
+ * With `flush: relaxed`, crashes may leave too few clean replicas. The segment then ends at the longest of all its
+ * replicas, once each has replied undamaged from its recorded disk. No disk can have a later record.
+ *
  * A crash at any point is harmless: another recovery starts with a higher epoch, and replicas obey the highest one.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
@@ -157,10 +160,11 @@ export function onFenceReply(context: StepContext, from: Peer, message: MessageO
   if (recorded === undefined || message.end < recovery.base) return
   // CLEAN: the reply comes from the same disk that acknowledged the appends, and that disk has lost none of them.
   const isClean = vouches(recovery, message.standing) && recorded.diskId === from.diskId
-  if (isClean) recovery.commit = Math.max(recovery.commit, message.commit) as Offset
-  recovery.replies.set(from.nodeId, { replica: replicaOf(from), isClean, end: message.end })
+  const isUndamaged = isClean || (message.standing === 'dirty' && recorded.diskId === from.diskId)
+  if (isUndamaged) recovery.commit = Math.max(recovery.commit, message.commit) as Offset
+  recovery.replies.set(from.nodeId, { replica: replicaOf(from), isClean, isUndamaged, end: message.end })
   if (recovery.phase === 'fencing') decide(context, recovery, false)
-  else if (isClean && recovery.phase === 'copying') addLate(context, recovery, from, message.end)
+  else if (isUndamaged && recovery.phase === 'copying') addLate(context, recovery, from, message.end)
   checkCommit(context, recovery)
 }
 
@@ -176,32 +180,37 @@ function vouches({ replicas }: Recovery, standing: ReplicaCondition): boolean {
 const replicaOf = ({ nodeId, diskId, incarnation }: Peer): Replica => ({ nodeId, diskId, incarnation })
 
 /**
- * Chooses the segment's end once a fence quorum has replied. `isLate` means that the wait for the remaining replicas
- * has expired.
+ * Chooses the segment's end once a fence quorum has replied, or else every replica. `isLate` means that the wait for
+ * the remaining replicas has expired.
  */
 function decide(context: StepContext, recovery: Recovery, isLate: boolean): void {
-  const { replies, replicas, fenceQuorum, base } = recovery
-  const clean = [...replies.values()].filter(({ isClean }) => isClean)
-  if (clean.length < fenceQuorum) return
+  const { replies, replicas, base } = recovery
+  const undamaged = [...replies.values()].filter(({ isUndamaged }) => isUndamaged)
+  const hasQuorum = hasFenceQuorum(recovery)
+  if (!hasQuorum && undamaged.length < replicas.length) return
   if (replies.size < replicas.length && !isLate) return
-  // MAX: the end of the longest clean replica, which has every record that was ever committed.
-  recovery.end = clean.reduce<number>((end, reply) => Math.max(end, reply.end), base) as Offset
+  // MAX: the end of the longest clean replica, which has every record that was ever committed. Without a fence
+  // quorum, that of the longest replica, which has every record that was ever synced.
+  const counted = undamaged.filter(({ isClean }) => isClean || !hasQuorum)
+  recovery.end = counted.reduce<number>((end, reply) => Math.max(end, reply.end), base) as Offset
   recovery.phase = 'copying'
   recovery.progressMs = context.chain.pacedMs
   checkCommit(context, recovery)
-  for (const { replica, end } of clean) addTarget(recovery, replica, end)
+  for (const { replica, end } of undamaged) addTarget(recovery, replica, end)
   copy(context, recovery)
 }
 
+const hasFenceQuorum = ({ replies, fenceQuorum }: Recovery): boolean =>
+  [...replies.values()].filter(({ isClean }) => isClean).length >= fenceQuorum
+
 /**
  * Halts the node if the end that the recovery chose is below a known commit offset. A sole replica with `uncleanSeal`
- * is exempt: it can come back with committed records after its segment was sealed without them.
+ * is exempt: it can come back with committed records after its segment was sealed without them. So is an end that
+ * dirty replicas decided.
  */
-function checkCommit(
-  context: StepContext,
-  { phase, commit, end, partition, segment, isUncleanAllowed }: Recovery,
-): void {
-  if (phase === 'fencing' || isUncleanAllowed || commit <= end) return
+function checkCommit(context: StepContext, recovery: Recovery): void {
+  const { phase, commit, end, partition, segment, isUncleanAllowed } = recovery
+  if (phase === 'fencing' || isUncleanAllowed || commit <= end || !hasFenceQuorum(recovery)) return
   const { record } = stateOf(context.chain, partition)
   const open = record === null ? null : unsealed(record)
   if (record !== null && open !== null && mayLackCommitted(record, open)) return
@@ -293,7 +302,7 @@ function sendTail(
     segment,
     segmentBase: base,
     epoch,
-    commit,
+    commit: Math.min(commit, end) as Offset,
     batches,
     producers: target.durableEnd === base ? producers : null,
   })

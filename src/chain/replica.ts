@@ -58,6 +58,8 @@ export function openLocal(
     durableEnd: base,
     syncedEnd: base,
     earlyEnd: base,
+    transactionalEnd: base,
+    relaxedBy: null,
     commit: base,
     proposed: null,
     sealedEnd: null,
@@ -97,6 +99,7 @@ export function stateOf(chain: Chain, partition: PartitionId): PartitionState {
     hasStrays: true,
     writing: null,
     recovering: null,
+    relaxedThrough: -1,
     isShort: false,
   }
   chain.partitions.set(key, state)
@@ -295,6 +298,7 @@ export function takeBatch(
   const { chain } = context
   noteProducer(chain, local, batch)
   local.end = batch.end
+  if (batch.transaction != null) local.transactionalEnd = batch.end
   const number = write(context, { kind: 'batch', segment: local.id, batch })
   // A cache copy acknowledges nothing, so nothing waits for its writes.
   if (local.isCache) return
@@ -433,6 +437,13 @@ function openForFence(context: StepContext, from: Peer, message: MessageOf<'fenc
   const { partition, segment, segmentBase, epoch } = message
   const absence = absenceOf(context.chain, partition, segment, epoch)
   if (absence.kind === 'over') sendFenced(context, from.nodeId, message, absence.epoch)
+  if (absence.kind === 'unfit' && absence.reason === 'dirty') {
+    // The reply may help to decide the segment's end, so the fence must be durable here too.
+    const local = openLocal(context, partition, segment, segmentBase, 0, null)
+    local.standing = 'dirty'
+    if (!context.chain.isCurrent) local.found = { standing: 'clean', isUnsynced: true }
+    return local
+  }
   if (absence.kind === 'unfit') sendUnfitReply(context, from.nodeId, message, absence.reason)
   return absence.kind === 'new' ? openLocal(context, partition, segment, segmentBase, 0, null) : null
 }
@@ -459,7 +470,7 @@ export function onRecoveryAppend(context: StepContext, from: Peer, message: Mess
     sendFenced(context, from.nodeId, message, local.fenceEpoch)
     return
   }
-  if (local.standing !== 'clean') {
+  if (local.standing === 'damaged') {
     sendUnfit(context, from.nodeId, message, local.standing)
     return
   }
@@ -554,12 +565,36 @@ function takeDone(chain: Chain, write: number): readonly PendingWrite[] {
 export function onWrittenEarly(context: StepContext, segment: SegmentId, end: Offset, isSynced: boolean): void {
   const local = context.chain.segments.get(segment)
   if (local === undefined || local.isClosed || end <= local.durableEnd || end > local.end) return
-  const known = isSynced ? null : segmentRecord(context.chain, local.partition, segment)
-  if (known === undefined || (known !== null && !mayAckUnsynced(known))) return
+  if (!isSynced && !prepareUnsyncedAck(context, local)) return
   local.durableEnd = end
   local.earlyEnd = end
   if (isSynced) local.syncedEnd = end
   sendAck(context, local)
+}
+
+/** Returns whether the replica may acknowledge before its sync now. It journals the mark that this needs, if missing. */
+function prepareUnsyncedAck(context: StepContext, local: LocalSegment): boolean {
+  const { chain } = context
+  const segment = segmentRecord(chain, local.partition, local.id)
+  if (segment === undefined || !mayAckUnsynced(segment)) return false
+  // A lost record would be missing from a committed transaction. A lost marker would leave its transaction open, or
+  // give it the outcome of the producer's next one.
+  if (local.syncedEnd < local.transactionalEnd) return false
+  if (segment.replicas.length === 1) return true
+  if (stateOf(chain, local.partition).record?.config.flush !== 'relaxed') return false
+  return (local.relaxedBy ?? markRelaxed(context, local, true)) <= chain.durableWrite
+}
+
+/**
+ * Journals whether the replica acknowledges before its sync, and returns the write. After a crash the topic's config
+ * cannot tell that, because it may have changed. The entry follows all earlier batches, so they are synced before a
+ * mark is cleared.
+ */
+export function markRelaxed(context: StepContext, local: LocalSegment, isRelaxed: boolean): number {
+  const { partition, id: segment, base, epoch } = local
+  const number = write(context, { kind: 'open', partition, segment, base, epoch, producers: null, isRelaxed })
+  local.relaxedBy = isRelaxed ? number : null
+  return number
 }
 
 function sendAck(context: StepContext, local: LocalSegment): void {

@@ -6,6 +6,8 @@
  *     writing ──placement──► draining ──committed──► frozen ──metadata──► the next segment's writer
  *                 └─(replica lost)────────────────────┘ └─refused──► placing ──placement──► frozen
  *
+ * With `flush: relaxed`, a writer also waits in `placing`, with its end fixed, until a replica has synced the segment.
+ *
  * A frozen writer has fixed the segment's end and proposed the seal. It never unfreezes: the proposal may be applied at
  * any time, even after a refusal if the request was sent twice. Only the metadata shows the outcome.
  */
@@ -14,7 +16,8 @@ import { invariant } from '../base/invariant.ts'
 import { type ProducerState, withLoss } from '../log/producers.ts'
 import { isCompleting, uncommittedBytes } from './backpressure.ts'
 import type { ChainCommand, ChainEvent, ProposalOutcome } from './events.ts'
-import type { Batch, MessageOf } from './messages.ts'
+import type { Batch, MessageOf, Peer } from './messages.ts'
+import { onRecover } from './recoverer.ts'
 import { learnEpoch, learnProducers, openLocal, segmentRecord, stateOf } from './replica.ts'
 import {
   isDiskless,
@@ -175,6 +178,17 @@ function sealAndOpen(context: StepContext, writer: Writer, roll: Roll, next: Pla
   // If the store cannot end the segment at this offset, do not propose the seal yet. The writer continues and can seal
   // at a later offset.
   if (!context.store.mayEnd(segment, end)) return
+  if (mayBeUnsynced(context.chain, writer, end)) {
+    // Dirty replicas take no appends, so only a recovery can make a quorum of them complete again.
+    const isStuck = writer.replicas.filter(({ state }) => state !== 'unfit').length < writer.ackQuorum
+    if (isStuck) onRecover(context, { type: 'recover', partition, segment, next, spares: [] })
+    if (isStuck || !hasSyncedReplica(context.chain, writer, end)) {
+      writer.phase = 'placing'
+      writer.place = null
+      roll.end = end
+      return
+    }
+  }
   const facts = factsOf(context, writer, end)
   if (facts === null) return
   const holders = writer.storedEnd === null ? writer.replicas.filter(one => isComplete(one, end)) : [context.chain.self]
@@ -187,6 +201,40 @@ function sealAndOpen(context: StepContext, writer: Writer, roll: Roll, next: Pla
 }
 
 const isComplete = ({ state, durableEnd }: Progress, end: Offset) => state !== 'unfit' && durableEnd >= end
+
+const mayBeUnsynced = (chain: Chain, { replicas, base, segment, partition }: Writer, end: Offset): boolean =>
+  replicas.length > 1 && end > base && segment <= stateOf(chain, partition).relaxedThrough
+
+/** A sealed end never changes, so one complete replica must survive a power loss of all. The others repair from it. */
+function hasSyncedReplica(chain: Chain, writer: Writer, end: Offset): boolean {
+  const isSynced = (nodeId: NodeId) =>
+    nodeId === chain.self.nodeId ? ownReplica(chain, writer).syncedEnd >= end : nodeId === writer.roll?.syncedNode
+  return writer.replicas.some(one => isComplete(one, end) && isSynced(one.nodeId))
+}
+
+/**
+ * Asks the other replicas, at growing intervals, for a summary up to the roll's end. A replica responds only once it
+ * has synced that far. The probe reveals one that has crashed, and so never will.
+ */
+function askWhoSynced(context: StepContext, writer: Writer, { end, startedMs }: Roll): void {
+  const { chain } = context
+  const { segment, epoch, askedMs } = writer
+  if (end === null || !mayBeUnsynced(chain, writer, end) || hasSyncedReplica(chain, writer, end)) return
+  if (!isDue(chain, askedMs, Math.min(askedMs - startedMs, chain.settings.resendMs))) return
+  writer.askedMs = chain.pacedMs
+  for (const progress of writer.replicas) {
+    if (progress.nodeId === chain.self.nodeId || progress.state === 'unfit') continue
+    probe(context, writer, progress)
+    send(context, progress.nodeId, 'control', { type: 'summary', segment, epoch, end })
+  }
+}
+
+export function onReplicaSynced(context: StepContext, from: Peer, message: MessageOf<'summaryReply'>): void {
+  const writer = context.chain.writers.get(message.segment)
+  if (writer?.epoch !== message.epoch || writer.roll?.end !== message.end) return
+  writer.roll.syncedNode = from.nodeId
+  resumeRoll(context, writer)
+}
 
 /**
  * Returns the size, maximum timestamp and checksum of the segment up to `end`, or null if they are not available yet.
@@ -530,6 +578,7 @@ export function watchRoll(context: StepContext, writer: Writer): void {
   if (writer.isCutOff && !wasCutOff) sendAway(context, writer)
   if (writer.phase === 'starting' && isDue(chain, writer.askedMs, chain.settings.resendMs))
     askProducers(context, writer)
+  if (writer.phase === 'placing' && roll !== null) askWhoSynced(context, writer, roll)
   if (roll?.proposal != null) proposeAgain(context, roll.proposal)
   else if (place !== null && isDue(chain, place.askedMs, chain.settings.placeRetryMs)) {
     writer.place = null

@@ -124,6 +124,8 @@ export interface PartitionState {
   writing: SegmentId | null
   /** The segment that this node is recovering. */
   recovering: SegmentId | null
+  /** The newest segment that this node has seen under `flush: relaxed`, or -1. Its commits need not be synced. */
+  relaxedThrough: number
   /** True if the controller found too few nodes for the next segment. acks=all is then refused. */
   isShort: boolean
 }
@@ -174,6 +176,10 @@ export interface LocalSegment {
    * for earlier writes (`durable` event).
    */
   earlyEnd: Offset
+  /** The end of the last batch of a transaction. No batch is acknowledged before its sync until that one is synced. */
+  transactionalEnd: Offset
+  /** The write that marked the replica as relaxed on disk (`markRelaxed`): 0 if before this start, null without a mark. */
+  relaxedBy: number | null
   /**
    * The highest commit offset that this node has learned. After a restart it is `base` unless the disk has recorded
    * one.
@@ -351,6 +357,8 @@ export interface Roll {
    * waits for batches in flight.
    */
   end: Offset | null
+  /** With `flush: relaxed`, another node that has confirmed that its replica is synced up to `end`. */
+  syncedNode?: NodeId
   proposal: Proposal | null
 }
 
@@ -375,7 +383,7 @@ export interface Recovery {
   epoch: number
   proposal: Proposal | null
   readonly replies: Map<NodeId, FenceReply>
-  /** The highest commit offset that any intact replica reported in its fence reply. */
+  /** The highest commit offset that any undamaged replica reported in its fence reply. */
   commit: Offset
   fencingSinceMs: number
   sentMs: number
@@ -389,6 +397,8 @@ export interface Recovery {
 export interface FenceReply {
   readonly replica: Replica
   readonly isClean: boolean
+  /** Whether the replica still has everything that it synced. A dirty one does. */
+  readonly isUndamaged: boolean
   readonly end: Offset
 }
 

@@ -13,7 +13,7 @@ import { SnapshotDisk } from '../backup/snapshot-disk.ts'
 import { isClosed, isTransient, TidelogError } from '../base/errors.ts'
 import { type NodeId, type TopicId, topicIdText } from '../base/ids.ts'
 import { InvariantViolation } from '../base/invariant.ts'
-import { forgetProducers } from '../chain/queries.ts'
+import { forgetProducers, hasDirtyReplica } from '../chain/queries.ts'
 import type { Command } from '../cluster/commands.ts'
 import {
   journalDiskOf,
@@ -427,8 +427,10 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     // After a clean stop, records that `tidelog.flush=relaxed` acknowledged before their sync are on disk too.
     // `noteStop` marks the stop as clean for the next start.
     const isRelaxed = this.topics().some(({ settings }) => settings.flush === 'relaxed')
-    // A process that stops before it has registered must not hide that the previous process crashed.
-    const isClean = !this.#failed && (this.node.isRegistered || this.identity.wasStopped)
+    // A process that stops before it has registered, or before its dirty replicas are sealed, must not hide that the
+    // previous process crashed.
+    const isDirty = this.node.chain !== null && hasDirtyReplica(this.node.chain)
+    const isClean = !this.#failed && !isDirty && (this.node.isRegistered || this.identity.wasStopped)
     const hadWorkers = this.#settings.hostsWorkers === true && this.features.has(newGroups)
     if ((isRelaxed || hadWorkers) && isClean) await this.#disk?.noteStop()
   }

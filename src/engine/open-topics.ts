@@ -4,6 +4,7 @@
 
 import type { TopicId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
+import { transactionTopicName } from '../cluster/commands.ts'
 import type { Metadata, Topic as TopicRecord } from '../cluster/metadata.ts'
 import { type DynamicConfigs, noDynamicConfigs } from '../config/configs.ts'
 import { topicDefaultsIn } from '../config/dynamic-configs.ts'
@@ -84,8 +85,10 @@ export class OpenTopicRegistry {
     return {
       indexIntervalBytes: settings.indexIntervalBytes,
       // After a crash, replication assumes that a replica has all acknowledged records unless the metadata says
-      // `relaxed`. So the log keeps syncing until the metadata has that setting.
-      isRelaxed: settings.flush === 'relaxed' && record?.replication.flush === 'relaxed',
+      // `relaxed`. So the log keeps syncing until the metadata has that setting. The transaction log always syncs,
+      // because an outcome must not be lost once a partition has its marker.
+      isRelaxed:
+        settings.flush === 'relaxed' && record?.replication.flush === 'relaxed' && record.name !== transactionTopicName,
       hasCommits: record !== undefined && isInternalTopic(record.name),
       fileDeleteDelayMs: settings.fileDeleteDelayMs,
     }

@@ -65,6 +65,7 @@ const copy = fc.record(
     fenceEpoch: count,
     leaderEpoch: int32,
     sealedEnd: fc.oneof(fc.constant(-1), count),
+    isRelaxed: fc.boolean(),
     knowsProducers: fc.boolean(),
     producersAtBase: producers,
   },

@@ -5,7 +5,7 @@
  */
 import type { LeaderEpoch, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { type Rope, ropeOf } from '../base/rope.ts'
-import { array, type Body, bool, int32, int64, message, struct, uuid } from '../wire/messages/schema.ts'
+import { array, type Body, bool, int32, int64, message, struct, tagged, uuid } from '../wire/messages/schema.ts'
 import { encodeRecord, onDisk } from '../wire/on-disk.ts'
 import type { JournalEntry } from './journal.ts'
 import type { JournalFile } from './journal-files.ts'
@@ -26,6 +26,8 @@ export interface ReplicaFacts {
   readonly sealedEnd: Offset | null
   /** The producer state at the segment's base offset. Null if this node has not received it. */
   readonly producersAtBase: readonly ProducerState[] | null
+  /** True while the replica may acknowledge batches before their sync. */
+  readonly isRelaxed?: boolean
   /**
    * True if these facts are recorded in the journal or checkpoint table. A standalone broker derives them from the
    * metadata instead.
@@ -44,6 +46,7 @@ const facts = {
   /** True if `producersAtBase` is complete. Otherwise the producer state is unknown, or an earlier entry has it. */
   knowsProducers: bool,
   producersAtBase: array(producerTable),
+  isRelaxed: tagged(0, 0, bool, false),
 }
 
 /** The body of a journal entry that records a new replica or updates one. */
@@ -61,9 +64,10 @@ export const dropEntry = message({
 export const replicaRow = struct({ segmentId: int64, base: int64, ...facts })
 
 export function rowOf(replica: ReplicaFacts): Body<typeof replicaEntry> {
-  const { sealedEnd, producersAtBase, isOnDisk: _, ...rest } = replica
+  const { sealedEnd, producersAtBase, isRelaxed = false, isOnDisk: _, ...rest } = replica
   return {
     ...rest,
+    isRelaxed,
     sealedEnd: sealedEnd ?? -1,
     knowsProducers: producersAtBase !== null,
     producersAtBase: producersAtBase ?? [],
@@ -80,6 +84,7 @@ export function factsOf(row: Body<typeof replicaEntry>, before: ReplicaFacts | n
     leaderEpoch: row.leaderEpoch as LeaderEpoch | -1,
     sealedEnd: row.sealedEnd < 0 ? null : (row.sealedEnd as Offset),
     producersAtBase: row.knowsProducers ? toProducers(row.producersAtBase) : (before?.producersAtBase ?? null),
+    isRelaxed: row.isRelaxed,
     isOnDisk: true,
   }
 }

@@ -127,6 +127,10 @@ export function fenceReplica(log: PartitionLog, replica: SegmentReplica, epoch: 
   change(log, replica, { fenceEpoch: epoch }, write)
 }
 
+export function markReplica(log: PartitionLog, replica: SegmentReplica, isRelaxed: boolean, write: number): void {
+  change(log, replica, { isRelaxed }, write)
+}
+
 /** Truncates the replica to `end`. The removed batches are not committed. */
 export function truncateReplica(log: PartitionLog, replica: SegmentReplica, end: Offset, write: number): void {
   const isBehindBatches = !isSettled(replica)

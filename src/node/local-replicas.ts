@@ -30,6 +30,7 @@ import {
   appendToReplica,
   dropReplica,
   fenceReplica,
+  markReplica,
   openReplica,
   sealReplica,
   truncateReplica,
@@ -281,6 +282,7 @@ export class LocalReplicas implements SegmentStore {
       commit: replica.progress.flushedEnd,
       standing: replica.holes.length > 0 || replica.progress.suspect ? 'damaged' : 'clean',
       isUnsynced: !isClean && facts.sealedEnd === null,
+      isRelaxed: facts.isRelaxed === true,
       producersAtBase: facts.sealedEnd === null ? facts.producersAtBase : null,
       producers: facts.sealedEnd === null ? log.producersOf(replica) : null,
       bytes,
@@ -324,7 +326,8 @@ export class LocalReplicas implements SegmentStore {
     const { partition, segment: id, base, epoch, producers, isCache = false } = record
     const known = this.#replicas.get(id)
     if (known !== undefined) {
-      updateReplica(known.log, known.replica, { epoch, producers }, write)
+      if (record.isRelaxed !== undefined) markReplica(known.log, known.replica, record.isRelaxed, write)
+      else updateReplica(known.log, known.replica, { epoch, producers }, write)
       return
     }
     const log = this.logOf(partition)

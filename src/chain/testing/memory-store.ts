@@ -149,6 +149,7 @@ function apply(image: Image, record: ChainRecord): void {
     else {
       held.epoch = Math.max(held.epoch, record.epoch)
       held.producersAtBase ??= record.producers
+      if (record.isRelaxed !== undefined) held.isRelaxed = record.isRelaxed
     }
     return
   }

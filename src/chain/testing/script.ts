@@ -109,10 +109,14 @@ const commands: Readonly<Record<string, (world: ScriptWorld, words: Words, line:
     world.apply({ do: 'openFirst', version: 0, next: world.placement(words.number('writer'), on) })
     for (const id of world.nodes.keys()) world.learn(id)
   },
-  /** configure replicas=1 min-insync=1: an operator changes the topic. No node knows it yet. */
+  /** configure replicas=1 min-insync=1 flush=sync: an operator changes the topic. No node knows it yet. */
   configure: (world, words) => {
     const { config, version } = world.record!
-    const changes = { replicas: words.number('replicas'), minInsync: words.number('min-insync') }
+    const changes = {
+      replicas: words.number('replicas', config.replicas),
+      minInsync: words.number('min-insync', config.minInsync),
+      flush: words.text('flush', config.flush) as typeof config.flush,
+    }
     world.apply({ do: 'configure', version, config: { ...config, ...changes } })
   },
   /**

@@ -145,6 +145,7 @@ export function messageText(message: ChainMessage): string {
 function recordText(record: ChainRecord): string {
   switch (record.kind) {
     case 'open':
+      if (record.isRelaxed !== undefined) return `mark s${record.segment} relaxed=${record.isRelaxed}`
       return `open s${record.segment} base=${record.base} e${record.epoch}${producersText(record.producers)}`
     case 'batch':
       return `batch s${record.segment} ${rangeText([record.batch])}`

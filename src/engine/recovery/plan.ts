@@ -71,8 +71,7 @@ export function lacksFenceQuorum(partition: Partition, nodes: readonly Member[])
   const open = unsealed(partition)
   // A diskless segment is sealed by the takeover of its journal instead.
   if (open === null || isDiskless(open)) return false
-  // With `tidelog.flush=relaxed`, a replica whose node crashed does not count, so a failover that has begun may wait
-  // forever.
+  // With `tidelog.flush=relaxed`, a failover after crashes needs every replica, so one that has begun may wait forever.
   if (open.state === 'sealing' && partition.config.flush === 'relaxed') return true
   return nodes.filter(node => isReplica(open, node)).length < fenceQuorumOf(open)
 }

@@ -38,15 +38,15 @@ export class Ledger {
     this.#cluster = cluster
   }
 
-  /** Creates the topics, and writes until `stop`. */
-  async begin(): Promise<void> {
+  /** Creates the topics, and writes until `stop`. Without `flush`, the seed draws it for each topic. */
+  async begin(flush?: 'relaxed'): Promise<void> {
     const cluster = this.#cluster
     const { prng } = cluster
     for (const replicas of [1, 2, 3]) {
       const configs = new Map([
         ['tidelog.segment.records', String(prng.pick([5, 30, 1_000_000]))],
         ['tidelog.segment.writer', prng.pick(['sticky', 'sticky', 'rotate'])],
-        ['tidelog.flush', prng.pick(['sync', 'sync', 'sync', 'relaxed'])],
+        ['tidelog.flush', flush ?? prng.pick(['sync', 'sync', 'sync', 'relaxed'])],
       ])
       if (cluster.bucket !== null && prng.chance(0.5)) configs.set('remote.storage.enable', 'true')
       const topic = `ledger-${replicas}`

@@ -78,8 +78,8 @@ export const chainMutants: readonly SearchMutant[] = [
     edits: [
       edit(
         'recoverer.ts',
-        'clean.reduce<number>((end, reply) => Math.max(end, reply.end), base)',
-        'Math.min(...clean.map(reply => reply.end))',
+        'counted.reduce<number>((end, reply) => Math.max(end, reply.end), base)',
+        'Math.min(...counted.map(reply => reply.end))',
       ),
     ],
   },
@@ -157,8 +157,8 @@ export const chainMutants: readonly SearchMutant[] = [
     edits: [
       edit(
         'recoverer.ts',
-        'clean.reduce<number>((end, reply) => Math.max(end, reply.end), base)',
-        '(clean.map(reply => reply.end).sort((a, b) => b - a)[recovery.ackQuorum - (replicas.length - clean.length) - 1] ?? base)',
+        'counted.reduce<number>((end, reply) => Math.max(end, reply.end), base)',
+        '(counted.map(reply => reply.end).sort((a, b) => b - a)[recovery.ackQuorum - (replicas.length - counted.length) - 1] ?? base)',
       ),
     ],
   },

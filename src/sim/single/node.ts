@@ -48,6 +48,7 @@ import type { NodeDeps, OpenNode } from './world.ts'
 
 const dayMs = 86_400_000
 const defaults = brokerConfigs()
+const relaxedDefaults = brokerConfigs({ 'tidelog.flush': 'relaxed' })
 
 export function openEngine(tuning: NodeTuning): OpenNode {
   return async ({ disk, clock, random, store, acceptsDataLoss, onFailure, onReport }) => {
@@ -260,7 +261,7 @@ export function settingsOf(tuning: NodeTuning, acceptDataLoss: boolean): EngineS
     producerIdExpirationMs: dayMs,
     topicSettings: configs =>
       topicSettings(
-        defaults,
+        tuning.isRelaxedByDefault === true ? relaxedDefaults : defaults,
         tuning.isStoredByDefault === true ? new Map([['tidelog.flush', 'store'], ...configs]) : configs,
       ),
   }

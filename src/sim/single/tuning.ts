@@ -49,6 +49,8 @@ export interface NodeTuning {
   readonly tiering?: TieringSettings
   /** Whether the broker's default for `tidelog.flush` is `store`. */
   readonly isStoredByDefault?: boolean
+  /** Makes `tidelog.flush=relaxed` the default, also of the internal topics. */
+  readonly isRelaxedByDefault?: boolean
 }
 
 export interface ClientMix {

@@ -18,6 +18,7 @@ import { operatorScenarios } from './operators.ts'
 import { queueScenarios } from './queues.ts'
 import { rackScenarios } from './racks.ts'
 import { refusedDiskScenarios } from './refused-disks.ts'
+import { relaxedCrashes } from './relaxed.ts'
 import { scheduleScenarios } from './schedules.ts'
 import { schemaScenarios } from './schemas.ts'
 import { statelessScenarios } from './stateless.ts'
@@ -130,6 +131,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...forwardingScenarios,
   busyMetadata,
   longOutage,
+  relaxedCrashes,
   ...refusedDiskScenarios,
   ...addScenarios,
   ...scheduleScenarios,
