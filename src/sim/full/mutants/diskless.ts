@@ -127,7 +127,7 @@ export const disklessMutants = [
     'restarts',
     'trusts its cache copies after a start',
     { file: 'src/cluster/chain-changes.ts', find: '  if (isDiskless(segment)) return partition\n', replace: '' },
-    { file: 'src/chain/resume.ts', find: ' || isDiskless(open)) return', replace: ') return' },
+    { file: 'src/chain/resume.ts', find: ' || isDiskless(open)) return\n', replace: ') return\n' },
     { file: changes, find: 'node?.isUp === true && node.incarnation === incarnation', replace: 'node?.isUp === true' },
   ),
   planted('wiped', 'condemns shared objects that ranges lie in', {
