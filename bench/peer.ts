@@ -60,6 +60,7 @@ async function receive(port: number): Promise<void> {
           wereFull: [],
           withoutStore: [],
           balance: null,
+          leaseMs: 0,
         })
       } else if (message.type === 'chain' && message.message.type === 'append') {
         const { segment, epoch, batches } = message.message
@@ -125,6 +126,8 @@ async function measure(forMs: number): Promise<void> {
       totalBytes: 0,
       freeBytes: 0,
       load: null,
+      slowdown: 1,
+      symptoms: [],
     } as const
     const small = Buffer.alloc(smallBytes)
     const ours = await exchange(

@@ -68,6 +68,7 @@ export function engineSettings(configs: BrokerConfigs, log: LogStoreSettings): E
     requestBytesMax: settings.requestBudgetBytesMax,
     leadersGoBack: settings.leadersGoBack,
     absenceMs: settings.absenceMs,
+    clusterTimeoutMs: settings.clusterTimeoutMs,
     compaction: settings.compaction,
     tiering: settings.tiering,
     topicSettings: overrides => topicSettings(configs, overrides),

@@ -4,11 +4,12 @@ import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { Prng } from '../base/prng.ts'
 import fc from '../base/testing/fast-check.ts'
 import type { ChainCommand } from '../chain/events.ts'
+import { fromChain } from '../node/proposals.ts'
 import { bytes, int8, int16, int64, message, tagged, uuid } from '../wire/messages/schema.ts'
 import { encodeRecord, onDisk } from '../wire/on-disk.ts'
 import { ProtocolError } from '../wire/protocol-error.ts'
 import { expectedBody } from '../wire/testing/arbitraries.ts'
-import { type Command, commandTables, decodeCommand, encodeCommand, fromChain } from './commands.ts'
+import { type Command, commandTables, decodeCommand, encodeCommand } from './commands.ts'
 import { anyCommand, anyId } from './testing/arbitraries.ts'
 
 const envelope = message({

@@ -10,7 +10,6 @@
 
 import { TidelogError } from '../base/errors.ts'
 import type { TopicId } from '../base/ids.ts'
-import type { ChainCommand } from '../chain/events.ts'
 import {
   array,
   type Body,
@@ -120,6 +119,8 @@ export const schemaRegistry = 13
 export const merges = 14
 /** The feature level for copied batches with timestamps beyond 2^53. Earlier releases could not seal their segments. */
 export const hugeTimestamps = 14
+/** The feature level for leases that are longer than earlier releases wait. */
+export const longLeases = 15
 /** The feature level for the GUIDs of imported schemas, which earlier releases would drop. */
 export const schemaGuids = 14
 /** The feature level for the options of single jobs, such as priorities, which earlier releases would ignore. */
@@ -133,7 +134,7 @@ export const offsetsTopicName = '__consumer_offsets'
 export const transactionTopicName = '__transaction_state'
 export const schedulesTopicName = '__queue_schedules'
 /** The highest feature level of which this release knows every command. */
-export const newestFeatureLevel = lostObjects
+export const newestFeatureLevel = longLeases
 
 /** The error for metadata that a newer release wrote. `what` is the start of the message. */
 export function tooNew(what: string): TidelogError {
@@ -567,6 +568,8 @@ export const commandTables = {
   registerSchema: row(121, 'RegisterSchema', registryCommands.registerSchema, 0, schemaRegistry),
   deleteSchemas: row(122, 'DeleteSchemas', registryCommands.deleteSchemas, 0, schemaRegistry),
   configureSubject: row(123, 'ConfigureSubject', registryCommands.configureSubject, 0, schemaRegistry),
+  /** Sets the length of new leases (`node-changes.ts`). */
+  setLeaseLength: row(124, 'SetLeaseLength', { version: int64, newMs: int32 }, 0, longLeases),
 } as const
 
 type Tables = typeof commandTables
@@ -686,12 +689,6 @@ export function decodeCommand(encoded: Buffer): DecodedCommand | UnknownCommand 
   }
   const value = decodeRecord(table, body, version) as object
   return { requestId, seen, command: { do: name, ...value } as ReadCommand }
-}
-
-/** Converts a command of the replication state machine (`chain/`) to a metadata command, adding the current time. */
-export function fromChain(command: ChainCommand, nowMs: number): Command {
-  const { partition: id, ...rest } = command
-  return { ...rest, topicId: id.topicId, partition: id.index, nowMs } as Command
 }
 
 export type { Outcome, Refusal } from './outcome.ts'

@@ -2,6 +2,7 @@
  * The story of a data directory that release 0.1.0 left: a node by itself goes on with it, two more join, the topic gets three copies, and
  * loses them again. The very cores; disks and the network between them are plain values, and Raft is one copy of the metadata.
  */
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
@@ -11,7 +12,8 @@ import type { Batch, ChainMessage, Peer } from '../chain/messages.ts'
 import type { Partition, PartitionId, ReplicationConfig } from '../chain/segment.ts'
 import { MemoryStore } from '../chain/testing/memory-store.ts'
 import { decodeWhole } from '../log/whole-file.ts'
-import { type Command, fromChain, namedReplicas, newestFeatureLevel } from './commands.ts'
+import { fromChain } from '../node/proposals.ts'
+import { type Command, namedReplicas, newestFeatureLevel } from './commands.ts'
 import { control, createController, defaultControllerSettings } from './control/controller.ts'
 import { createGrantor, defaultLivenessSettings, grantorStep } from './control/liveness.ts'
 import { placeNext } from './control/placement.ts'
@@ -60,7 +62,7 @@ class SmallCluster {
     const peer = { nodeId, diskId, incarnation: confirmed + 1 }
     const boot = { ...peer, confirmed, attempted: confirmed, resumes: true, featureLevel: newestFeatureLevel }
     assert.ok(this.apply({ do: 'registerNode', ...boot }).ok)
-    const chain = createChain({ self: peer, restored: store.restored() })
+    const chain = createChain({ self: peer, restored: store.restored(), isStandalone: this.metadata.nodes.size === 1 })
     this.members.set(nodeId, { peer, chain, store })
     for (const each of this.metadata.allPartitions()) {
       const record = this.metadata.partition(each)

@@ -40,7 +40,14 @@ import { StoredGroupConfigs } from './group-configs.ts'
 import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'
 import { DisklessJournalRegistry } from './journals.ts'
 import { giveUpObjects, recoverCluster, recoverPartition, shortenReplica, takeBack } from './losses.ts'
-import { registerNode, removeNode, setFeatureLevel, setNodeUp } from './node-changes.ts'
+import {
+  defaultLeaseLength,
+  registerNode,
+  removeNode,
+  setFeatureLevel,
+  setLeaseLength,
+  setNodeUp,
+} from './node-changes.ts'
 import { countPartition, type LoadByNode } from './node-load.ts'
 import { done, type Outcome, type Refused, refused, tooOld } from './outcome.ts'
 import { type PeerRecord, setPeerAddress, takeNodeId } from './peer-records.ts'
@@ -202,6 +209,7 @@ export class Metadata {
   nextProducerId = 1
   featureLevel = firstFeatureLevel
   brokerConfigs = noBrokerConfigs
+  leaseLength = defaultLeaseLength
   /** The number of commands applied so far, not counting retries. */
   applied = 0
   readonly #checksum = new MetadataChecksum()
@@ -416,6 +424,8 @@ export class Metadata {
         return registerNode(this, command, requestId)
       case 'setNodeUp':
         return setNodeUp(this, command)
+      case 'setLeaseLength':
+        return setLeaseLength(this, command)
       case 'takeNodeId':
         return takeNodeId(this, command)
       case 'setPeerAddress':

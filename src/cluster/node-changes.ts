@@ -147,3 +147,28 @@ export function setFeatureLevel(metadata: Metadata, level: number, passedOver: r
   metadata.featureLevel = level
   return done()
 }
+
+/**
+ * The length of leases, which grows when renewals keep coming too late (decision 112). It is part of the metadata, so
+ * that every controller and queue leader knows the longest lease that may still run.
+ *
+ *     default ──► long leases are granted ──► none is granted, some still run ──(waited out)──► default
+ */
+export interface LeaseLength {
+  readonly version: number
+  /** The length of new leases; 0 for the default. */
+  readonly newMs: number
+  /** The longest lease that may still run; 0 for the default. */
+  readonly longestMs: number
+}
+
+export const defaultLeaseLength: LeaseLength = { version: 0, newMs: 0, longestMs: 0 }
+
+/** Repeating the current `newMs` states that all longer leases have ended. */
+export function setLeaseLength(metadata: Metadata, { version, newMs }: CommandOf<'setLeaseLength'>): Outcome {
+  const before = metadata.leaseLength
+  if (version !== before.version) return refused('STALE', 'the length of leases has changed since')
+  const longestMs = newMs === before.newMs ? newMs : Math.max(newMs, before.longestMs)
+  metadata.leaseLength = { version: version + 1, newMs, longestMs }
+  return done()
+}

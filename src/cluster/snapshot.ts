@@ -45,6 +45,7 @@ import { wantedOf } from './assignment.ts'
 import { newestFeatureLevel, security, tieredStorage, tooNew } from './commands.ts'
 import type { JournalState } from './journals.ts'
 import { Metadata, type NodeState, type Topic } from './metadata.ts'
+import { defaultLeaseLength } from './node-changes.ts'
 import type { Outcome, Refusal } from './outcome.ts'
 import {
   acl,
@@ -202,6 +203,7 @@ export const metadataState = message({
     groupConfigs: tagged(20, 3, array(struct({ groupId: string, version: int64, configs: topicConfigs })), []),
     tenants: tagged(30, 3, array(struct({ name: string, limits: tenantLimits })), []),
     registry: tagged(40, 3, array(registryTable), []),
+    leaseLength: tagged(50, 3, struct({ version: int64, newMs: int32, longestMs: int32 }), defaultLeaseLength),
   },
 })
 
@@ -407,6 +409,7 @@ function draftOf(metadata: Metadata): StateDraft {
     peers: [...metadata.peers].map(([id, record]) => ({ id, ...record })),
     journals: [...metadata.journals.records.values()],
     isStateless: metadata.isStateless,
+    leaseLength: metadata.leaseLength,
     registry: metadata.registry.save(),
     brokerConfigsVersion: metadata.brokerConfigs.version,
     brokerConfigs: [...metadata.brokerConfigs.scopes].map(([scope, configs]) => ({ scope, configs: listOf(configs) })),
@@ -446,6 +449,7 @@ function restore(state: Decoded): Metadata {
   metadata.era = state.era
   metadata.restoredFrom = state.restoredFrom
   metadata.isStateless = state.isStateless
+  metadata.leaseLength = { ...state.leaseLength }
   for (const { key, applied } of state.condemned) metadata.condemn(key, applied)
   restoreSecurity(metadata.security, state)
   metadata.registry.load(state.registry)
@@ -511,6 +515,7 @@ function restoreOneNode(file: Body<typeof metadataFile>): Metadata {
     storeUrl: '',
     era: 0,
     isStateless: false,
+    leaseLength: defaultLeaseLength,
     restoredFrom: 0 as SegmentId,
     condemned: [],
     users: [],

@@ -300,7 +300,7 @@ const otherConfigs = [
     name: 'replica.lag.time.max.ms',
     type: 'long',
     default: '30000',
-    unused: 'a replica that does not respond for 1.5 s is replaced',
+    unused: 'a replica that does not respond within `tidelog.cluster.timeout.ms` is replaced',
     doc: 'How long a replica may lag before it leaves the ISR.',
   },
   {
@@ -331,6 +331,20 @@ const otherConfigs = [
     default: '300000',
     min: 0,
     doc: 'How long the controller waits for a node that is down before other nodes copy its sealed segments. Segments that are down to one replica wait ten seconds at most.',
+  },
+  {
+    name: 'tidelog.cluster.timeout.ms',
+    type: 'int',
+    default: '1500',
+    min: 1500,
+    doc: 'How long a node of a calm cluster may be silent before its partitions fail over. A silent controller is replaced after a third of it.',
+  },
+  {
+    name: 'tidelog.cluster.timeout.max.ms',
+    type: 'int',
+    default: '12000',
+    min: 1500,
+    doc: 'The bound up to which `tidelog.cluster.timeout.ms` grows on slow machines. At or below that config, the timeout is fixed.',
   },
   {
     name: 'tidelog.cluster.write.once',

@@ -60,6 +60,7 @@ export interface BrokerSettings {
   readonly producerIdExpirationMs: number
   readonly leadersGoBack: boolean
   readonly absenceMs: number
+  readonly clusterTimeoutMs: { readonly min: number; readonly max: number }
   readonly compaction: CompactionSettings
   readonly scrub: ScrubSettings
   readonly journalBytesMax: number
@@ -395,6 +396,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
         mapBytesMax: number('log.cleaner.dedupe.buffer.size'),
       },
       absenceMs: number('tidelog.cluster.absence.ms'),
+      clusterTimeoutMs: { min: number('tidelog.cluster.timeout.ms'), max: number('tidelog.cluster.timeout.max.ms') },
       leadersGoBack: flag('auto.leader.rebalance.enable'),
       journalBytesMax: number('tidelog.journal.bytes'),
       logCacheBytesMax: number('tidelog.log.cache.bytes'),

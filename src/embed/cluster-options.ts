@@ -160,6 +160,7 @@ export function settingsOf(
  */
 export const clusterNodeSettings: NodeSettings = {
   ...nodeSettings,
+  slowdown: undefined,
   raftTickMs: 10,
   controlMs: 5,
   chain: { ...nodeSettings.chain, fenceWaitMs: 50, proposeRetryMs: 100, placeRetryMs: 100 },

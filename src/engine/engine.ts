@@ -349,6 +349,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
             this.tellListeners()
           },
           onBalance: status => share?.update(this.node, status),
+          onSymptoms: () => this.health.logSlowness(),
           onMembership: () => this.tellListeners(),
           onRenamed: () => this.onRenamed(),
           onHalt: (sentence, cause) => this.#halt(sentence, cause),

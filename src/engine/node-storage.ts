@@ -26,8 +26,6 @@ import type { EngineIo } from './settings.ts'
 import type { TopicAdmin } from './topics.ts'
 
 const producerIdBlock = 1000
-/** How long `catchUp` waits for the Raft leader, for example before the node reports a topic as unknown. */
-const catchUpMs = 1000
 
 export abstract class NodeStorage {
   abstract readonly nodeId: NodeId
@@ -81,6 +79,10 @@ export abstract class NodeStorage {
     return this.node.isLeased
   }
 
+  get isSick(): boolean {
+    return this.node.isSick(this.node.peer.nodeId)
+  }
+
   get isCutOff(): boolean {
     return this.node.isCutOff
   }
@@ -88,7 +90,7 @@ export abstract class NodeStorage {
   async catchUp(): Promise<boolean> {
     // Even the Raft leader must catch up: it applies an entry only after its own disk write, so other nodes may be
     // ahead of it.
-    return this.node.isAlone || this.node.catchUp(catchUpMs)
+    return this.node.isAlone || this.node.catchUp()
   }
 
   onChange(listener: () => void): () => void {

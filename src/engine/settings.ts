@@ -59,6 +59,8 @@ export interface EngineSettings {
   readonly leadersGoBack?: boolean
   /** `tidelog.cluster.absence.ms`. Defaults to the controller's own setting. */
   readonly absenceMs?: number
+  /** `tidelog.cluster.timeout.ms` and its bound. Defaults to the node's own setting. */
+  readonly clusterTimeoutMs?: { readonly min: number; readonly max: number }
   /** If omitted, the defaults apply. */
   readonly compaction?: CompactionSettings
   /** If omitted, scrubbing is disabled. */

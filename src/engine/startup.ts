@@ -37,7 +37,7 @@ export function clusterClockOf(
   })
 }
 
-/** Returns the node's settings, with the controller settings overridden by broker configs. */
+/** Returns the node's settings, with some overridden by broker configs. */
 export function nodeSettingsOf(
   cluster: ClusterConfig,
   engine: EngineSettings,
@@ -45,8 +45,11 @@ export function nodeSettingsOf(
 ): NodeSettings {
   const { absenceMs = cluster.settings.controller.absenceMs } = engine
   const leadsBack = engine.leadersGoBack ?? true
+  const { slowdown, liveness } = cluster.settings
+  const ms = slowdown && engine.clusterTimeoutMs
   return {
     ...cluster.settings,
+    slowdown: ms ? { min: ms.min / liveness.sessionMs, max: Math.max(ms.min, ms.max) / liveness.sessionMs } : slowdown,
     controller: { ...cluster.settings.controller, segmentWriter, leadsBack, absenceMs },
   }
 }

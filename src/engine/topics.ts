@@ -137,8 +137,8 @@ export class TopicAdmin {
   }
 
   get #view(): PlacementView {
-    const { metadata, freeSpaceOf, lacksStore } = this.#deps.node()
-    return { metadata, isLive: nodeId => metadata.nodes.get(nodeId)?.isUp === true, freeSpaceOf, lacksStore }
+    const { metadata, freeSpaceOf, lacksStore, isSick } = this.#deps.node()
+    return { metadata, isLive: nodeId => metadata.nodes.get(nodeId)?.isUp === true, freeSpaceOf, lacksStore, isSick }
   }
 }
 

@@ -13,6 +13,7 @@ import type { ChainOrder } from '../cluster/control/round.ts'
 import { nextQuorumStep } from '../cluster/control/voters.ts'
 import { holdingsOf, neededCount } from '../cluster/holdings.ts'
 import type { MembershipChange } from '../raft/membership.ts'
+import type { ClusterConditions } from './conditions/conditions.ts'
 import type { NodeLeases } from './leases.ts'
 import type { MetadataProposals } from './proposals.ts'
 import type { RaftDriver } from './raft-driver.ts'
@@ -35,6 +36,7 @@ const drainCheckMs = 1000
 const stuckMsMax = 5000
 
 export interface ControlPorts {
+  readonly conditions: Pick<ClusterConditions, 'slowdown' | 'isSick'>
   readonly isLeaving: (nodeId: NodeId) => boolean
   /** Delivers a controller order to this node's own replication state machine. */
   readonly onOrder: (order: ChainOrder) => void
@@ -93,16 +95,18 @@ export class ControllerLoop {
   }
 
   /**
-   * Transfers the leadership if this leader's disk is stuck. Followers can commit Raft entries without that disk, but
-   * the leader applies only entries that it has synced itself, so the controller can make no decisions.
+   * Transfers the leadership if this leader is sick or its disk is stuck. Followers can commit Raft entries without that
+   * disk, but the leader applies only entries that it has synced itself, so the controller can make no decisions.
    */
   #leaveIfStuck(nowMs: number): void {
     const { applied, commit, membership } = this.#raft
     if (applied >= commit || applied !== this.#progress.applied) this.#progress = { applied, atMs: nowMs }
-    if (nowMs - this.#progress.atMs < stuckMsMax) return
+    const { isSick, slowdown } = this.#ports.conditions
+    const isStuck = nowMs - this.#progress.atMs >= stuckMsMax * slowdown
+    if (!isStuck && !isSick(this.#node.peer.nodeId)) return
     const others = membership.filter(({ nodeId, role }) => role === 'voter' && nodeId !== this.#node.peer.nodeId)
     const successors = others.map(({ nodeId }) => nodeId).filter(nodeId => this.#isInContact(nodeId))
-    this.#transfer(successors, nowMs)
+    this.#transfer(isStuck ? successors : successors.filter(nodeId => !isSick(nodeId)), nowMs)
   }
 
   takeLoad(nodeId: NodeId, load: LoadReport): BalanceStatus {
@@ -170,7 +174,7 @@ export class ControllerLoop {
     if (metadata.applied !== this.#seen) this.#busyMs = nowMs
     this.#seen = metadata.applied
     const isQuiet = others.length === 0 && nowMs - this.#busyMs > quietControlMs
-    return isQuiet ? quietControlMs : settings.controlMs
+    return isQuiet ? quietControlMs : settings.controlMs * this.#ports.conditions.slowdown
   }
 
   #check(nowMs: number): void {
@@ -180,7 +184,8 @@ export class ControllerLoop {
     const { isLeaving } = this.#ports
     const freeSpaceOf = (nodeId: NodeId) => this.#leases.freeSpaceOf(nodeId)
     const wallMs = ports.clock.nowMs()
-    const ofNodes = { isLeaving, freeSpaceOf, spaceOf, lacksStore }
+    const { isSick, slowdown } = this.#ports.conditions
+    const ofNodes = { isLeaving, freeSpaceOf, spaceOf, lacksStore, isSick, slowdown }
     const orders = control(this.#controller, { metadata, grantor, nowMs, wallMs, ...ofNodes })
     if (orders.length > 0) this.#busyMs = nowMs
     for (const order of orders) {

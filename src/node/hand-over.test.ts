@@ -51,6 +51,7 @@ function leave({
     chain: () => ({ writers }) as unknown as Chain,
     isStaying,
     freeSpaceOf,
+    isSick: () => false,
     voters: () => nodes,
     place: (id: PartitionId, preferred: NodeId) =>
       placeNext({ metadata, partition: id, isLive: isStaying, freeSpaceOf, avoid: [], reason: 'rotation', preferred }),

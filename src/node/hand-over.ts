@@ -7,19 +7,24 @@
  * A partition without another live replica is not moved. The move would only make its existing records unreadable,
  * instead of making it unwritable.
  */
+
 import type { NodeId } from '../base/ids.ts'
 import type { Chain } from '../chain/core.ts'
 import { isDiskless, type PartitionId, type Placement, type Segment, unsealed } from '../chain/segment.ts'
 import { type FreeSpace, withMostFreeSpace } from '../cluster/control/free-space.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
+import { withoutSick } from '../cluster/control/sickness.ts'
 import { mayWrite } from '../cluster/eligibility.ts'
 import { pendingSegments } from '../cluster/holdings.ts'
+import type { RaftStatus } from '../cluster/raft-status.ts'
+import { type PlacementContext, placeNextSegment } from './next-segment.ts'
 import type { NodeView } from './view.ts'
 
 export interface HandOverPorts {
   readonly chain: () => Chain | null
   readonly isStaying: (nodeId: NodeId) => boolean
   readonly freeSpaceOf: (nodeId: NodeId) => FreeSpace
+  readonly isSick: (nodeId: NodeId) => boolean
   /**
    * Places the partition's next segment with `to` as the preferred writer. The result may name another node that has
    * more free space, or be null if no placement is possible.
@@ -29,6 +34,24 @@ export interface HandOverPorts {
   readonly voters: () => readonly NodeId[]
   readonly transferLead: (to: NodeId) => void
 }
+
+type LeavingNode = PlacementContext &
+  Pick<HandOverPorts, 'isSick' | 'transferLead'> & {
+    readonly chain: Chain | null
+    readonly raft: RaftStatus
+    readonly partitions: Pick<HandOverPorts, 'order'>
+  }
+
+export const handOverPortsOf = (node: LeavingNode): HandOverPorts => ({
+  chain: () => node.chain,
+  isStaying: node.isStaying,
+  freeSpaceOf: node.freeSpaceOf,
+  isSick: node.isSick,
+  voters: () => node.raft.membership.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId),
+  transferLead: to => node.transferLead(to),
+  place: (partition, to) => placeNextSegment(node, partition, 'rotation', [], to),
+  order: order => node.partitions.order(order),
+})
 
 /** The interval between checks of what is left to hand over. */
 const checkMs = 20
@@ -159,10 +182,10 @@ export class ShutdownHandOver {
     return able[turn % Math.max(1, able.length)] ?? null
   }
 
-  /** Returns the other nodes that are not shutting down. If any of them have free disk space, returns only those. */
+  /** Returns the other nodes that are not shutting down. Prefers those that have free disk space and are not sick. */
   #ableOf(nodeIds: readonly NodeId[]): readonly NodeId[] {
     const staying = nodeIds.filter(nodeId => nodeId !== this.#node.peer.nodeId && this.#ports.isStaying(nodeId))
-    return withMostFreeSpace(staying, this.#ports.freeSpaceOf, 1)
+    return withoutSick(withMostFreeSpace(staying, this.#ports.freeSpaceOf, 1), this.#ports.isSick)
   }
 
   #handOverLead(nowMs: number): boolean {

@@ -5,9 +5,11 @@
  *
  * A renewal reports whether the node's disk is full, and grants pass the list of full disks to all nodes. The same
  * applies to nodes that cannot reach the object store. Once a second, a renewal also carries the node's load.
+ * Both messages also carry what the nodes know of their slowness (`conditions/`).
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
+import { longLeases } from '../cluster/commands.ts'
 import type { Space } from '../cluster/control/disk-relief.ts'
 import type { FreeSpace } from '../cluster/control/free-space.ts'
 import {
@@ -15,13 +17,16 @@ import {
   createHolder,
   type Grantor,
   type GrantorEvent,
+  grantedMs,
   grantorStep,
   type Holder,
   type HolderEvent,
   holderStep,
 } from '../cluster/control/liveness.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
-import { FullDiskBackoff } from './full-disk-backoff.ts'
+import { nodesWith } from '../cluster/control/sickness.ts'
+import type { ClusterConditions } from './conditions/conditions.ts'
+import { RelapseBackoff } from './conditions/relapse-backoff.ts'
 import type { PartitionTrafficMeter } from './load-meter.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import type { MetadataProposals } from './proposals.ts'
@@ -32,6 +37,7 @@ type Grant = Omit<Extract<PeerMessage, { readonly type: 'granted' }>, 'type'>
 
 const seldomFactor = 2.5
 const earlyShare = 0.75
+const lengthCheckMs = 1000
 
 export interface LeasePorts {
   /**
@@ -44,6 +50,7 @@ export interface LeasePorts {
   /** Called with each lease grant, with the nodes whose disks are full. */
   readonly onFull: (nodes: readonly NodeId[]) => void
   readonly meter: PartitionTrafficMeter
+  readonly conditions: ClusterConditions
   /** On the leader: receives a node's load report. */
   readonly onLoad: (nodeId: NodeId, load: LoadReport) => BalanceStatus
 }
@@ -71,7 +78,9 @@ export class NodeLeases {
   #isForEver = false
   /** The disk space that nodes have reported since this node became leader. */
   readonly #spaces = new Map<NodeId, Space>()
-  readonly #fullDiskBackoff = new FullDiskBackoff()
+  readonly #fullDiskBackoff = new RelapseBackoff()
+  /** Since when this leader has gone by the metadata's current lease length, and when it last checked it. */
+  #length = { version: -1, sinceMs: 0, checkedMs: 0 }
 
   constructor(node: NodeView, proposals: MetadataProposals, ports: LeasePorts) {
     this.#node = node
@@ -96,11 +105,48 @@ export class NodeLeases {
    */
   leaderChanged(): void {
     this.#holder.behindSinceMs = null
+    this.#holder.sinceMs = null
   }
 
   tick(nowMs: number): void {
-    this.#hold({ type: 'tick', nowMs, renewMs: this.#renewMs(nowMs) })
-    if (this.#node.isLeader) this.#grant({ type: 'tick', nowMs })
+    this.#hold({ type: 'tick', nowMs, renewMs: this.#renewMs(nowMs), slowdown: this.#ports.conditions.slowdown })
+    if (!this.#node.isLeader) return
+    this.#grant({ type: 'tick', nowMs, extraMs: this.#extraMs })
+    if (this.#knowsLength) this.#adjustLength(nowMs)
+  }
+
+  /** Whether this leader has applied every change of the lease length that earlier leaders may have acted on. */
+  get #knowsLength(): boolean {
+    return this.#node.applied >= this.#inheritedIndex
+  }
+
+  readonly #extraMs = (nodeId: NodeId): number => {
+    if (!this.#knowsLength) return Number.POSITIVE_INFINITY
+    const { settings, metadata } = this.#node
+    const { liveness } = settings
+    const slowdown = this.grantor.nodes.get(nodeId)?.isSuspect ? 1 : this.#ports.conditions.slowdownFor(nodeId)
+    const waitMs = Math.max(metadata.leaseLength.longestMs, slowdown * liveness.sessionMs)
+    return grantedMs(liveness, waitMs) - grantedMs(liveness)
+  }
+
+  /** Proposes long leases while default ones are too short for a node that should lead, and the way back afterwards. */
+  #adjustLength(nowMs: number): void {
+    const { settings, metadata } = this.#node
+    const { version, newMs, longestMs } = metadata.leaseLength
+    if (this.#length.version !== version) this.#length = { version, sinceMs: nowMs, checkedMs: nowMs }
+    if (Math.abs(nowMs - this.#length.checkedMs) < lengthCheckMs) return
+    this.#length.checkedMs = nowMs
+    const { liveness, chain, slowdown } = settings
+    const { all, isSick } = this.#ports.conditions
+    // An unclean seal waits for a fixed time, within which the former writer's lease must end.
+    const factor = Math.min(slowdown?.max ?? 1, chain.uncleanWaitMs / grantedMs(liveness))
+    const isNeeded = factor > 1 && ![...nodesWith(all.symptoms, 'lease')].every(isSick)
+    const wantedMs = isNeeded ? Math.floor(factor * liveness.sessionMs) : 0
+    const isWaitedOut = longestMs > newMs && nowMs - this.#length.sinceMs >= grantedMs(liveness, longestMs)
+    if (wantedMs === newMs && !isWaitedOut) return
+    if (metadata.featureLevel >= longLeases) this.#proposals.tell({ do: 'setLeaseLength', version, newMs: wantedMs })
+    else if ([...metadata.nodes.values()].every(({ featureLevel }) => featureLevel >= longLeases))
+      this.#proposals.tell({ do: 'setFeatureLevel', level: longLeases })
   }
 
   /**
@@ -129,6 +175,7 @@ export class NodeLeases {
   /** Called when this node becomes leader. `lastIndex` is the end of its own Raft log. */
   lead(lastIndex: number): void {
     this.#inheritedIndex = lastIndex
+    this.#length.version = -1
     this.#spaces.clear()
     this.#grant({ type: 'lead', nowMs: this.#nowMs, nodes: [...this.#node.metadata.nodes.keys()] })
   }
@@ -146,6 +193,7 @@ export class NodeLeases {
     const { isLeader, metadata, peer, applied } = this.#node
     if (!isLeader || metadata.nodes.get(from.nodeId)?.incarnation !== incarnation) return
     this.#grant({ type: 'renewal', nodeId: from.nodeId, incarnation, nowMs: this.#nowMs })
+    this.#ports.conditions.takeRenewal(from.nodeId, renewal)
     this.#spaces.set(from.nodeId, { totalBytes, freeBytes })
     const withSender = (nodeIds: readonly NodeId[], isOne: boolean) => {
       const others = nodeIds.filter(nodeId => nodeId !== from.nodeId)
@@ -159,16 +207,20 @@ export class NodeLeases {
     // after that, and waits only one lease duration from its election.
     const sinceMs = sentAtMs - this.#ports.unconfirmedMs()
     const ofNodes = { full: this.#full, wereFull: this.#wereFull, withoutStore: this.#withoutStore }
-    const grant = { incarnation, sentAtMs: sinceMs, knownThrough, ...ofNodes, balance }
+    const { slowdown, symptoms } = this.#ports.conditions.all
+    const leaseMs = this.#knowsLength ? metadata.leaseLength.newMs : 0
+    const grant = { incarnation, sentAtMs: sinceMs, knownThrough, ...ofNodes, balance, leaseMs, slowdown, symptoms }
     if (from.nodeId === peer.nodeId) this.granted(grant)
     else this.#node.tell(from.nodeId, { type: 'granted', ...grant })
   }
 
-  granted({ sentAtMs, knownThrough, full, wereFull, withoutStore, balance }: Grant): void {
+  granted(grant: Grant): void {
+    const { sentAtMs, knownThrough, full, wereFull, withoutStore, balance, leaseMs } = grant
+    if (!this.#node.isLeader) this.#ports.conditions.takeGrant(grant)
     if (!this.#node.isLeader) this.#withoutStore = withoutStore
     if (balance !== null) this.#ports.meter.told(balance)
     if (!this.#node.isLeader) this.#noteRoom(full, wereFull)
-    this.#hold({ type: 'granted', sentAtMs, knownThrough })
+    this.#hold({ type: 'granted', sentAtMs, knownThrough, leaseMs })
   }
 
   freeSpaceOf(nodeId: NodeId): FreeSpace {
@@ -191,7 +243,11 @@ export class NodeLeases {
   }
 
   #hold(event: HolderEvent): void {
-    for (const effect of holderStep(this.#holder, event)) {
+    const { sinceMs } = this.#holder
+    const effects = holderStep(this.#holder, event)
+    if (!this.#isForEver && sinceMs !== null && sinceMs !== this.#holder.sinceMs)
+      this.#ports.conditions.noteLease(this.#nowMs - sinceMs)
+    for (const effect of effects) {
       if (effect.do === 'lease') {
         if (!this.#isForEver) this.#ports.onLease(effect.untilMs)
       } else if (this.#node.isRegistered) this.#renew(effect.sentAtMs)
@@ -205,7 +261,7 @@ export class NodeLeases {
     const { totalBytes = 0, freeBytes = 0 } = ports.store.space ?? {}
     const load = this.#ports.meter.report(sentAtMs)
     const own = { isFull, wasFull, lacksStore: !this.reachesStore, totalBytes, freeBytes, load }
-    const renewal = { incarnation: peer.incarnation, sentAtMs, ...own }
+    const renewal = { incarnation: peer.incarnation, sentAtMs, ...own, ...this.#ports.conditions.own }
     if (isLeader) this.takeRenewal(peer, renewal)
     else if (leader !== null) this.#node.tell(leader, { type: 'renew', ...renewal })
   }

@@ -18,6 +18,7 @@ export interface PlacementContext extends Pick<NodeView, 'metadata' | 'settings'
   readonly isStaying: (nodeId: NodeId) => boolean
   readonly freeSpaceOf: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
+  readonly isSick?: (nodeId: NodeId) => boolean
 }
 
 /**
@@ -31,8 +32,8 @@ export function placeNextSegment(
   avoid: readonly NodeId[] = [],
   preferred: NodeId | null = rotatesTo(node, partition, reason),
 ): Placement | null {
-  const { metadata, isStaying: isLive, freeSpaceOf, lacksStore } = node
-  const wish = { metadata, partition, isLive, freeSpaceOf, lacksStore, avoid, reason }
+  const { metadata, isStaying: isLive, freeSpaceOf, lacksStore, isSick } = node
+  const wish = { metadata, partition, isLive, freeSpaceOf, lacksStore, isSick, avoid, reason }
   return placeNext(preferred === null ? wish : { ...wish, preferred })
 }
 
@@ -45,7 +46,7 @@ function rotatesTo(node: PlacementContext, { topicId }: PartitionId, reason: Sea
   if ((own ?? node.settings.controller.segmentWriter) !== 'rotate') return null
   const able = node.others
     .filter(nodeId => node.isStaying(nodeId) && node.freeSpaceOf(nodeId) === 'lasting')
-    .filter(nodeId => mayWrite(node.metadata.nodes.get(nodeId)))
+    .filter(nodeId => mayWrite(node.metadata.nodes.get(nodeId)) && node.isSick?.(nodeId) !== true)
     .sort((a, b) => a - b)
   return able.find(nodeId => nodeId > node.peer.nodeId) ?? able[0] ?? null
 }

@@ -29,8 +29,9 @@ import type { RaftEntry } from '../raft/storage.ts'
 import { peerVersions } from '../wire/kinds.ts'
 import { AppliedMetadata } from './applied-metadata.ts'
 import { ChainDriver } from './chain-driver.ts'
+import { ClusterConditions } from './conditions/conditions.ts'
 import { ControllerLoop } from './controller-loop.ts'
-import { type HandOverPorts, ShutdownHandOver } from './hand-over.ts'
+import { handOverPortsOf, ShutdownHandOver } from './hand-over.ts'
 import { NodeLeases } from './leases.ts'
 import { LinearizableReads } from './linearizable-reads.ts'
 import { PartitionTrafficMeter } from './load-meter.ts'
@@ -55,6 +56,7 @@ export class Node implements NodeView {
   readonly partitions: NodePartitions
   readonly stored = new MetadataUploadTracker(this)
   readonly load = new PartitionTrafficMeter(this)
+  readonly conditions = new ClusterConditions(this)
   readonly #start: NodeStart
   readonly #applied: AppliedMetadata
   readonly #raft: RaftDriver
@@ -86,8 +88,9 @@ export class Node implements NodeView {
     this.#start = start
     this.awaitsNewGeneration = start.isRestored === true
     this.#ticker = new Ticker(ports.clock, settings, {
-      tick: (nowMs, raftTicks) => this.#enter(() => this.#tick(nowMs, raftTicks)),
+      tick: (nowMs, raftTicks, lateMs) => this.#enter(() => this.#tick(nowMs, raftTicks, lateMs)),
       pace: () => this.#pace,
+      slowdown: () => this.conditions.own.slowdown,
       // Without racks no consumer reads from a follower, so none waits for the commit offsets that a tick sends.
       isPaced: () => ports.store.isPaced === true || (ports.store.isLoaded === true && !hasRacks(this.metadata.nodes)),
     })
@@ -109,6 +112,7 @@ export class Node implements NodeView {
         encodeEmpty: () => encodeMetadata(new Metadata()),
         onRole: (role, term) => {
           observer?.onRole(role, term)
+          this.conditions.noteRole(role === 'candidate')
           this.#onRole()
         },
         onMembership: () => this.ports.hooks.onMembership?.(),
@@ -157,12 +161,14 @@ export class Node implements NodeView {
       onLease: untilMs => this.#chain.lease(untilMs, isKnown),
       onFull: nodes => this.#chain.feed({ type: 'full', nodes }),
       meter: this.load,
+      conditions: this.conditions,
       onLoad: (nodeId, load) => this.#control.takeLoad(nodeId, load),
     })
     this.#leases.applied(this.applied)
     const deps = { raft: this.#raft, proposals: this.#proposals, leases: this.#leases }
     this.#control = new ControllerLoop(this, deps, {
       isLeaving: nodeId => this.isLeaving(nodeId),
+      conditions: this.conditions,
       onOrder: order => this.#obey(order),
     })
   }
@@ -275,6 +281,11 @@ export class Node implements NodeView {
   /** Whether a node has reported that it cannot write to the object store while other nodes can. */
   readonly lacksStore = (nodeId: NodeId): boolean => this.#leases.lacksStore(nodeId)
 
+  readonly isSick = this.conditions.isSick
+
+  /** The factor on the time for which a peer's connection may be silent. */
+  readonly slowdownFor = this.conditions.slowdownFor
+
   noteStoreReach(reachesStore: boolean): void {
     this.#leases.reachesStore = reachesStore
   }
@@ -311,7 +322,7 @@ export class Node implements NodeView {
       onEnd()
     }
     if (this.#isOver || this.chain === null) end()
-    else this.#enter(() => new ShutdownHandOver(this, this.#handOverPorts(), timeoutMs, end).start())
+    else this.#enter(() => new ShutdownHandOver(this, handOverPortsOf(this), timeoutMs, end).start())
   }
 
   /** Stops at once, without notifying other nodes. */
@@ -341,6 +352,7 @@ export class Node implements NodeView {
 
   losePeer(nodeId: NodeId): void {
     this.#enter(() => {
+      if (!this.isLeaving(nodeId) && !this.#peers.lost.has(nodeId)) this.conditions.noteBreak(nodeId)
       this.#peers.lose(nodeId)
       this.ports.clusterClock?.losePeer(nodeId)
       this.#raft.feed({ type: 'unreachable', nodeId })
@@ -436,7 +448,7 @@ export class Node implements NodeView {
    * Resolves to true once this node has applied everything that was committed before the call. Resolves to false if no
    * quorum confirms that in time.
    */
-  catchUp(timeoutMs = catchUpMs): Promise<boolean> {
+  catchUp(timeoutMs = catchUpMs * this.conditions.slowdown): Promise<boolean> {
     return new Promise(resolve => this.whenCurrent(timeoutMs, resolve))
   }
 
@@ -493,20 +505,6 @@ export class Node implements NodeView {
     this.awaitsNewGeneration = false
   }
 
-  // ── hand-over
-
-  #handOverPorts(): HandOverPorts {
-    return {
-      chain: () => this.chain,
-      isStaying: nodeId => this.isStaying(nodeId),
-      freeSpaceOf: this.freeSpaceOf,
-      voters: () => this.#raft.membership.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId),
-      transferLead: to => this.transferLead(to),
-      place: (partition, to) => placeNextSegment(this, partition, 'rotation', [], to),
-      order: order => this.partitions.order(order),
-    }
-  }
-
   // ── event handling
 
   /** Runs the handling of one event. Any exception stops the node, because its state can no longer be trusted. */
@@ -539,6 +537,7 @@ export class Node implements NodeView {
     switch (message.type) {
       case 'raft':
         this.#peers.heard(from.nodeId, this.ports.clock.nowMs())
+        this.conditions.noteRaftMessage(from, message.message, this.#raft.membership)
         this.#raft.receive(message.message)
         if (message.message.type === 'heartbeat' && this.#ticker.isResting) this.#leases.heartbeat()
         break
@@ -595,8 +594,9 @@ export class Node implements NodeView {
 
   // ── time
 
-  #tick(nowMs: number, raftTicks: number): void {
-    for (let i = 0; i < raftTicks && !this.#raft.isAlone; i++) this.#raft.tick()
+  #tick(nowMs: number, raftTicks: number, lateMs: number): void {
+    this.conditions.tick(nowMs, lateMs, this.chain)
+    for (let i = 0; i < raftTicks && !this.#raft.isAlone; i++) this.#raft.tick(this.conditions.slowdown)
     this.#leases.tick(nowMs)
     if (!this.awaitsNewGeneration) this.#control.tick(nowMs)
     this.#registration.tick(nowMs)

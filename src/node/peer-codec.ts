@@ -3,12 +3,14 @@
  * of the node itself, such as leases. Each kind has a unique number. Numbers below 16 belong to the connection itself
  * (`wire/peer.ts`).
  */
+
 import type { LogIndex } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import { chainCodec } from '../chain/message-codec.ts'
 import { payloadOf } from '../chain/payload.ts'
 import type { Outcome } from '../cluster/commands.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
+import type { Symptom } from '../cluster/control/sickness.ts'
 import type { Refusal } from '../cluster/outcome.ts'
 import { diskId, nodeId, placement, replica, sealReason, segmentId } from '../cluster/record-tables.ts'
 import { raftCodec } from '../raft/message-codec.ts'
@@ -72,6 +74,11 @@ const order = message({
   },
 })
 
+const conditions = {
+  slowdown: tagged(30, 0, int32, 1),
+  symptoms: tagged(31, 0, array(struct({ kind: string as Type<Symptom['kind']>, nodeId, peerId: nodeId })), []),
+}
+
 const kinds: Kinds<OwnMessage> = {
   propose: kind(
     64,
@@ -99,6 +106,7 @@ const kinds: Kinds<OwnMessage> = {
         totalBytes: tagged(8, 0, float64, 0),
         freeBytes: tagged(9, 0, float64, 0),
         lacksStore: tagged(20, 0, bool, false),
+        ...conditions,
       },
     }),
   ),
@@ -114,6 +122,8 @@ const kinds: Kinds<OwnMessage> = {
         wereFull: tagged(1, 0, array(nodeId), []),
         balance: tagged(2, 0, nullableSince(0, balanceStatus), null),
         withoutStore: tagged(20, 0, array(nodeId), []),
+        ...conditions,
+        leaseMs: tagged(32, 0, int32, 0),
       },
     }),
   ),

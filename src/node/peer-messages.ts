@@ -2,11 +2,13 @@
  * The messages that nodes send each other: those of Raft, of partition replication, and of the node itself, such as
  * leases. Any of them may be lost without harm.
  */
+
 import type { DiskId, LogIndex, NodeId, TopicId } from '../base/ids.ts'
 import type { ChainMessage, Peer } from '../chain/messages.ts'
 import type { Outcome } from '../cluster/commands.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
+import type { Symptom } from '../cluster/control/sickness.ts'
 import type { Message as RaftMessage } from '../raft/messages.ts'
 
 export type PeerMessage =
@@ -47,6 +49,9 @@ export type PeerMessage =
       readonly freeBytes: number
       /** Set once a second. */
       readonly load: LoadReport | null
+      /** What the sender has observed (`conditions/`). */
+      readonly slowdown: number
+      readonly symptoms: readonly Symptom[]
     }
   /**
    * Grants a lease. `knownThrough` is the metadata log index up to which the leader may have acted; the holder must
@@ -67,6 +72,11 @@ export type PeerMessage =
       readonly withoutStore: readonly NodeId[]
       /** The controller's balance status, in response to a load report; otherwise null. */
       readonly balance: BalanceStatus | null
+      /** The length of the lease; 0 for the default. */
+      readonly leaseMs: number
+      /** What all nodes have observed. */
+      readonly slowdown: number
+      readonly symptoms: readonly Symptom[]
     }
   /** An order from the controller to a node: roll, recover or repair a segment. */
   | { readonly type: 'order'; readonly incarnation: number; readonly event: ChainOrder }

@@ -132,6 +132,8 @@ export interface NodeHooks {
   readonly onLeader?: (leader: NodeId | null) => void
   /** The controller has reported how the load is spread. Called about once a second. */
   readonly onBalance?: (status: BalanceStatus) => void
+  /** Called periodically while nodes are slow or sick. */
+  readonly onSymptoms?: () => void
   /** The set of voters has changed, or is about to. */
   readonly onMembership?: () => void
   /**
@@ -165,6 +167,8 @@ export interface NodeSettings {
   readonly chain: ChainSettings
   readonly liveness: LivenessSettings
   readonly controller: ControllerSettings
+  /** The range of the factor on timeouts (`conditions/`). If absent, timeouts are fixed and no node counts as sick. */
+  readonly slowdown?: { readonly min: number; readonly max: number } | undefined
   /** The tick interval of the node's state machines while the cluster has other nodes. */
   readonly tickMs: number
   readonly raftTickMs: number

@@ -2,10 +2,11 @@
  * Proposals of metadata commands: any node proposes, the Raft leader decides, and every node sees the outcome in the
  * log. A request keeps its id however often and to whichever node it is sent, so it is applied once.
  */
+
 import type { NodeId, TopicId } from '../base/ids.ts'
 import type { Chain } from '../chain/core.ts'
 import type { ChainCommand, ProposalOutcome } from '../chain/events.ts'
-import { type Command, encodeCommand, fromChain } from '../cluster/commands.ts'
+import { type Command, encodeCommand } from '../cluster/commands.ts'
 import { randomId } from '../cluster/identity.ts'
 import { isTooOld, type Outcome } from '../cluster/outcome.ts'
 import type { PeerMessage } from './peer-messages.ts'
@@ -216,4 +217,10 @@ function successorOf(id: TopicId): TopicId {
 function toChain(result: Outcome | RequestFailure): ProposalOutcome {
   if (typeof result === 'string') return { kind: 'unknown' }
   return result.ok ? { kind: 'done', value: result.value } : { kind: 'refused', error: result.error }
+}
+
+/** Converts a command of the replication state machine (`chain/`) to a metadata command, adding the current time. */
+export function fromChain(command: ChainCommand, nowMs: number): Command {
+  const { partition: id, ...rest } = command
+  return { ...rest, topicId: id.topicId, partition: id.index, nowMs } as Command
 }

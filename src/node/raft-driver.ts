@@ -144,8 +144,12 @@ export class RaftDriver {
     if (this.isAlone) this.feed({ type: 'campaign' })
   }
 
-  tick(): void {
-    this.feed({ type: 'tick', electionTicks: this.#options.drawElectionTicks() })
+  /** The random part of the election timeout grows less, because it alone delays the election after a broken connection. */
+  tick(slowdown = 1): void {
+    const least = this.#options.settings.electionTicks
+    const electionTicksMin = Math.ceil(slowdown * least)
+    const random = Math.floor((this.#options.drawElectionTicks() - least) * Math.sqrt(slowdown))
+    this.feed({ type: 'tick', electionTicks: electionTicksMin + random, electionTicksMin })
   }
 
   receive(message: Message): void {

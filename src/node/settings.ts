@@ -31,6 +31,7 @@ export const nodeSettings: NodeSettings = {
   chain,
   liveness: defaultLivenessSettings,
   controller: defaultControllerSettings,
+  slowdown: { min: 1, max: 8 },
   tickMs: 5,
   raftTickMs: 50,
   controlMs: 50,
@@ -46,6 +47,7 @@ export const electionMsMax = 2000
 export const slownessMsMax = 10_000
 
 export const proposeMs = 10_000
+/** How long `catchUp` waits for the Raft leader, for example before the node reports a topic as unknown. */
 export const catchUpMs = 1000
 export const handOverMs = 5000
 /** How long nodes restored from backups wait for all others, so that the node with the newest backup is elected. */

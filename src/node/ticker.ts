@@ -16,7 +16,8 @@ type TickerSettings = Pick<NodeSettings, 'tickMs' | 'raftTickMs'> & {
 }
 
 export interface TickerPorts {
-  tick(nowMs: number, raftTicks: number): void
+  /** `lateMs` is how long after its time the timer fired. */
+  tick(nowMs: number, raftTicks: number, lateMs: number): void
   /** The slowest tick rate that is sufficient now. */
   pace(): Pace
   /**
@@ -24,6 +25,8 @@ export interface TickerPorts {
    * appends. Defaults to false.
    */
   isPaced?(): boolean
+  /** Above 1, the node is short of time, and saves the ticks that Raft does not need. */
+  slowdown?(): number
 }
 
 export class Ticker {
@@ -36,6 +39,7 @@ export class Ticker {
   #stirredMs = 0
   #raftTickedMs = Number.NEGATIVE_INFINITY
   #isStopped = false
+  #dueMs = 0
 
   constructor(clock: Clock, settings: TickerSettings, ports: TickerPorts) {
     this.#clock = clock
@@ -48,7 +52,8 @@ export class Ticker {
   }
 
   start(): void {
-    this.#set(this.#clock.monotonicMs() - this.#stirredMs > settledMs ? this.#ports.pace() : 'busy')
+    const nowMs = this.#clock.monotonicMs()
+    this.#dueMs = nowMs + this.#set(nowMs - this.#stirredMs > settledMs ? this.#ports.pace() : 'busy')
   }
 
   /** Switches to frequent ticks for a while, because some work has begun that may need attention. */
@@ -62,7 +67,7 @@ export class Ticker {
     // During a tick no timer is set, and the pace is chosen after it.
     if (this.#pace === 'busy' || this.#timer === null) return
     this.#timer.cancel()
-    this.#set('busy')
+    this.#dueMs = Math.min(this.#dueMs, this.#clock.monotonicMs() + this.#set('busy'))
   }
 
   stop(): void {
@@ -70,16 +75,19 @@ export class Ticker {
     this.#timer?.cancel()
   }
 
-  #set(pace: Pace): void {
-    if (this.#isStopped) return
+  /** Returns the timer's delay. */
+  #set(pace: Pace): number {
+    if (this.#isStopped) return 0
     const { tickMs } = this.#settings
     const delayMs = pace === 'asleep' ? sleepMs : pace === 'busy' ? this.#busyMs() : Math.max(this.#restMs(), tickMs)
     this.#pace = pace
     this.#timer = this.#clock.setTimer(delayMs, () => this.#tick())
+    return delayMs
   }
 
   #busyMs(): number {
     const { tickMs, raftTickMs } = this.#settings
+    if ((this.#ports.slowdown?.() ?? 1) > 1) return Math.max(tickMs, raftTickMs)
     return this.#ports.isPaced?.() === true ? Math.max(tickMs, raftTickMs / 2) : tickMs
   }
 
@@ -98,7 +106,7 @@ export class Ticker {
     const raftTicks = Math.min(passed, raft.heartbeatTicks)
     if (raftTicks !== 0) this.#raftTickedMs = nowMs
     this.#timer = null
-    this.#ports.tick(nowMs, raftTicks)
+    this.#ports.tick(nowMs, raftTicks, nowMs - this.#dueMs)
     this.start()
   }
 }

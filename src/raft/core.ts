@@ -71,6 +71,7 @@ export function createRaft({ self, settings, electionTicks, restored, initialMem
     electionElapsed: 0,
     electionTimeout: electionTicks,
     electionDraw: electionTicks,
+    electionTicksMin: settings.electionTicks,
     unanimousTicks: 0,
     votes: new Map(),
     leading: {
@@ -114,7 +115,7 @@ export function step(raft: Raft, event: RaftEvent): Effect[] {
 function dispatch(context: StepContext, event: RaftEvent) {
   switch (event.type) {
     case 'tick':
-      return onTick(context, event.electionTicks)
+      return onTick(context, event.electionTicks, event.electionTicksMin)
     case 'message':
       return onMessage(context, event.message)
     case 'persisted':
@@ -146,10 +147,12 @@ function dispatch(context: StepContext, event: RaftEvent) {
   }
 }
 
-function onTick(context: StepContext, electionTicks: number): void {
+function onTick(context: StepContext, electionTicks: number, least = context.raft.settings.electionTicks): void {
   const { raft } = context
-  invariant(electionTicks >= raft.settings.electionTicks, 'election timeouts are drawn from the least one upwards')
+  invariant(electionTicks >= least, 'election timeouts are drawn from the least one upwards')
   raft.electionDraw = electionTicks
+  raft.electionTimeout += least - raft.electionTicksMin
+  raft.electionTicksMin = least
   raft.electionElapsed++
   if (raft.unanimousTicks > 0) raft.unanimousTicks = raft.leader === null ? raft.unanimousTicks - 1 : 0
   if (raft.role === 'leader') tickLeader(context)
@@ -159,7 +162,7 @@ function onTick(context: StepContext, electionTicks: number): void {
 function tickLeader(context: StepContext) {
   const { raft } = context
   tickTransfer(context)
-  if (raft.electionElapsed >= raft.settings.electionTicks) {
+  if (raft.electionElapsed >= raft.electionTicksMin) {
     raft.electionElapsed = 0
     if (!isQuorumActive(raft)) return becomeFollower(context, raft.term, null)
   }
@@ -192,7 +195,7 @@ function onUnreachable(raft: Raft, nodeId: NodeId): void {
   const progress = raft.leading.followers.get(nodeId)
   if (progress !== undefined) disconnected(progress)
   if (raft.leader?.nodeId !== nodeId) return
-  raft.electionElapsed = Math.max(raft.electionElapsed, raft.settings.electionTicks)
+  raft.electionElapsed = Math.max(raft.electionElapsed, raft.electionTicksMin)
 }
 
 /** Ignores a message unless it is addressed to this node id with this disk id. */

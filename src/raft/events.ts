@@ -90,8 +90,9 @@ export interface RaftOptions {
 export type RaftEvent =
   /**
    * A clock tick. `electionTicks` is a new random timeout, used if the election timer is reset before the next tick.
+   * `electionTicksMin` replaces the shortest timeout of the settings.
    */
-  | { readonly type: 'tick'; readonly electionTicks: number }
+  | { readonly type: 'tick'; readonly electionTicks: number; readonly electionTicksMin?: number }
   | { readonly type: 'message'; readonly message: Message }
   /** All writes up to this one are durable. */
   | { readonly type: 'persisted'; readonly write: Write }

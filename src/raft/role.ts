@@ -49,5 +49,5 @@ export function resetElectionTimer(raft: Raft): void {
  * itself while it has a quorum.
  */
 export function hearsLeader(raft: Raft): boolean {
-  return raft.leader !== null && raft.electionElapsed < raft.settings.electionTicks
+  return raft.leader !== null && raft.electionElapsed < raft.electionTicksMin
 }

@@ -58,6 +58,8 @@ export interface Raft {
   electionTimeout: number
   /** The random election timeout that came with the last tick. */
   electionDraw: number
+  /** The shortest election timeout: `settings.electionTicks`, or more in a slow cluster. */
+  electionTicksMin: number
   /**
    * After a restore from backup: the remaining ticks during which this member needs the pre-votes of all voters to
    * campaign (`generations.ts`).

@@ -88,8 +88,9 @@ export class KeepAlive {
   }
 
   /** Returns the timeout that the peer's silence has exceeded, or null if it has not timed out. */
-  passedLimitMs({ heardAtMs, isPaused }: Traffic, nowMs: number): number | null {
-    const { silentMsMax, idleMs } = this.#timing
+  passedLimitMs({ heardAtMs, isPaused }: Traffic, nowMs: number, slowdown = 1): number | null {
+    const { idleMs } = this.#timing
+    const silentMsMax = this.#timing.silentMsMax * slowdown
     if (isPaused) return null
     if (nowMs - heardAtMs >= idleMs + silentMsMax) return this.#isPeerIdle ? idleMs + silentMsMax : silentMsMax
     const silentMs = nowMs - Math.max(heardAtMs, this.#expectsSinceMs)

@@ -74,7 +74,9 @@ export class ForwardedAppends {
     }
     if (view?.isRelayedHere(partition) === true) return this.#forward(batch, place, view.zone, true)
     if (storage.topicById(partition.topicId) === undefined) return noPartition('UNKNOWN_TOPIC_OR_PARTITION')
-    const isOn = context.deps.configs.settings.forwardsProduce || sharedListenerOf(context) !== null
+    // Without an error, the clients of a sick node would keep sending through it.
+    const isOn =
+      (context.deps.configs.settings.forwardsProduce && !storage.isSick) || sharedListenerOf(context) !== null
     if (!isOn || (leader >= 0 && !takesForwarded(storage, leader))) return noPartition('NOT_LEADER_OR_FOLLOWER')
     // Without a lease this node's metadata may be stale.
     return leader < 0 || !storage.isLeased ? notLeaderYet : this.#forward(batch, place, view?.zone ?? '', false)

@@ -74,6 +74,14 @@ for (const set of topicConfigs) {
   })
 }
 
+test('a sick node sends its clients to the leader', async t => {
+  await using all = await EngineCluster.start(3)
+  await createTopic(all.node(1), [2, 1, 3])
+  assert.deepEqual(await send(all.node(1), [0]), [0])
+  t.mock.method(all.node(1).engine.node, 'isSick', (nodeId: number) => nodeId === 1)
+  assert.deepEqual(await send(all.node(1), [1]), ['NOT_LEADER_OR_FOLLOWER'])
+})
+
 test('a standalone broker refuses every batch before the last five, as Kafka does', async () => {
   await using node = await startNode(new MemoryDisk())
   await createTopic(node, [1])

@@ -9,6 +9,7 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import {
+  isDiskless,
   type Partition,
   type PartitionId,
   type PartitionKey,
@@ -222,28 +223,34 @@ function* openSegments({ metadata }: Round) {
   }
 }
 
-// ── draining nodes
+// ── draining and sick nodes
 
 /**
  * Rolls open segments off draining nodes. This covers all partitions, including assigned ones, and ignores the
- * balancer's pauses. A replica stays as long as no other node can take its place.
+ * balancer's pauses. A replica stays as long as no other node can take its place. A sick writer hands over
+ * too, unless it has the only replica.
  */
 function drain(balancer: Balancer, round: Round, { facts }: BalanceView): void {
-  const { metadata, isLive } = round
+  const { metadata, isLive, isSick } = round
   const { underWay, settled } = balancer
   if (settled.drains === facts) return
   const isDraining = (nodeId: NodeId) => metadata.nodes.get(nodeId)?.state === 'draining'
-  for (const { partition, segment } of [...metadata.loads.keys()].some(isDraining) ? openSegments(round) : []) {
+  const hasWork = [...metadata.loads].some(
+    ([nodeId, { writers }]) => isDraining(nodeId) || (isSick(nodeId) && writers > 0),
+  )
+  for (const { partition, segment } of hasWork ? openSegments(round) : []) {
     const { writer, writerIncarnation, replicas } = segment
-    if (!isDraining(writer) && !replicas.some(({ nodeId }) => isDraining(nodeId))) continue
+    const isDrained = isDraining(writer) || replicas.some(({ nodeId }) => isDraining(nodeId))
+    const hasOthers = isDiskless(segment) || replicas.some(({ nodeId }) => nodeId !== writer)
+    if (!isDrained && !(isSick(writer) && hasOthers)) continue
     if (underWay.size >= movesMax) return
     const isWriting = isLive(writer) && metadata.nodes.get(writer)?.incarnation === writerIncarnation
     if (!isWriting || underWay.has(partitionKey(partition))) continue
-    const next = place(round, partition, isDraining(writer) ? undefined : writer)
-    if (next === null || isDraining(next.writer)) continue
+    const next = place(round, partition, isDraining(writer) || !isDrained ? undefined : writer)
+    if (next === null || isDraining(next.writer) || (!isDrained && isSick(next.writer))) continue
     const others = next.replicas.filter(({ nodeId }) => !isDraining(nodeId))
     const isReplaced = others.length >= replicas.filter(({ nodeId }) => isLive(nodeId)).length
-    if (isDraining(writer) || isReplaced) start(balancer, round, partition, segment, next)
+    if (isDraining(writer) || !isDrained || isReplaced) start(balancer, round, partition, segment, next)
   }
   settled.drains = facts
 }

@@ -12,7 +12,7 @@
  *     growing     an open segment with too few replicas while more nodes are available, with too many replicas,
  *                 or on other nodes than the partition is assigned to
  *     rotation    moves the writers of assigned partitions back to the preferred (first) node
- *     balance     (balancer.ts) moves open segments off draining nodes, and evens out the load
+ *     balance     (balancer.ts) moves open segments off draining nodes and sick writers, and evens out the load
  *     repair      (repair.ts) sealed segments: missing and surplus replicas, deleted replicas on lost disks
  *     follow-up   marks nodes up and down, opens first segments that had no nodes, purges deleted topics
  */
@@ -42,6 +42,7 @@ import { type Grantor, isLive, watch } from './liveness.ts'
 import { addPlacement, type PlacementRequest, placeNext } from './placement.ts'
 import { createRepairs, type Repairs, repair } from './repair.ts'
 import type { ControllerSettings, Order, Round } from './round.ts'
+import { withoutSick } from './sickness.ts'
 
 export const defaultControllerSettings: ControllerSettings = {
   repeatMs: 500,
@@ -117,6 +118,8 @@ export interface ControlInput extends Spaces {
   /** The free disk space that each node reports. */
   readonly freeSpaceOf?: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: (nodeId: NodeId) => boolean
+  readonly isSick?: (nodeId: NodeId) => boolean
+  readonly slowdown?: number
 }
 
 const none = () => false
@@ -143,6 +146,7 @@ function place(round: Round, wish: Pick<PlacementRequest, 'partition' | 'reason'
  */
 export function control(controller: Controller, input: ControlInput): Order[] {
   const { metadata, grantor, nowMs, wallMs, isLeaving = none, freeSpaceOf = everywhere, lacksStore = none } = input
+  const { isSick = none, slowdown = 1 } = input
   for (const [nodeId, { incarnation }] of metadata.nodes) watch(grantor, nodeId, incarnation, nowMs)
   const live = (nodeId: NodeId) => metadata.nodes.get(nodeId)?.isUp === true && isLive(grantor, nodeId)
   const isStaying = (nodeId: NodeId) => live(nodeId) && !isLeaving(nodeId)
@@ -151,12 +155,12 @@ export function control(controller: Controller, input: ControlInput): Order[] {
     id => isStaying(id) && freeSpaceOf(id) !== 'none' && mayStore(metadata.nodes.get(id)),
   ).length
   const view = { spaceOf: input.spaceOf, isLive: live, isStaying, freeSpaceOf, lacksStore, withRoom }
-  const round: Round = { metadata, nowMs, wallMs, ...view, loads, orders: [] }
+  const round: Round = { metadata, nowMs, wallMs, ...view, isSick, slowdown, loads, orders: [] }
   forget(controller, nowMs)
   tellLeases(controller, round, grantor)
   const nodes = Array.from(
     metadata.nodes.keys(),
-    id => `${id} ${live(id)} ${isStaying(id)} ${freeSpaceOf(id)} ${lacksStore(id)}`,
+    id => `${id} ${live(id)} ${isStaying(id)} ${freeSpaceOf(id)} ${lacksStore(id)} ${isSick(id)}`,
   )
   const facts = `${metadata.applied} ${nodes}`
   if (controller.settled.all !== facts && checkAll(controller, round)) controller.settled.all = facts
@@ -341,7 +345,9 @@ function recover(controller: Controller, round: Round, id: PartitionId, record: 
   const isOurs = before?.segment === segment.id
   const { nowMs } = round
   const isUnderWay =
-    isOurs && isSameIncarnation(round, before) && nowMs - before.sinceMs < controller.settings.recoveryMs
+    isOurs &&
+    isSameIncarnation(round, before) &&
+    nowMs - before.sinceMs < controller.settings.recoveryMs * round.slowdown
   if (isUnderWay && nowMs - before.orderedMs < controller.settings.repeatMs) return true
   const recoverer = isUnderWay ? before.recoverer : chooseRecoverer(round, record, segment, before?.recoverer)
   if (recoverer === null) return false
@@ -388,7 +394,7 @@ function chooseRecoverer(
     able = [...metadata.nodes.keys()].filter(isLive)
   }
   const untried = able.filter(nodeId => nodeId !== tried)
-  const [first, ...others] = untried.length > 0 ? untried : able
+  const [first, ...others] = withoutSick(untried.length > 0 ? untried : able, round.isSick)
   if (first === undefined) return null
   const writersOf = (nodeId: NodeId) => loadOf(loads, nodeId).writers
   return others.reduce((best, nodeId) => (writersOf(nodeId) < writersOf(best) ? nodeId : best), first)
@@ -449,7 +455,7 @@ function rotate(controller: Controller, round: Round, facts: string): void {
   }
   balance(controller.balancer, settings, round, {
     facts,
-    welcome: [...round.metadata.nodes.keys()].filter(nodeId => isWelcome(round, nodeId)),
+    welcome: [...round.metadata.nodes.keys()].filter(nodeId => isWelcome(round, nodeId) && !round.isSick(nodeId)),
     isDisturbed: recoveries.size > 0,
     takesTurns: topic => takesTurns(controller, topic),
     isBusy: record => needsAttention(round, record),
@@ -471,6 +477,7 @@ function leadBack(controller: Controller, round: Round): boolean {
       if (
         !(hasReplica(segment, first) || isDiskless(segment)) ||
         !isWelcome(round, first) ||
+        round.isSick(first) ||
         !mayWrite(round.metadata.nodes.get(first))
       )
         continue

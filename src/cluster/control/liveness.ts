@@ -17,6 +17,8 @@
  * A new Raft leader first grants every node a full session. A deposed leader may still be granting leases, so every
  * grant is shortened by the time since a majority last confirmed the leader that grants it. A leader that stalled does
  * not count the time in which it could not have received a renewal.
+ *
+ * In a slow cluster the grantor waits longer still, and may grant longer leases (`cluster/node-changes.ts`).
  */
 import type { NodeId } from '../../base/ids.ts'
 
@@ -46,6 +48,8 @@ export interface Holder {
   readonly settings: LivenessSettings
   /** When the last renewal was sent. Null before the first. */
   sentMs: number | null
+  /** The time from which the current lease counts. */
+  sinceMs: number | null
   untilMs: number
   /** The last index of the metadata log that this node has applied. */
   applied: number
@@ -62,6 +66,8 @@ interface Grant {
   readonly sentAtMs: number
   /** The last entry of the metadata log that may have been committed when the leader granted the renewal. */
   readonly knownThrough: number
+  /** The length of the lease; 0 or absent for `sessionMs`. */
+  readonly leaseMs?: number
 }
 
 /**
@@ -77,8 +83,8 @@ const waitingGrantsMax = 16
 const behindSessionsMax = 3
 
 export type HolderEvent =
-  /** `renewMs`, if given, overrides the value in the settings. */
-  | { readonly type: 'tick'; readonly nowMs: number; readonly renewMs?: number }
+  /** `renewMs`, if given, overrides the value in the settings. `slowdown` multiplies the time to catch up. */
+  | { readonly type: 'tick'; readonly nowMs: number; readonly renewMs?: number; readonly slowdown?: number }
   /** The leader granted the renewal that was sent at `sentAtMs`. */
   | ({ readonly type: 'granted' } & Grant)
   /** This node has applied the metadata log up to `index`, and has acted on it. */
@@ -89,13 +95,21 @@ export type HolderEffect =
   | { readonly do: 'lease'; readonly untilMs: number }
 
 export function createHolder(settings: LivenessSettings): Holder {
-  return { settings, sentMs: null, untilMs: Number.NEGATIVE_INFINITY, applied: 0, waiting: [], behindSinceMs: null }
+  return {
+    settings,
+    sentMs: null,
+    sinceMs: null,
+    untilMs: Number.NEGATIVE_INFINITY,
+    applied: 0,
+    waiting: [],
+    behindSinceMs: null,
+  }
 }
 
 export function holderStep(holder: Holder, event: HolderEvent): HolderEffect[] {
   switch (event.type) {
     case 'tick':
-      return renew(holder, event.nowMs, event.renewMs ?? holder.settings.renewMs)
+      return renew(holder, event.nowMs, event.renewMs ?? holder.settings.renewMs, event.slowdown)
     case 'granted':
       return granted(holder, event)
     case 'applied':
@@ -103,10 +117,10 @@ export function holderStep(holder: Holder, event: HolderEvent): HolderEffect[] {
   }
 }
 
-function renew(holder: Holder, nowMs: number, renewMs: number): HolderEffect[] {
+function renew(holder: Holder, nowMs: number, renewMs: number, slowdown = 1): HolderEffect[] {
   const { sentMs } = holder
   const hasJumpedBack = sentMs !== null && nowMs < sentMs
-  if (nowMs - (holder.behindSinceMs ?? nowMs) > behindSessionsMax * holder.settings.sessionMs) return []
+  if (nowMs - (holder.behindSinceMs ?? nowMs) > slowdown * behindSessionsMax * holder.settings.sessionMs) return []
   if (sentMs !== null && !hasJumpedBack && nowMs - sentMs < renewMs) return []
   holder.sentMs = nowMs
   if (!hasJumpedBack) return [{ do: 'renew', sentAtMs: nowMs }]
@@ -118,15 +132,16 @@ function renew(holder: Holder, nowMs: number, renewMs: number): HolderEffect[] {
   ]
 }
 
-function granted(holder: Holder, { sentAtMs, knownThrough }: Grant): HolderEffect[] {
+function granted(holder: Holder, { sentAtMs, knownThrough, leaseMs = 0 }: Grant): HolderEffect[] {
   if (holder.sentMs === null || sentAtMs > holder.sentMs) return []
   if (knownThrough > holder.applied) {
-    holder.waiting = [...holder.waiting, { sentAtMs, knownThrough }].slice(-waitingGrantsMax)
+    holder.waiting = [...holder.waiting, { sentAtMs, knownThrough, leaseMs }].slice(-waitingGrantsMax)
     holder.behindSinceMs ??= sentAtMs
     return []
   }
   holder.behindSinceMs = null
-  const untilMs = sentAtMs + holder.settings.sessionMs
+  holder.sinceMs = Math.max(holder.sinceMs ?? sentAtMs, sentAtMs)
+  const untilMs = sentAtMs + (leaseMs || holder.settings.sessionMs)
   if (untilMs <= holder.untilMs) return []
   holder.untilMs = untilMs
   return [{ do: 'lease', untilMs }]
@@ -171,7 +186,8 @@ export type GrantorEvent =
   | { readonly type: 'lead'; readonly nowMs: number; readonly nodes: readonly NodeId[] }
   | { readonly type: 'retire' }
   | { readonly type: 'renewal'; readonly nodeId: NodeId; readonly incarnation: number; readonly nowMs: number }
-  | { readonly type: 'tick'; readonly nowMs: number }
+  /** `extraMs` is how long to wait for a node beyond a default lease. */
+  | { readonly type: 'tick'; readonly nowMs: number; readonly extraMs?: (nodeId: NodeId) => number }
   | { readonly type: 'peerDown'; readonly nodeId: NodeId; readonly nowMs: number }
 
 /** A change of liveness that the driver proposes through Raft, so that all nodes learn of it. */
@@ -198,7 +214,7 @@ export function grantorStep(grantor: Grantor, event: GrantorEvent): GrantorEffec
     case 'peerDown':
       return suspect(grantor, event.nodeId)
     case 'tick':
-      return expire(grantor, event.nowMs)
+      return expire(grantor, event.nowMs, event.extraMs)
   }
 }
 
@@ -228,7 +244,8 @@ export function watch(grantor: Grantor, nodeId: NodeId, incarnation: number, now
  * How long after a renewal the Raft leader declares the lease expired. Long enough that the node has already seen its
  * lease end, even if the node's clock is slow and the leader's is fast.
  */
-export function grantedMs({ sessionMs, driftMax }: LivenessSettings): number {
+export function grantedMs({ sessionMs: defaultMs, driftMax }: LivenessSettings, leaseMs = 0): number {
+  const sessionMs = Math.max(defaultMs, leaseMs)
   return (sessionMs * (1 + driftMax)) / (1 - driftMax)
 }
 
@@ -263,7 +280,7 @@ function suspect(grantor: Grantor, nodeId: NodeId): GrantorEffect[] {
   return []
 }
 
-function expire(grantor: Grantor, nowMs: number): GrantorEffect[] {
+function expire(grantor: Grantor, nowMs: number, extraMs?: (nodeId: NodeId) => number): GrantorEffect[] {
   const gapMs = nowMs - grantor.tickMs
   grantor.tickMs = nowMs
   // If this Raft leader has stalled, renewals that arrived meanwhile are still unread, so all leases are extended by
@@ -274,6 +291,7 @@ function expire(grantor: Grantor, nowMs: number): GrantorEffect[] {
     if (isStall) node.untilMs += gapMs
     if (gapMs < 0) node.untilMs = Math.min(node.untilMs, nowMs + grantedMs(grantor.settings))
     if (node.isExpired || node.untilMs > nowMs) continue
+    if (node.untilMs + (extraMs?.(nodeId) ?? 0) > nowMs) continue
     node.isExpired = true
     if (node.incarnation !== null) effects.push({ do: 'expired', nodeId, incarnation: node.incarnation })
   }

@@ -10,7 +10,8 @@
  * - Only a node with the broker role writes, and only one with the storage role gets a replica. The writer gets a
  *   replica if it may.
  * - The writer stays as long as it can, so that clients need not find a new leader. A rotation moves it to the node
- *   that writes the fewest partitions, or that is first in the assignment.
+ *   that writes the fewest partitions, or that is first in the assignment. A sick node becomes the writer only if
+ *   it is preferred, or no other can.
  * - The other replicas are spread over racks, then over machines, and then go to the least loaded nodes. On a tie they
  *   stay where they are.
  */
@@ -53,6 +54,7 @@ export interface PlacementView {
   readonly freeSpaceOf?: (nodeId: NodeId) => FreeSpace
   /** Whether a node cannot reach the object store. If absent, all nodes can. */
   readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
+  readonly isSick?: ((nodeId: NodeId) => boolean) | undefined
   /**
    * Each node's count of led partitions and replicas. Overrides the metadata's counts, to include placements that are
    * not committed yet.
@@ -219,7 +221,11 @@ function chooseWriter(
   const before = able.find(({ nodeId }) => nodeId === current?.writer)
   if (before !== undefined && reason !== 'rotation') return before
   const others = able.filter(candidate => candidate !== before)
-  return least(others.length > 0 ? others : able, (a, b) => a.rank - b.rank || byWriters(a, b))
+  const sickness = ({ nodeId }: Candidate) => Number(wish.isSick?.(nodeId) === true)
+  return least(
+    others.length > 0 ? others : able,
+    (a, b) => sickness(a) - sickness(b) || a.rank - b.rank || byWriters(a, b),
+  )
 }
 
 function nextInTurn(able: readonly Candidate[], { nodeId }: Candidate): Candidate {

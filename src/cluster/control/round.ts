@@ -58,6 +58,10 @@ export interface Round extends Spaces {
   readonly isStaying: (nodeId: NodeId) => boolean
   readonly freeSpaceOf: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: (nodeId: NodeId) => boolean
+  /** Whether the node should not lead (`sickness.ts`). It still gets replicas. */
+  readonly isSick: (nodeId: NodeId) => boolean
+  /** The factor on timeouts. */
+  readonly slowdown: number
   /** The number of storing nodes that are live, are not shutting down, and have free disk space. */
   readonly withRoom: number
   /** Each node's count of led partitions and replicas, from the metadata plus the effect of this round's orders. */

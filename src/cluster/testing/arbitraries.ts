@@ -333,6 +333,8 @@ export function commandFor(metadata: Metadata, step: Step): Command {
       const version = metadata.groupConfigs.of(groupId).version + Math.max(off, 0)
       return { do: what, groupId, version, configs, groupsMax: 2 }
     }
+    case 'setLeaseLength':
+      return { do: what, version: metadata.leaseLength.version + off, newMs: 3000 * (pick % 3) }
     case 'setFeatureLevel':
       return { do: what, level: newestFeatureLevel }
     case 'createPartitions': {

@@ -70,6 +70,8 @@ export interface ClusterNote {
   /** A stable, machine-readable code. */
   readonly code:
     | 'CLOCK_SKEW'
+    | 'NODE_SLOW'
+    | 'NODE_NOT_LEADING'
     | 'DRAINING'
     | 'ONE_REPLICA'
     | 'MIN_INSYNC_ONE'

@@ -53,6 +53,8 @@ export interface Storage {
    * overload explains.
    */
   readonly isCutOff: boolean
+  /** Whether this node is much slower than the others or keeps failing, so that it should not lead. */
+  readonly isSick: boolean
   /** The cluster's agreed time, and which nodes' clocks are wrong. A standalone broker has none. */
   readonly clusterClock: ClusterClock | null
   /** All nodes of the cluster, up or down, ordered by id and including this one. A returned list is never modified. */

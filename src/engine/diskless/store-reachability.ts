@@ -15,7 +15,7 @@ import { ropeOf } from '../../base/rope.ts'
 import { forwarding } from '../../cluster/commands.ts'
 import { mayWrite } from '../../cluster/eligibility.ts'
 import { isStoreError } from '../../io/object-store.ts'
-import { FullDiskBackoff } from '../../node/full-disk-backoff.ts'
+import { RelapseBackoff } from '../../node/conditions/relapse-backoff.ts'
 import { checkFolder, removeSoonAfterPut } from '../../objects/journal/only-new.ts'
 import { within } from '../api/deadline.ts'
 import { outdatedNodes } from '../api/propose-at-level.ts'
@@ -42,7 +42,7 @@ export class StoreReachability {
    * A node that repeatedly fails to reach the store is excluded from diskless partitions for longer each time, with the
    * same backoff as a disk that keeps filling up.
    */
-  readonly #lasting = new FullDiskBackoff()
+  readonly #lasting = new RelapseBackoff()
   #isOut = false
   #waitingChecks = 0
   #strikes = 0

@@ -188,12 +188,13 @@ export class JournalTakeovers {
   #placer() {
     const loads = new Map(this.#deps.node().metadata.loads)
     return (partition: PartitionId) => {
-      const { metadata, isStaying: isLive, freeSpaceOf, lacksStore } = this.#deps.node()
+      const { metadata, isStaying: isLive, freeSpaceOf, lacksStore, isSick } = this.#deps.node()
       const next = placeNext({
         metadata,
         isLive,
         freeSpaceOf,
         lacksStore,
+        isSick,
         loads,
         partition,
         avoid: [],

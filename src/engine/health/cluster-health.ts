@@ -3,6 +3,7 @@
  * records, and proposes the operator's repair commands. `cluster-view.ts` builds the report.
  */
 
+import { BoundedMap } from '../../base/bounded-map.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { type Command, repairs } from '../../cluster/commands.ts'
 import { isSeated, votersInTheWay } from '../../cluster/control/voters.ts'
@@ -35,6 +36,7 @@ import { loggedTopics } from './logged-topics.ts'
 import { sizeNotes } from './metadata-size.ts'
 import { askDownNodes, askNodeHealth } from './node-health.ts'
 import { sharingFindings } from './shared-listeners.ts'
+import { slownessNotes } from './slow-nodes.ts'
 import { storeUnavailable, storeUnreachable, takeoverFindings } from './stored-topics.ts'
 
 export interface ClusterHealthDeps {
@@ -56,6 +58,8 @@ export interface ClusterHealthDeps {
 const logDelayMs = 3000
 /** The maximum number of lost offset ranges that are logged at a time. */
 const loggedMax = 1000
+/** Slowness comes and goes, so the same note is logged again only after this long. */
+const logAgainMs = 600_000
 
 export class ClusterHealth implements Health {
   readonly census: ReplicationStatusCache
@@ -67,6 +71,7 @@ export class ClusterHealth implements Health {
   /** The health warnings and problems that still apply and have already been logged. */
   #logged: ReadonlySet<string> = new Set()
   readonly #logs: Debounce
+  readonly #slownessLoggedMs = new BoundedMap<string, number>(loggedMax)
   #wasSharing = false
   #unsubscribe: (() => void) | null = null
 
@@ -91,6 +96,16 @@ export class ClusterHealth implements Health {
   nodesChanged(): void {
     const isSharing = sharingFindings(this.#deps.node().metadata.nodes).notes.length > 0
     if (isSharing || this.#wasSharing) this.#logSoon()
+  }
+
+  logSlowness(): void {
+    const { clock, node, onEvent } = this.#deps
+    for (const note of slownessNotes(node().conditions)) {
+      const loggedMs = this.#slownessLoggedMs.get(note.message) ?? Number.NEGATIVE_INFINITY
+      if (clock.monotonicMs() - loggedMs < logAgainMs) continue
+      this.#slownessLoggedMs.set(note.message, clock.monotonicMs())
+      onEvent({ event: 'note', ...note })
+    }
   }
 
   expectReplicas(topicName: string, replicas: number): void {
@@ -128,6 +143,7 @@ export class ClusterHealth implements Health {
       ],
       notes: [
         ...notes,
+        ...slownessNotes(node.conditions),
         ...failing,
         ...sizeNotes(node.metadata, this.#deps.schemasBytesMax),
         ...sharing.notes,

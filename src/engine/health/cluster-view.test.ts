@@ -65,6 +65,11 @@ describe('a cluster', () => {
     assert.deepEqual(problems(), ['NODE_DOWN: node 3 is down: 1 partition lacks its replica'])
   })
 
+  it('does not blame a node that is down for a missing leader if all are up', () => {
+    cluster.lead('tides', 0, -1)
+    assert.match(problems()[0] ?? '', /^NO_LEADER: 1 partition has no leader, as all nodes are up but the failover/)
+  })
+
   it('fails where acks=all is refused, where nobody leads, and without a majority', () => {
     cluster.down(3)
     cluster.down(2)

@@ -345,7 +345,9 @@ class PartitionHealthSummary {
     const lacksBroker = this.#lacks('broker', hasBrokerRole, problems)
     this.#lacks('storage', hasStorageRole, problems)
     const without = lacksBroker ? 'no broker' : 'no node with all of its records'
-    const noLeader = `no leader, as ${without} is up: clients can neither write nor read there`
+    const isFailingOver = !lacksBroker && this.#down.size === 0 && lost === 0
+    const why = isFailingOver ? 'all nodes are up but the failover has not finished' : `${without} is up`
+    const noLeader = `no leader, as ${why}: clients can neither write nor read there`
     say('NO_LEADER', withoutLeader, noLeader)
     say('RECORDS_OFFLINE', offline, 'older records that are only on nodes that are down: they cannot be read')
     say('TOO_FEW_IN_SYNC', tooFewInSync, 'fewer in-sync replicas than min.insync.replicas: acks=all is refused there')

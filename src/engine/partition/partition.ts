@@ -151,7 +151,7 @@ export class Partition implements PartitionStore {
 
   get mayHaveRival(): boolean {
     const { record, node, deps } = this.#state
-    const leaseMs = grantedMs(node.settings.liveness)
+    const leaseMs = grantedMs(node.settings.liveness, node.metadata.leaseLength.longestMs)
     return !this.isIrreplaceable && hasRecentTakeover(record?.chain ?? [], deps.clock.nowMs(), leaseMs)
   }
 

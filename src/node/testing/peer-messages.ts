@@ -71,6 +71,8 @@ const raftMessages: Fields<RaftMessage> = {
   timeoutNow: fc.record(envelope),
 }
 
+const symptom = fc.record({ kind: fc.constantFrom('cpu', 'lag'), nodeId, peerId: nodeId })
+const conditions = { slowdown: int32, symptoms: fc.array(symptom, { maxLength: 3 }) }
 const partition = fc.record({ topicId, index: int32 })
 const ofSegment = { segment, epoch: count }
 const origin = { relay: int32, fingerprint: fc.maxSafeNat() }
@@ -184,6 +186,7 @@ const ownMessages: Fields<OwnMessage> = {
     isFull: fc.boolean(),
     wasFull: fc.boolean(),
     lacksStore: fc.boolean(),
+    ...conditions,
     totalBytes: fc.nat(),
     freeBytes: fc.nat(),
     load: fc.option(
@@ -200,6 +203,8 @@ const ownMessages: Fields<OwnMessage> = {
     incarnation: count,
     sentAtMs: fc.double({ noNaN: true }),
     knownThrough: count,
+    leaseMs: int32,
+    ...conditions,
     full: fc.array(nodeId, { maxLength: 3 }),
     withoutStore: fc.array(nodeId, { maxLength: 3 }),
     wereFull: fc.array(nodeId, { maxLength: 3 }),

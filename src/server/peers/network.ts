@@ -587,6 +587,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     const session: PeerSession = new PeerSession({ nodeId, diskId, incarnation }, version, {
       clock,
       timing: this.#timing,
+      slowdown: () => listener.slowdownFor?.(nodeId),
       handleCall: this.#answerCall,
       onMessage: (from, message) => listener.receive(from, message),
       onAddresses: nodes => {

@@ -51,6 +51,8 @@ interface Connection {
 export interface SessionHost {
   readonly clock: Clock
   readonly timing: PeerKeepAlive
+  /** The current factor on `timing.silentMsMax`. */
+  readonly slowdown?: () => number | undefined
   readonly handleCall: (from: Peer, frame: ArrivedFrame) => ReturnType<CallHandler>
   readonly onUp: () => void
   readonly onMessage: (from: Peer, message: PeerMessage) => void
@@ -220,7 +222,7 @@ export class PeerSession {
   /** Returns the timeout that the peer's silence has exceeded on any connection, or null. */
   #silenceMs(nowMs: number): number | null {
     for (const { stream, keepAlive } of this.isUp ? this.#connections.values() : []) {
-      const limitMs = keepAlive.passedLimitMs(stream, nowMs)
+      const limitMs = keepAlive.passedLimitMs(stream, nowMs, this.#host.slowdown?.())
       if (limitMs !== null) return limitMs
     }
     return null

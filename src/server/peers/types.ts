@@ -21,6 +21,8 @@ export interface PeerListener {
    */
   gainPeer(peer: Peer, version: number): void
   losePeer(nodeId: NodeId): void
+  /** The factor on the time for which this peer may be silent. Defaults to 1. */
+  slowdownFor?(nodeId: NodeId): number
   /**
    * Delivers a message from another node. The memory of its batches is reused after this call returns, unless the
    * receiver pins it (`StoredBatch`).

@@ -7,6 +7,7 @@ import type { Prng } from '../../base/prng.ts'
 import { type ChainSettings, chainSettings } from '../../chain/settings.ts'
 import { defaultControllerSettings } from '../../cluster/control/controller.ts'
 import { defaultLivenessSettings } from '../../cluster/control/liveness.ts'
+import { nodeSettings } from '../../node/settings.ts'
 import type { RaftSettings } from '../../raft/events.ts'
 import type { Conditions } from './conditions.ts'
 import type { DiskSettings } from './disk.ts'
@@ -56,6 +57,7 @@ export function drawTuning(prng: Prng): ClusterTuning {
     raft: drawRaft(prng),
     chain: drawChain(prng),
     liveness: defaultLivenessSettings,
+    slowdown: nodeSettings.slowdown,
     // A short absence timeout, because a run lasts only a minute.
     controller: { ...defaultControllerSettings, absenceMs: 10_000 },
   }

@@ -7,6 +7,7 @@ import type { ChainSettings } from '../../chain/settings.ts'
 import type { LivenessSettings } from '../../cluster/control/liveness.ts'
 import type { ControllerSettings } from '../../cluster/control/round.ts'
 import type { NodeRole } from '../../cluster/record-tables.ts'
+import type { NodeSettings } from '../../node/ports.ts'
 import type { RaftSettings } from '../../raft/events.ts'
 
 export interface ClusterTuning {
@@ -36,4 +37,5 @@ export interface ClusterTuning {
   readonly chain: ChainSettings
   readonly liveness: LivenessSettings
   readonly controller: ControllerSettings
+  readonly slowdown?: NodeSettings['slowdown']
 }

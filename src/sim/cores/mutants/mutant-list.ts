@@ -295,6 +295,18 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('cut-off-with-the-raft-leader', 'a leader without a majority grants whole leases', 3, [
     { file: 'src/node/leases.ts', find: 'sentAtMs - this.#ports.unconfirmedMs()', replace: 'sentAtMs' },
   ]),
+  planted('slow-processors', 'does not wait out a long lease', 1, [
+    { file: 'src/node/leases.ts', find: 'grantedMs(liveness, waitMs)', replace: 'grantedMs(liveness, waitMs / 2)' },
+  ]),
+  planted('slow-processors', 'never grants a longer lease', 1, [
+    { file: 'src/node/leases.ts', find: 'const isNeeded = factor > 1', replace: 'const isNeeded = false' },
+  ]),
+  planted('all-stall', 'keeps its timeouts whatever happens', 1, [
+    { file: 'src/node/settings.ts', find: 'slowdown: { min: 1, max: 8 },', replace: '' },
+  ]),
+  planted('one-thin-link', 'lets a sick node lead', 1, [
+    meta('control/balancer.ts', 'isSick(writer) && hasOthers', 'false'),
+  ]),
   planted('quiet-hand-overs', 'a new leader takes everybody for dead', 21, [
     meta(
       'control/liveness.ts',

@@ -14,6 +14,7 @@
  *      9  failed syncs                                               crashes (sync-fails-at-…)
  *         read errors, corruption, torn tails                        (single node: `failed-sync`, `rot`, `sweep`)
  *     10  slow disks, links and event loops; backlogs                slowness, silences, loads
+ *         timeouts that follow them, and sick nodes                  degraded
  *     11  clocks                                                     clocks, idleness
  *     12  more failures than are tolerated                           disks
  *     13  empty, smallest and full segments                          sizes
@@ -38,6 +39,7 @@ import { close } from './close.ts'
 import { comings } from './comings.ts'
 import { crashes } from './crashes.ts'
 import { cuts } from './cuts.ts'
+import { degradedStories } from './degraded.ts'
 import { delays } from './delays.ts'
 import { disks } from './disks.ts'
 import { leaderships } from './elections.ts'
@@ -86,4 +88,5 @@ export const clusterScenarios: readonly ClusterScenario[] = [
   ...balanceStories,
   ...tieringScenarios,
   roles,
+  ...degradedStories,
 ]

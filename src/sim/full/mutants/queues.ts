@@ -174,4 +174,10 @@ export const queueMutants = [
     ['former owner delivers an accepted job'],
     ['src/broker/queues/loaded-queues.ts', 'if (partition.mayHaveRival) return notLeader', ''],
   ),
+  planted(
+    'a new leader waits only for a lease of the default length',
+    'queues-long-leases',
+    ['former owner delivers an accepted job'],
+    ['src/engine/partition/partition.ts', ', node.metadata.leaseLength.longestMs', ''],
+  ),
 ]

@@ -65,6 +65,15 @@ export const queueScenarios: readonly NodesScenario[] = [
   },
   {
     ...wishes,
+    name: 'queues-long-leases',
+    title: 'the same, after a slow network has made leases long',
+    run: tell({
+      faults: [(run, ground) => lengthenLeases(run).then(() => hitLeader(run, ground, 'cut'))],
+      plan: () => ({ partitions: 1, isOrdered: false, locksMax: 2000, hasTransactions: false }),
+    }),
+  },
+  {
+    ...wishes,
     name: 'queues-shared-syncs',
     title: "quick workers run on while their acknowledgements wait for a sync, and the queue's leader loses power",
     run: tell({
@@ -291,6 +300,16 @@ async function restartLeader(run: NodesRun): Promise<void> {
   if (run.machines.has(leader)) await stop(run, leader)
   await run.until(() => run.engines.length === run.nodeIds.length, startLimitMs)
   await run.pass(2000)
+}
+
+async function lengthenLeases(run: NodesRun): Promise<void> {
+  const { sessionMs } = run.plan.settings.liveness
+  for (let left = 20; run.metadata?.leaseLength.newMs === 0 && !run.isBroken; left--) {
+    if (left === 0) run.broken('no start', 'leases stay short')
+    for (const nodeId of run.nodeIds) run.hang(nodeId, run.nodeIds, sessionMs)
+    await run.pass(sessionMs + 1000)
+  }
+  await run.pass(500)
 }
 
 function hitCoordinator(run: NodesRun): Promise<void> {

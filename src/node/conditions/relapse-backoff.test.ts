@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { FullDiskBackoff } from './full-disk-backoff.ts'
+import { RelapseBackoff } from './relapse-backoff.ts'
 
 const second = 1000
 const hour = 3600 * second
 
 it('a disk that was full is waited for longer each time that it fills again soon, and not for ever', () => {
-  const room = new FullDiskBackoff()
+  const room = new RelapseBackoff()
   let nowMs = 5 * second
   const secondsUntilRoom = () => {
     for (let seconds = 0; ; seconds++) {

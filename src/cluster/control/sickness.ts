@@ -1,0 +1,49 @@
+/**
+ * Decides from the nodes' reports which nodes are sick, and should not lead (decision 112). Both ends of a bad link
+ * blame each other, so a node is sick only if it has more bad links than its peers have.
+ */
+import type { NodeId } from '../../base/ids.ts'
+
+/** What a node has observed recently. A kind that a later release adds is ignored. */
+export interface Symptom {
+  /**
+   * Of `nodeId` itself: its process stalls (`cpu`), its writes are slow (`disk`), or a default lease keeps ending
+   * before it is renewed (`lease`). Of `peerId`, which may be the same node: it keeps lagging behind another replica
+   * (`lag`), or its connection keeps breaking (`breaks`).
+   */
+  readonly kind: 'cpu' | 'disk' | 'lease' | 'lag' | 'breaks'
+  readonly nodeId: NodeId
+  readonly peerId: NodeId
+}
+
+export const nodesWith = (symptoms: readonly Symptom[], ...kinds: Symptom['kind'][]): Set<NodeId> =>
+  new Set(symptoms.filter(({ kind }) => kinds.includes(kind)).map(({ nodeId }) => nodeId))
+
+/** For each node, the peers to which it has a bad link. A lag that a slow disk explains is not the link's. */
+export function badLinks(symptoms: readonly Symptom[]): Map<NodeId, Set<NodeId>> {
+  const slowDisks = nodesWith(symptoms, 'disk')
+  const links = new Map<NodeId, Set<NodeId>>()
+  for (const { kind, nodeId, peerId } of symptoms) {
+    if (kind !== 'breaks' && (kind !== 'lag' || slowDisks.has(peerId) || peerId === nodeId)) continue
+    links.set(nodeId, (links.get(nodeId) ?? new Set<NodeId>()).add(peerId))
+    links.set(peerId, (links.get(peerId) ?? new Set<NodeId>()).add(nodeId))
+  }
+  return links
+}
+
+/** The nodes that are worse than the others. Null if most of the `count` nodes are slow, so that no move would help. */
+export function sickNodes(symptoms: readonly Symptom[], count: number): Set<NodeId> | null {
+  const slowDisks = nodesWith(symptoms, 'disk')
+  const sick = new Set(symptoms.flatMap(({ kind, peerId }) => (kind === 'lag' && slowDisks.has(peerId) ? peerId : [])))
+  const links = badLinks(symptoms)
+  for (const [nodeId, peers] of links) {
+    if ([...peers].filter(peerId => (links.get(peerId)?.size ?? 0) < peers.size).length >= 2) sick.add(nodeId)
+  }
+  return 2 * new Set([...sick, ...nodesWith(symptoms, 'cpu', 'disk')]).size > count ? null : sick
+}
+
+/** Leaves out the sick nodes, unless no other is left: a sick leader is better than none. */
+export function withoutSick<Node>(nodes: readonly Node[], isSick: (node: Node) => boolean): readonly Node[] {
+  const well = nodes.filter(node => !isSick(node))
+  return well.length > 0 ? well : nodes
+}

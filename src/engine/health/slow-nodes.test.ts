@@ -1,0 +1,16 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Symptom } from '../../cluster/control/sickness.ts'
+import { slownessNotes } from './slow-nodes.ts'
+
+function causesOfLag(...own: Symptom['kind'][]): string[] {
+  const lags = [1, 2].map(nodeId => ({ kind: 'lag', nodeId, peerId: 3 }))
+  const symptoms = [...lags, ...own.map(kind => ({ kind, nodeId: 3, peerId: 3 }))] as Symptom[]
+  return slownessNotes({ all: { slowdown: 1, symptoms }, sick: new Set() }).map(({ message }) => message.split(':')[0]!)
+}
+
+test('health blames a link only for a lag that neither CPU time nor a disk explains', () => {
+  assert.deepEqual(causesOfLag('cpu'), ['node 3 keeps stalling'])
+  assert.deepEqual(causesOfLag('disk'), ['the disk of node 3 is slow'])
+  assert.deepEqual(causesOfLag(), ['the link between node 3 and nodes 1 and 2 is slow or keeps breaking'])
+})

@@ -1,0 +1,29 @@
+/** Names what makes a cluster slow. These are notes, so that a node's quiet time holds up no rolling restart. */
+import type { NodeId } from '../../base/ids.ts'
+import { badLinks, nodesWith } from '../../cluster/control/sickness.ts'
+import type { ClusterConditions } from '../../node/conditions/conditions.ts'
+import { type ClusterNote, nodesText } from '../api/cluster-findings.ts'
+
+const sorted = (nodeIds: Iterable<NodeId>) => [...nodeIds].sort((a, b) => a - b)
+
+export function slownessNotes({ all: { symptoms }, sick }: Pick<ClusterConditions, 'all' | 'sick'>): ClusterNote[] {
+  const notes: ClusterNote[] = []
+  const say = (message: string) => notes.push({ code: 'NODE_SLOW', message })
+  const stalling = nodesWith(symptoms, 'cpu')
+  for (const nodeId of sorted(stalling))
+    say(`node ${nodeId} keeps stalling: it lacks CPU time, or its machine swaps or pauses`)
+  for (const nodeId of sorted(nodesWith(symptoms, 'disk'))) say(`the disk of node ${nodeId} is slow`)
+  const links = badLinks(symptoms.filter(({ nodeId, peerId }) => !stalling.has(nodeId) && !stalling.has(peerId)))
+  // Each link is named once, with the end that has more bad links.
+  for (const [nodeId, peers] of [...links].sort((a, b) => b[1].size - a[1].size || a[0] - b[0])) {
+    for (const peerId of peers) links.get(peerId)?.delete(nodeId)
+    if (peers.size === 0) continue
+    const link = `the link between node ${nodeId} and ${nodesText(sorted(peers))}`
+    say(`${link} is slow or keeps breaking: check for restarts, packet loss, the bandwidth and the MTU`)
+  }
+  for (const nodeId of sorted(sick)) {
+    const message = `node ${nodeId} was slow or kept failing: other nodes lead where they can, until it has been well for a while`
+    notes.push({ code: 'NODE_NOT_LEADING', message })
+  }
+  return notes
+}

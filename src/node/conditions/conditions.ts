@@ -1,0 +1,191 @@
+/**
+ * How slow the cluster is, and which nodes are sick (decision 112). Each node reports its observations with its lease
+ * renewals, and grants return those of all nodes. Every node draws the same conclusions, so a new controller has them.
+ *
+ * The `slowdown` multiplies the timeouts after which a silent node counts as dead. It follows the delays that proved
+ * harmless: stalls of this process, and silences of a peer that ended. Safety does not depend on anything here.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import type { Chain } from '../../chain/core.ts'
+import type { Peer } from '../../chain/messages.ts'
+import { type Symptom, sickNodes } from '../../cluster/control/sickness.ts'
+import type { Metadata } from '../../cluster/metadata.ts'
+import type { Clock } from '../../io/clock.ts'
+import type { RaftSettings } from '../../raft/events.ts'
+import { isVoter, type Membership } from '../../raft/membership.ts'
+import type { Message } from '../../raft/messages.ts'
+import { memoryMs, RecentDelays } from './recent-delays.ts'
+import { RelapseBackoff } from './relapse-backoff.ts'
+import { SymptomMonitor, sampleMs } from './symptom-monitor.ts'
+
+interface ObservedNode {
+  readonly peer: Peer
+  readonly metadata: Metadata
+  readonly leader: NodeId | null
+  readonly isLeader: boolean
+  readonly isAlone: boolean
+  readonly ports: { readonly clock: Clock; readonly hooks: { readonly onSymptoms?: () => void } }
+  readonly settings: {
+    readonly slowdown?: { readonly min: number; readonly max: number } | undefined
+    readonly liveness: { readonly sessionMs: number }
+    readonly raft: RaftSettings
+    readonly raftTickMs: number
+  }
+}
+
+export interface ConditionReport {
+  readonly slowdown: number
+  readonly symptoms: readonly Symptom[]
+}
+
+const calm: ConditionReport = { slowdown: 1, symptoms: [] }
+/** A report counts for this long, which bridges an election. */
+const reportLifetimeMs = 10_000
+/** A busy event loop alone can make a timer this late. */
+const lateMsMin = 40
+const starvedSamplesMin = 3
+
+export class ClusterConditions {
+  /** What this node has observed. */
+  own = calm
+  /** What all nodes have observed, as far as this one knows. */
+  all = calm
+  /** The nodes that are sick, or in their quiet time afterwards. */
+  sick: ReadonlySet<NodeId> = new Set()
+  readonly #node: ObservedNode
+  readonly #monitor = new SymptomMonitor()
+  readonly #delays = new RecentDelays()
+  readonly #reports = new Map<NodeId, ConditionReport & { readonly atMs: number }>()
+  readonly #quietTimes = new Map<NodeId, RelapseBackoff>()
+  readonly #heartbeats = new Map<NodeId, { incarnation: number; term: number; atMs: number }>()
+  #granted = { ...calm, atMs: 0 }
+  #sampledMs = 0
+  #stalledMs = 0
+  #starvedSamples = 0
+  #starvedUntilMs = Number.NEGATIVE_INFINITY
+  #campaigns = 0
+
+  constructor(node: ObservedNode) {
+    this.#node = node
+  }
+
+  get slowdown(): number {
+    const { min = 1, max = 1 } = this.#node.settings.slowdown ?? {}
+    return Math.max(min, Math.min(Math.max(this.own.slowdown, this.all.slowdown), max))
+  }
+
+  readonly isSick = (nodeId: NodeId): boolean => this.sick.has(nodeId)
+
+  /** A sick node gets no extra time, because the others do better without it. */
+  readonly slowdownFor = (nodeId: NodeId): number =>
+    this.isSick(nodeId) ? (this.#node.settings.slowdown?.min ?? 1) : this.slowdown
+
+  tick(nowMs: number, lateMs: number, chain: Chain | null): void {
+    if (this.#node.settings.slowdown === undefined) return
+    if (lateMs > lateMsMin) this.#stalledMs += lateMs
+    if (this.#noteDelay(lateMs)) this.#monitor.stalls.note(lateMs, nowMs)
+    const passedMs = Math.abs(nowMs - this.#sampledMs)
+    if (passedMs < sampleMs) return
+    const isStarved = 3 * this.#stalledMs > passedMs
+    this.#starvedSamples = isStarved ? this.#starvedSamples + 1 : 0
+    // A starved process can stall for seconds on its next large task, so its delays so far are no guide.
+    if (this.#starvedSamples >= starvedSamplesMin) this.#starvedUntilMs = nowMs + memoryMs
+    this.#sampledMs = nowMs
+    this.#stalledMs = 0
+    // One delay proves nothing, so the second longest counts. The election timeout becomes twice as long as that.
+    const [, secondMs = 1] = this.#delays.lengths(nowMs)
+    const delayMs = nowMs < this.#starvedUntilMs ? this.#delayMsMax : secondMs
+    const symptoms = chain === null || this.#node.isAlone ? [] : this.#monitor.sample(chain, nowMs, isStarved)
+    this.own = { slowdown: Math.ceil((2 * delayMs) / this.#electionMs), symptoms }
+    this.#gather(nowMs)
+    this.#judge(nowMs)
+  }
+
+  /** Measures the gaps between heartbeats, and between their responses. Learners get fewer, so theirs mean nothing. */
+  noteRaftMessage(from: Peer, { type, term }: Message, membership: Membership): void {
+    const follower = type === 'heartbeat' ? this.#node.peer : type === 'heartbeatAck' ? from : null
+    if (follower === null || !isVoter(membership, follower)) return
+    const { nodeId, incarnation } = from
+    const [last, atMs] = [this.#heartbeats.get(nodeId), this.#nowMs]
+    this.#heartbeats.set(nodeId, { incarnation, term, atMs })
+    if (last?.incarnation === incarnation && last.term === term && !this.isSick(nodeId))
+      this.#noteDelay(atMs - last.atMs - this.#heartbeatMs)
+  }
+
+  /** Campaigns that keep failing after a successful pre-vote mean that votes take longer than the timeout. */
+  noteRole(isCandidate: boolean): void {
+    if (this.#node.leader !== null) this.#campaigns = 0
+    else if (isCandidate && ++this.#campaigns > 2) this.#noteDelay(this.slowdown * this.#electionMs)
+  }
+
+  noteBreak(nodeId: NodeId): void {
+    this.#monitor.noteBreak(nodeId, this.#nowMs)
+  }
+
+  /** `ageMs` is how long this node's previous lease had to last until the next one took effect. */
+  noteLease(ageMs: number): void {
+    const isLate = ageMs > this.#node.settings.liveness.sessionMs && ageMs <= this.#delayMsMax
+    if (isLate) this.#monitor.lateLeases.note(ageMs, this.#nowMs)
+  }
+
+  takeRenewal(nodeId: NodeId, { slowdown, symptoms }: ConditionReport): void {
+    if (slowdown <= 1 && symptoms.length === 0) this.#reports.delete(nodeId)
+    else this.#reports.set(nodeId, { slowdown, symptoms, atMs: this.#nowMs })
+  }
+
+  takeGrant({ slowdown, symptoms }: ConditionReport): void {
+    this.#granted = { slowdown, symptoms, atMs: this.#nowMs }
+  }
+
+  #noteDelay(delayMs: number): boolean {
+    const counts = 2 * delayMs > this.#electionMs && delayMs <= this.#delayMsMax && !this.#node.isAlone
+    if (counts) this.#delays.note(delayMs, this.#nowMs)
+    return counts
+  }
+
+  #gather(nowMs: number): void {
+    const isFresh = ({ atMs }: { atMs: number }) => nowMs - atMs < reportLifetimeMs
+    for (const [nodeId, report] of this.#reports) if (!isFresh(report)) this.#reports.delete(nodeId)
+    const granted = isFresh(this.#granted) ? this.#granted : null
+    if (!this.#node.isLeader) this.all = granted ?? this.own
+    else {
+      const slowdowns = Array.from(this.#reports, ([nodeId, { slowdown }]) => (this.isSick(nodeId) ? 1 : slowdown))
+      const symptoms = [...this.#reports.values()].flatMap(report => report.symptoms)
+      this.all = { slowdown: Math.max(granted?.slowdown ?? 1, ...slowdowns), symptoms }
+    }
+  }
+
+  #judge(nowMs: number): void {
+    const { metadata, ports } = this.#node
+    const found = sickNodes(this.all.symptoms, metadata.nodes.size)
+    const sick = new Set<NodeId>()
+    for (const nodeId of found ?? [])
+      if (!this.#quietTimes.has(nodeId)) this.#quietTimes.set(nodeId, new RelapseBackoff())
+    for (const [nodeId, quietTime] of this.#quietTimes) {
+      if (!metadata.nodes.has(nodeId)) this.#quietTimes.delete(nodeId)
+      else if (!quietTime.check(found?.has(nodeId) === true, nowMs) && found !== null) sick.add(nodeId)
+    }
+    const before = this.sick
+    // Nodes in their quiet time must lead again if too few others are left.
+    this.sick = found !== null && 2 * sick.size > metadata.nodes.size ? found : sick
+    if (this.all.symptoms.length + before.size > 0) ports.hooks.onSymptoms?.()
+  }
+
+  get #heartbeatMs(): number {
+    return this.#node.settings.raft.heartbeatTicks * this.#node.settings.raftTickMs
+  }
+
+  get #electionMs(): number {
+    return this.#node.settings.raft.electionTicks * this.#node.settings.raftTickMs
+  }
+
+  /** A longer delay is a failure. Timeouts within the bound would hardly outlast the next one, and only delay its failover. */
+  get #delayMsMax(): number {
+    const { slowdown, liveness } = this.#node.settings
+    return ((slowdown?.max ?? 0) * liveness.sessionMs) / 2
+  }
+
+  get #nowMs(): number {
+    return this.#node.ports.clock.monotonicMs()
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * Observes this node and its peers for signs of slowness (`cluster/control/sickness.ts`). It samples the replication
+ * that is under way, so it sends nothing, and adds nothing to the path of a record.
+ */
+import type { NodeId, SegmentId } from '../../base/ids.ts'
+import type { Chain } from '../../chain/core.ts'
+import type { Symptom } from '../../cluster/control/sickness.ts'
+import { RecentDelays } from './recent-delays.ts'
+
+export const sampleMs = 500
+/** A late sample raises a node's score, and a timely one lowers it. */
+const score = { slow: 6, max: 10 }
+/** A replica that takes this much between two samples is saturated, not sick. One of them is always the slowest. */
+const saturatedBytes = 8 << 20
+/** A second broken connection within `againMs` is a symptom for `lastsMs`. */
+const breaks = { againMs: 60_000, lastsMs: 10_000 }
+/** The stalls of a minute are a symptom if they add up to this, without the longest. */
+const stalledMsMin = 1500
+const lateLeasesMin = 3
+/** The most symptoms of peers that a node reports, because every grant repeats those of all nodes. */
+const ofPeersMax = 8
+
+/** A node's replicas, or this node's own disk or process. */
+type Subject = NodeId | 'disk' | 'cpu'
+
+export class SymptomMonitor {
+  readonly stalls = new RecentDelays()
+  readonly lateLeases = new RecentDelays()
+  readonly #scores = new Map<Subject, number>()
+  readonly #breaks = new Map<NodeId, { readonly atMs: number; readonly isAgain: boolean }>()
+  /** At the last sample: the end of each segment's quickest replica, and the durable bytes of all its replicas. */
+  #segments = new Map<SegmentId, { readonly end: number; readonly bytes: readonly number[] }>()
+  #lastWrite = 0
+
+  noteBreak(peerId: NodeId, nowMs: number): void {
+    this.#breaks.set(peerId, { atMs: nowMs, isAgain: this.#breaks.has(peerId) })
+  }
+
+  /** Call it every `sampleMs`. `isStarved` means that this process has stalled for much of the time since the last call. */
+  sample(chain: Chain, nowMs: number, isStarved: boolean): Symptom[] {
+    const { nodeId } = chain.self
+    const own = (kind: Symptom['kind']) => ({ kind, nodeId, peerId: nodeId })
+    const lagging = this.#lagging(chain)
+    // To a starved node everything seems late, so it blames only itself.
+    const late = new Set<Subject>(isStarved ? ['cpu'] : lagging)
+    if (!isStarved && !chain.full.includes(nodeId) && chain.durableWrite < this.#lastWrite) late.add('disk')
+    this.#lastWrite = chain.nextWrite - 1
+    const ofPeers: Symptom[] = []
+    for (const peerId of new Set([...this.#scores.keys(), ...late])) {
+      const next = Math.min((this.#scores.get(peerId) ?? 0) + (late.has(peerId) ? 1 : -1), score.max)
+      if (next === 0) this.#scores.delete(peerId)
+      else this.#scores.set(peerId, next)
+      if (next >= score.slow) ofPeers.push(typeof peerId === 'string' ? own(peerId) : { kind: 'lag', nodeId, peerId })
+    }
+    for (const [peerId, { atMs, isAgain }] of this.#breaks) {
+      if (nowMs - atMs >= breaks.againMs) this.#breaks.delete(peerId)
+      else if (isAgain && nowMs - atMs < breaks.lastsMs) ofPeers.push({ kind: 'breaks', nodeId, peerId })
+    }
+    // Each node begins with the ids that follow its own, so that the limit puts no blame on low ids.
+    const distance = ({ peerId }: Symptom) => (peerId - nodeId) >>> 0
+    const symptoms = ofPeers.sort((a, b) => distance(a) - distance(b)).slice(0, ofPeersMax)
+    const [, ...stalls] = this.stalls.lengths(nowMs)
+    if (stalls.reduce((sum, ms) => sum + ms, 0) >= stalledMsMin) symptoms.push(own('cpu'))
+    if (this.lateLeases.lengths(nowMs).length >= lateLeasesMin) symptoms.push(own('lease'))
+    return symptoms
+  }
+
+  /** The nodes that still lack records which another replica had at the last sample. */
+  #lagging({ watched, writers, full }: Chain): Set<NodeId> {
+    const before = this.#segments
+    const takenBytes = new Map<NodeId, number>()
+    const lagging = new Set<NodeId>()
+    this.#segments = new Map()
+    for (const segment of watched) {
+      const replicas = writers.get(segment)?.replicas ?? []
+      const { end = 0, bytes = [] } = before.get(segment) ?? {}
+      for (const [at, { nodeId, state, durableEnd, durableBytes }] of replicas.entries()) {
+        if (state !== 'live' || full.includes(nodeId)) continue
+        if (durableEnd < end) lagging.add(nodeId)
+        takenBytes.set(nodeId, (takenBytes.get(nodeId) ?? 0) + durableBytes - (bytes[at] ?? durableBytes))
+      }
+      const quickest = Math.max(...replicas.map(one => one.durableEnd))
+      this.#segments.set(segment, { end: quickest, bytes: replicas.map(one => one.durableBytes) })
+    }
+    for (const [nodeId, bytes] of takenBytes) if (bytes >= saturatedBytes) lagging.delete(nodeId)
+    return lagging
+  }
+}

@@ -1,0 +1,203 @@
+/** Machines, disks and links that stay bad for a minute. The cluster must make progress, and with few leader changes. */
+import type { NodeId } from '../../../base/ids.ts'
+import type { PeerMessage } from '../../../node/peer-messages.ts'
+import { nodeSettings } from '../../../node/settings.ts'
+import { slowDown } from './slowness.ts'
+import { type Stage, story } from './stage.ts'
+
+const partitions = 6
+const { resendMs, replicaTimeoutMs, appendBytesMax, inflightBytesMax } = nodeSettings.chain
+const likeProduction = {
+  tuning: { nodes: 3, partitions, founders: 'all' },
+  raft: nodeSettings.raft,
+  chain: { resendMs, replicaTimeoutMs, appendBytesMax, inflightBytesMax },
+  clients: { producers: 0, followers: 0, producerPauseMs: 200, readerPauseMs: 1000 },
+} as const
+
+const stepMs = 50
+const segmentsOf = ({ cluster }: Stage) => cluster.partitions.map(({ index }) => cluster.openSegment(index))
+const leaderChanges = (stage: Stage) => segmentsOf(stage).reduce((sum, { leaderEpoch }) => sum + leaderEpoch, 0)
+const leads = (stage: Stage, nodeId: NodeId) => segmentsOf(stage).some(({ writer }) => writer === nodeId)
+const termOf = ({ cluster }: Stage) => Math.max(...cluster.live.map(({ node }) => node.raft.term))
+
+/** Messages keep their order from now on, as they do on a connection. */
+function begin(stage: Stage): void {
+  const { network } = stage.cluster
+  network.settings = { ...network.settings, delayMeanMs: 0, doubling: 0 }
+  stage.begin()
+  stage.until('all nodes lead', () => stage.allNodes.every(nodeId => leads(stage, nodeId)))
+  stage.wait(6000)
+}
+
+/** Calls `step` regularly. No partition may stand still for 15 s, and leaders may change `changesMax` times. */
+function endure(stage: Stage, forMs: number, changesMax: number, step = () => {}): void {
+  const { cluster, run } = stage
+  const before = leaderChanges(stage)
+  for (let passedMs = 0; passedMs < forMs; passedMs += stepMs) {
+    step()
+    stage.wait(stepMs)
+    const oldestMs = Math.min(...cluster.partitions.map(({ index }) => run.clients.lastAcknowledgedAtMs(index)))
+    stage.promise(cluster.nowMs - oldestMs < 15_000, 'a partition has acknowledged nothing for 15 s')
+  }
+  const changes = leaderChanges(stage) - before
+  stage.promise(changes <= changesMax, `leaders changed ${changes} times`)
+}
+
+/** Returns a step that makes each node stall and run in turn. */
+function stalling({ cluster, allNodes }: Stage, stallMs: () => number, runMs: () => number): () => void {
+  const dueMs = new Map(allNodes.map(nodeId => [nodeId, cluster.nowMs + runMs()]))
+  return () => {
+    for (const [nodeId, atMs] of dueMs) {
+      if (atMs > cluster.nowMs) continue
+      const forMs = stallMs()
+      cluster.stall(nodeId, forMs)
+      dueMs.set(nodeId, cluster.nowMs + forMs + runMs())
+    }
+  }
+}
+
+const allStall = story(
+  'all-stall',
+  'every machine keeps standing still for 2 s: timeouts lengthen, and a failover is quick again once it is calm',
+  likeProduction,
+  stage => {
+    const { cluster, prng } = stage
+    begin(stage)
+    const step = stalling(
+      stage,
+      () => 2000,
+      () => prng.between(3000, 9000),
+    )
+    endure(stage, 40_000, 3 * partitions, step)
+    endure(stage, 30_000, 0, step)
+    stage.wait(90_000)
+    const { writer } = stage
+    cluster.stall(writer, 8000)
+    stage.promise(
+      cluster.until(() => stage.writer !== writer, 5000),
+      'timeouts are short again',
+    )
+  },
+)
+
+const slowProcessors = story(
+  'slow-processors',
+  'every event loop runs only now and then: the controller stays, and longer leases end before anyone acts on it',
+  likeProduction,
+  stage => {
+    const { cluster, prng } = stage
+    begin(stage)
+    const step = stalling(
+      stage,
+      () => prng.between(300, 1200),
+      () => prng.between(20, 200),
+    )
+    endure(stage, 30_000, partitions, step)
+    const term = termOf(stage)
+    endure(stage, 20_000, 0, () => {
+      step()
+      stage.promise(
+        cluster.live.every(({ node }) => node.isLeased),
+        'every node keeps its lease',
+      )
+    })
+    stage.promise(termOf(stage) === term, 'the controller stays')
+    // The witness checks the end of the lease, at this controller or the next, and perhaps while leases get short again.
+    if (prng.chance(0.5))
+      stage.until('new leases are short', () => cluster.leader?.metadata.leaseLength.newMs === 0, 90_000)
+    const nodeId = prng.pick(stage.allNodes)
+    cluster.cut([nodeId], stage.allBut(nodeId))
+    // An election and the next controller's wait, both at their bounds.
+    stage.wait(25_000)
+    stage.promise(!leads(stage, nodeId), 'a silent node is replaced within the bound')
+  },
+)
+
+/** Lets a node receive two thirds of the batches that it has been getting. Returns a function that ends that. */
+function thinLink(stage: Stage, nodeId: NodeId): () => void {
+  const { cluster } = stage
+  const bytesOf = (sent: PeerMessage) =>
+    sent.type === 'chain' && 'batches' in sent.message
+      ? sent.message.batches.reduce((sum, one) => sum + one.bytes, 0)
+      : 0
+  let [bytes, msPerByte, freeMs] = [0, 0, 0]
+  cluster.network.interceptors.push((_from, to, message, deliver) => {
+    const size = to === nodeId ? bytesOf(message as PeerMessage) : 0
+    bytes += size
+    if (size * msPerByte === 0) return false
+    freeMs = Math.max(freeMs, cluster.nowMs) + size * msPerByte
+    cluster.timeline.after(freeMs - cluster.nowMs, null, deliver)
+    return true
+  })
+  stage.wait(4000)
+  msPerByte = 6000 / bytes
+  return () => cluster.network.healAll()
+}
+
+function slowDisk(stage: Stage, nodeId: NodeId): () => void {
+  slowDown(stage, nodeId, 1500)
+  return () => {
+    stage.cluster.host(nodeId).disk.settings = stage.run.conditions.disk
+  }
+}
+
+const sickNode = (name: string, fault: typeof slowDisk) =>
+  story(
+    name,
+    'a node that is much slower than the others hands over, and leads again when it is well',
+    likeProduction,
+    stage => {
+      begin(stage)
+      const nodeId = stage.prng.pick(stage.allNodes)
+      const end = fault(stage, nodeId)
+      endure(stage, 20_000, partitions)
+      stage.promise(!leads(stage, nodeId) && stage.cluster.leader?.host.nodeId !== nodeId, 'a sick node does not lead')
+      endure(stage, 30_000, partitions)
+      end()
+      stage.promise(
+        stage.cluster.until(() => leads(stage, nodeId), 90_000),
+        'it gets partitions back',
+      )
+    },
+  )
+
+const allDisksSlow = story('all-disks-slow', 'if all nodes are slow, no leader moves', likeProduction, stage => {
+  begin(stage)
+  for (const host of stage.cluster.hosts) host.disk.settings = { syncMinMs: 500, syncMeanMs: 50, failure: 0 }
+  endure(stage, 40_000, 0)
+})
+
+const relapses = story(
+  'relapses',
+  'a node that keeps crashing waits longer each time until it leads again, and one that restarts as planned does not',
+  likeProduction,
+  stage => {
+    const { cluster } = stage
+    begin(stage)
+    const nodeId = stage.writer
+    const waitAfter = (end: 'stop' | 'crash') => {
+      stage.wait(1000)
+      cluster[end](nodeId)
+      stage.until('others lead', () => stage.node(nodeId) === null && !leads(stage, nodeId))
+      // A simulated crash may go unnoticed, whereas a real connection times out.
+      for (const { node } of cluster.live) node.losePeer(nodeId)
+      stage.wait(500)
+      cluster.startNode(nodeId)
+      const sinceMs = cluster.nowMs
+      stage.promise(
+        cluster.until(() => leads(stage, nodeId), 60_000),
+        'it gets partitions back',
+      )
+      return cluster.nowMs - sinceMs
+    }
+    for (const end of ['stop', 'stop', 'crash'] as const)
+      stage.promise(waitAfter(end) < 15_000, `a ${end} is no relapse`)
+    const [second, third] = [waitAfter('crash'), waitAfter('crash')]
+    stage.promise(second > 15_000 && third > second + 5000, `it waits ${second} and ${third} ms`)
+  },
+)
+
+export const degradedStories = [
+  ...[allStall, slowProcessors, allDisksSlow, relapses],
+  ...[sickNode('one-thin-link', thinLink), sickNode('one-sick-disk', slowDisk)],
+]
