@@ -122,6 +122,14 @@ export function isDiskFull(error: unknown): boolean {
   return code === 'ENOSPC' || code === 'EDQUOT'
 }
 
+/** The message of an ENOSPC error on a volume that has free space. */
+export const noInodes = 'no inodes are left, so no file can be created'
+
+/** What the operator can do about an error for which `isDiskFull` holds. */
+export function fullDiskRemedy(error: unknown): string {
+  return isError(error) && error.message.startsWith(noInodes) ? 'free some inodes' : 'free some space'
+}
+
 export function asError(error: unknown): Error {
   return isError(error) ? error : new Error(String(error))
 }

@@ -453,7 +453,7 @@ const otherConfigs = [
     type: 'long',
     default: '1073741824',
     min: 16 * mebibyte,
-    doc: 'The maximum size of the journal. Space is reclaimed as records are flushed to segment files.',
+    doc: 'The maximum size of the journal. Space is reclaimed as records are flushed to segment files. By default, the journals on a volume take at most a quarter of it.',
   },
   {
     name: 'tidelog.log.cache.bytes',

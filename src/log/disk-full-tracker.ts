@@ -14,7 +14,7 @@
 export type DiskWriter = 'journal' | 'files' | 'segments' | 'start'
 
 export class DiskFullTracker {
-  readonly #refused = new Set<DiskWriter>()
+  readonly #refused = new Map<DiskWriter, unknown>()
   readonly #onChange: (full: unknown) => void
 
   /**
@@ -29,13 +29,18 @@ export class DiskFullTracker {
     return this.#refused.size > 0
   }
 
+  /** The error of the component that has waited longest. */
+  get why(): unknown {
+    return this.#refused.values().next().value
+  }
+
   isRefused(who: DiskWriter): boolean {
     return this.#refused.has(who)
   }
 
   refuse(who: DiskWriter, why: unknown): void {
     const wasFull = this.isFull
-    this.#refused.add(who)
+    this.#refused.set(who, why)
     if (!wasFull) this.#onChange(why)
   }
 

@@ -350,7 +350,9 @@ export class JournalFiles {
 
   #wantsSpare(): boolean {
     const isRoom = this.#bytes + this.#settings.fileBytes <= this.#settings.bytesMax
-    return this.#ordinarySpares < this.#sparesWanted && (isRoom || this.#spares.length === 0)
+    // Files from a start with a higher limit may use up the limit. With a single live file, none could ever be freed.
+    const isStuck = this.#live.length === 1 && this.#spares.length < spareTarget
+    return this.#ordinarySpares < this.#sparesWanted && (isRoom || isStuck || this.#spares.length === 0)
   }
 
   async #prepareOne(): Promise<void> {

@@ -6,7 +6,7 @@
 
 import type { AssembledBroker, BrokerOptions } from '../assembly/broker.ts'
 import { BrokerNode, engineSettings, type NodeOptions, openEngine } from '../assembly/node.ts'
-import { isDiskFull, TidelogError } from '../base/errors.ts'
+import { fullDiskRemedy, isDiskFull, TidelogError } from '../base/errors.ts'
 import type { RequestFacts } from '../broker/broker.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
 import type { NodeRole } from '../cluster/record-tables.ts'
@@ -190,7 +190,11 @@ async function recover(forNode: NodeOptions, options: BackendOptions, log: Logge
   } catch (error) {
     // Only a first start fails on a full disk. Later starts wait for free space.
     if (isDiskFull(error))
-      throw new TidelogError('DISK_FULL', `${place}: the disk is full; free some space, then start again`, error)
+      throw new TidelogError(
+        'DISK_FULL',
+        `${place}: the disk is full; ${fullDiskRemedy(error)}, then start again`,
+        error,
+      )
     if (error instanceof TidelogError || isFatal(error)) throw error
     throw new TidelogError('DISK_FAILED', `${place}: ${(error as Error).message}`, error)
   }

@@ -41,12 +41,15 @@ export interface Host {
   readonly peersUseSockets: boolean
 }
 
-export function processHost({ broker, acceptDataLoss }: Settings): Host {
+export function processHost(
+  { broker, acceptDataLoss }: Settings,
+  journalBytes = broker.settings.journalBytesMax,
+): Host {
   return {
     disk: null,
     clock: nodeClock,
     sizes: nodeLogSettings({
-      journalBytes: broker.settings.journalBytesMax,
+      journalBytes,
       cacheBytes: broker.settings.logCacheBytesMax,
       // Storage may use half of the file descriptors. The other half is for sockets.
       openFilesMax: Math.floor(openFilesLimit() / 2),

@@ -83,11 +83,14 @@ export async function openBackend(startup: Startup, deps: EngineDeps): Promise<O
     const volume = await volumeOf(settings.journalStore, machineClock(host.clock))
     return { disk, clock: host.clock, random: nodeRandom, compute, store, storeUrl, volume, storeTried }
   }
+  const { bytesMax } = host.sizes.journal
+  const isFitted = bytesMax !== settings.broker.settings.journalBytesMax
   const facts = () =>
     new Map([
       ...listenerFacts(),
       ['log.dirs', host.disk === null ? resolve(settings.dataDir) : 'memory'],
       ['tidelog.store.url', storeUrl],
+      ...(isFitted ? [['tidelog.journal.bytes', String(bytesMax)] as const] : []),
     ])
   const backend = await EngineAndBroker.open({
     io: await ioNow(),

@@ -2,12 +2,13 @@
  * The startup phases that prepare the engine's storage: the data directory, the object store, and a restore from that
  * store.
  */
-import { TidelogError } from '../base/errors.ts'
+import { noInodes, TidelogError } from '../base/errors.ts'
 import type { Disk } from '../io/disk.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { nodeDisk } from '../platform/disk/disk.ts'
 import { threadCalls } from '../platform/disk/file-calls.ts'
+import { lacksInodes } from '../platform/disk/volume-stats.ts'
 import { nodeRandom } from '../platform/random.ts'
 import { liesIn, storeText } from '../platform/store/location.ts'
 import { openStore } from '../platform/store/open.ts'
@@ -41,6 +42,10 @@ export async function lockDataDir({ settings, host, log, opened }: Startup): Pro
     disk,
     journalDir,
     warn,
+  }).catch(async error => {
+    // Any step may be the one that finds no inode, and SQLite does not pass the system's error on.
+    if (error instanceof Error && (await lacksInodes(dataDir))) error.message = `${noInodes}: ${error.message}`
+    throw error
   })
   opened.defer(() => lock.release())
   if (!host.usesAddOns) return null

@@ -14,6 +14,7 @@ import { addressText, isLoopback } from '../platform/sockets/address.ts'
 import type { Authenticator } from '../security/authentication.ts'
 import { makeUsers, mustHaveTokenKeys, namesUsers, openUsers } from './auth/users.ts'
 import type { BackendOptions, EngineAndBroker } from './backend.ts'
+import { journalBytesOf } from './data-dir/journal-size.ts'
 import { type Host, processHost } from './host.ts'
 import { watchCluster } from './http/cluster-watch.ts'
 import { NodeReadiness } from './http/health.ts'
@@ -79,7 +80,8 @@ export class Server implements AsyncDisposable {
   }
 
   static async #openComponents(options: ServerOptions, opened: ResourceStack): Promise<ServerDeps> {
-    const { settings, log, onFatal, intercept, signal = never, host = processHost(settings) } = options
+    const { settings, log, onFatal, intercept, signal = never } = options
+    const host = options.host ?? processHost(settings, await journalBytesOf(settings))
     const health = new NodeReadiness()
     const authenticationLog = new AuthenticationLog(log.child({ component: 'security' }), nodeClock)
     const startedAtMs = nodeClock.nowMs()

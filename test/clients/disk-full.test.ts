@@ -6,7 +6,7 @@ import { buildBatch } from '../../src/wire/build-batch.ts'
 import { ways } from '../support/both-ways.ts'
 import { Cli } from '../support/cli.ts'
 import { GroupMember } from '../support/group-member.ts'
-import { ask } from '../support/http.ts'
+import { ask, json } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { kcat, withoutKcat } from '../support/kcat.ts'
 import { S3Server, s3Environment, skipWithoutS3 } from '../support/s3-server.ts'
@@ -70,6 +70,54 @@ for (const { name, setting, skip } of ways) {
   const set = { ...sizes, 'tidelog.io.uring': setting }
   describe(`a full disk, written ${name}`, { skip: withoutSmallDisk || skip }, () => fullDiskTests(set))
 }
+
+describe('a small volume', { skip: withoutSmallDisk }, () => {
+  for (const before of [null, 1024 * mib]) {
+    it(`of 256 MB has space for records beside ${before === null ? 'a new' : 'a formerly larger'} journal`, async () => {
+      await using disk = await smallDisk(256 * mib)
+      const options = { dataDir: `${disk.path}/data`, httpPort: 0 }
+      if (before !== null) {
+        await using former = await Tidelog.start({ ...options, set: { 'tidelog.journal.bytes': before } })
+        const journalBytes = async () =>
+          (await json<{ journal: { bytes: number } }>(former.httpPort, '/api/v1/node')).journal.bytes
+        await eventually(30_000, 'two large spare files', async () => (await journalBytes()) > 64 * mib, 200)
+      }
+      await using tidelog = await Tidelog.start(options)
+      await using client = await KafkaClient.connect(tidelog.port)
+      await client.createTopic(topic)
+      const batch = buildBatch([{ value: Buffer.alloc(500_000) }], { baseTimestamp: Date.now() })
+      for (let i = 0; i < 340; i++) assert.equal((await client.produce(topic, 0, batch)).error, 'NONE', `batch ${i}`)
+      assert.deepEqual(tidelog.logged('error'), [])
+    })
+  }
+
+  it('without inodes names them as the cause, and continues when there are some', async () => {
+    await using disk = await smallDisk(96 * mib)
+    await using tidelog = await Tidelog.start({ dataDir: `${disk.path}/data`, set: sizes, httpPort: 0 })
+    await using client = await KafkaClient.connect(tidelog.port)
+    await client.createTopic(topic)
+    await disk.leaveInodes(0)
+    const sent = new Sent()
+    await sent.sendUntilRefused(client, 'before')
+    assert.match(tidelog.stderr, /no inodes are left/)
+    const cli = new Cli(tidelog.address)
+    assert.match((await cli.run(['cluster', 'health'])).stderr, /is full: free some inodes/)
+    await disk.leaveInodes(100)
+    await cli.text(['cluster', 'health', '--wait', '30s'])
+    await sent.assertAllThere(client)
+  })
+
+  it('without inodes names them at whichever step of a first start', async () => {
+    for (const inodes of [0, 1, 2, 5]) {
+      await using disk = await smallDisk(96 * mib)
+      await disk.leaveInodes(inodes)
+      await using tidelog = Tidelog.spawn({ dataDir: `${disk.path}/data`, set: sizes })
+      await tidelog.ended()
+      assert.match(tidelog.stderr, /no inodes are left/)
+      assert.doesNotMatch(tidelog.stderr, /free some space/)
+    }
+  })
+})
 
 function fullDiskTests(set: NonNullable<TidelogOptions['set']>): void {
   it('refuses what does not fit, serves what is there, and goes on by itself, again and again', async () => {

@@ -1,6 +1,6 @@
 /** A small disk of its own for a test: a tmpfs, which is really full when it is full, or a ramfs, which knows neither O_DIRECT nor fallocate. Needs the right to mount. */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { rm, writeFile } from 'node:fs/promises'
+import { rm, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TempDir, tempDir } from './temp-dir.ts'
 import { findTool, isRoot } from './tools.ts'
@@ -10,6 +10,8 @@ export interface SmallDisk extends TempDir {
   fill(): Promise<void>
   /** Undoes that. */
   free(): Promise<void>
+  /** Allows only so many more files and folders. */
+  leaveInodes(count: number): Promise<void>
 }
 
 export async function smallDisk(bytes: number, type: 'tmpfs' | 'ramfs' = 'tmpfs'): Promise<SmallDisk> {
@@ -26,6 +28,10 @@ export async function smallDisk(bytes: number, type: 'tmpfs' | 'ramfs' = 'tmpfs'
       // Emptied first: what a process holds open goes with its name only when it is closed.
       await writeFile(ballast, '')
       await rm(ballast)
+    },
+    async leaveInodes(count) {
+      const { files, ffree } = await statfs(folder.path)
+      execFileSync('mount', ['-o', `remount,nr_inodes=${files - ffree + count}`, folder.path])
     },
     async [Symbol.asyncDispose]() {
       spawnSync('umount', ['--lazy', folder.path], { stdio: 'ignore' })

@@ -9,7 +9,7 @@
 
 import { readFileSync } from 'node:fs'
 import { flushCompileCache } from 'node:module'
-import { exitCodes, isDiskFull, systemCode, TidelogError } from '../../base/errors.ts'
+import { exitCodes, fullDiskRemedy, isDiskFull, systemCode, TidelogError } from '../../base/errors.ts'
 import { memoryLimit, setMemoryLimit } from '../../base/memory-budget.ts'
 import type { Discard } from '../../engine/stateless/entry.ts'
 import { nodeClock } from '../../platform/clock.ts'
@@ -164,7 +164,7 @@ function failFast(log: Logger, thrown: unknown): never {
   // Report a full disk as an operational error, not as a bug, whichever step of startup ran into it.
   const isUnexplainedFull = isDiskFull(thrown) && !(thrown instanceof TidelogError)
   const error = isUnexplainedFull
-    ? new TidelogError('DISK_FULL', 'the disk is full; free some space, then start again', thrown)
+    ? new TidelogError('DISK_FULL', `the disk is full; ${fullDiskRemedy(thrown)}, then start again`, thrown)
     : thrown
   const fields = { component: 'server', stack: error instanceof Error ? error.stack : undefined }
   const isOperating = error instanceof TidelogError

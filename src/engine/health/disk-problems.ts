@@ -2,6 +2,7 @@
  * Health findings about a node's own disks. Other nodes take over its partitions where they can, so only those that it
  * still leads cannot be written.
  */
+import { fullDiskRemedy } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { hasBrokerRole } from '../../cluster/eligibility.ts'
 import type { LogStore } from '../../log/log-store.ts'
@@ -19,7 +20,7 @@ export function diskProblems({ room, hungDisks }: Disks, node: Node, topics: () 
   const led = topics().flatMap(({ partitions }) => partitions.filter(({ leader }) => leader === nodeId)).length
   const leads = `node ${nodeId} leads ${led === 1 ? '1 partition' : `${led} partitions`}`
   if (room.isFull) {
-    say('DISK_FULL', `the disk of node ${nodeId} is full: free some space, or enlarge it`)
+    say('DISK_FULL', `the disk of node ${nodeId} is full: ${fullDiskRemedy(room.why)}, or enlarge it`)
     if (led > 0) say('LEADER_DISK_FULL', `${leads} on a full disk: producers wait there`)
   }
   for (const disk of hungDisks) say('DISK_HUNG', hungText(disk, nodeId))

@@ -18,6 +18,7 @@ import { cutBytes, type SendFile, type SendfileReservations } from './sendfile-l
 import { noteSyncedWrite } from './single-records.ts'
 import { removeSlowly } from './slow-removal.ts'
 import { DirectReadAhead } from './uncached-blocks.ts'
+import { throwWithTrueCause } from './volume-stats.ts'
 
 /** A read of at least this size is assumed to come from a consumer. */
 const longReadBytesMin = 64 * 1024
@@ -77,7 +78,7 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
   }
   return {
     async open(path, mode) {
-      const fd = await whileHeld(() => openDescriptor(at(path), mode))
+      const fd = await whileHeld(() => openDescriptor(at(path), mode)).catch(error => throwWithTrueCause(error, root))
       return new FileSystemFile(at(path), fd, { calls, readers, waiters, lent, onCached })
     },
 
@@ -90,7 +91,10 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
         })
       }),
 
-    makeDirectory: path => settled(done => fs.mkdir(at(path), { recursive: true }, error => done(error))),
+    makeDirectory: path =>
+      settled(done => fs.mkdir(at(path), { recursive: true }, error => done(error))).catch(error =>
+        throwWithTrueCause(error, root),
+      ),
     rename: (from, to) => whileHeld(() => settled(done => fs.rename(at(from), at(to), done))),
     remove: path => {
       // Removals outside the topics folder are urgent: the flusher waits for journal files and checkpoint tables to be
