@@ -37,6 +37,8 @@ export interface DiskSpace {
   readonly totalBytes: number
   /** Bytes available to this process. */
   readonly freeBytes: number
+  /** True if overwriting a file needs free space. */
+  readonly copiesOnWrite?: boolean
 }
 
 /**

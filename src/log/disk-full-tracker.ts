@@ -10,8 +10,9 @@
  * - `files`: creation of the next journal file.
  * - `segments`: the flusher.
  * - `start`: a starting node.
+ * - `reserve`: the file of `space-reserve.ts`.
  */
-export type DiskWriter = 'journal' | 'files' | 'segments' | 'start'
+export type DiskWriter = 'journal' | 'files' | 'segments' | 'start' | 'reserve'
 
 export class DiskFullTracker {
   readonly #refused = new Map<DiskWriter, unknown>()

@@ -24,6 +24,7 @@ export class DiskSpaceMonitor {
   readonly #littleBytesMin: number
   readonly #onLittle: (space: DiskSpace, of: MonitoredDisk) => void
   readonly #onGone: (error: unknown) => void
+  readonly #onSpace: ((space: DiskSpace) => void) | undefined
   readonly #told = new Set<MonitoredDisk>()
   #timer: Timer | null = null
   #stopped = false
@@ -35,12 +36,15 @@ export class DiskSpaceMonitor {
     /** Called once when free space falls below the threshold, and again only after it has recovered. */
     onLittle: (space: DiskSpace, of: MonitoredDisk) => void
     onGone: (error: unknown) => void
+    /** Called at each check, for the data directory. */
+    onSpace?: (space: DiskSpace) => void
   }) {
     this.#disk = options.disk
     this.#clock = options.clock
     this.#littleBytesMin = 2 * options.journalFileBytes
     this.#onLittle = options.onLittle
     this.#onGone = options.onGone
+    this.#onSpace = options.onSpace
   }
 
   start(): void {
@@ -61,6 +65,7 @@ export class DiskSpaceMonitor {
     if (this.#stopped) return
     this.space = space ?? this.space
     if (space !== null) this.#judge(space, 'data')
+    if (space !== null) this.#onSpace?.(space)
     if (ofJournal !== null) this.#judge(ofJournal, 'journal')
     this.#timer = this.#clock.setTimer(checkMs, () => void this.#check())
   }

@@ -357,6 +357,7 @@ export class JournalFiles {
 
   async #prepareOne(): Promise<void> {
     try {
+      if (this.#room.isRefused('reserve')) return this.#prepareLater()
       if (this.diskFull && !(await this.#mayFit())) return this.#prepareLater()
       this.#spares.push(await this.#create(this.#settings.fileBytes, 'background'))
       this.#room.give('files')

@@ -129,6 +129,7 @@ export class Journal {
   readonly #onFailure: (error: TidelogError) => void
   readonly #onCommitted: () => void
   readonly #onShort: () => void
+  readonly #onFull: (error: unknown) => void
   readonly #forwarded: EntryForwarder
   readonly #room: DiskFullTracker
   readonly #hangs: HangDetector | undefined
@@ -177,6 +178,8 @@ export class Journal {
      * so. Repeated periodically while the shortage lasts.
      */
     onShort?: () => void
+    /** Called whenever a write into an existing file finds the disk full. */
+    onFull?: (error: unknown) => void
     forwarded?: EntryForwarder
     room?: DiskFullTracker
     hangs?: HangDetector
@@ -187,6 +190,7 @@ export class Journal {
     this.#onFailure = options.onFailure
     this.#onCommitted = options.onCommitted ?? (() => {})
     this.#onShort = options.onShort ?? (() => {})
+    this.#onFull = options.onFull ?? (() => {})
     this.#forwarded = options.forwarded ?? { isDue: false, begin: () => [] }
     this.#room = options.room ?? new DiskFullTracker()
     this.#hangs = options.hangs
@@ -221,7 +225,7 @@ export class Journal {
    */
   hasReserve(bytes: number): boolean {
     if (this.#room.isRefused('journal')) return false
-    return this.#files.hasSpare || this.#reserveUsed + toSector(bytes) <= this.#settings.fileBytes * commitsShare
+    return this.#hasSpace || this.#reserveUsed + toSector(bytes) <= this.#settings.fileBytes * commitsShare
   }
 
   /** The position after the last synced group. */
@@ -362,7 +366,7 @@ export class Journal {
     const entries = this.#queue.gather(first, bytesMax, this.#lastRank())
     this.#pace?.noteBegun(this.#queue.length === 0)
     const { chunks, bytes } = this.#encode(file, entries)
-    if (this.#files.hasSpare) this.#reserveUsed = 0
+    if (this.#hasSpace) this.#reserveUsed = 0
     else if (entries.some(entry => entry.isCommit)) this.#reserveUsed += bytes
     const isFirst = this.#position === sectorBytes
     if (isFirst) chunks.unshift(this.#files.headerOf(file))
@@ -396,8 +400,13 @@ export class Journal {
    * reserved, and producers' batches wait.
    */
   #lastRank(): Rank {
-    if (this.#files.hasSpare) return ranks.batches
+    if (this.#hasSpace) return ranks.batches
     return this.#reserveUsed < this.#settings.fileBytes * commitsShare ? ranks.commits : ranks.vital
+  }
+
+  /** False while only reserved space is left: the last file, or that of `space-reserve.ts`. */
+  get #hasSpace(): boolean {
+    return this.#files.hasSpare && !this.#room.isRefused('reserve')
   }
 
   /** Whether the current file has space for a group that begins with `first`. */
@@ -557,6 +566,7 @@ export class Journal {
       const isPassed = isDiskFull(error) || (!isRenewed && isTransient(error))
       if (!isPassed) throw asFailure(error, `cannot write the journal file ${name}`)
       this.#room.refuse('journal', error)
+      this.#onFull(error)
       if (this.#closing) {
         // The group may be dropped unless some of it was already acknowledged.
         if (!(group.isWritten && group.isEager)) {

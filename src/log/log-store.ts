@@ -44,6 +44,7 @@ import { toProducers } from './producer-table.ts'
 import { ReadAhead, type ReadAheadSettings } from './read-ahead.ts'
 import { JournalRecoveryBatchCache } from './replay-cache.ts'
 import { dropEntry, factsOf, type ReplicaFacts, replicaEntry } from './replica-facts.ts'
+import { SpaceReserve } from './space-reserve.ts'
 import { VerifiedRanges } from './verified-ranges.ts'
 import { watchedDisk } from './watched-disk.ts'
 import { decodeOrThrowCorrupt, syncFolder } from './whole-file.ts'
@@ -142,6 +143,7 @@ export class LogStore {
    */
   raftMayBeDamaged = false
   readonly #forwarding: JournalForwarding
+  readonly #reserve: SpaceReserve
   readonly spaceMonitor: DiskSpaceMonitor
   /** Has `journal` only if the journal has its own directory. */
   readonly #hangs: { readonly data: HangDetector; readonly journal?: HangDetector }
@@ -180,10 +182,12 @@ export class LogStore {
       onFailure: error => this.#fail(error),
       room: this.room,
     })
+    this.#reserve = new SpaceReserve(io, this.room, settings.journal.fileBytes)
     this.spaceMonitor = new DiskSpaceMonitor({
       ...io,
       journalFileBytes: settings.journal.fileBytes,
       onLittle: ({ freeBytes, totalBytes }, of) => hooks.report({ event: 'little room', freeBytes, totalBytes, of }),
+      onSpace: space => this.#reserve.check(space),
       onGone: error => this.#fail(error),
     })
     this.flusher = new Flusher({
@@ -213,7 +217,11 @@ export class LogStore {
       onDone: () => this.flusher.kick(),
     })
     this.straight = new JournalBypass(settings.straight ?? null, {
-      isShort: () => this.flusher.blocked || this.journal.stalled || this.room.isRefused('segments'),
+      isShort: () =>
+        this.flusher.blocked ||
+        this.journal.stalled ||
+        this.room.isRefused('segments') ||
+        this.room.isRefused('reserve'),
       toJournal: entry => this.journal.append(entry),
       onProgress: () => this.#progressed(),
       fail: error => this.#fail(error),
@@ -318,7 +326,7 @@ export class LogStore {
 
   /** Whether the disk is full, so that waiting for space is pointless. */
   get isDiskFull(): boolean {
-    return this.flusher.blocked || (this.journal.stalled && this.files.diskFull)
+    return this.flusher.blocked || (this.journal.stalled && (this.files.diskFull || this.room.isRefused('reserve')))
   }
 
   get hungDisks(): readonly MonitoredDisk[] {
@@ -394,6 +402,7 @@ export class LogStore {
     await this.straight.close()
     if (this.#journal !== null) for (const log of this.#partitions) log.flush.giveHeld()
     await this.#journal?.close()
+    await this.#reserve.close()
     await this.files.close()
     await this.descriptors.close()
     for (const detector of Object.values(this.#hangs)) detector.stop()
@@ -471,6 +480,7 @@ export class LogStore {
         this.straight.giveWay()
         this.flusher.freeJournal()
       },
+      onFull: error => this.#reserve.release(error),
       forwarded: this.#forwarding,
       hangs: this.#hangs.journal ?? this.#hangs.data,
       room: this.room,

@@ -3,6 +3,7 @@
  * or bypassing the journal (`journal-bypass.ts`). A checkpoint entry follows each write. Only then may the journal and
  * the cache release the batches.
  */
+import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
 import { transactionPart } from '../wire/control-batch.ts'
 import type { BackgroundWriteThrottle } from './background-throttle.ts'
@@ -94,6 +95,8 @@ export class PartitionFlusher {
   async flushNext(bytesMax: number, pace: BackgroundWriteThrottle | null = null): Promise<boolean> {
     const replica = this.#nextToFlush()
     if (replica === null || this.#log.store.straight.has(replica)) return false
+    if (this.#log.store.room.isRefused('reserve'))
+      throw new TidelogError('DISK_FULL', 'the remaining space is reserved for the journal')
     this.#flushing = replica
     // Register as a reader, so that the files are not removed during the flush.
     replica.beginRead()

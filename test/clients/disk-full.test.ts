@@ -1,10 +1,12 @@
 /** A disk that is full: produce is refused so that clients try again, reads go on, writing resumes when there is room. */
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import { describe, it } from 'node:test'
 import { apis } from '../../src/wire/api-keys.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { ways } from '../support/both-ways.ts'
 import { Cli } from '../support/cli.ts'
+import { FailingDrive, withoutFailingDrive } from '../support/failing-drive.ts'
 import { GroupMember } from '../support/group-member.ts'
 import { ask, json } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
@@ -14,6 +16,7 @@ import { smallDisk, withoutSmallDisk } from '../support/small-disk.ts'
 import { quick, whenStored } from '../support/stored.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog, type TidelogOptions } from '../support/tidelog.ts'
+import { skipWithout } from '../support/tools.ts'
 import { eventually, soonMs } from '../support/waiting.ts'
 
 const mib = 1 << 20
@@ -116,6 +119,55 @@ describe('a small volume', { skip: withoutSmallDisk }, () => {
       assert.match(tidelog.stderr, /no inodes are left/)
       assert.doesNotMatch(tidelog.stderr, /free some space/)
     }
+  })
+})
+
+describe('a full btrfs, where overwrites need space', {
+  skip: withoutFailingDrive || skipWithout('mkfs.btrfs'),
+}, () => {
+  it('lets groups commit, and is freed as the manual says, also after a kill', async () => {
+    using drive = new FailingDrive('btrfs', '256M')
+    await using stack = new AsyncDisposableStack()
+    const start = async () =>
+      stack.use(
+        await Tidelog.start({ dataDir: `${drive.path}/data`, httpPort: 0, set: { 'tidelog.journal.bytes': 32 * mib } }),
+      )
+    let tidelog = await start()
+    const connect = async () => stack.use(await KafkaClient.connect(tidelog.port))
+    for (const remedy of [
+      ['rm', topic],
+      ['trim', topic, '--before', 'end'],
+    ]) {
+      const sent = new Sent()
+      await (await connect()).createTopic(topic, 1, { 'file.delete.delay.ms': 0 })
+      const producer = await connect()
+      if (remedy[0] === 'rm') {
+        for (let i = 0; i < 800; i++) await sent.send(producer, `early ${i}`)
+        // Another program takes the last blocks too.
+        for (const bs of ['1M', '4K'])
+          spawnSync('dd', ['if=/dev/zero', `of=${drive.path}/${bs}`, `bs=${bs}`, 'conv=fsync'])
+      }
+      await sent.sendUntilRefused(producer, 'before')
+      if (remedy[0] === 'trim') {
+        await tidelog.kill()
+        tidelog = await start()
+      }
+      await using member = await GroupMember.connect(tidelog.port, {
+        group: `${remedy[0]}`,
+        topics: [topic],
+        sessionTimeoutMs: 60_000,
+      })
+      assert.equal((await member.enter()).errorCode, 0)
+      assert.equal((await member.sync(() => 'all')).error, 'NONE')
+      for (let offset = 1; offset <= 100; offset++) assert.equal(await member.commit(topic, offset), 'NONE')
+      await sent.assertAllThere(await connect())
+      const cli = new Cli(tidelog.address)
+      await cli.text(['topic', ...remedy, '--yes'])
+      const isHealthy = async () =>
+        (await json<{ status: string }>(tidelog.httpPort, '/api/v1/cluster')).status === 'healthy'
+      await eventually(90_000, 'free space', isHealthy, 500)
+    }
+    assert.equal((await (await connect()).produce(topic, 0, batchOf('after'))).error, 'NONE')
   })
 })
 

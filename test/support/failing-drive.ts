@@ -1,5 +1,5 @@
 /**
- * A drive of its own for a test, with ext4, that can be made to fail every write: a loop device over a file, which the kernel cannot write once
+ * A drive of its own for a test, with ext4 or btrfs, that can be made to fail every write: a loop device over a file, which the kernel cannot write once
  * it is immutable. Unlike strace that reaches what goes through io_uring. Needs the right to mount.
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
@@ -14,10 +14,11 @@ export class FailingDrive implements Disposable {
   readonly #image = join(this.#folder, 'image')
   readonly path = join(this.#folder, 'mounted')
 
-  constructor() {
+  constructor(type: 'ext4' | 'btrfs' = 'ext4', size = '1G') {
     try {
       mkdirSync(this.path)
-      run('mkfs.ext4', '-q', this.#image, '1G')
+      run('truncate', '-s', size, this.#image)
+      run(`mkfs.${type}`, '-q', this.#image)
       this.#mount()
     } catch (error) {
       this[Symbol.dispose]()

@@ -8,7 +8,7 @@ import { discardedEra, loadIdentity, type NodeIdentity, notStateless, saveIdenti
 import type { Disk } from '../../io/disk.ts'
 
 const ownFolders = /^(?:journal|topics|cache|kept)$/
-const ownFiles = /^(?:metadata|peers|checkpoint\.\d+)(?:\.tmp)?$/
+const ownFiles = /^(?:metadata|peers|reserve|checkpoint\.\d+)(?:\.tmp)?$/
 
 /** Returns null for an empty directory. Throws `CONFIG` for the directory of a node that is not stateless. */
 export async function statelessIdentity(disk: Disk): Promise<NodeIdentity | null> {

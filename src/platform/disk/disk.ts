@@ -427,6 +427,8 @@ function afterWritten(chunks: readonly Buffer[], count: number): readonly Buffer
 
 /** The statfs(2) magic number of FUSE and virtiofs. */
 const fuseType = 0x65735546
+/** Those of btrfs, ZFS and bcachefs. */
+const copyOnWriteTypes: ReadonlySet<number> = new Set([0x9123683e, 0x2fc12fc1, 0xca451a4e])
 
 /**
  * Converts a statfs result to bytes. Its block counts are in units of `frsize`, which Node may not report. `bsize` is
@@ -439,7 +441,12 @@ export function spaceOf(path: string, stats: fs.StatsFs): DiskSpace {
   const blockBytes = frsize || (type === fuseType ? Math.min(bsize, 4096) : bsize)
   // Elastic file systems report 8 EiB, which is beyond the exact integers that responses can hold.
   const bytesOf = (count: number) => Math.min(Math.max(count * blockBytes, 0), Number.MAX_SAFE_INTEGER)
-  return { path, totalBytes: bytesOf(blocks), freeBytes: bytesOf(bavail) }
+  return {
+    path,
+    totalBytes: bytesOf(blocks),
+    freeBytes: bytesOf(bavail),
+    ...(copyOnWriteTypes.has(type) && { copiesOnWrite: true }),
+  }
 }
 
 function settled(
