@@ -46,6 +46,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
   packages: ['test/packages/*.test.ts'],
   windows: ['test/windows/*.test.ts'],
   kills: ['test/kills/*.test.ts'],
+  'power-cuts': ['test/power-cuts/*.test.ts'],
   schemas: ['conformance/schemas/*.test.ts'],
   producers: ['conformance/producers/*.test.ts'],
   applications: ['conformance/applications/*.test.ts'],
