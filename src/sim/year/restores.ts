@@ -17,9 +17,10 @@ import { RetryingClient } from './client.ts'
 /** A slow topic whose older records only the object store has. It is written in the last `coldDays`. */
 const coldTopic = 'cold'
 export const coldDays = 24
-const coldRetentionMs = 21 * 86_400_000
-/** The ages of the backups at the end. */
-export const backupAgesDays = [15, 9, 4]
+/** A merge then takes three segments, of which there are two a day. */
+const coldRetentionMs = 22 * 86_400_000
+/** The ages of the backups at the end. Each meets another stage of a merge. */
+export const backupAgesDays = [15, 10, 5]
 const retryMs = 50
 
 export interface OldBackup {
