@@ -15,10 +15,17 @@ export async function startLedger(brokers: string[]) {
     createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
   })
   await producer.connect()
+  let last: Promise<unknown> = Promise.resolve()
   return {
     /** Resolves when the booking is durable. */
-    book: (account: string, amount: number) =>
-      producer.send({ topic: 'bookings', messages: [{ key: account, value: String(amount) }] }),
+    book(account: string, amount: number) {
+      // One send at a time, because kafkajs can give the sequence numbers of a failed send to an overlapping one.
+      const sent = last.then(() =>
+        producer.send({ topic: 'bookings', messages: [{ key: account, value: String(amount) }] }),
+      )
+      last = sent.catch(() => {})
+      return sent
+    },
     stop: () => producer.disconnect(),
   }
 }
