@@ -103,9 +103,9 @@ class PartitionRecovery {
       record.end !== null && names.has(this.#name(record, 'seal')) && !this.#store.hasFormer(record.id)
     const flushedCount = this.#records.findLastIndex(hasSeal) + 1
     // A standalone broker flushes its segments in order, so all before the last seal file are complete. A cluster node
-    // flushes its replicas in any order.
+    // flushes its replicas in any order, and its metadata snapshot may show a segment as open that was replaced long ago.
     const isFlushed = (record: ReplicaRecord, i: number) =>
-      hasSeal(record) || (i < flushedCount && !record.facts.isOnDisk)
+      hasSeal(record) || (i < flushedCount && record.end !== null && !record.facts.isOnDisk)
     const sealed = this.#records.filter(isFlushed).map(record => this.#takeFlushed(record, names))
     // The journal entries of a sealed segment may be freed now. Sync the folder first, because a killed process may
     // have left the seal file's name unsynced.

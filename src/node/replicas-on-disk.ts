@@ -155,8 +155,12 @@ async function recoverOne(
   }
   for (const segment of segments.values()) {
     if (records.has(segment.id) || !isOfOneNode(segment, found.self) || isDiskless(segment)) continue
-    if (hasFile(segment) || !(isUploaded(segment) || (segment.end !== null && wasGivenUp(segment))))
-      records.set(segment.id, recordOfChain(id, segment))
+    if (hasFile(segment) || !(isUploaded(segment) || (segment.end !== null && wasGivenUp(segment)))) {
+      const listed = recordOfChain(id, segment)
+      // A cluster node crashed before it recorded this replica. Epoch 0 says that it may lack carried batches.
+      const isUnrecorded = segment.end === null && found.metadata.nodes.size > 1
+      records.set(segment.id, isUnrecorded ? { ...listed, facts: { ...listed.facts, epoch: 0 } } : listed)
+    }
   }
   const sealless = await withoutSeal(found, id, names, records)
   for (const segment of sealless) {
