@@ -25,6 +25,7 @@ import {
 } from '../cluster/control/liveness.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
 import { nodesWith } from '../cluster/control/sickness.ts'
+import { noDisk } from '../cluster/peer-records.ts'
 import type { ClusterConditions } from './conditions/conditions.ts'
 import { RelapseBackoff } from './conditions/relapse-backoff.ts'
 import type { PartitionTrafficMeter } from './load-meter.ts'
@@ -145,7 +146,7 @@ export class NodeLeases {
     const isWaitedOut = longestMs > newMs && nowMs - this.#length.sinceMs >= grantedMs(liveness, longestMs)
     if (wantedMs === newMs && !isWaitedOut) return
     if (metadata.featureLevel >= longLeases) this.#proposals.tell({ do: 'setLeaseLength', version, newMs: wantedMs })
-    else if ([...metadata.nodes.values()].every(({ featureLevel }) => featureLevel >= longLeases))
+    else if ([...metadata.nodes.values()].every(one => one.featureLevel >= longLeases || one.diskId === noDisk))
       this.#proposals.tell({ do: 'setFeatureLevel', level: longLeases })
   }
 
