@@ -7,48 +7,18 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { clusterIn, samples } from '../released/cluster-contents.ts'
-import { assertLevel13, leaveLevel13, tenantCommands } from '../released/level-13.ts'
-import {
-  assertLevel14,
-  assertMergedSegments,
-  continueLevel14,
-  leaveLevel14,
-  leaveMergedSegments,
-} from '../released/level-14.ts'
-import { assertJobs, leaveJobs } from '../released/queues.ts'
 import { Cli } from '../support/cli.ts'
-import { ask } from '../support/http.ts'
-import { type Machine, Machines } from '../support/machines.ts'
+import { Machines } from '../support/machines.ts'
 import { isHistoryMissing, programOf } from '../support/released-program.ts'
 import { tempDir } from '../support/temp-dir.ts'
-import { program, steadyPort, Tidelog } from '../support/tidelog.ts'
-import { eventually } from '../support/waiting.ts'
+import { steadyPort, Tidelog } from '../support/tidelog.ts'
 import { Program } from './program.ts'
+import { restart, todays } from './rolling-restart.ts'
 
 /** The last one that knew feature levels up to 6 only, and so no users. */
 const withoutUsers = 'f1ea62d'
 const { UPGRADE_FROM } = process.env
 const commits = UPGRADE_FROM === undefined ? [withoutUsers, 'c701309', '001570d', '198ae79', 'bfb291b'] : [UPGRADE_FROM]
-const administrator = { user: 'admin', password: 'low water' }
-const todays = { program, under: [] }
-
-async function restart(
-  node: Machine,
-  options: Parameters<Machine['restart']>[0],
-  service: Program,
-  user?: typeof administrator,
-): Promise<void> {
-  await node.restart(options)
-  if (user === undefined) await new Cli(`127.0.0.1:${node.port}`).text(['cluster', 'health', '--wait', '1m'])
-  else {
-    // Only HTTP needs the password here, and the command would also send it to the Kafka listener.
-    const headers = { authorization: `Basic ${btoa(`${user.user}:${user.password}`)}` }
-    const status = async () => JSON.parse((await ask(node.httpPort, '/api/v1/cluster', { headers })).text).status
-    await eventually(60_000, 'a healthy cluster', async () => (await status()) === 'healthy', 250)
-  }
-  await service.rebalance()
-}
 
 for (const commit of commits)
   describe(`a cluster of ${commit}`, { skip: isHistoryMissing(commit) }, () => {
@@ -72,48 +42,6 @@ for (const commit of commits)
       for (const node of cluster.nodes.slice(1)) await restart(node, earlier, service)
       test.diagnostic(`${await service.stop()} records written and read`)
     })
-  })
-
-for (const [commit, level] of [
-  ['001570d', 12],
-  ['198ae79', 13],
-  ['bfb291b', 14],
-] as const)
-  describe(`a cluster of ${commit} at feature level ${level}`, { skip: isHistoryMissing(commit) }, () => {
-    // Only `cluster` rolls segments often enough for merges.
-    for (const sample of samples.filter(name => name !== 'cluster' || level >= 14))
-      it(`is upgraded and goes back with the jobs of its queue, and no program has an error (${sample})`, async test => {
-        await using source = await tempDir()
-        await using dir = await tempDir()
-        const earlier = { program: programOf(commit, source.path), under: [process.execPath] }
-        await using cluster = await clusterIn(dir.path, sample)
-        for (const node of cluster.nodes) node.options = { ...node.options, ...earlier }
-        await cluster.startAll()
-        const cli = new Cli(cluster.address)
-        await cli.text(['cluster', 'health', '--wait', '1m'])
-        await leaveJobs(cluster.node(1).httpPort)
-        if (level >= 14) await leaveLevel14(cluster.node(1).httpPort)
-        if (sample === 'cluster') await leaveMergedSegments(cluster)
-        const admin = level >= 13 ? administrator : undefined
-        if (level >= 13) {
-          await leaveLevel13(cluster.node(1), earlier)
-          for (const words of ['user add admin', ...tenantCommands]) await cli.text(words.split(' '), admin?.password)
-        }
-        await cli.text(['topic', 'create', 'orders', '--partitions', '4'])
-        const config = { brokers: cluster.address.split(',') }
-        await using service = await Program.start({ config, topic: 'orders', group: 'billing', processed: new Set() })
-
-        for (const options of [todays, earlier])
-          for (const node of cluster.nodes) {
-            await restart(node, options, service, admin)
-            if (level >= 13) await assertLevel13(node, admin)
-            if (level >= 14) await assertLevel14(node.httpPort, admin)
-            if (sample === 'cluster') await assertMergedSegments(cluster)
-          }
-        if (level >= 14) await continueLevel14(cluster.node(1).httpPort, admin)
-        await assertJobs(cluster.node(1).httpPort, admin, level >= 13 ? 'either' : 'lost')
-        test.diagnostic(`${await service.stop()} records written and read`)
-      })
   })
 
 describe('a cluster of c701309', { skip: isHistoryMissing('c701309') }, () => {
