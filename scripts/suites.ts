@@ -43,6 +43,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
   clients: ['test/clients/*.test.ts'],
   console: ['test/console/*.test.ts'],
   operations: ['test/operations/*.test.ts'],
+  degraded: ['test/degraded/*.test.ts'],
   packages: ['test/packages/*.test.ts'],
   windows: ['test/windows/*.test.ts'],
   kills: ['test/kills/*.test.ts'],

@@ -133,6 +133,6 @@ function configure(host: Host, device: string, first = ''): Promise<string> {
   return shell(host, `${first}ip address add ${host.address}/24 dev ${device} && ${up}`)
 }
 
-function shell({ enter: [command = '', ...args] }: Host, script: string): Promise<string> {
+export function shell({ enter: [command = '', ...args] }: Host, script: string): Promise<string> {
   return mustRun({ cwd: '/' }, command, ...args, 'sh', '-c', script)
 }
