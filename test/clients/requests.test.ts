@@ -418,8 +418,7 @@ describe('requests', () => {
       const { error, baseOffset } = await send(i)
       assert.deepEqual([error, baseOffset], ['NONE', i], 'the last five are remembered')
     }
-    const older = await send(1)
-    assert.deepEqual([older.error, older.baseOffset], ['NONE', -1])
+    assert.equal((await send(1)).error, 'OUT_OF_ORDER_SEQUENCE_NUMBER')
     assert.equal((await send(9)).error, 'OUT_OF_ORDER_SEQUENCE_NUMBER')
     assert.equal((await send(8)).baseOffset, 8)
     assert.equal(await client.latest('sequences', 0), 9)
