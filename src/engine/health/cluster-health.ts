@@ -100,7 +100,7 @@ export class ClusterHealth implements Health {
 
   logSlowness(): void {
     const { clock, node, onEvent } = this.#deps
-    for (const note of slownessNotes(node().conditions)) {
+    for (const note of slownessNotes(node().conditions, node().metadata.leaseLength.newMs)) {
       const loggedMs = this.#slownessLoggedMs.get(note.message) ?? Number.NEGATIVE_INFINITY
       if (clock.monotonicMs() - loggedMs < logAgainMs) continue
       this.#slownessLoggedMs.set(note.message, clock.monotonicMs())
@@ -143,7 +143,7 @@ export class ClusterHealth implements Health {
       ],
       notes: [
         ...notes,
-        ...slownessNotes(node.conditions),
+        ...slownessNotes(node.conditions, node.metadata.leaseLength.newMs),
         ...failing,
         ...sizeNotes(node.metadata, this.#deps.schemasBytesMax),
         ...sharing.notes,

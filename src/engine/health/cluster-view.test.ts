@@ -70,6 +70,13 @@ describe('a cluster', () => {
     assert.match(problems()[0] ?? '', /^NO_LEADER: 1 partition has no leader, as all nodes are up but the failover/)
   })
 
+  it('says what a relaxed partition without a leader waits for', async () => {
+    const configs = new Map([['tidelog.flush', 'relaxed']])
+    await cluster.node(1).createTopic({ name: 'quick', partitions: 1, replicationFactor: 3, configs })
+    cluster.lead('quick', 0, -1)
+    assert.match(problems()[0] ?? '', /^NO_LEADER: .*relaxed needs all replicas back/)
+  })
+
   it('fails where acks=all is refused, where nobody leads, and without a majority', () => {
     cluster.down(3)
     cluster.down(2)

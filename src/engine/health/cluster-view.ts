@@ -217,6 +217,7 @@ class PartitionHealthSummary {
   readonly unreadable = { lost: 0, lostRanges: 0, lostOpen: 0, offline: 0 }
   readonly #moving = { partitions: 0, bytes: 0 }
   /** This set and the next two hold topic names. */
+  #isRelaxedWaiting = false
   readonly #withOneReplica = new Set<string>()
   readonly #withMinInsyncOne = new Set<string>()
   readonly #withQuorumInOneRack = new Set<string>()
@@ -283,6 +284,7 @@ class PartitionHealthSummary {
     }
     const open = redundancy.acknowledging.length
     const hasTooFew = unmetMinInsync(settings, { wanted: redundancy.wanted, open }, this.#members) !== null
+    this.#isRelaxedWaiting ||= leader < 0 && settings.flush === 'relaxed' && replicas.length > 1
     if (leader < 0) partitions.withoutLeader++
     else if (hasTooFew) partitions.tooFewInSync++
     const waiting = this.#waitingForVolume
@@ -348,7 +350,8 @@ class PartitionHealthSummary {
     const isFailingOver = !lacksBroker && this.#down.size === 0 && lost === 0
     const why = isFailingOver ? 'all nodes are up but the failover has not finished' : `${without} is up`
     const noLeader = `no leader, as ${why}: clients can neither write nor read there`
-    say('NO_LEADER', withoutLeader, noLeader)
+    const relaxed = '; after a crash, tidelog.flush=relaxed needs all replicas back (see docs/replication.md)'
+    say('NO_LEADER', withoutLeader, this.#isRelaxedWaiting ? noLeader + relaxed : noLeader)
     say('RECORDS_OFFLINE', offline, 'older records that are only on nodes that are down: they cannot be read')
     say('TOO_FEW_IN_SYNC', tooFewInSync, 'fewer in-sync replicas than min.insync.replicas: acks=all is refused there')
     let ofNodes = 0

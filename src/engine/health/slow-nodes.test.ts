@@ -14,3 +14,8 @@ test('health blames a link only for a lag that neither CPU time nor a disk expla
   assert.deepEqual(causesOfLag('disk'), ['the disk of node 3 is slow'])
   assert.deepEqual(causesOfLag(), ['the link between node 3 and nodes 1 and 2 is slow or keeps breaking'])
 })
+
+test('long leases are named, with what they mean for a downgrade', () => {
+  const [note] = slownessNotes({ all: { slowdown: 1, symptoms: [] }, sick: new Set() }, 9047)
+  assert.match(note?.message ?? '', /^leases last 9 s .* feature level 15/)
+})

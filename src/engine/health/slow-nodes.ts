@@ -6,7 +6,11 @@ import { type ClusterNote, nodesText } from '../api/cluster-findings.ts'
 
 const sorted = (nodeIds: Iterable<NodeId>) => [...nodeIds].sort((a, b) => a - b)
 
-export function slownessNotes({ all: { symptoms }, sick }: Pick<ClusterConditions, 'all' | 'sick'>): ClusterNote[] {
+/** `leaseMs` is the length of new leases, or 0 for the default. */
+export function slownessNotes(
+  { all: { symptoms }, sick }: Pick<ClusterConditions, 'all' | 'sick'>,
+  leaseMs = 0,
+): ClusterNote[] {
   const notes: ClusterNote[] = []
   const say = (message: string) => notes.push({ code: 'NODE_SLOW', message })
   const stalling = nodesWith(symptoms, 'cpu')
@@ -19,7 +23,13 @@ export function slownessNotes({ all: { symptoms }, sick }: Pick<ClusterCondition
     for (const peerId of peers) links.get(peerId)?.delete(nodeId)
     if (peers.size === 0) continue
     const link = `the link between node ${nodeId} and ${nodesText(sorted(peers))}`
-    say(`${link} is slow or keeps breaking: check for restarts, packet loss, the bandwidth and the MTU`)
+    say(
+      `${link} is slow or keeps breaking: check for crashes and pauses of these nodes, packet loss, the bandwidth and the MTU`,
+    )
+  }
+  if (leaseMs > 0) {
+    const level = 'this needs feature level 15, so the cluster cannot go back to release 0.5.0'
+    say(`leases last ${Math.round(leaseMs / 1000)} s while their renewals are late; ${level}`)
   }
   for (const nodeId of sorted(sick)) {
     const message = `node ${nodeId} was slow or kept failing: other nodes lead where they can, until it has been well for a while`

@@ -24,6 +24,7 @@ interface ObservedNode {
   readonly leader: NodeId | null
   readonly isLeader: boolean
   readonly isAlone: boolean
+  isLeaving(nodeId: NodeId): boolean
   readonly ports: { readonly clock: Clock; readonly hooks: { readonly onSymptoms?: () => void } }
   readonly settings: {
     readonly slowdown?: { readonly min: number; readonly max: number } | undefined
@@ -95,7 +96,9 @@ export class ClusterConditions {
     // One delay proves nothing, so the second longest counts. The election timeout becomes twice as long as that.
     const [, secondMs = 1] = this.#delays.lengths(nowMs)
     const delayMs = nowMs < this.#starvedUntilMs ? this.#delayMsMax : secondMs
-    const symptoms = chain === null || this.#node.isAlone ? [] : this.#monitor.sample(chain, nowMs, isStarved)
+    const isLeaving = (nodeId: NodeId) => this.#node.isLeaving(nodeId)
+    const symptoms =
+      chain === null || this.#node.isAlone ? [] : this.#monitor.sample(chain, nowMs, isStarved, isLeaving)
     this.own = { slowdown: Math.ceil((2 * delayMs) / this.#electionMs), symptoms }
     this.#gather(nowMs)
     this.#judge(nowMs)

@@ -37,10 +37,11 @@ export class SymptomMonitor {
   }
 
   /** Call it every `sampleMs`. `isStarved` means that this process has stalled for much of the time since the last call. */
-  sample(chain: Chain, nowMs: number, isStarved: boolean): Symptom[] {
+  sample(chain: Chain, nowMs: number, isStarved: boolean, isLeaving: (nodeId: NodeId) => boolean): Symptom[] {
     const { nodeId } = chain.self
     const own = (kind: Symptom['kind']) => ({ kind, nodeId, peerId: nodeId })
-    const lagging = this.#lagging(chain)
+    // A node that shuts down stops replicating some time before it disconnects.
+    const lagging = [...this.#lagging(chain)].filter(peerId => !isLeaving(peerId))
     // To a starved node everything seems late, so it blames only itself.
     const late = new Set<Subject>(isStarved ? ['cpu'] : lagging)
     if (!isStarved && !chain.full.includes(nodeId) && chain.durableWrite < this.#lastWrite) late.add('disk')
