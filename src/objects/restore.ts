@@ -205,6 +205,7 @@ export function restoredMetadata(snapshot: Metadata, options: RestoreOptions): R
   metadata.era = era
   metadata.security.putAll(snapshot.security)
   metadata.brokerConfigs = snapshot.brokerConfigs
+  metadata.leaseLength = snapshot.leaseLength
   metadata.registry.load(snapshot.registry.save())
   for (const [groupId, record] of snapshot.groupConfigs.records) metadata.groupConfigs.put(groupId, record)
   // No journal is open. Keep the metadata of the journals that were taken over: it prevents the deletion of their

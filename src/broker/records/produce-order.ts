@@ -9,7 +9,7 @@
  * any later batch was sent after the error.
  */
 import { BoundedMap } from '../../base/bounded-map.ts'
-import { isBehindGap } from '../../engine/api/sequence-gap.ts'
+import { isBehindGap, isUsedSequence } from '../../engine/api/sequence-gap.ts'
 import type { AppendOutcome, BatchOrder, PartitionStore, Refused } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { isLaterSequence } from '../../log/producers.ts'
@@ -273,7 +273,8 @@ export class ProduceOrderGuard {
       if (this.#gaps.size > 0) this.#gaps.delete(keyOf(place))
       return outcome
     }
-    const ofGap = isCovered ? fence.refusal : mayHaveOvertaken(place, fence) ? overtaking : outcome
+    const isEarly = !isUsedSequence(outcome) && mayHaveOvertaken(place, fence)
+    const ofGap = isCovered ? fence.refusal : isEarly ? overtaking : outcome
     const refusal = outcome.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' ? ofGap : outcome
     this.noteRefusal(place, refusal)
     return this.#isGapForGood(place, refusal) ? gapForGood : refusal

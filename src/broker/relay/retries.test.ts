@@ -106,4 +106,6 @@ test('a transactional batch that overtakes a forwarded one is retried, and a gap
   assert.equal(await sendTo(2, 1), 'NOT_ENOUGH_REPLICAS')
   assert.deepEqual([await sendTo(1, 0), await sendTo(2, 1)], [0, 1])
   assert.deepEqual([await sendTo(2, 3), await sendTo(2, 3)], ['NOT_ENOUGH_REPLICAS', outOfOrder])
+  for (const sequence of range(2, 8)) assert.equal(await sendTo(2, sequence), sequence)
+  assert.equal(await sendTo(3, 1), outOfOrder, 'a late copy has overtaken nothing')
 })

@@ -14,7 +14,7 @@ import { ProducedBatchPayload } from '../../node/local-replicas.ts'
 import { transactionPart } from '../../wire/control-batch.ts'
 import { type BatchHeader, stampLogAppendTime } from '../../wire/record-batch.ts'
 import { confirmedRefusal } from '../api/confirmed-refusal.ts'
-import { behindGap } from '../api/sequence-gap.ts'
+import { behindGap, usedSequence } from '../api/sequence-gap.ts'
 import type { Acks, AppendOutcome, Batch, Refused } from '../api/storage.ts'
 import type { Admittance } from '../diskless/journal-writer.ts'
 import { AppendAdmission, refuse, slowReplicas } from './admission.ts'
@@ -228,16 +228,12 @@ export class PartitionAppends {
   #outcomeOf(result: ProduceResult, batch: Batch, appendTimeMs: number): AppendOutcome {
     if (result.ok) return this.#accepted(result.base, appendTimeMs)
     if (this.#state.isClosed) return gone
-    const isBehindGap = result.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' && this.#isAhead(batch.header)
-    const refusal = isBehindGap ? behindGap : refusalOf(result.error)
+    const known = result.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' ? this.#producer(batch.header.producerId) : undefined
+    const refusal =
+      known === undefined ? refusalOf(result.error) : isAheadOf(known, batch.header) ? behindGap : usedSequence
     if (result.isDefinite && comesAgain(result.error)) return this.#admission.miss(batch, this.#unwritten(refusal))
     batch.place?.refused(refusal)
     return refusal
-  }
-
-  #isAhead(header: BatchHeader): boolean {
-    const known = this.#producer(header.producerId)
-    return known !== undefined && isAheadOf(known, header)
   }
 
   #producer(producerId: number): ProducerState | undefined {

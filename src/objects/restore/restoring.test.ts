@@ -98,7 +98,7 @@ describe('a lost disk', () => {
     // Who adds a part says in `restoredMetadata` what becomes of it, and then names it here.
     assert.equal(
       Object.keys(after).join(' '),
-      'nodes removedNodes lostDisks peers retiredDisks departedNodes topics byName outcomes loads condemned journals storeUrl era restoredFrom isStateless nextSegmentId nextProducerId featureLevel brokerConfigs applied security groupConfigs registry',
+      'nodes removedNodes lostDisks peers retiredDisks departedNodes topics byName outcomes loads condemned journals storeUrl era restoredFrom isStateless nextSegmentId nextProducerId featureLevel brokerConfigs leaseLength applied security groupConfigs registry',
     )
   })
 

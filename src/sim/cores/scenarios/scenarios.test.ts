@@ -2,15 +2,17 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { type ClusterScenario, runCluster } from '../run.ts'
+import { degradedStories } from './degraded.ts'
 import { clusterScenarios } from './index.ts'
 
-const seedsMin = 4
 const seedsMax = 40
 const stories = clusterScenarios.filter(scenario => scenario.run !== undefined)
 
 describe('the stories of a cluster', () => {
   for (const scenario of stories) {
     it(`${scenario.name}: ${scenario.title}`, () => {
+      // A degraded cluster runs for minutes, ten times as long as the others.
+      const seedsMin = degradedStories.includes(scenario) ? 1 : 4
       let isReached = false
       for (let seed = 1; seed <= (isReached ? seedsMin : seedsMax); seed++) {
         const { anomalies, counts } = runCluster({ seed, scenario })
