@@ -186,7 +186,8 @@ function orderKey({ producerId, producerEpoch, baseSequence, sender }: NewBatch)
 
 function noteRefused(refused: Refused, batch: NewBatch, error: ProduceError): void {
   const key = orderKey(batch)
-  if (key !== null) refused.set(key, error)
+  // A batch that is out of order may be a late copy, so the next one gets a sequence check of its own.
+  if (key !== null && error !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') refused.set(key, error)
 }
 
 /**
