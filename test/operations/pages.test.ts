@@ -77,6 +77,7 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'Add a tenant': 'test/clients/tenants.test.ts',
   'Import another registry': 'test/clients/cli-schemas.test.ts',
   'The disk is full': 'test/clients/disk-full.test.ts',
+  'The disk hangs': 'test/clients/hung-disk.test.ts',
 }
 
 /** What runs here without further words. */
