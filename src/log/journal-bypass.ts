@@ -89,6 +89,11 @@ export class JournalBypass {
   #onIdle: (() => void) | null = null
   /** Bytes that have bypassed the journal since the start. */
   bytes = 0
+  /**
+   * Whether later writes may overtake earlier ones. That outlasts a queue: its entries join the end of the journal's
+   * queue, where they may wait for the space that those later writes take.
+   */
+  hasReordered = false
 
   constructor(settings: JournalBypassSettings | null, ground: JournalBypassDeps) {
     this.#settings = settings
@@ -97,10 +102,6 @@ export class JournalBypass {
 
   get areInCluster(): boolean {
     return this.#settings?.inCluster === true
-  }
-
-  get areAny(): boolean {
-    return this.#lines.size > 0
   }
 
   /**
@@ -119,6 +120,7 @@ export class JournalBypass {
       if (!this.#isWorth(log, replica, batch)) return false
       line = { log, replica, waiting: [], rest: null, isWriting: false }
       this.#lines.set(replica.id, line)
+      this.hasReordered = true
     }
     if (line.rest !== null) line.rest.push(batch)
     else line.waiting.push(batch)

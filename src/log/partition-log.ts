@@ -169,7 +169,7 @@ export class PartitionLog implements BatchOwner {
     const { writes } = this.options
     const { straight } = this.store
     // Batches that bypass the journal take longer, and other writes must not wait for them.
-    const isEarly = batch.isCommit || straight.areAny
+    const isEarly = batch.isCommit || straight.hasReordered
     if (isEarly && !batch.isCut && !replica.isDropped) writes.doneBeforeOthers(batch)
     else writes.done(batch.write)
     straight.batchDurable(batch)

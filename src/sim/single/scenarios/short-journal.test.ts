@@ -1,0 +1,10 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { openEngine } from '../node.ts'
+import { runScenario } from '../simulation.ts'
+import { shortJournal } from './short-journal.ts'
+
+test('batches that return from the bypass to a full journal do not hold up the batches that fill it', async () => {
+  const { anomalies } = await runScenario({ seed: 1798740328, scenario: shortJournal, openWith: openEngine })
+  assert.deepEqual(anomalies, [])
+})
