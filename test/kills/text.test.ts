@@ -54,6 +54,9 @@ describe(`${cycles} kills under the shared cursor`, () => {
     const failed = ended.then(() => new Promise<never>(() => {}))
     try {
       for (let cycle = 0; cycle < cycles; cycle++) {
+        // On a busy machine, a broker may serve next to nothing in the time before its kill.
+        const before = run.received.size
+        await Promise.race([eventually(30_000, 'new records', async () => run.received.size > before + 20), failed])
         await Promise.race([sleep(prng.between(100, runMsMax)), failed])
         await tidelog.kill()
         run.life++
@@ -70,7 +73,6 @@ describe(`${cycles} kills under the shared cursor`, () => {
       assert.deepEqual(lost, [], 'acknowledged and never given out')
       const again = all.reduce((sum, times) => sum + times.filter(count => count > 0).length - 1, 0)
       assert.ok(again <= againMax * cycles, `${again} came again`)
-      assert.ok(all.length > 20 * cycles, `only ${all.length} were given out`)
       // A stop in order brings nothing again.
       await tidelog.stop()
       tidelog = await Tidelog.start(options)
