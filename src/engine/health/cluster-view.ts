@@ -216,8 +216,8 @@ class PartitionHealthSummary {
   readonly #unplaced = { now: 0, forever: 0 }
   readonly unreadable = { lost: 0, lostRanges: 0, lostOpen: 0, offline: 0 }
   readonly #moving = { partitions: 0, bytes: 0 }
-  /** This set and the next two hold topic names. */
   #isRelaxedWaiting = false
+  /** This set and the next two hold topic names. */
   readonly #withOneReplica = new Set<string>()
   readonly #withMinInsyncOne = new Set<string>()
   readonly #withQuorumInOneRack = new Set<string>()
