@@ -102,12 +102,23 @@ export const peerListener = 'peer'
 
 type Addressed = Pick<Node, 'addresses'>
 
+const machineListener = 'machine'
+
+/** A node registers `--machine` among its addresses, which needs no feature level (decision 119). */
+export const machineEntry = (host: string): NodeAddress => ({ name: machineListener, host, port: 0 })
+
+export const namedMachineOf = ({ addresses }: Addressed): string | undefined =>
+  addresses.find(({ name }) => name === machineListener)?.host
+
+/** Identifies a node's machine, by its name or else by its host. The nodes of one machine fail together. */
+export const machineOf = (node: Addressed, nodes: Iterable<Addressed>): string =>
+  namedMachineOf(node) ?? ownHostOf(node, nodes)
+
 /**
- * Returns a host name that identifies a node's machine. Nodes that advertise the same host share a machine and fail
- * together. If several nodes advertise the same host and port, that is a load balancer, so the inter-node host is used
- * instead.
+ * The host that a node advertises. If several nodes advertise the same host and port, that is a load balancer, so the
+ * inter-node host is used instead.
  */
-export function machineOf({ addresses }: Addressed, nodes: Iterable<Addressed>): string {
+function ownHostOf({ addresses }: Addressed, nodes: Iterable<Addressed>): string {
   const [first] = addresses
   const peer = addresses.find(({ name }) => name === peerListener)
   if (first === undefined || peer === undefined) return first?.host ?? sameHost
@@ -123,9 +134,9 @@ export const hasRacks = (nodes: Metadata['nodes']): boolean => [...nodes.values(
  * listener advertises a load balancer.
  */
 export function clientAddressesOf(node: Addressed, nodes: Iterable<Addressed>): NodeAddress[] {
-  const host = machineOf(node, nodes)
+  const host = ownHostOf(node, nodes)
   return node.addresses
-    .filter(({ name }) => name !== peerListener)
+    .filter(({ name }) => name !== peerListener && name !== machineListener)
     .map(address => (address.name === 'text' || address.name === 'http' ? { ...address, host } : address))
 }
 

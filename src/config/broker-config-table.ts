@@ -347,6 +347,13 @@ const otherConfigs = [
     doc: 'The bound up to which `tidelog.cluster.timeout.ms` grows on slow machines. At or below that config, the timeout is fixed.',
   },
   {
+    name: 'tidelog.dns.wait.ms',
+    type: 'int',
+    default: '0',
+    min: 0,
+    doc: "How long at most a starting node leaves its partitions to others, and is not ready, while DNS does not give one of the node's own addresses for its advertised host. That host must be a full name.",
+  },
+  {
     name: 'tidelog.cluster.write.once',
     type: 'boolean',
     default: 'true',

@@ -60,6 +60,7 @@ export interface BrokerSettings {
   readonly producerIdExpirationMs: number
   readonly leadersGoBack: boolean
   readonly absenceMs: number
+  readonly dnsWaitMs: number
   readonly clusterTimeoutMs: { readonly min: number; readonly max: number }
   readonly compaction: CompactionSettings
   readonly scrub: ScrubSettings
@@ -397,6 +398,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       },
       absenceMs: number('tidelog.cluster.absence.ms'),
       clusterTimeoutMs: { min: number('tidelog.cluster.timeout.ms'), max: number('tidelog.cluster.timeout.max.ms') },
+      dnsWaitMs: number('tidelog.dns.wait.ms'),
       leadersGoBack: flag('auto.leader.rebalance.enable'),
       journalBytesMax: number('tidelog.journal.bytes'),
       logCacheBytesMax: number('tidelog.log.cache.bytes'),

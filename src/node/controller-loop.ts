@@ -36,7 +36,7 @@ const drainCheckMs = 1000
 const stuckMsMax = 5000
 
 export interface ControlPorts {
-  readonly conditions: Pick<ClusterConditions, 'slowdown' | 'isSick'>
+  readonly conditions: Pick<ClusterConditions, 'slowdown' | 'isSick' | 'leadsLast'>
   readonly isLeaving: (nodeId: NodeId) => boolean
   /** Delivers a controller order to this node's own replication state machine. */
   readonly onOrder: (order: ChainOrder) => void
@@ -184,7 +184,7 @@ export class ControllerLoop {
     const { isLeaving } = this.#ports
     const freeSpaceOf = (nodeId: NodeId) => this.#leases.freeSpaceOf(nodeId)
     const wallMs = ports.clock.nowMs()
-    const { isSick, slowdown } = this.#ports.conditions
+    const { leadsLast: isSick, slowdown } = this.#ports.conditions
     const ofNodes = { isLeaving, freeSpaceOf, spaceOf, lacksStore, isSick, slowdown }
     const orders = control(this.#controller, { metadata, grantor, nowMs, wallMs, ...ofNodes })
     if (orders.length > 0) this.#busyMs = nowMs

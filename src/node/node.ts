@@ -281,7 +281,7 @@ export class Node implements NodeView {
   /** Whether a node has reported that it cannot write to the object store while other nodes can. */
   readonly lacksStore = (nodeId: NodeId): boolean => this.#leases.lacksStore(nodeId)
 
-  readonly isSick = this.conditions.isSick
+  readonly isSick = this.conditions.leadsLast
 
   /** The factor on the time for which a peer's connection may be silent. */
   readonly slowdownFor = this.conditions.slowdownFor

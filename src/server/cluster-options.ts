@@ -6,6 +6,7 @@ import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Neighbors } from '../io/network.ts'
 import type { Random } from '../io/random.ts'
+import type { Secret } from '../wire/peer-handshake.ts'
 import type { Admitted } from '../wire/peer-join.ts'
 import type { Logger } from './logging/log.ts'
 import type { PeerTransport } from './peers/transport.ts'
@@ -15,6 +16,8 @@ export interface ClusterOptions {
   readonly settings: ClusterSettings
   /** The transport for connections between nodes. Undefined for plaintext. */
   readonly transport?: PeerTransport | undefined
+  /** Replaces the fixed secret of `settings`. */
+  readonly rotatingSecret?: Secret | undefined
   /** The data directory, which this process has already locked. */
   readonly disk: Disk
   readonly clock: Clock

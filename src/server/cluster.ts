@@ -29,6 +29,7 @@ import { findCluster } from './peers/founding.ts'
 import { admitJoiners, askForCluster, askToJoin } from './peers/joining.ts'
 import { StatelessPeerDiscovery } from './peers/neighbors.ts'
 import { type PeerDeps, PeerNetwork } from './peers/network.ts'
+import { secretOf } from './peers/secret.ts'
 import type { PeerIdentity } from './peers/types.ts'
 import { foundersOf, ownAddress } from './settings/cluster-settings.ts'
 
@@ -122,7 +123,8 @@ async function statelessIdentityOf(options: ClusterOptions, stateless: Stateless
 
 function listen(options: ClusterOptions, nodeId: NodeId, self: PeerDeps['self']): Promise<PeerNetwork> {
   const { settings, clock, random, log, transport } = options
-  const { listen, secret, join: contacts } = settings
+  const { listen, join: contacts } = settings
+  const secret = options.rotatingSecret ?? (settings.secret && secretOf([settings.secret]))
   const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
   const own = { nodeId, listen, address: ownAddress(settings), peers: foundersOf(settings), contacts, secret }
   return PeerNetwork.listen(own, { clock, random, log, featureLevels, self, transport })

@@ -19,21 +19,24 @@ import type { ClusterAttachment } from './cluster.ts'
 import { forgottenStatelessWarning } from './data-dir/forgotten-stateless.ts'
 import { refuseWithoutStore } from './data-dir/store-needed.ts'
 import { mustShareStore } from './data-dir/store-to-join.ts'
+import { followSecret } from './peers/secret-rotation.ts'
 import type { PeerTransport } from './peers/transport.ts'
 import type { Startup } from './startup.ts'
 import type { StatelessNodeLifecycle } from './stateless.ts'
 
 /** Returns null for a standalone node. */
 export async function openCluster(
-  { settings, host, log, health, signal, opened }: Startup,
+  startup: Startup,
   disk: Disk,
   transport: PeerTransport | undefined,
   stateless: StatelessNodeLifecycle | undefined,
 ): Promise<ClusterAttachment | null> {
+  const { settings, host, log, health, signal, opened } = startup
   const onWait = (until: string | null) => health.waiting(until)
   const checkAdmission = (admitted: Admitted) => mustShareStore(settings.store, admitted, nodeClock)
   const deps = {
     transport,
+    rotatingSecret: await followSecret(startup),
     disk,
     clock: nodeClock,
     random: nodeRandom,

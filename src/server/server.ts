@@ -25,6 +25,7 @@ import { type OpenedBackend, openBackend, openCluster } from './open-engine.ts'
 import { type ListenerEndpoints, type Listeners, openHttp, openListeners } from './open-listeners.ts'
 import { checkNodeId, lockDataDir, openDisk, openObjectStore, restoreFromStore } from './open-storage.ts'
 import { openTls, peerTransport } from './open-tls.ts'
+import { awaitOwnName } from './own-name.ts'
 import { type ClusterSettings, registeredAddresses } from './settings/cluster-settings.ts'
 import { openToAll } from './settings/settings.ts'
 import type { Settings } from './settings/types.ts'
@@ -240,7 +241,9 @@ async function register(startup: Startup, cluster: ClusterSettings, deps: Server
     admitted ??= listeners.kafka.admit().catch(onFatal)
   }
   const { kafka, text, http } = listeners
-  await unlessAborted(signal, backend.begin(registeredAddresses(cluster, settings.advertise, kafka, { text, http })))
+  const addresses = registeredAddresses(cluster, settings.advertise, kafka, { text, http }, settings.machine)
+  awaitOwnName(startup, backend.engine.node.conditions, addresses[0]?.host ?? '')
+  await unlessAborted(signal, backend.begin(addresses))
   const { nodeId, identity } = backend.engine
   if (cluster.join !== undefined && identity.confirmed === 0)
     startup.log.info({ component: 'cluster' }, `joined as node ${nodeId}`)

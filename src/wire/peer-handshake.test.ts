@@ -36,9 +36,9 @@ function factsOf(nodeId: number, change: Partial<NodeFacts> = {}): NodeFacts {
   }
 }
 
-function secretOf(text: string): Secret {
-  const sign = (message: Buffer) => createHash('sha256').update(text).update(message).digest()
-  return { sign, verify: (message, proof) => sign(message).equals(proof) }
+function secretOf(...texts: string[]): Secret {
+  const sign = (message: Buffer) => texts.map(text => createHash('sha256').update(text).update(message).digest())
+  return { sign, verify: (message, proofs) => sign(message).some(own => proofs.some(proof => own.equals(proof))) }
 }
 
 function introductionOf(nodeId: number, change: Partial<HandshakeOptions> = {}): HandshakeOptions {
@@ -120,6 +120,15 @@ describe('the handshake between nodes', () => {
     for (const [why, dialer, acceptor, wanted] of cases) {
       const met = meet(dialer, acceptor, wanted)
       assert.deepEqual([outcome(met.dialer), outcome(met.acceptor)], [why, why])
+    }
+  })
+
+  it('needs one value of the secret in common', () => {
+    const cases = { 'ab a': 'agreed', 'ab b': 'agreed', 'b ab': 'agreed', 'ab cb': 'agreed', 'ab cd': 'wrong secret' }
+    for (const [values, expected] of Object.entries(cases)) {
+      const [one, other] = values.split(' ').map(letters => ({ secret: secretOf(...letters) }))
+      const met = meet(introductionOf(3, one), introductionOf(1, other))
+      assert.deepEqual([outcome(met.dialer), outcome(met.acceptor)], [expected, expected], values)
     }
   })
 

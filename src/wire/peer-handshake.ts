@@ -96,11 +96,12 @@ export interface NodeFacts {
   readonly stateless?: StatelessFacts
 }
 
-/** Signs and verifies proofs with the cluster's shared secret. */
+/** Signs and verifies proofs with the cluster's shared secret, which has several values during a rotation. */
 export interface Secret {
-  sign(message: Buffer): Buffer
-  /** Compares in constant time. */
-  verify(message: Buffer, proof: Buffer): boolean
+  /** One proof for each value, the oldest first: release 0.5.0 reads only that one. */
+  sign(message: Buffer): readonly Buffer[]
+  /** Whether any proof matches any value. Compares in constant time. */
+  verify(message: Buffer, proofs: readonly Buffer[]): boolean
 }
 
 /** The inputs that each side needs for a handshake. */
@@ -192,7 +193,11 @@ const hello = message({
   body: { ...introduction, channel: int8, wanted: int32 as Type<NodeId> },
 })
 const welcome = message({ name: 'PeerWelcome', ...forEver, body: { ...introduction, refusal: int8 } })
-const proof = message({ name: 'PeerProof', ...forEver, body: { proof: bytes, refusal: int8 } })
+const proof = message({
+  name: 'PeerProof',
+  ...forEver,
+  body: { proof: bytes, refusal: int8, otherProofs: tagged(0, 0, array(bytes), []) },
+})
 
 type Hello = Body<typeof hello>
 type Welcome = Body<typeof welcome>
@@ -250,7 +255,7 @@ export class DialerHandshake {
   #onVerdict(frame: ReceivedFrame, { agreement, transcript }: Greeted): HandshakeStep {
     const { secret } = this.#own
     const theirs = read(frame, connectionKinds.verdict, proof)
-    const isProved = secret === null || secret.verify(statement('acceptor', transcript), theirs.proof)
+    const isProved = secret === null || secret.verify(statement('acceptor', transcript), proofsIn(theirs))
     const why = refusalOf(theirs.refusal) ?? (isProved ? null : 'wrong secret')
     if (why !== null) return { is: 'refused', send: null, why, peer: agreement.peer, versions: null }
     return { is: 'agreed', send: null, agreement }
@@ -297,7 +302,7 @@ export class AcceptorHandshake {
     const theirs = read(frame, connectionKinds.proof, proof)
     const refused = refusalOf(theirs.refusal)
     if (refused !== null) return { is: 'refused', send: null, why: refused, peer, versions: null }
-    const isProved = secret === null || secret.verify(statement('dialer', transcript), theirs.proof)
+    const isProved = secret === null || secret.verify(statement('dialer', transcript), proofsIn(theirs))
     if (isProved && isCurrent()) {
       return { is: 'agreed', send: prove(connectionKinds.verdict, secret, 'acceptor', transcript), agreement }
     }
@@ -380,9 +385,11 @@ type Role = 'dialer' | 'acceptor'
 const statement = (role: Role, transcript: Buffer) => Buffer.concat([Buffer.from(`tidelog ${role} `), transcript])
 
 function prove(kind: number, secret: Secret | null, role: Role, transcript: Buffer): PeerFrame {
-  const made = secret === null ? noProof : secret.sign(statement(role, transcript))
-  return write(kind, proof, { proof: made, refusal: 0 })
+  const [first = noProof, ...otherProofs] = secret?.sign(statement(role, transcript)) ?? []
+  return write(kind, proof, { proof: first, refusal: 0, otherProofs })
 }
+
+const proofsIn = (body: Body<typeof proof>) => [body.proof, ...body.otherProofs]
 
 const headOf = ({ chunks }: PeerFrame): Buffer => (chunks[0] as Buffer).subarray(headFrom)
 

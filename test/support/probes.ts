@@ -115,7 +115,7 @@ export const probePeer: Probe = (port, client) =>
     const self = { clusterId: null, diskId: null, nodeId: two, incarnation: 0, lostDisks: [], address: null }
     const introduction = {
       self: { ...self, featureLevels: [1, 100] as const, members: [one, two] },
-      secret: client.secret === undefined ? null : secretOf(Buffer.from(client.secret)),
+      secret: client.secret === undefined ? null : secretOf([Buffer.from(client.secret)]),
       nonce: Buffer.alloc(nonceBytes),
       judge: () => null,
       isCurrent: () => true,

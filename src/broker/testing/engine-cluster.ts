@@ -12,6 +12,7 @@ import { Prng } from '../../base/prng.ts'
 import { flattenRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import type { Peer } from '../../chain/messages.ts'
 import { loadIdentity, type NodeIdentity, newIdentity, saveIdentity } from '../../cluster/identity.ts'
+import { machineEntry } from '../../cluster/metadata.ts'
 import type { NodeRole } from '../../cluster/record-tables.ts'
 import { brokerConfigs, topicSettings } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
@@ -41,6 +42,10 @@ export interface EngineClusterOptions {
   readonly roles?: readonly NodeRole[]
   /** The host that a node advertises. */
   readonly hostOf?: (nodeId: number) => string
+  /** `--machine`, for nodes that advertise a host. */
+  readonly machines?: readonly string[]
+  /** Called before each registration of a node. */
+  readonly onStart?: (engine: Engine) => void
   readonly retentionCheckMs?: number
   /** In place of the machine's. */
   readonly clockOf?: (nodeId: number) => Clock
@@ -153,9 +158,11 @@ export class EngineCluster implements AsyncDisposable {
 
   /** Clients are sent only to nodes that they can reach. */
   #addressesOf({ nodeId }: Engine) {
-    const { racks, hostOf } = this.#options
+    const { racks, hostOf, machines = [] } = this.#options
     const host = hostOf?.(nodeId) ?? (racks === undefined ? null : `node-${nodeId}`)
-    return host === null ? [] : [{ name: 'kafka', host, port: 9092 }]
+    return host === null
+      ? []
+      : [{ name: 'kafka', host, port: 9092 }, ...machines.slice(nodeId - 1, nodeId).map(machineEntry)]
   }
 
   async #open(identity: NodeIdentity, count: number, disk = new MemoryDisk()): Promise<void> {
@@ -230,6 +237,7 @@ export class EngineCluster implements AsyncDisposable {
 
   /** Resolves when the cluster has registered the node. */
   #register({ node, engine }: Member): Promise<void> {
+    this.#options.onStart?.(engine)
     const registered = node.register(this.#addressesOf(engine))
     this.#begun.add(engine)
     this.#connect(engine.nodeId)

@@ -15,6 +15,7 @@ import { jaasForm, parseJaas } from '../../server/settings/jaas.ts'
 import { isSaslProtocol, securityProtocols, usesTls } from '../../server/settings/kafka-listeners.ts'
 import { CliError, noteCredentials } from '../terminal/failure.ts'
 import { type ClientFile, readBytes, tlsIn } from './client-tls.ts'
+import { securityOfVariables } from './login-variables.ts'
 import { tokenOf } from './oauth/login.ts'
 import { commandSetting, oauthIn } from './oauth-settings.ts'
 import { withServerName } from './server-name.ts'
@@ -38,8 +39,15 @@ export function givenFile(): typeof read {
 
 export function clientSecurity(): ClientSecurity {
   const file = givenFile()
-  known ??= file === null ? {} : securityIn(file.path, file.text)
+  known ??= file === null ? securityOfVariables(process.env) : securityIn(file.path, file.text)
   return known
+}
+
+/** Advice to append to a refused login. People change a mounted Secret, and expect the password to follow. */
+export function mountedLoginAdvice(): string {
+  const { TIDELOG_CLIENT_USER: inline, TIDELOG_CLIENT_USER_FILE: path } = process.env
+  if (inline || !path || givenFile() !== null) return ''
+  return `; a change of ${path} changes no password: run 'tidelog user password NAME' with TIDELOG_CLIENT_USER=NAME:OLD_PASSWORD`
 }
 
 /** The settings of `clientSecurity()`, as options for the client library. */

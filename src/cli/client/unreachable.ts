@@ -2,6 +2,7 @@
 import { exitCodes, systemCode } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { CliError, closedLoginAdvice, everyError, failureOf, TokenError } from '../terminal/failure.ts'
+import { mountedLoginAdvice } from './client-config.ts'
 
 /** A node of a cluster may only be down. A new broker would then take its port, and its clients. */
 const noBrokerAdvice =
@@ -57,7 +58,7 @@ export function loginRefusal(error: unknown): string | null {
   const said = everyError(error)
     .map(each => (each as { response?: { errorMessage?: unknown } }).response?.errorMessage)
     .find(message => typeof message === 'string')
-  return `the broker rejected the credentials: ${said ?? refused.message}`
+  return `the broker rejected the credentials: ${said ?? refused.message}${mountedLoginAdvice()}`
 }
 
 export function certificateRefusal(error: unknown): string | null {

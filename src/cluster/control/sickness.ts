@@ -7,11 +7,11 @@ import type { NodeId } from '../../base/ids.ts'
 /** What a node has observed recently. A kind that a later release adds is ignored. */
 export interface Symptom {
   /**
-   * Of `nodeId` itself: its process stalls (`cpu`), its writes are slow (`disk`), or a default lease keeps ending
-   * before it is renewed (`lease`). Of `peerId`, which may be the same node: it keeps lagging behind another replica
-   * (`lag`), or its connection keeps breaking (`breaks`).
+   * Of `nodeId` itself: its process stalls (`cpu`), its writes are slow (`disk`), a default lease keeps ending
+   * before it is renewed (`lease`), or its name does not lead to it yet (`dns`). Of `peerId`, which may be the same
+   * node: it keeps lagging behind another replica (`lag`), or its connection keeps breaking (`breaks`).
    */
-  readonly kind: 'cpu' | 'disk' | 'lease' | 'lag' | 'breaks'
+  readonly kind: 'cpu' | 'disk' | 'lease' | 'dns' | 'lag' | 'breaks'
   readonly nodeId: NodeId
   readonly peerId: NodeId
 }

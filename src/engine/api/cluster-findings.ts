@@ -76,6 +76,7 @@ export interface ClusterNote {
     | 'ONE_REPLICA'
     | 'MIN_INSYNC_ONE'
     | 'QUORUM_IN_ONE_RACK'
+    | 'SHARED_MACHINE'
     | 'REASSIGNING'
     | 'UNEVEN_ASSIGNMENTS'
     | 'STORE_FAILING'

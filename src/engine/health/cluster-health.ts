@@ -38,6 +38,7 @@ import { askDownNodes, askNodeHealth } from './node-health.ts'
 import { sharingFindings } from './shared-listeners.ts'
 import { slownessNotes } from './slow-nodes.ts'
 import { storeUnavailable, storeUnreachable, takeoverFindings } from './stored-topics.ts'
+import { sharedMachineNotes } from './survival.ts'
 
 export interface ClusterHealthDeps {
   readonly clock: Clock
@@ -144,6 +145,7 @@ export class ClusterHealth implements Health {
       notes: [
         ...notes,
         ...slownessNotes(node.conditions, node.metadata.leaseLength.newMs),
+        ...sharedMachineNotes(node),
         ...failing,
         ...sizeNotes(node.metadata, this.#deps.schemasBytesMax),
         ...sharing.notes,

@@ -35,5 +35,9 @@ export function slownessNotes(
     const message = `node ${nodeId} was slow or kept failing: other nodes lead where they can, until it has been well for a while`
     notes.push({ code: 'NODE_NOT_LEADING', message })
   }
+  for (const nodeId of sorted(nodesWith(symptoms, 'dns'))) {
+    const message = `the name of node ${nodeId} does not resolve to it yet: other nodes lead where they can`
+    notes.push({ code: 'NODE_NOT_LEADING', message })
+  }
   return notes
 }

@@ -42,6 +42,27 @@ test('a node that names no rack may be in any', async () => {
   assert.deepEqual(await survived(all), [[1, 1, 0], null])
 })
 
+test('containers with hosts of their own count by the machines that they name', async () => {
+  const expected = { abc: [1], aba: [0, 'nodes 1 and 3 share the machine a'], ab: [0] }
+  for (const [machines, [count, ...notes]] of Object.entries(expected)) {
+    await using all = await timedCluster(3, { hostOf: String, machines: [...machines] })
+    await all.create(3)
+    await untilSurvives(all, [1, count, null], [1, count, null])
+    const found = all.cluster.node(2).engine.health.findings().notes
+    assert.deepEqual(
+      found.map(({ message }) => message.split(':')[0]),
+      notes,
+    )
+  }
+})
+
+test('replicas avoid a machine that two containers share', async () => {
+  await using all = await timedCluster(6, { hostOf: String, machines: [...'aaaabc'] })
+  await all.cluster.node(1).engine.node.propose({ do: 'setFeatureLevel', level: elastic })
+  await all.create(3)
+  await untilSurvives(all, [1, 1, null], [1, 1, null])
+})
+
 test('the weakest segment counts, also a sealed one', async () => {
   await using all = await timedCluster(3, { hostOf: String })
   await all.create(1)

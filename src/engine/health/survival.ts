@@ -5,11 +5,12 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { isDiskless, type Partition, type Replica, type Segment, unsealed } from '../../chain/segment.ts'
-import { hasRacks, type Metadata, machineOf } from '../../cluster/metadata.ts'
+import { hasRacks, type Metadata, machineOf, namedMachineOf } from '../../cluster/metadata.ts'
 import { groupsOf, needsReplicas } from '../../cluster/segment-groups.ts'
 import { runSteps, type Steps, WorkSliceCounter } from '../../io/steps.ts'
 import type { Node } from '../../node/node.ts'
 import { majorityOf } from '../../raft/membership.ts'
+import { type ClusterNote, nodesText } from '../api/cluster-findings.ts'
 
 export interface Tolerance {
   readonly nodes: number
@@ -48,6 +49,18 @@ export async function survivalOf(
   }
 }
 
+/** Names each machine of `--machine` that has several voters, and without which the others are no majority. */
+export function sharedMachineNotes({ metadata, raft: { membership } }: Pick<Node, 'metadata' | 'raft'>): ClusterNote[] {
+  const voters = membership.flatMap(({ role, nodeId }) => (role === 'voter' ? nodeId : [])).sort((a, b) => a - b)
+  const machines = Map.groupBy(voters, nodeId => namedMachineOf(metadata.nodes.get(nodeId) ?? { addresses: [] }))
+  return [...machines].flatMap(([machine, nodeIds]) => {
+    if (machine === undefined || nodeIds.length < 2 || voters.length - nodeIds.length >= majorityOf(membership))
+      return []
+    const risk = 'its loss stops the cluster, and may lose the newest records'
+    return { code: 'SHARED_MACHINE', message: `${nodesText(nodeIds)} share the machine ${machine}: ${risk}` }
+  })
+}
+
 /**
  * For all retained segments, the distinct sets of running nodes that hold them, each with the number of node failures
  * that would lose records.
@@ -84,7 +97,9 @@ function retainedKinds(partition: Partition): Segment[] {
 }
 
 function toleranceOf({ nodes }: Metadata, exposures: readonly Exposure[]): Tolerance {
-  const machines = new Map([...nodes].map(([nodeId, node]) => [nodeId, machineOf(node, nodes.values())]))
+  // Where machines need names, the host of a node without one says nothing.
+  const placeOf = [...nodes.values()].some(namedMachineOf) ? namedMachineOf : machineOf
+  const machines = new Map([...nodes].map(([nodeId, node]) => [nodeId, placeOf(node, nodes.values())]))
   const least = (domainOf: (nodeId: NodeId) => string | null) =>
     exposures.reduce((count, one) => Math.min(count, domainsSurvived(one, domainOf)), Number.POSITIVE_INFINITY)
   return {

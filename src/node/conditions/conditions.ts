@@ -8,7 +8,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { Chain } from '../../chain/core.ts'
 import type { Peer } from '../../chain/messages.ts'
-import { type Symptom, sickNodes } from '../../cluster/control/sickness.ts'
+import { nodesWith, type Symptom, sickNodes } from '../../cluster/control/sickness.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { RaftSettings } from '../../raft/events.ts'
@@ -60,6 +60,9 @@ export class ClusterConditions {
   readonly #quietTimes = new Map<NodeId, RelapseBackoff>()
   readonly #heartbeats = new Map<NodeId, { incarnation: number; term: number; atMs: number }>()
   #granted = { ...calm, atMs: 0 }
+  #awaitsDns = false
+  /** The nodes whose names do not lead to them yet. */
+  #unresolved = new Set<NodeId>()
   #sampledMs = 0
   #stalledMs = 0
   #starvedSamples = 0
@@ -76,6 +79,18 @@ export class ClusterConditions {
   }
 
   readonly isSick = (nodeId: NodeId): boolean => this.sick.has(nodeId)
+
+  /** Whether a node should lead only the partitions that no other can. */
+  readonly leadsLast = (nodeId: NodeId): boolean => this.isSick(nodeId) || this.#unresolved.has(nodeId)
+
+  /** Set it before the node registers, so that its first renewal reports it. */
+  setAwaitsDns(awaitsDns: boolean): void {
+    this.#awaitsDns = awaitsDns
+    this.#report(
+      this.own.slowdown,
+      this.own.symptoms.filter(({ kind }) => kind !== 'dns'),
+    )
+  }
 
   /** A sick node gets no extra time, because the others do better without it. */
   readonly slowdownFor = (nodeId: NodeId): number =>
@@ -99,8 +114,9 @@ export class ClusterConditions {
     const isLeaving = (nodeId: NodeId) => this.#node.isLeaving(nodeId)
     const symptoms =
       chain === null || this.#node.isAlone ? [] : this.#monitor.sample(chain, nowMs, isStarved, isLeaving)
-    this.own = { slowdown: Math.ceil((2 * delayMs) / this.#electionMs), symptoms }
+    this.#report(Math.ceil((2 * delayMs) / this.#electionMs), symptoms)
     this.#gather(nowMs)
+    this.#unresolved = nodesWith(this.all.symptoms, 'dns')
     this.#judge(nowMs)
   }
 
@@ -132,12 +148,22 @@ export class ClusterConditions {
   }
 
   takeRenewal(nodeId: NodeId, { slowdown, symptoms }: ConditionReport): void {
+    // The controller could hand partitions back before the next sample.
+    if (symptoms.some(({ kind }) => kind === 'dns')) this.#unresolved.add(nodeId)
     if (slowdown <= 1 && symptoms.length === 0) this.#reports.delete(nodeId)
     else this.#reports.set(nodeId, { slowdown, symptoms, atMs: this.#nowMs })
   }
 
   takeGrant({ slowdown, symptoms }: ConditionReport): void {
     this.#granted = { slowdown, symptoms, atMs: this.#nowMs }
+  }
+
+  #report(slowdown: number, symptoms: readonly Symptom[]): void {
+    const { nodeId } = this.#node.peer
+    this.own = {
+      slowdown,
+      symptoms: this.#awaitsDns ? [...symptoms, { kind: 'dns', nodeId, peerId: nodeId }] : symptoms,
+    }
   }
 
   #noteDelay(delayMs: number): boolean {

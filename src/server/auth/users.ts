@@ -119,12 +119,22 @@ async function putAtStart(
  * reset.
  */
 async function makeFirstUser(store: SecurityStore, { firstUser }: Settings, log: Logger): Promise<void> {
-  if (firstUser === null || store.state.users.has(firstUser.name)) return
+  if (firstUser === null) return
   const { name: user, password } = firstUser
+  const warnIfIgnored = async () => {
+    const stored = store.state.users.get(user)
+    if (stored === undefined || (await hasPassword(stored, password))) return
+    const fact = `the first user's password is ignored, because ${user} exists with another one`
+    log.warn(
+      { component: 'security' },
+      `${fact}; to change it, log in with that one and run 'tidelog user password ${user}'`,
+    )
+  }
+  if (store.state.users.has(user)) return warnIfIgnored()
   const credentials = await credentialsOf(user, password)
   const { error, message } = await putAtStart(store, credentials, true, log)
   // Another node of the cluster created the user first.
-  if (error === 'DUPLICATE_RESOURCE') return
+  if (error === 'DUPLICATE_RESOURCE') return warnIfIgnored()
   if (error !== 'NONE') throw new TidelogError('REFUSED', `the first user cannot be created: ${message}`)
   log.info({ component: 'security' }, `created the super user ${user}: from now on all clients must authenticate`)
 }

@@ -29,6 +29,7 @@ import { whileAlive } from '../../platform/clock.ts'
 import { volumeOf } from '../../platform/store/open.ts'
 import type { Logger } from '../logging/log.ts'
 import { PeerNetwork } from '../peers/network.ts'
+import { secretOf } from '../peers/secret.ts'
 import type { PeerTransport } from '../peers/transport.ts'
 import { type ClusterSettings, foundersOf } from '../settings/cluster-settings.ts'
 import type { Settings } from '../settings/types.ts'
@@ -131,7 +132,8 @@ const nothingThere = (whose: string) =>
  * replication instead.
  */
 async function refuseIfAlive(settings: ClusterSettings, clusterId: string, deps: RestoreDeps): Promise<void> {
-  const { nodeId, listen, secret } = settings
+  const { nodeId, listen } = settings
+  const secret = settings.secret && secretOf([settings.secret])
   const others = foundersOf(settings)
   const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
   // Announce the cluster id to the peers. Otherwise other nodes with empty directories, which are searching for a

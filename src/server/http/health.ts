@@ -43,6 +43,7 @@ const stopping: Reason = { code: 'STOPPING', message: 'the node is shutting down
 export class NodeReadiness {
   #reasons: readonly Reason[] = [recovering]
   #warnings: readonly Reason[] = []
+  #ofDns: readonly Reason[] = []
   readonly #ofSettings: Reason[] = []
   #cluster: () => readonly ClusterProblem[] = () => []
   #replicas: () => readonly ClusterProblem[] = () => []
@@ -63,6 +64,11 @@ export class NodeReadiness {
   diskFull(why: string | null): void {
     const message = `the disk is full (${why}): writes wait for free space`
     this.#warnings = why === null ? [] : [{ code: 'DISK_FULL', message }]
+  }
+
+  /** The node serves meanwhile, but a rollout must not stop the nodes that clients can reach. Null ends the wait. */
+  awaitingDns(host: string | null): void {
+    this.#ofDns = host === null ? [] : [{ code: 'WAITING', message: `${host} does not resolve to this node yet` }]
   }
 
   /** Adds a warning that lasts as long as the node runs. The node stays ready. */
@@ -110,7 +116,12 @@ export class NodeReadiness {
     const { hung, isReplaced } = this.#disks()
     const { problem: stopped = null, warning = null } = this.#store() ?? {}
     const ofStore: Reason[] = stopped === null ? [] : [{ code: 'STORE_STOPPED', message: stopped }]
-    const reasons = [...(isReplaced ? hung : []), ...ofStore, ...problems.filter(({ code }) => code === 'NO_QUORUM')]
+    const reasons = [
+      ...(isReplaced ? hung : []),
+      ...ofStore,
+      ...problems.filter(({ code }) => code === 'NO_QUORUM'),
+      ...this.#ofDns,
+    ]
     const warnings: Reason[] = [
       ...(isReplaced ? [] : hung),
       ...this.#warnings,

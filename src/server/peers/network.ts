@@ -46,7 +46,6 @@ import { PeerRefusalLog } from './refusal-log.ts'
 import { refusalText } from './refusal-text.ts'
 import { HandshakeRejectionTracker } from './refusals.ts'
 import { PeerRoutes } from './routes.ts'
-import { secretOf } from './secret.ts'
 import { PeerSession, sessionChannels } from './session.ts'
 import { defaultTiming, type PeerSettings, type PeerTiming } from './settings.ts'
 import type { PeerStream } from './stream.ts'
@@ -93,7 +92,6 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   readonly #timing: PeerTiming
   readonly #transport: PeerTransport
   readonly #memory: BufferPool
-  readonly #secret: HandshakeOptions['secret']
   #facts: NodeFacts
   #factsFor = (_peer: NodeFacts | null) => this.#facts
   #listener: PeerListener | null = null
@@ -116,7 +114,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   #isClosed = false
 
   private constructor(settings: PeerSettings, deps: PeerDeps) {
-    const { nodeId, peers, secret } = settings
+    const { nodeId, peers } = settings
     const others = peers.map(peer => peer.nodeId)
     this.#settings = settings
     this.#deps = deps
@@ -138,7 +136,6 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
       () => [...this.#routes.known.keys()],
       this.#timing.refusedMsMax,
     )
-    this.#secret = secret === null ? null : secretOf(secret)
     const members = [...new Set([nodeId, ...others])].sort((a, b) => a - b)
     const { featureLevels } = deps
     this.#facts = {
@@ -533,7 +530,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     return {
       self,
       selfFor: peer => this.#factsFor(peer),
-      secret: this.#secret,
+      secret: this.#settings.secret,
       nonce: this.#deps.random.bytes(nonceBytes),
       judge: (peer, channel) => this.#judge(peer, channel),
       // The handshake is repeated if this node's identity changes meanwhile. The startup phase of a stateless node is

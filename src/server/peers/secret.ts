@@ -5,13 +5,12 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { Secret } from '../../wire/peer-handshake.ts'
 
-export function secretOf(secret: Buffer): Secret {
-  const sign = (message: Buffer) => createHmac('sha256', secret).update(message).digest()
+/** `values` may change later. */
+export function secretOf(values: readonly Buffer[]): Secret {
+  const sign = (message: Buffer) => values.map(value => createHmac('sha256', value).update(message).digest())
   return {
     sign,
-    verify(message, proof) {
-      const right = sign(message)
-      return proof.length === right.length && timingSafeEqual(proof, right)
-    },
+    verify: (message, proofs) =>
+      sign(message).some(right => proofs.some(proof => proof.length === right.length && timingSafeEqual(proof, right))),
   }
 }

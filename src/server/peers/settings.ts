@@ -2,6 +2,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { keepAliveTiming } from '../../wire/keep-alive.ts'
+import type { Secret } from '../../wire/peer-handshake.ts'
 import type { PeerAddress } from '../../wire/peer-join.ts'
 
 export interface PeerSettings {
@@ -14,7 +15,7 @@ export interface PeerSettings {
   /** The addresses of `--join`. They are contacted while no node is connected. */
   readonly contacts?: readonly Address[] | undefined
   /** The shared secret that a peer needs to connect. If null, any process that reaches the port may connect. */
-  readonly secret: Buffer | null
+  readonly secret: Secret | null
 }
 
 export interface PeerTiming {

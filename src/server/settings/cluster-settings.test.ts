@@ -85,7 +85,7 @@ describe('a node of a cluster', () => {
       { name: 'http', host: 'b.example', port: 8080 },
     ])
     const advertising = {
-      addresses: registeredAddresses(cluster, { host: 'outside.example', port: 443 }, kafka, listeners),
+      addresses: registeredAddresses(cluster, { host: 'outside.example', port: 443 }, kafka, listeners, 'machine-1'),
     }
     const hostsBeside = (host: string, port: number) =>
       clientAddressesOf(advertising, [advertising, { addresses: [{ name: 'kafka', host, port }] }]).map(

@@ -8,7 +8,7 @@
 import { hostname } from 'node:os'
 import type { NodeId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
-import { type NodeAddress, peerListener, sameHost } from '../../cluster/metadata.ts'
+import { machineEntry, type NodeAddress, peerListener, sameHost } from '../../cluster/metadata.ts'
 import { type Address, addressText, isLoopback, parseAddress } from '../../platform/sockets/address.ts'
 import { anyNode, type PeerAddress } from '../../wire/peer-join.ts'
 import type { Findings, GivenSetting } from './given-setting.ts'
@@ -56,6 +56,12 @@ export interface GivenCluster {
 
 /** The secret must be hard to guess, because it grants full read and write access. */
 export const secretBytesMin = 16
+
+/** The secret in a file, without surrounding whitespace. Null if it is too short. */
+export function secretIn(file: Uint8Array): Buffer | null {
+  const secret = Buffer.from(Buffer.from(file).toString('latin1').trim(), 'latin1')
+  return secret.length >= secretBytesMin ? secret : null
+}
 
 /**
  * Returns the cluster settings. Returns null for a standalone node that other nodes cannot join, or after adding an
@@ -242,6 +248,7 @@ export function registeredAddresses(
   advertise: Address | null,
   kafka: { addresses(ownHost: string): readonly NodeAddress[] },
   listeners: Readonly<Record<string, { readonly port: number } | null>>,
+  machine?: string,
 ): readonly NodeAddress[] {
   const host = advertise?.host ?? (cluster.isOneMachine ? sameHost : ownAddress(cluster).host)
   const others = Object.entries(listeners).flatMap(([name, listener]) =>
@@ -251,7 +258,7 @@ export function registeredAddresses(
   // inter-node address shows which of them share a machine (`machineOf`).
   const own = ownAddress(cluster)
   const peer = cluster.isOneMachine || own.host === host ? [] : [{ name: peerListener, ...own }]
-  return [...kafka.addresses(host), ...others, ...peer]
+  return [...kafka.addresses(host), ...others, ...peer, ...(machine === undefined ? [] : [machineEntry(machine)])]
 }
 
 export function isEveryAddress(host: string): boolean {

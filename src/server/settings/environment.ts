@@ -43,6 +43,9 @@ export const isSupervised = (environment: Readonly<Record<string, string | undef
 const commandVariables: ReadonlySet<string> = new Set([
   'TIDELOG_BROKERS',
   'TIDELOG_CLIENT_CONFIG',
+  'TIDELOG_CLIENT_TLS_CA',
+  'TIDELOG_CLIENT_USER',
+  'TIDELOG_CLIENT_USER_FILE',
   'TIDELOG_IGNORES_HANGUP',
   readsKafkas,
   shardVariable,

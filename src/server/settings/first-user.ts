@@ -15,17 +15,18 @@ export function readFirstUser(
   inFile: GivenSetting | undefined,
   readFile: (path: string) => Uint8Array,
   errors: string[],
+  who = 'the first user',
 ): FirstUser | null {
   const given = inEnvironment ?? inFile
   if (given === undefined) return null
   try {
     const text = inEnvironment?.text ?? decodeText(readFile(given.text))
     const [, name, password] = /^([^:\s]+):(.+)$/.exec(text.trim()) ?? []
-    if (text.includes(unreadable)) errors.push(`${given.place}: the first user is not saved as UTF-8 or UTF-16.`)
+    if (text.includes(unreadable)) errors.push(`${given.place}: ${who} is not saved as UTF-8 or UTF-16.`)
     else if (name !== undefined && password !== undefined) return { name, password }
-    else errors.push(`${given.place}: the first user is written NAME:PASSWORD, on one line.`)
+    else errors.push(`${given.place}: ${who} is written NAME:PASSWORD, on one line.`)
   } catch (error) {
-    errors.push(`${given.place}: the file of the first user cannot be read (${(error as Error).message}).`)
+    errors.push(`${given.place}: the file of ${who} cannot be read (${(error as Error).message}).`)
   }
   return null
 }

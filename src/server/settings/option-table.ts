@@ -96,6 +96,12 @@ export const optionTable = [
     help: "this node's rack or availability zone; the same as broker.rack",
   },
   {
+    name: 'machine',
+    value: 'NAME',
+    default: null,
+    help: "the machine that runs this node's container or virtual machine; voters and replicas are spread over machines (default: the advertised host)",
+  },
+  {
     name: 'peers',
     value: 'N@HOST:PORT,…',
     default: null,
@@ -136,6 +142,12 @@ export const optionTable = [
     value: 'FILE',
     default: null,
     help: 'a file with a shared secret by which nodes authenticate each other; without it or TLS, anyone who can reach the inter-node port is accepted',
+  },
+  {
+    name: 'old-cluster-secret-file',
+    value: 'FILE',
+    default: null,
+    help: 'a file with the previous cluster secret, which is also accepted; for a rotation by restarts alone',
   },
   {
     name: 'tls-cert',

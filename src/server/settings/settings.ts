@@ -14,7 +14,7 @@ import { type BrokerConfigs, brokerConfigNames, parseBrokerConfigs, unusedConfig
 import { nearestName } from '../../config/nearest-name.ts'
 import { type Address, isLoopback, parseAddress } from '../../platform/sockets/address.ts'
 import { InvalidStoreLocation, parseStoreLocation, type StoreLocation } from '../../platform/store/location.ts'
-import { isEveryAddress, parseNodeId, readCluster, secretBytesMin } from './cluster-settings.ts'
+import { isEveryAddress, parseNodeId, readCluster, secretBytesMin, secretIn } from './cluster-settings.ts'
 import { parseConfigFile } from './config-file.ts'
 import { readEnvironment } from './environment.ts'
 import { readFirstUser } from './first-user.ts'
@@ -190,6 +190,8 @@ function interpret(
     secret: read('cluster-secret-file', path => parseSecret(path, readFile)) ?? null,
   }
   const cluster = readCluster({ peers: find('peers'), join: find('join') }, given, findings)
+  const oldSecret = read('old-cluster-secret-file', path => parseSecret(path, readFile))
+  if (oldSecret && !find('cluster-secret-file')) errors.push('--old-cluster-secret-file needs --cluster-secret-file.')
   const shards = read('shards', parseShards)
   if (cluster !== null && cluster.join === undefined && (shards ?? 1) > 1)
     errors.push(`--shards are all nodes of their cluster, and ${otherNodesBy(find)}; leave out one of them.`)
@@ -202,6 +204,9 @@ function interpret(
     ...(find('journal-dir') && { journalDir: read('journal-dir', parsePath) }),
     nodeId: nodeId === undefined ? null : { nodeId, isRequired: cluster !== null || !find('node-id')?.isKafkas },
     cluster,
+    ...(given.secret && { secretFile: find('cluster-secret-file')?.text }),
+    ...(oldSecret && { oldSecret }),
+    ...(find('machine') && { machine: read('machine', parseMachine) }),
     shards,
     host,
     advertise: kafka.advertise,
@@ -391,11 +396,13 @@ function parsePeerPort(text: string): number | InvalidSetting {
   return port === 0 ? new InvalidSetting('must be a port that the other nodes know') : port
 }
 
-/** Reads the cluster secret from a file, ignoring surrounding whitespace. */
+const parseMachine = (text: string) =>
+  /^\S{1,255}$/.test(text) ? text : new InvalidSetting('must be a name of at most 255 characters, without spaces')
+
 function parseSecret(path: string, readFile: SettingSources['readFile']): Buffer | InvalidSetting {
   try {
-    const secret = Buffer.from(Buffer.from(readFile(path)).toString('latin1').trim(), 'latin1')
-    if (secret.length >= secretBytesMin) return secret
+    const secret = secretIn(readFile(path))
+    if (secret !== null) return secret
     return new InvalidSetting(`must hold at least ${secretBytesMin} characters, as 'openssl rand -hex 32' writes them`)
   } catch (error) {
     return new InvalidSetting(`cannot be read (${(error as Error).message})`)

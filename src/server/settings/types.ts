@@ -22,6 +22,12 @@ export interface Settings {
   readonly cluster: ClusterSettings | null
   /** Whether the node is only a broker or only a storage node (`--roles`). Undefined if it is both. */
   readonly role?: NodeRole
+  /** The file that the cluster secret was read from. */
+  readonly secretFile?: string
+  /** A second cluster secret, for the time of a rotation. */
+  readonly oldSecret?: Buffer
+  /** The name of the machine that this node runs on, if its host name does not tell. */
+  readonly machine?: string
   /** The number of nodes on this machine. `shards.ts` derives the settings of each. */
   readonly shards: number
   /** The host that all listeners bind, except Kafka listeners that `listeners` configures. */

@@ -1,4 +1,5 @@
 /** For tests: nodes that talk over real sockets, all in one process, and a wire between two of them that can fail. */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import * as net from 'node:net'
@@ -14,6 +15,7 @@ import type { ArrivedFrame } from '../../../wire/frame.ts'
 import type { ClusterSettings } from '../../settings/cluster-settings.ts'
 import type { SentRope } from '../calls.ts'
 import { type PeerAddress, PeerNetwork } from '../network.ts'
+import { secretOf } from '../secret.ts'
 import type { PeerTiming } from '../settings.ts'
 import type { PeerTransport } from '../transport.ts'
 import type { PeerIdentity, PeerListener } from '../types.ts'
@@ -136,7 +138,7 @@ export class TestCluster {
         listen: { host: '127.0.0.1', port },
         address: { host, port },
         peers: this.peersOf(nodeId),
-        secret: secret === null ? null : Buffer.from(secret),
+        secret: secret === null ? null : secretOf([Buffer.from(secret)]),
       },
       {
         clock: nodeClock,

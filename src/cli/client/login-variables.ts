@@ -1,0 +1,31 @@
+/**
+ * The login of a command without a client properties file. A container has a user and a CA certificate as mounted
+ * files, and nothing there could write their contents into such a file.
+ */
+import { exitCodes } from '../../base/errors.ts'
+import { decodeText } from '../../base/text-file.ts'
+import { readFirstUser } from '../../server/settings/first-user.ts'
+import { trustAnchors } from '../../server/tls/trust-anchors.ts'
+import { CliError } from '../terminal/failure.ts'
+import { readBytes } from './client-tls.ts'
+
+export function securityOfVariables(environment: NodeJS.ProcessEnv) {
+  const [inline, file, ca] = ['USER', 'USER_FILE', 'TLS_CA'].map(name => {
+    const place = `TIDELOG_CLIENT_${name}`
+    const text = environment[place]
+    return text ? { name, text, place } : undefined
+  })
+  const errors: string[] = []
+  const user = readFirstUser(inline, file, readBytes, errors, 'the user')
+  if (errors.length > 0) throw new CliError(exitCodes.usage, errors.join(' '))
+  return {
+    ...(ca && { tls: { ca: authoritiesAt(ca.text, ca.place) } }),
+    ...(user && { sasl: { mechanism: 'SCRAM-SHA-512', username: user.name, password: user.password } as const }),
+  }
+}
+
+function authoritiesAt(path: string, variable: string) {
+  const pem = decodeText(readBytes(path))
+  if (pem.includes('CERTIFICATE-----')) return trustAnchors(pem)
+  throw new CliError(exitCodes.usage, `${variable}: ${path} contains no certificate in PEM`)
+}
