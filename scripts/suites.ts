@@ -23,6 +23,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/{config/min-insync,coordinator/groups/staged-offsets,link/differences,link/link}.test.ts',
     'src/services/{activity/activity,dedup/deduplicator,schedules/schedules,text/takes}.test.ts',
     'test/idle-entries.test.ts',
+    'src/server/own-name.test.ts',
     'src/engine/{reassignments,remote-reads,replaced-disks,shrinking,stale-leader,unknown-producers}.test.ts',
     'src/engine/{health/clock-skew,health/survival,integrity/integrity,partition/transactions}.test.ts',
     'src/engine/compaction/{compaction,lag,tenant-pressure}.test.ts',

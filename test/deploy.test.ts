@@ -70,7 +70,7 @@ describe('files for running a broker', () => {
   })
 
   it('compose files build the image once, and never pull its name from a registry', () => {
-    for (const file of ['compose.yaml', 'compose-cluster.yaml']) {
+    for (const file of ['compose.yaml', 'compose-apply.yaml', 'compose-cluster.yaml']) {
       const services = Object.values<{ image: string; build?: string; pull_policy?: string }>(yaml(file).services)
       const [first, ...others] = services.map(({ image, build, pull_policy }) => [image, build, pull_policy])
       assert.deepEqual(first, ['tidelog', '..', 'build'], file)

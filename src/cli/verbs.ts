@@ -41,6 +41,11 @@ export const verbs: readonly Verb[] = [
     load: () => import('./acl/command.ts'),
   },
   {
+    name: 'apply',
+    summary: 'Create and update topics, users, ACLs and quotas from a file.',
+    load: () => import('./apply/command.ts'),
+  },
+  {
     name: 'schema',
     summary: 'List, show, register, check and import schemas.',
     load: () => import('./schema/command.ts'),

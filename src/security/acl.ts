@@ -85,7 +85,7 @@ function matchesPattern({ patternType, resourceName: name }: AclFilter, acl: Acl
 }
 
 /** Whether the ACL's pattern matches a resource name. */
-function holdsFor({ patternType, resourceName }: Acl, name: string): boolean {
+export function holdsFor({ patternType, resourceName }: Acl, name: string): boolean {
   if (patternType === patternTypes.PREFIXED) return name.startsWith(resourceName)
   return resourceName === name || resourceName === everyResource
 }

@@ -1,12 +1,14 @@
 /** The compose files and the Dockerfile's `docker run`, as processes in a private network. */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { builtPackage } from '../support/built-package.ts'
+import { root } from '../support/source.ts'
 import type { TempDir } from '../support/temp-dir.ts'
 import { Agent } from './deploy/agent.ts'
 import { Docker, serviceOfRun, servicesOf } from './deploy/docker.ts'
 import { Network, withoutPrivateNetworks } from './deploy/network.ts'
-import { installed, mustRunOn } from './deploy/sandbox.ts'
+import { type Environment, inImage, installed, mustRunOn, readOnly } from './deploy/sandbox.ts'
 import { commandsOf } from './page.ts'
 
 const files = [
@@ -53,6 +55,25 @@ describe('containers', { skip: withoutPrivateNetworks() }, () => {
       assert.match(await type('tidelog cluster health --wait 1m'), /^healthy +3 nodes/)
     })
   }
+
+  it('deploy/compose-apply.yaml prepares the broker for an application, at every start', async () => {
+    await using network = await Network.create()
+    const { apply = {}, ...others } = servicesOf('deploy/compose-apply.yaml', {
+      ADMIN_PASSWORD: 'a',
+      SHOP_PASSWORD: 'b',
+    })
+    const docker = await Docker.up(network, built.path, others)
+    const host = await docker.addHost('apply')
+    const [from = '', to = ''] = String(apply.volumes).split(':')
+    const container = inImage(built.path, {
+      env: apply.environment as Environment,
+      mounts: readOnly(join(root, 'deploy', from), to),
+    })
+    for (const said of [/6 changes made/, /already matches/])
+      assert.match(await mustRunOn(host, container, `tidelog ${apply.command?.join(' ')}`), said)
+    const line = 'export TIDELOG_CLIENT_USER=shop:b; tidelog produce orders && tidelog consume orders'
+    assert.match(await mustRunOn(network.gateway, shell(), line, 'one order\n'), /^one order$/m)
+  })
 
   it('the docker run in the Dockerfile serves the Docker host', async () => {
     const { command } = commandsOf('Dockerfile').find(each => each.command.startsWith('docker run')) ?? assert.fail()

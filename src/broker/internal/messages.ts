@@ -111,9 +111,15 @@ export const replicateTopicApi = toolApi(
   { name: string, replicationFactor: int32, unassigns: bool },
   /**
    * `hasChanged` is true if the number of replicas changed, which also removes manual assignments. `assigned` is the
-   * number of partitions that had an assignment before the request.
+   * number of partitions that had an assignment before the request. Release 0.5.0 does not send `factorBefore`.
    */
-  { errorCode: int16, errorMessage: nullableString, hasChanged: bool, assigned: int32 },
+  {
+    errorCode: int16,
+    errorMessage: nullableString,
+    hasChanged: bool,
+    assigned: int32,
+    factorBefore: tagged(0, 0, int32, 0),
+  },
 )
 
 /** Fields of every response about a backup. If `refusal` is set, it gives the reason and the other fields are empty. */

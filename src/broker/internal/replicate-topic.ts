@@ -31,13 +31,14 @@ export const replicateTopicHandler = internalHandler(
     const problem = isGiven ? (factorProblem(storage, factor) ?? fewReplicasProblem(storage, name, factor)) : null
     if (problem !== null) return refused('INVALID_REPLICATION_FACTOR', problem)
     const counts = topic.partitions.flatMap(({ assignment }) => (assignment.length > 0 ? [assignment.length] : []))
-    const isNewFactor = isGiven && factor !== topic.replicationFactor
+    const factorBefore = topic.replicationFactor
+    const isNewFactor = isGiven && factor !== factorBefore
     // A partition's manual assignment may have more or fewer nodes than the topic's replication factor.
     const hasChanged = isNewFactor || (isGiven && counts.some(count => count !== factor))
     let outcome: ChangeOutcome | undefined
     if (isNewFactor) outcome = await storage.replicate(topic.id, factor)
     else if (hasChanged || (unassigns && counts.length > 0)) outcome = await storage.unassign(topic.id)
     if (outcome !== undefined && outcome.error !== 'NONE') return refused(outcome.error, outcome.message)
-    return { errorCode: kafkaErrors.NONE, errorMessage: null, hasChanged, assigned: counts.length }
+    return { errorCode: kafkaErrors.NONE, errorMessage: null, hasChanged, assigned: counts.length, factorBefore }
   },
 )

@@ -81,7 +81,7 @@ export async function removeAcls(flags: FilterFlags & { readonly yes?: boolean }
 }
 
 /** One entry for each resource. */
-function namedIn(flags: ResourceFlags): NamedResources[] {
+export function namedIn(flags: Partial<ResourceFlags>): NamedResources[] {
   const kinds = ['topic', 'group', 'transactionalId'] as const
   const named = kinds.flatMap(kind => (flags[kind] ?? []).map(name => ({ [kind]: name })))
   return flags.cluster === true ? [...named, { cluster: true }] : named
@@ -94,7 +94,7 @@ export function asSent({ patternType: resourcePatternType, permission: permissio
   return { ...acl, resourcePatternType, permissionType }
 }
 
-async function findAcls(cluster: ClusterConnection, flags: FilterFlags): Promise<Acl[]> {
+export async function findAcls(cluster: ClusterConnection, flags: Partial<FilterFlags>): Promise<Acl[]> {
   const asked = namedIn(flags).flatMap(resourcesOf)
   const wanted = asked.length === 0 ? [{ resourceType: any, resourceName: null }] : asked
   const principals = flags.user?.map(writtenPrincipal) ?? [null]
@@ -122,19 +122,7 @@ async function findAcls(cluster: ClusterConnection, flags: FilterFlags): Promise
 }
 
 export async function showAcls(acls: readonly Acl[], { output }: OutputFlags): Promise<void> {
-  const rows = acls.map(acl => ({
-    permission: nameOf(permissions, acl.permission),
-    principal: acl.principal,
-    operation: nameOf(operations, acl.operation),
-    type: nameOf(resourceTypes, acl.resourceType),
-    resource: acl.resourceName,
-    pattern: nameOf(patternTypes, acl.patternType),
-    host: acl.host,
-  }))
-  const resourceText = (row: (typeof rows)[number]) => {
-    if (row.resource === everyResource) return `every ${row.type}`
-    return row.pattern === 'prefixed' ? `${row.type} ${row.resource}…` : `${row.type} ${row.resource}`
-  }
+  const rows = acls.map(rowOf)
   await show(output, {
     data: rows,
     names: () => rows.map(row => `${row.permission} ${row.principal} ${row.operation} ${resourceText(row)}`),
@@ -149,6 +137,21 @@ export async function showAcls(acls: readonly Acl[], { output }: OutputFlags): P
         rows,
       ),
   })
+}
+
+export const rowOf = (acl: Acl) => ({
+  permission: nameOf(permissions, acl.permission),
+  principal: acl.principal,
+  operation: nameOf(operations, acl.operation),
+  type: nameOf(resourceTypes, acl.resourceType),
+  resource: acl.resourceName,
+  pattern: nameOf(patternTypes, acl.patternType),
+  host: acl.host,
+})
+
+export function resourceText(row: ReturnType<typeof rowOf>): string {
+  if (row.resource === everyResource) return `every ${row.type}`
+  return row.pattern === 'prefixed' ? `${row.type} ${row.resource}…` : `${row.type} ${row.resource}`
 }
 
 function nameOf(table: Readonly<Record<string, number>>, number: number): string {

@@ -58,6 +58,12 @@ export function kafkaSecurity(): ClientSecurity {
   return knownForKafka
 }
 
+/** Changes the login of later connections. */
+export function logInAs(sasl: SASLOptions): void {
+  known = { ...clientSecurity(), sasl }
+  knownForKafka = null
+}
+
 function forLibrary({ tls, ...rest }: ClientSecurity): ClientSecurity {
   return { ...rest, ...(tls !== undefined && { tls: withServerName(tls) }) }
 }

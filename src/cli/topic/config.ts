@@ -19,7 +19,7 @@ interface ConfigFlags extends BrokerFlags, OutputFlags {
 }
 
 /** One entry in the output of `topic config -o json`. */
-interface ShownConfig {
+export interface ShownConfig {
   readonly name: string
   readonly value: string | null
   readonly source: 'topic' | 'broker' | 'default'
@@ -57,7 +57,7 @@ async function growTopic(cluster: ClusterConnection, { name, partitions }: Topic
   note(`topic ${name}: ${counted(count, 'partition')} instead of ${partitions.length}`)
 }
 
-function changeOf(name: string, added: readonly (readonly [string, string])[], deleted: readonly string[]) {
+export function changeOf(name: string, added: readonly (readonly [string, string])[], deleted: readonly string[]) {
   const { SET, DELETE } = IncrementalAlterConfigOperationTypes
   return {
     resourceType: ConfigResourceTypes.TOPIC,
@@ -84,7 +84,7 @@ async function refuseUnknown(names: readonly string[], known: readonly ShownConf
   }
 }
 
-async function configsOf(cluster: ClusterConnection, name: string): Promise<ShownConfig[]> {
+export async function configsOf(cluster: ClusterConnection, name: string): Promise<ShownConfig[]> {
   const [described] = await cluster.admin.describeConfigs({
     resources: [{ resourceType: ConfigResourceTypes.TOPIC, resourceName: name, configurationKeys: null }],
   })

@@ -94,7 +94,7 @@ export async function removeUsers(
   })
 }
 
-async function givePassword(cluster: ClusterConnection, name: string, password: string): Promise<void> {
+export async function givePassword(cluster: ClusterConnection, name: string, password: string): Promise<void> {
   const upsertions = scramMechanisms.map(async mechanism => {
     const how = { salt: randomBytes(saltBytes), iterations: iterationsOfNew }
     const saltedPassword = await saltPassword(mechanism, password, how)
@@ -110,7 +110,7 @@ async function existing(cluster: ClusterConnection, names: readonly string[]): P
   return all.filter(({ name }) => names.includes(name))
 }
 
-async function usersOf(cluster: ClusterConnection): Promise<UserRow[]> {
+export async function usersOf(cluster: ClusterConnection): Promise<UserRow[]> {
   type Answer = kafka.describeUserScramCredentialsV0.DescribeUserScramCredentialsResponse
   try {
     const { results } = await cluster.call<Answer>('DescribeUserScramCredentials', null, [])

@@ -8,7 +8,7 @@ import { root } from '../../support/source.ts'
 import { eventually } from '../../support/waiting.ts'
 import { Agent } from './agent.ts'
 import type { Host, Network } from './network.ts'
-import { type Confinement, inImage, runOn, Sandbox, waitMsMax, writable } from './sandbox.ts'
+import { type Confinement, type Environment, inImage, runOn, Sandbox, waitMsMax, writable } from './sandbox.ts'
 
 export interface ComposeService {
   readonly command?: readonly string[]
@@ -26,8 +26,12 @@ const implied = ['read_only', 'cap_drop', 'security_opt', 'image', 'build', 'pul
 /** Only containers search it, so the Docker host does not know the services' names. */
 const domain = 'compose.internal'
 
-export function servicesOf(file: string): Readonly<Record<string, ComposeService>> {
-  return parse(readFileSync(join(root, file), 'utf8'), { merge: true }).services
+export function servicesOf(file: string, variables: Environment = {}): Readonly<Record<string, ComposeService>> {
+  const text = readFileSync(join(root, file), 'utf8').replaceAll(
+    /\$\{(\w+):\?\}/g,
+    (_, name) => variables[name] ?? assert.fail(name),
+  )
+  return parse(text, { merge: true }).services
 }
 
 /** The service that a `docker run` command amounts to. */

@@ -3,11 +3,11 @@
  * earlier ones until it restarts (decision 119).
  */
 import { readFile, stat } from 'node:fs/promises'
-import { nodeClock } from '../../platform/clock.ts'
-import type { Secret } from '../../wire/peer-handshake.ts'
-import { secretBytesMin, secretIn } from '../settings/cluster-settings.ts'
-import type { Startup } from '../startup.ts'
-import { secretOf } from './secret.ts'
+import { nodeClock } from '../platform/clock.ts'
+import type { Secret } from '../wire/peer-handshake.ts'
+import { secretOf } from './peers/secret.ts'
+import { secretBytesMin, secretIn } from './settings/cluster-settings.ts'
+import type { Startup } from './startup.ts'
 
 const checkEveryMs = 2_000
 /** Beyond this many, a node forgets its oldest secret. */

@@ -1,0 +1,149 @@
+/** The values of a YAML or JSON file, each with its line. Every scalar is the text that was written: `007` and `no` are names. */
+import { type Document, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument, visit } from 'yaml'
+import { decodeText, splitLines, unreadable } from '../../base/text-file.ts'
+import { nearestName } from '../../config/nearest-name.ts'
+import type { Problem } from './plan.ts'
+
+interface Source {
+  readonly lines: LineCounter
+  readonly problems: Problem[]
+}
+
+/** Kafka's limit on a string. */
+const textBytesMax = 32_767
+const aliasesMax = 100_000
+
+/** A getter reports a wrong value as a problem and returns a placeholder, so that one run finds all mistakes. */
+export class Field {
+  readonly name: string
+  readonly line: number
+  readonly #value: unknown
+  readonly #node: unknown
+  readonly #source: Source
+
+  private constructor(name: string, line: number, value: unknown, node: unknown, source: Source) {
+    this.name = name
+    this.line = line
+    this.#value = value
+    this.#node = node
+    this.#source = source
+  }
+
+  static parse(bytes: Uint8Array, problems: Problem[]): Field {
+    const texts = splitLines(decodeText(bytes))
+    const lines = new LineCounter()
+    // A pretty error would quote the file, which may have a password by mistake.
+    const options = { lineCounter: lines, merge: true, prettyErrors: false }
+    const document = parseDocument(texts.join('\n'), options)
+    const damaged = texts.findIndex(text => text.includes(unreadable))
+    const [error] = [...document.errors, ...document.warnings]
+    if (damaged >= 0) problems.push({ line: damaged + 1, message: 'the file is not saved as UTF-8 or UTF-16' })
+    else if (error !== undefined)
+      problems.push({ line: lines.linePos(error.pos[0]).line, message: explanations[error.code] ?? error.message })
+    else if (document.contents === null) problems.push({ line: 1, message: 'the file is empty' })
+    const value = problems.length > 0 ? null : textsOf(document, problems)
+    return new Field('the file', 1, value, document.contents, { lines, problems })
+  }
+
+  get isGiven(): boolean {
+    return this.#value !== undefined
+  }
+
+  wrong(message: string): void {
+    this.#source.problems.push({ line: this.line, message })
+  }
+
+  /** A key without a value is wrong, because a template that left it out would widen an ACL or a quota. */
+  text(mayBeEmpty = false): string {
+    const value = this.#value
+    if (value === undefined) this.wrong(`${this.name} is missing`)
+    else if (value === null || (value === '' && !mayBeEmpty)) this.wrong(`${this.name} has no value`)
+    else if (typeof value !== 'string') this.wrong(`${this.name} must be a single value`)
+    else if (Buffer.byteLength(value) > textBytesMax) this.wrong(`${this.name} is too long`)
+    else return value
+    return ''
+  }
+
+  /** One value, or a list of them. */
+  texts(mayBeEmpty = false): string[] {
+    if (!Array.isArray(this.#value)) return [this.text(mayBeEmpty)]
+    if (this.#value.length === 0 && !mayBeEmpty) this.wrong(`${this.name} has no value`)
+    return this.items().map(item => item.text())
+  }
+
+  flag(): boolean {
+    const text = this.isGiven ? this.text().toLowerCase() : ''
+    if (!['', 'true', 'false'].includes(text)) this.wrong(`${this.name} must be true or false`)
+    return text === 'true'
+  }
+
+  count(max: number): number | null {
+    const text = this.isGiven ? this.text() : ''
+    if (/^[1-9]\d*$/.test(text) && Number(text) <= max) return Number(text)
+    if (text !== '') this.wrong(`${this.name} must be a number from 1 to ${max}`)
+    return null
+  }
+
+  items(): Field[] {
+    const nodes = isSeq(this.#node) ? this.#node.items : []
+    if (Array.isArray(this.#value))
+      return this.#value.map((value, at) => this.#child(`an entry of ${this.name}`, value, nodes[at], nodes[at]))
+    if (this.#value != null) this.wrong(`${this.name} must be a list`)
+    return []
+  }
+
+  entries(): Field[] {
+    const pairs = isMap(this.#node) ? this.#node.items : []
+    if (this.#value instanceof Map) {
+      return Array.from(this.#value, ([name, value]) => {
+        const pair = pairs.find(({ key }) => isScalar(key) && key.value === name)
+        return this.#child(String(name), value, pair?.value, pair?.key)
+      })
+    }
+    if (this.#value != null) this.wrong(`${this.name} must have the form KEY: VALUE`)
+    return []
+  }
+
+  /** Refuses other keys, except those with `x-`, under which people keep anchors and notes. */
+  keys<Key extends string>(...keys: Key[]): Record<Key, Field> {
+    const found = new Map(this.entries().map(field => [field.name, field]))
+    for (const [name, field] of found) {
+      if (keys.includes(name as Key) || name.startsWith('x-')) continue
+      const near = nearestName(name, keys)
+      field.wrong(
+        `unknown key ${name}; ${near === null ? `the keys here are ${keys.join(', ')}` : `did you mean ${near}?`}`,
+      )
+    }
+    return Object.fromEntries(keys.map(key => [key, found.get(key) ?? this.#child(key, undefined)])) as Record<
+      Key,
+      Field
+    >
+  }
+
+  /** What comes from an anchor has the line that uses the anchor. */
+  #child(name: string, value: unknown, node?: unknown, start?: unknown): Field {
+    const line = isNode(start) && start.range ? this.#source.lines.linePos(start.range[0]).line : this.line
+    return new Field(name, line, value, node, this.#source)
+  }
+}
+
+const explanations: Readonly<Record<string, string>> = {
+  MULTIPLE_DOCS: 'a second document begins here; put everything into one',
+  BAD_ALIAS: 'a value that begins with * or & needs quotes',
+  TAG_RESOLVE_FAILED: 'a value that begins with ! needs quotes',
+}
+
+function textsOf(document: Document, problems: Problem[]): unknown {
+  visit(document, {
+    Scalar(_, node) {
+      // The merge key is a symbol.
+      if (node.value !== null && typeof node.value !== 'symbol') node.value = node.source
+    },
+  })
+  try {
+    return document.toJS({ mapAsMap: true, maxAliasCount: aliasesMax })
+  } catch (error) {
+    problems.push({ line: 1, message: (error as Error).message })
+    return null
+  }
+}

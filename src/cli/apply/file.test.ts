@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { readWanted } from './file.ts'
+import { riskOfConfig } from './risks.ts'
+
+const read = (text: string | Buffer) => readWanted(Buffer.from(text), import.meta.dirname, { SET: 'hunter2\n' })
+
+test('names and values stay as they were written, and anchors work', async () => {
+  const { topics, users, problems } = await read(`
+x-long: &long { segment.ms: 9223372036854775807, retention.ms: 1 }
+topics:
+  - { name: 007, configs: { <<: *long, retention.ms: 6.048e+08, cleanup.policy: [compact, delete] } }
+  - { name: 1.10, configs: null }
+users: [{ name: True, passwordEnv: SET }]
+acls:`)
+  assert.deepEqual(problems, [])
+  assert.deepEqual(
+    topics.map(({ name, configs }) => [name, ...configs.map(({ value }) => value)]),
+    [['007', '9223372036854775807', '604800000', 'compact,delete'], ['1.10']],
+  )
+  assert.deepEqual(users, [{ line: 6, name: 'True', password: 'hunter2' }])
+})
+
+test('encodings, line ends and JSON with tabs give the same result', async () => {
+  for (const text of ['topics:\n  - name: a\n', JSON.stringify({ topics: [{ name: 'a' }] }, null, '\t')]) {
+    const clean = await read(text)
+    assert.deepEqual([clean.problems, clean.topics[0]?.name], [[], 'a'])
+    const windows = `\ufeff${text.replaceAll('\n', '\r\n')}`
+    for (const saved of [windows, Buffer.from(windows, 'utf16le'), text.replaceAll('\n', '\r')])
+      assert.deepEqual(await read(saved), clean)
+  }
+})
+
+test('a mistake is named with its line, and without a password', async () => {
+  const cases: readonly [string | Buffer, RegExp][] = [
+    ['', /^1 the file is empty$/],
+    ['\ntopic: []', /^2 unknown key topic; did you mean topics\?$/],
+    ['topics:\n  a: {}', /^1 topics must be a list$/],
+    ['topics:\n- a', /^2 an entry of topics must have the form/],
+    ['topics:\n\t- name: a', /^2 Tabs/],
+    ['topics: []\ntopics: []', /^2 .*unique/],
+    ['topics: []\n---\nusers: []', /^2 a second document/],
+    [Buffer.from('\nusers: [{ name: é }]', 'latin1'), /^2 .*UTF-8/],
+    ['topics:\n- name: a b\n  partitions: 0', /^2 A topic name .*\n3 partitions must be a number/],
+    ['topics:\n- name: __consumer_offsets', /^2 .*reserved/],
+    ['topics:\n- name: a.b\n- name: a_b', /^3 line 2 already has this topic/],
+    [
+      'topics:\n- name: a\n  configs:\n    retension.ms: 1\n    segment.ms: 7d',
+      /^4 .*retention\.ms.*\n5 .*whole number/,
+    ],
+    ['topics:\n- name: a\n  configs:\n    cleanup.policy:', /^4 cleanup.policy has no value$/],
+    ['users:\n- name: a\n  password: hunter2', /^3 unknown key password.*\n2 a user needs either/],
+    ['users:\n- name: a\n  password: "hunter2', /^3 .*quote/],
+    ['users:\n- name: a\n  passwordEnv: hunter2', /^3 the variable .* is not set/],
+    ['users:\n- name: a\n  passwordFile: nowhere', /^3 the password cannot be read/],
+    ['acls:\n- { user: a, operations: eat }', /^2 there is no operation eat.*\n2 an ACL needs a topic/],
+    ['acls:\n- { user: a, operations: read, topic: a, deny: yes }', /^2 deny must be true or false$/],
+    ['acls:\n- { user: a, operations: read, topic: a, host: }', /^2 host has no value$/],
+    ['acls:\n- { user: a, operations: read, topic: a* }', /^2 .*prefix: true$/],
+    ['acls:\n- user: *\n', /^2 .*needs quotes$/],
+    ['quotas:\n- { user: a, configs: { producer_byte_rate: 1MB } }', /^2 .*must be a number/],
+  ]
+  for (const [text, expected] of cases) {
+    const said = (await read(text)).problems.map(({ line, message }) => `${line} ${message}`).join('\n')
+    assert.match(said, expected)
+    assert.doesNotMatch(said, /hunter2/)
+  }
+})
+
+test('a config is risky in one direction only', () => {
+  const cases = [
+    ['retention.ms', '-1', '5', 'less-retention'],
+    ['retention.bytes', '10', '9', 'less-retention'],
+    ['tidelog.retention.share.groups', 'a,b', 'b', 'less-retention'],
+    ['remote.storage.enable', 'true', 'False', 'less-retention'],
+    ['tidelog.flush', 'sync', 'relaxed', 'less-durability'],
+    ['cleanup.policy', 'compact,delete', 'delete, compact', null],
+  ] as const
+  for (const [name, from, to, risk] of cases)
+    assert.deepEqual([riskOfConfig(name, from, to), riskOfConfig(name, to, from)], [risk, null], name)
+})

@@ -1,0 +1,37 @@
+/** Plans the quotas of `tidelog apply`. */
+import { type QuotaEntityType, textOfEntity } from '../../security/quota.ts'
+import type { ClusterConnection } from '../client/connection.ts'
+import { defaultEntity, type WantedQuota } from './file.ts'
+import type { Change, Plan } from './plan.ts'
+
+interface Described {
+  readonly entity: readonly { readonly entityType: QuotaEntityType; readonly entityName: string | null }[]
+  readonly values: readonly { readonly key: string; readonly value: number }[]
+}
+
+export async function planQuotas(
+  plan: Plan,
+  cluster: ClusterConnection,
+  wanted: readonly WantedQuota[],
+): Promise<void> {
+  const { entries } = await cluster.call<{ entries: Described[] }>('DescribeClientQuotas', null, [], false)
+  const keyOf = ({ entity }: Described) => textOfEntity(new Map(entity.map(one => [one.entityType, one.entityName])))
+  const existing = new Map(entries.map(entry => [keyOf(entry), entry.values]))
+  for (const { line, entity, configs } of wanted) {
+    const limitOf = (name: string) => existing.get(textOfEntity(entity))?.find(({ key }) => key === name)?.value
+    const differing = configs.filter(({ name, value }) => limitOf(name) !== value)
+    if (differing.length === 0) continue
+    const name = Array.from(entity, ([type, name]) => `${type}=${name ?? defaultEntity}`).join(',')
+    const changes = differing.map(({ line, name: key, value }): Change => {
+      const from = limitOf(key)
+      const detail = from === undefined ? `${key}=${value}` : `${key} ${from} -> ${value}`
+      return { line, action: from === undefined ? 'create' : 'update', kind: 'quota', name, detail, needs: null }
+    })
+    const entities = Array.from(entity, ([entityType, entityName]) => ({ entityType, entityName }))
+    const ops = differing.map(({ name: key, value }) => ({ key, value, remove: false }))
+    const run = (cluster: ClusterConnection, validateOnly = false) =>
+      cluster.call('AlterClientQuotas', null, [{ entities, ops }], validateOnly)
+    await plan.check(line, `quota ${name}`, () => run(cluster, true))
+    plan.steps.push({ changes, run })
+  }
+}

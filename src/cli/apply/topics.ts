@@ -1,0 +1,198 @@
+/** Plans the topics of `tidelog apply`. The broker validates each request before any is sent for real. */
+import { exitCodes } from '../../base/errors.ts'
+import { keepsFactor, replicateTopicApi } from '../../broker/internal/messages.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import { allNodes } from '../client/all-nodes.ts'
+import { type BrokerConnection, withBroker } from '../client/broker-connection.ts'
+import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
+import { CliError, kafkaErrorName } from '../terminal/failure.ts'
+import { changeOf, configsOf, type ShownConfig } from '../topic/config.ts'
+import { replicateTopic } from '../topic/replicas.ts'
+import type { Setting, WantedTopic } from './file.ts'
+import { type Change, classified, Plan } from './plan.ts'
+import { type Risk, riskOfConfig } from './risks.ts'
+
+const changeMsMax = 20_000
+
+type Request = (cluster: ClusterConnection, validateOnly: boolean) => Promise<unknown>
+
+export async function planTopics(
+  plan: Plan,
+  cluster: ClusterConnection,
+  wanted: readonly WantedTopic[],
+): Promise<void> {
+  const found = await cluster.topics(wanted.map(({ name }) => name))
+  const existing = new Map(found.map(topic => [topic.name, topic]))
+  const factors = await factorsOf(cluster, found)
+  for (const topic of wanted) {
+    const planner = new TopicPlanner(plan, cluster, topic)
+    const facts = existing.get(topic.name)
+    await plan.check(topic.line, `topic ${topic.name}`, () =>
+      facts === undefined ? planner.create() : planner.update(facts, factors.get(topic.name)),
+    )
+  }
+}
+
+class TopicPlanner {
+  readonly #plan: Plan
+  readonly #cluster: ClusterConnection
+  readonly #wanted: WantedTopic
+
+  constructor(plan: Plan, cluster: ClusterConnection, wanted: WantedTopic) {
+    this.#plan = plan
+    this.#cluster = cluster
+    this.#wanted = wanted
+  }
+
+  async create(): Promise<void> {
+    const { line, name, partitions, replicationFactor, configs } = this.#wanted
+    const size = { numPartitions: partitions?.value ?? -1, replicationFactor: replicationFactor?.value ?? -1 }
+    const detail = [partitions, replicationFactor, ...configs]
+      .flatMap(one => (one ? `${one.name}=${one.value}` : []))
+      .join(', ')
+    await this.#add([{ line, action: 'create', kind: 'topic', name, detail, needs: null }], (cluster, validateOnly) =>
+      cluster.call('CreateTopics', null, [{ name, ...size, assignments: [], configs }], changeMsMax, validateOnly),
+    )
+  }
+
+  /** `factor` is undefined if the broker does not tell it to this user. */
+  async update(topic: TopicFacts, factor: number | undefined): Promise<void> {
+    const known = new Map((await configsOf(this.#cluster, topic.name)).map(config => [config.name, config]))
+    const { configs, replicationFactor } = this.#wanted
+    const after = (name: string) => (configs.find(one => one.name === name) ?? known.get(name))?.value
+    const isDiskless = after('tidelog.flush') === 'store'
+    const from = factor ?? Math.max(...topic.partitions.map(({ replicas }) => replicas.length))
+    const to = isDiskless ? from : (replicationFactor?.value ?? from)
+    const minInsync = configs.find(({ name }) => name === minInsyncConfig)
+    const isMinInsyncSet = minInsync !== undefined || known.get(minInsyncConfig)?.source !== 'default'
+    const isChanged = to < from || after(minInsyncConfig) !== known.get(minInsyncConfig)?.value
+    if (!isDiskless && isMinInsyncSet && isChanged && Number(after(minInsyncConfig)) > to)
+      this.#refuse(
+        minInsync ?? this.#wanted,
+        `${minInsyncConfig} would exceed the replication factor of ${to}, which stops producers`,
+      )
+    // In this order, min.insync.replicas never exceeds the replicas in between.
+    if (replicationFactor && to > from) await this.#replicate(topic, replicationFactor, from)
+    await this.#configure(known)
+    if (replicationFactor && to < from) await this.#replicate(topic, replicationFactor, from)
+    await this.#grow(topic)
+  }
+
+  async #configure(known: ReadonlyMap<string, ShownConfig>): Promise<void> {
+    // An inherited value is set too, because it would follow the broker's default otherwise.
+    const differing = this.#wanted.configs.filter(
+      ({ name, value }) => known.get(name)?.source !== 'topic' || known.get(name)?.value !== value,
+    )
+    if (differing.length === 0) return
+    const changes = differing.map(config => {
+      const { value, source } = known.get(config.name) ?? {}
+      const risk = riskOfConfig(config.name, value ?? '', config.value)
+      return this.#changeOf(config, `${value || '""'}${source === 'topic' ? '' : ' (default)'}`, risk)
+    })
+    const resource = changeOf(
+      this.#wanted.name,
+      differing.map(({ name, value }) => [name, value]),
+      [],
+    )
+    await this.#add(changes, (cluster, validateOnly) =>
+      cluster.call('IncrementalAlterConfigs', null, [resource], validateOnly),
+    )
+  }
+
+  async #grow({ name, partitions: { length } }: TopicFacts): Promise<void> {
+    const { partitions } = this.#wanted
+    if (partitions === null || partitions.value === length) return
+    if (partitions.value < length) return this.#refuse(partitions, `it has ${length} partitions, and cannot have fewer`)
+    await this.#add([this.#changeOf(partitions, length, 'more-partitions')], (cluster, validateOnly) =>
+      cluster.call(
+        'CreatePartitions',
+        null,
+        [{ name, count: partitions.value, assignments: null }],
+        changeMsMax,
+        validateOnly,
+      ),
+    )
+  }
+
+  async #replicate(topic: TopicFacts, factor: Setting<number>, from: number): Promise<void> {
+    const { value: count } = factor
+    const nodes = (await allNodes(this.#cluster.addresses))?.nodes.filter(({ role }) => role !== 'broker').length
+    if (nodes === undefined)
+      return this.#refuse(factor, `it has ${from} replicas now, and this user may not change that`, exitCodes.denied)
+    if (count > nodes)
+      return this.#refuse(factor, `${count} replicas need as many running nodes, not ${nodes}`, exitCodes.unhealthy)
+    const changes = [this.#changeOf(factor, from, count < from ? 'less-durability' : null)]
+    this.#plan.steps.push({ changes, run: cluster => replicateTopic(cluster, topic, { count, unassigns: false }) })
+  }
+
+  async #add(changes: Change[], request: Request): Promise<void> {
+    try {
+      await request(this.#cluster, true)
+    } catch (error) {
+      // More nodes may be about to join.
+      if (kafkaErrorName(error) === 'INVALID_REPLICATION_FACTOR')
+        return this.#refuse(
+          this.#wanted.replicationFactor ?? this.#wanted,
+          classified(error).message,
+          exitCodes.unhealthy,
+        )
+      return this.#unlessDone(this.#cluster, error)
+    }
+    this.#plan.steps.push({
+      changes,
+      run: cluster => request(cluster, false).catch(error => this.#unlessDone(cluster, error)),
+    })
+  }
+
+  /** Another run may have made the same change meanwhile. Or a producer has created the topic, with other settings. */
+  async #unlessDone(cluster: ClusterConnection, error: unknown): Promise<void> {
+    if (!/^(?:TOPIC_ALREADY_EXISTS|INVALID_PARTITIONS)$/.test(kafkaErrorName(error) ?? '')) throw error
+    const { name, partitions } = this.#wanted
+    const topic = await cluster.createdTopic(name)
+    if ((partitions?.value ?? topic.partitions.length) === topic.partitions.length) {
+      const again = new Plan()
+      await planTopics(again, cluster, [this.#wanted])
+      if (again.steps.length + again.problems.length === 0) return
+    }
+    throw new CliError(exitCodes.unhealthy, `another client has just created or changed topic ${name}`)
+  }
+
+  #changeOf({ line, name, value }: Setting<string | number>, from: string | number, needs: Risk | null): Change {
+    return {
+      line,
+      action: 'update',
+      kind: 'topic',
+      name: this.#wanted.name,
+      detail: `${name} ${from} -> ${value || '""'}`,
+      needs,
+    }
+  }
+
+  #refuse({ line }: { readonly line: number }, why: string, exitCode: number = exitCodes.runtime): void {
+    this.#plan.problems.push({ line, message: `topic ${this.#wanted.name}: ${why}`, exitCode })
+  }
+}
+
+const minInsyncConfig = 'min.insync.replicas'
+
+/** Metadata does not have the replication factor: it lists fewer replicas while a node is down. */
+async function factorsOf(
+  { addresses }: ClusterConnection,
+  topics: readonly TopicFacts[],
+): Promise<Map<string, number>> {
+  const factors = new Map<string, number>()
+  const ask = async (broker: BrokerConnection) => {
+    for (const { name } of topics) {
+      const told = await broker.ask(replicateTopicApi, 0, { name, replicationFactor: keepsFactor, unassigns: false })
+      if (told.errorCode === kafkaErrors.CLUSTER_AUTHORIZATION_FAILED) break
+      if (told.errorCode !== kafkaErrors.NONE) return false
+      if (told.factorBefore > 0) factors.set(name, told.factorBefore)
+    }
+    return true
+  }
+  for (const address of addresses) if (await withBroker(address, ask, changeMsMax).catch(() => false)) return factors
+  throw new CliError(
+    exitCodes.unhealthy,
+    'no broker tells the replication factors: it has no controller, or is not tidelog',
+  )
+}

@@ -1,0 +1,68 @@
+/** Plans the users of `tidelog apply`. No request returns credentials, so a password is compared by logging in with it. */
+import type { SASLOptions } from '@platformatic/kafka'
+import { openBroker } from '../client/broker-connection.ts'
+import { kafkaSecurity, logInAs } from '../client/client-config.ts'
+import type { ClusterConnection } from '../client/connection.ts'
+import { loginRefusal, unreachable } from '../client/unreachable.ts'
+import { kafkaErrorName } from '../terminal/failure.ts'
+import { note } from '../terminal/output.ts'
+import { givePassword, usersOf } from '../user/change.ts'
+import type { WantedUser } from './file.ts'
+import type { Change, Plan } from './plan.ts'
+
+const loginLimits = { connectMsMax: 10_000, silentMsMax: 10_000, responseBytesMax: 0 }
+
+export async function planUsers(
+  plan: Plan,
+  cluster: ClusterConnection,
+  wanted: readonly WantedUser[],
+  mayChangePasswords: boolean,
+): Promise<void> {
+  const existing = new Map((await usersOf(cluster)).map(({ name, mechanisms }) => [name, mechanisms]))
+  for (const user of wanted) {
+    const { line, name, password } = user
+    const mechanisms = existing.get(name)
+    const sasl = { mechanism: mechanismFor(mechanisms), username: name, password }
+    const isFirst = existing.size === 0 && user === wanted[0]
+    const endsConnection = isFirst || name === kafkaSecurity().sasl?.username
+    const run = async (cluster: ClusterConnection) => {
+      await givePassword(cluster, name, password)
+      if (endsConnection && (await logsIn(cluster, sasl)) !== null) logInAs(sasl)
+    }
+    const add = (action: Change['action'], detail: string, needs: Change['needs']) =>
+      plan.steps.push({ changes: [{ line, action, kind: 'user', name, detail, needs }], endsConnection, run })
+    if (isFirst) add('create', 'a super user; all clients must then authenticate', 'first-user')
+    else if (mechanisms === undefined) add('create', '', null)
+    else {
+      const isSame = await logsIn(cluster, sasl)
+      if (isSame === false) add('update', 'another password', 'password-change')
+      else if (isSame === null && mayChangePasswords)
+        add('update', 'a password that cannot be compared', 'password-change')
+      else if (isSame === null)
+        note(`user ${name}: this listener cannot compare the password; --allow password-change sets it`)
+    }
+  }
+}
+
+/** Prefers the mechanism of the command's own login, which the listener is known to offer. */
+function mechanismFor(stored: readonly string[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512']): SASLOptions['mechanism'] {
+  const own = kafkaSecurity().sasl?.mechanism
+  if (own !== undefined && (own === 'PLAIN' || stored.includes(own))) return own
+  return stored.includes('SCRAM-SHA-512') ? 'SCRAM-SHA-512' : 'SCRAM-SHA-256'
+}
+
+/** Null if the listener does not check such a login, as one for client certificates. */
+async function logsIn({ addresses }: ClusterConnection, sasl: SASLOptions): Promise<boolean | null> {
+  let failure: unknown
+  for (const address of addresses) {
+    try {
+      ;(await openBroker(address, { ...kafkaSecurity(), sasl }, loginLimits)).close()
+      return true
+    } catch (error) {
+      if (/invalid (?:credentials|username or password)/i.test(loginRefusal(error) ?? '')) return false
+      if (/^(?:ILLEGAL_SASL_STATE|UNSUPPORTED_SASL_MECHANISM)$/.test(kafkaErrorName(error) ?? '')) return null
+      failure = error
+    }
+  }
+  throw unreachable(addresses, failure)
+}
