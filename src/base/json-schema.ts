@@ -29,6 +29,7 @@ export function oneOf<const T extends string | number | boolean>(
 
 export function nullable<T>(schema: Schema<T>): Schema<T | null> {
   const { type, title, description } = schema
+  if (Array.isArray(type)) return schema
   if (typeof type === 'string' && title === undefined) return { ...schema, type: [type, 'null'] }
   if (title !== undefined || description === undefined) return { anyOf: [schema, { type: 'null' }] }
   return { anyOf: [{ ...schema, description: undefined }, { type: 'null' }], description }

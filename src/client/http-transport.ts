@@ -14,11 +14,9 @@ import {
   bufferOf,
   contentFromJson,
   type Delivery,
-  type ListedJob,
   type NotStored,
   type Once,
   type OutgoingRecord,
-  type PageRequest,
   type QueueName,
   type ReadContent,
   type Schedule,
@@ -118,12 +116,6 @@ export class HttpTransport implements Transport {
     const response = await this.#post(groupPath(group, 'take'), { topic, max, waitMs }, { timeoutMs, signal })
     const { records, keepsResults } = bodyOf<{ records: readonly InJson<Delivery>[]; keepsResults?: true }>(response)
     return records.map(record => contentFromJson(keepsResults ? { ...record, keepsResults } : record))
-  }
-
-  async jobs({ topic, group }: QueueName, page: PageRequest) {
-    const response = await this.#post(groupPath(group, 'jobs'), { topic, ...page })
-    const { jobs, next } = bodyOf<{ jobs: readonly InJson<ListedJob>[]; next: string | null }>(response)
-    return { jobs: jobs.map(contentFromJson), next }
   }
 
   async acknowledge(

@@ -3,8 +3,9 @@
  * the requests of a client. So only some calls wait at the broker, and the others take turns with brief requests.
  */
 import { TidelogError } from '../base/errors.ts'
+import type { FoundJob } from '../wire/queue-operations.ts'
 import { type QueueDeps, RetryBackoff, retrying } from './retries.ts'
-import type { FoundJob, UnfinishedState } from './transport.ts'
+import type { UnfinishedState } from './transport.ts'
 
 export interface ResultOptions {
   /** Throws `TIMED_OUT` if the job has not ended after this time. The job goes on. No limit by default. */

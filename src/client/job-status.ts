@@ -1,15 +1,8 @@
 /** What `get()` and `jobs()` say about a job. */
+
+import type { FoundJob, ResultOf } from '../wire/queue-operations.ts'
 import type { ValueCodec } from './codec.ts'
-import {
-  type Added,
-  contentFromJson,
-  type FoundJob,
-  headersAsText,
-  type JobState,
-  type ListedJob,
-  textOf,
-  type UnfinishedState,
-} from './transport.ts'
+import { type Added, contentFromJson, headersAsText, type JobState, textOf, type UnfinishedState } from './transport.ts'
 
 export interface JobSummary<T> extends Added {
   readonly id: string | null
@@ -47,9 +40,11 @@ export interface JobPage<T> {
   readonly next: string | null
 }
 
+type ListedJob = Omit<ResultOf<'jobs'>['jobs'][number], 'untilMs'> & Pick<FoundJob, 'untilMs'>
+
 export function summaryOf<T>(codec: ValueCodec<T>, state: JobState, job: ListedJob): JobSummary<T> {
-  const { partition, offset, timestampMs, key, value } = job
-  const headers = headersAsText(job.headers)
+  const { partition, offset, timestampMs, key, value, headers: given } = contentFromJson(job)
+  const headers = headersAsText(given)
   return {
     id: headers['tidelog-id'] ?? null,
     partition,
@@ -66,7 +61,7 @@ export function summaryOf<T>(codec: ValueCodec<T>, state: JobState, job: ListedJ
 }
 
 export function statusOf<T>(codec: ValueCodec<T>, id: string, job: FoundJob): JobStatus<T> {
-  const content = contentFromJson(job.record ?? { key: null, value: null, headers: [] })
+  const content = job.record ?? { key: null, value: null, headers: [] }
   const [progress, result] = [decoded(job.progress, JSON.parse), decoded(job.result, JSON.parse)]
   return { ...summaryOf(codec, job.state, { ...job, ...content }), id, progress, result }
 }

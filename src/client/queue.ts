@@ -4,6 +4,7 @@ import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { fakedNowMs } from '../platform/real-time.ts'
+import type { BodyOf, Control } from '../wire/queue-operations.ts'
 import {
   checkOptions,
   durationMs,
@@ -33,7 +34,6 @@ import type {
   AddedJob,
   Bytes,
   CancelOutcome,
-  Controls,
   JobOptions,
   OutgoingRecord,
   PromoteOutcome,
@@ -331,7 +331,7 @@ class OpenedQueue<T> implements Queue<T> {
       limit: wholeNumber('max', max, 1, 1_000),
       ...(after != null && { after }),
     }
-    const { jobs, next } = await this.#call(transport => transport.jobs(this.#deps.name, page))
+    const { jobs, next } = await this.#control('jobs', { topic: this.topic, ...page })
     return { jobs: jobs.map(job => summaryOf(this.#codec, state, job)), next }
   }
 
@@ -428,7 +428,7 @@ class OpenedQueue<T> implements Queue<T> {
     return { topic: this.topic, ...(typeof job === 'string' ? { id: jobId(job) } : placeIn(this.topic, job)) }
   }
 
-  #control<Name extends keyof Controls>(name: Name, body: Controls[Name]['body']) {
+  #control<Name extends Control>(name: Name, body: BodyOf<Name>) {
     return this.#call(transport => transport.control(this.group, name, body))
   }
 

@@ -5,17 +5,18 @@
  */
 import { TidelogError } from '../base/errors.ts'
 import type { JsonBytes } from '../wire/json-bytes.ts'
+import type { BodyOf, Control, ResultOf } from '../wire/queue-operations.ts'
 
 /** A string stands for its UTF-8 bytes. */
 export type Bytes = string | Uint8Array
 
 export interface Transport {
-  control<Name extends keyof Controls>(
+  control<Name extends Control>(
     group: string,
     name: Name,
-    body: Controls[Name]['body'],
+    body: BodyOf<Name>,
     signal?: AbortSignal,
-  ): Promise<Controls[Name]['result']>
+  ): Promise<ResultOf<Name>>
   /**
    * Appends records. Returns an error in the outcome instead of rejecting, because some of the records may have been
    * written.
@@ -41,33 +42,8 @@ export interface Transport {
   /** Frees jobs at no cost of an attempt. A node that cannot do that leaves them locked. */
   giveBack(queue: QueueName, receipts: readonly string[]): Promise<void>
   schedule(topic: string, name: string, timing: SentTiming, job: ScheduledRecord): Promise<Scheduled>
-  jobs(
-    queue: QueueName,
-    page: PageRequest,
-  ): Promise<{ readonly jobs: readonly ListedJob[]; readonly next: string | null }>
   schedules(topic: string): Promise<Schedule[]>
   unschedule(topic: string, name: string): Promise<boolean>
-}
-
-type OfTopic = { readonly topic: string }
-type JobName = OfTopic & (Added | { readonly id: string })
-
-/** The operations on a queue whose bodies are plain JSON. Each is an HTTP route, and a method of the queue service. */
-export interface Controls {
-  readonly setup: { body: OfTopic & QueueSettings; result: unknown }
-  readonly info: { body: OfTopic; result: QueueInfo }
-  /** Retries one dead job, or all. */
-  readonly retry: { body: { readonly job?: JobName }; result: RetriedJobs }
-  readonly cancel: { body: JobName; result: { readonly outcome: CancelOutcome } }
-  readonly promote: { body: JobName; result: { readonly outcome: PromoteOutcome } }
-  readonly clear: { body: OfTopic & { readonly keepDelayed?: boolean }; result: { readonly cancelled: number } }
-  /** With `waitMs`, waits that long for the job's end. */
-  readonly job: {
-    body: OfTopic & { readonly id: string; readonly waitMs: number }
-    result: { readonly job: FoundJob | null }
-  }
-  readonly pause: { body: object; result: unknown }
-  readonly resume: { body: object; result: unknown }
 }
 
 export interface QueueName {
@@ -139,23 +115,10 @@ export interface OutgoingRecord extends ScheduledRecord {
 }
 
 /** Names a request, so that the broker stores its records once however often it comes (docs/http.md). */
-export interface Once {
-  readonly client: string
-  readonly sequence: number
-  /** The broker's time at the first attempt. */
-  readonly sinceMs: number
-  /** 0 if the client has no `Basis` yet. */
-  readonly partitions: number
-  readonly isRetry: boolean
-}
+export type Once = NonNullable<BodyOf<'records'>['once']>
 
 /** What a client must know of the broker to name a request. */
-export interface Basis {
-  readonly nowMs: number
-  readonly partitions: number
-  /** The broker accepts `atMs`. */
-  readonly hasTestClock?: boolean
-}
+export type Basis = NonNullable<ResultOf<'records'>['basis']>
 
 /** Where a job is stored. */
 export interface Added {
@@ -207,40 +170,7 @@ export type UnfinishedState = 'ready' | 'delayed' | 'blocked' | 'locked'
 /** `finished` is an end that no worker has reported: the job was cancelled or expired, or its last lock ran out. */
 export type JobState = UnfinishedState | 'completed' | 'dead' | 'finished'
 
-export interface PageRequest {
-  readonly state: UnfinishedState | 'dead'
-  readonly limit: number
-  readonly after?: string
-}
-
-export interface JobFacts extends Added {
-  readonly deliveries: number
-  readonly timestampMs: number | null
-  readonly untilMs: number | null
-  readonly error: string | null
-}
-
-export interface ListedJob extends JobFacts, ReadContent {}
-
-export interface FoundJob extends JobFacts {
-  readonly state: JobState
-  readonly progress: string | null
-  readonly result: string | null
-  readonly record: ReadContent<JsonBytes> | null
-}
-
-export interface Acknowledgement {
-  readonly receipt: string
-  /** `giveBack` is for a job that was not started. It costs no attempt. */
-  readonly type: 'accept' | 'release' | 'reject' | 'renew' | 'giveBack'
-  readonly delayMs?: number
-  /** Why a job is released or rejected. */
-  readonly error?: string
-  /** JSON, with `accept`. */
-  readonly result?: string
-  /** JSON, with `renew`. */
-  readonly progress?: string
-}
+export type Acknowledgement = BodyOf<'acknowledge'>['acknowledgements'][number]
 
 /** The acknowledgement was applied, but its result or progress was not stored. */
 export interface NotStored {
@@ -328,10 +258,10 @@ export interface Schedule {
  * Only `cancelled` changes the job. A `locked` job is running. A `finished` one was accepted, is dead, has expired or
  * was cancelled before, perhaps by an attempt of the same call whose response was lost. `unknown`: there is no such job.
  */
-export type CancelOutcome = 'cancelled' | 'locked' | 'finished' | 'unknown'
+export type CancelOutcome = ResultOf<'cancel'>['outcome']
 
 /** `promoted`: the job waits, and no longer for a time. The others are as for `cancel`. */
-export type PromoteOutcome = 'promoted' | 'locked' | 'finished' | 'unknown'
+export type PromoteOutcome = ResultOf<'promote'>['outcome']
 
 export interface RetriedJobs {
   /** Jobs that will be delivered again. */

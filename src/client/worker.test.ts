@@ -164,7 +164,7 @@ describe('shared syncs', () => {
 it('a computed time is rounded up, and one below zero means now', async () => {
   const { queue, work, adds, takes, acknowledgements, errors, next, pass } = await scripted()
   const delays = [1_500.2, -3]
-  const delaysOf = (sent: readonly { delayMs?: number }[]) => sent.map(({ delayMs }) => delayMs)
+  const delaysOf = (sent: readonly { delayMs?: number | undefined }[]) => sent.map(({ delayMs }) => delayMs)
   const worker = work(job => job.release({ delayMs: delays[job.offset] as number }), { concurrency: 2 })
   ;(await next(takes)).resolve([delivery(0), delivery(1)])
   const released = await next(acknowledgements)

@@ -2,7 +2,6 @@
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import type { TakenRecord } from '../broker/queues/api.ts'
 import { injected, type Verdict } from '../broker/request/intercept.ts'
-import type { Controls } from '../client/transport.ts'
 import {
   bufferOf,
   type Delivery,
@@ -16,7 +15,7 @@ import { addHeader } from '../services/dedup/marks.ts'
 import type { AddedRecord, AddedRecords } from '../services/gateway/add-records.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
 import { kindOfRefusal, type RefusalKind } from '../services/gateway/refusal-kinds.ts'
-import { queuesOf } from '../services/queues/service.ts'
+import { queuesOf, runControl } from '../services/queues/service.ts'
 
 /** Runs `work` with the in-process API (`Gateway`) of a broker that is currently serving. */
 export type WithGateway = <T>(work: (gateway: Gateway) => Promise<T>, call: QueueCall<T>) => Promise<T>
@@ -34,15 +33,6 @@ const codes: Readonly<Record<RefusalKind, ErrorCode>> = {
   unavailable: 'OVERLOADED',
 }
 
-/** Its type makes the compiler check that the service has each control, with the client's body and result. */
-const controlsOf: (gateway: Gateway) => {
-  [Name in keyof Controls]: (
-    group: string,
-    body: Controls[Name]['body'],
-    signal?: AbortSignal,
-  ) => Promise<Done<Controls[Name]['result']>>
-} = queuesOf
-
 export function embeddedTransport(withGateway: WithGateway): Transport {
   const ask = async <T>(call: QueueCall<object>, work: (gateway: Gateway) => Promise<Done<T>>) => {
     const done = await withGateway<Done<T>>(work, call)
@@ -52,7 +42,7 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
   return {
     async control(group, name, body, signal) {
       const { error: _, ...result } = await ask<object>(callOf(name, group, body), gateway =>
-        controlsOf(gateway)[name](group, body, signal),
+        runControl(gateway, group, name, body, signal),
       )
       return result as never
     },
@@ -84,12 +74,6 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
       await ask(callOf('acknowledge', group, { topic }), gateway =>
         queuesOf(gateway).acknowledge(group, topic, acknowledgements),
       )
-    },
-    async jobs({ topic, group }, page) {
-      const { jobs, next } = await ask(callOf('jobs', group, { topic }), gateway =>
-        queuesOf(gateway).jobs(group, { topic, ...page }),
-      )
-      return { jobs: jobs.map(job => ({ ...job, headers: headersOf(job) })), next }
     },
     async schedule(topic, name, timing, job) {
       const { nextMs } = await ask(callOf('schedule', null, { topic }), ({ schedules }) =>

@@ -23,7 +23,7 @@ export interface RecordDraft {
   readonly key?: Text
   readonly value?: Text
   /** Defaults to the batch's base timestamp. */
-  readonly timestampMs?: number
+  readonly timestampMs?: number | undefined
   readonly headers?: readonly (readonly [key: string, value: Text])[]
   /** Defaults to the previous record's delta plus one. */
   readonly offsetDelta?: number

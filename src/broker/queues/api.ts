@@ -1,6 +1,7 @@
 /** What the operations on queues (`services/queues/service.ts`) take and return. */
 import type { Offset } from '../../base/ids.ts'
 import type { JobError } from '../../queues/types.ts'
+import type { BodyOf, listedStates } from '../../wire/queue-operations.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import type { Excerpt } from './excerpts.ts'
 
@@ -12,12 +13,6 @@ export interface JobPlace {
 export interface JobAddress extends JobPlace {
   readonly topic: string
 }
-
-/** `finished` is accepted, dead, expired or cancelled before. `unknown` is an offset that the partition has not reached. */
-export const cancelOutcomes = ['cancelled', 'locked', 'finished', 'unknown'] as const
-export type CancelOutcome = (typeof cancelOutcomes)[number]
-
-export const listedStates = ['locked', 'delayed', 'ready', 'blocked'] as const
 
 export interface JobPage {
   readonly state: (typeof listedStates)[number]
@@ -47,20 +42,6 @@ export interface ListedJob extends JobPlace {
   readonly error: string | null
   readonly key: Excerpt | null
   readonly value: Excerpt | null
-}
-
-export interface JobQuery {
-  readonly topic: string
-  readonly state: JobPage['state'] | 'dead'
-  readonly limit?: number | undefined
-  /** The `next` of the previous page. */
-  readonly after?: string | undefined
-}
-
-export type WholeJob = Omit<ListedJob, 'key' | 'value'> & Pick<KafkaRecord, 'key' | 'value' | 'headers'>
-
-export interface WholeJobs extends Pick<JobList, 'next'> {
-  readonly jobs: readonly WholeJob[]
 }
 
 export interface Scrape {
@@ -112,29 +93,8 @@ export interface TakenRecord extends KafkaRecord {
   readonly receipt: string
 }
 
-export const acknowledgementTypes = ['accept', 'release', 'reject', 'renew'] as const
-export type AcknowledgementType = (typeof acknowledgementTypes)[number]
-
-/**
- * The acknowledgement of one record. It fails with INVALID_RECORD_STATE if the record's lock is lost, and with
- * INVALID_REQUEST if the receipt is malformed.
- */
-export interface Acknowledgement {
-  readonly receipt: string
-  /**
-   * `giveBack` is for a record that never reached a worker. It releases the lock without backoff, and does not count as
-   * a failed delivery.
-   */
-  readonly type: AcknowledgementType | 'giveBack'
-  /** With `release`: the delay before redelivery, instead of the group's backoff. */
-  readonly delayMs?: number
-  /** With `release` or `reject`: why the job failed. It is cut to 2,048 bytes. */
-  readonly error?: string
-  /** With `accept`. */
-  readonly result?: string
-  /** With `renew`. */
-  readonly progress?: string
-}
+/** It fails with INVALID_RECORD_STATE if the record's lock is lost, and with INVALID_REQUEST if the receipt is malformed. */
+export type Acknowledgement = BodyOf<'acknowledge'>['acknowledgements'][number]
 
 export interface Acknowledged {
   /** After `renew`: how long the lock lasts from now. Otherwise 0. */

@@ -64,12 +64,12 @@ export class QueueCalendarFollower implements CalendarFollower {
     const { clock, queues } = this.#deps
     if (this.#stop?.atMs !== clock.nowMs()) {
       this.#stop = { atMs: clock.nowMs(), untilMs: clock.monotonicMs() + stopMsMax }
-      for (const queue of queues()) queue.endPause()
+      for (const queue of queues()) queue.takes.endPause()
     }
     const isLate = clock.monotonicMs() > this.#stop.untilMs
     let pending: Pending = null
     for (const queue of queues()) {
-      await queue.readAhead()
+      await queue.takes.readAhead()
       queue.tick()
       if (this.#isWorking(queue, isLate)) pending = `the jobs of group ${queue.groupId}`
     }
@@ -79,7 +79,7 @@ export class QueueCalendarFollower implements CalendarFollower {
   *stops(): Iterable<Stop> {
     yield* this.#deps.rateStops()
     // A queue that still has ready jobs has no free worker, and so needs no stop.
-    for (const queue of this.#deps.queues()) if (!queue.hasRecords) yield [queue, queue.earliestDueMs()]
+    for (const queue of this.#deps.queues()) if (!queue.takes.hasRecords) yield [queue, queue.earliestDueMs()]
   }
 
   #isWorking(queue: QueueDriver, isLate: boolean): boolean {
@@ -87,7 +87,7 @@ export class QueueCalendarFollower implements CalendarFollower {
     const progress = progressOf(queue)
     const seen = this.#seen.get(queue) ?? { ...unseen, progress }
     this.#seen.set(queue, seen)
-    seen.hasWorker ||= progress !== seen.progress || queue.isAsked
+    seen.hasWorker ||= progress !== seen.progress || queue.takes.isAsked
     if (progress !== seen.progress) Object.assign(seen, { progress, rounds: 0, isEndless: seen.isEndless || isLate })
     if (core.nextTickInMs() === 0) return true
     if (seen.isEndless) return false
@@ -95,14 +95,14 @@ export class QueueCalendarFollower implements CalendarFollower {
     const { locked, deadLettersPending } = core.summary(0)
     seen.held = Math.min(seen.held, locked)
     const isRunning = locked > seen.held || deadLettersPending > 0
-    if (!isRunning && !queue.hasRecords && !this.#triesAgain(queue)) return false
+    if (!isRunning && !queue.takes.hasRecords && !this.#triesAgain(queue)) return false
     if (seen.rounds++ < (isRunning || seen.hasWorker ? workerRounds : firstRequestRounds)) return true
     seen.held = locked
     return false
   }
 
   /** Whether a paused queue goes on while the clock stands still. It does not if it waits for the end of a window. */
-  #triesAgain({ ratePauseMs }: QueueDriver): boolean {
+  #triesAgain({ takes: { ratePauseMs } }: QueueDriver): boolean {
     const { clock, rateStops } = this.#deps
     const isWindowEnd = ([, atMs]: Stop) => ratePauseMs > 0 && Math.ceil(atMs - clock.nowMs()) === ratePauseMs
     return ratePauseMs <= againMsMax && ![...rateStops()].some(isWindowEnd)

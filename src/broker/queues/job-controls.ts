@@ -1,16 +1,33 @@
-/** The partition leader's side of cancelling and listing jobs, of rate limits, and of reading a dead letter. */
+/** The partition leader's operations on the jobs of a queue, other than delivering and acknowledging them. */
 
-import { coded, failure, ok } from '../../engine/api/refusals.ts'
+import type { QueueId } from '../../coordinator/groups/share/queue-store.ts'
+import { failureOf } from '../../engine/api/peer-api.ts'
+import { failure, ok, type Refused } from '../../engine/api/refusals.ts'
 import type { Stop } from '../../io/calendar.ts'
-import type { Clock } from '../../io/clock.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
 import { RateLimit } from '../../queues/rate-limit.ts'
+import type { Api } from '../../wire/api-keys.ts'
 import type { Body } from '../../wire/messages/schema.ts'
-import { internalHandler } from '../request/handler.ts'
+import { type Handler, internalHandler } from '../request/handler.ts'
 import { cancelWaiting, listJobs } from './job-lists.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
-import { cancelApi, clearApi, jobStates, leaderFailed, listApi, permitApi, readLetterApi } from './messages.ts'
+import {
+  cancelApi,
+  clearApi,
+  itemsMax,
+  jobControls,
+  jobOptions,
+  jobStates,
+  leaderFailed,
+  listApi,
+  permitApi,
+  promoteApi,
+  readLetterApi,
+  retryApi,
+} from './messages.ts'
 import { QueueDriver } from './queue-driver.ts'
 import { readRecord } from './queue-reader.ts'
+import { searchMsMax } from './queue-takes.ts'
 import { batchOfLetter } from './revived-jobs.ts'
 import { storedWindowMsMin } from './stored-window.ts'
 
@@ -18,80 +35,114 @@ type Request<A extends { readonly request: unknown }> = Body<A['request']>
 type Response<A extends { readonly response: unknown }> = Body<A['response']>
 
 const lateAgainMs = 10
+const letterAgainMs = 20
 /** Half of the time that a leader waits for a permit. One that it no longer waits for would be lost. */
 const responseMsMax = 250
 /** Idle rate limits are dropped when there are this many, or twice as many as after the last sweep. */
 const limitsKept = 1_000
 
-export const notStored = 'The group coordinator did not store the change; try again.'
+const notStored = 'The group coordinator did not store the change; try again.'
+const lettersInFlight = failure('REQUEST_TIMED_OUT', 'Some of the dead letters are still being written; try again.')
 export const notReached = failure(
   'REQUEST_TIMED_OUT',
   'The queue has not read up to this job yet: many jobs or an open transaction lie before it. Try again.',
 )
 
 export class JobControls {
-  readonly handlers = [
-    internalHandler(cancelApi, request => this.cancel(request), leaderFailed),
-    internalHandler(clearApi, request => this.clear(request), leaderFailed),
-    internalHandler(readLetterApi, request => this.readLetter(request), leaderFailed),
-    internalHandler(permitApi, request => this.permit(request), leaderFailed),
-    internalHandler(
-      listApi,
-      request => listJobs(this.#queues, request, this.#clock),
-      error => ({ ...leaderFailed(error), next: -1 }),
-    ),
-  ]
+  readonly handlers: readonly Handler[]
   readonly #queues: LoadedQueues
   readonly #clock: Clock
   readonly #limits = new Map<string, RateLimit>()
   #sweepAtSize = limitsKept
 
-  constructor(queues: LoadedQueues, clock: Clock) {
+  constructor(queues: LoadedQueues, clock: Clock, failed: (error: unknown) => Refused) {
     this.#queues = queues
     this.#clock = clock
+    const serve = leaderHandlers(failed)
+    this.handlers = [
+      serve(cancelApi, request => this.#cancel(request)),
+      serve(promoteApi, request => this.#promote(request)),
+      serve(clearApi, request => this.#clear(request)),
+      serve(retryApi, request => this.#retry(request)),
+      serve(listApi, request => listJobs(queues, request, clock)),
+      serve(readLetterApi, request => this.#readLetter(request)),
+      serve(permitApi, request => this.#permit(request)),
+    ]
   }
 
-  async cancel({ groupId, offsets, cancels, ...id }: Request<typeof cancelApi>): Promise<Response<typeof cancelApi>> {
-    const queue = await this.#queues.open(groupId, id, 'unused')
-    if (!(queue instanceof QueueDriver)) return { ...coded(queue), states: [] }
-    const { core, partition } = queue
-    const last = Math.max(-1, ...offsets.filter(offset => offset < partition.highWatermark))
-    if (cancels && !(await queue.reach(last))) return { ...coded(notReached), states: [] }
+  #cancel({ offsets, cancels, ...id }: Request<typeof cancelApi>) {
+    return this.#change(id, cancels ? offsets : [], ({ core, errors }) => {
+      const states = offsets.map(offset => jobStates.indexOf(core.stateOf(offset)))
+      for (const offset of cancels ? offsets : []) {
+        core.cancel(offset)
+        if (!core.isUnfinished(offset)) errors.forget(offset)
+      }
+      return { states }
+    })
+  }
+
+  #promote({ offset, ...id }: Request<typeof promoteApi>) {
+    return this.#change(id, [offset], ({ core }) => {
+      core.promote(offset)
+      return { state: jobStates.indexOf(core.stateOf(offset)) }
+    })
+  }
+
+  #clear(request: Request<typeof clearApi>) {
+    return this.#change(request, [], queue => cancelWaiting(queue, request, this.#clock))
+  }
+
+  /** Reads up to the offsets, applies the change, and responds when that is durable. */
+  async #change<T>(
+    id: QueueId & { readonly groupId: string },
+    offsets: readonly number[],
+    apply: (queue: QueueDriver) => T | Promise<T>,
+  ) {
+    const queue = await this.#queues.open(id.groupId, id, 'unused')
+    if (!(queue instanceof QueueDriver)) return queue
+    const last = Math.max(-1, ...offsets.filter(offset => offset < queue.partition.highWatermark))
+    if (!(await queue.takes.reach(last))) return notReached
     // A retired queue has handed over its locks, and its changes may be fenced.
-    if (queue.isRetired) return { ...coded(failure('NOT_LEADER_OR_FOLLOWER', notStored)), states: [] }
+    if (queue.isRetired) return failure('NOT_LEADER_OR_FOLLOWER', notStored)
     queue.use()
-    const states = offsets.map(offset => jobStates.indexOf(core.stateOf(offset)))
-    for (const offset of cancels ? offsets : []) {
-      core.cancel(offset)
-      if (!core.isUnfinished(offset)) queue.errors.forget(offset)
+    const result = await apply(queue)
+    return (await refuseUnstored(queue)) ?? { ...ok, ...result }
+  }
+
+  /** Requeues the jobs of dead letters, except those that were requeued since their letter was written. */
+  async #retry({ groupId, offsets, letterEpochs, letters, ...id }: Request<typeof retryApi>) {
+    const queue = await this.#queues.open(groupId, id, null)
+    if (!(queue instanceof QueueDriver)) return queue.error === 'OFFSET_NOT_AVAILABLE' ? { ...ok, retried: 0 } : queue
+    const { core, retried, revived } = queue
+    // A dead letter is visible in its topic shortly before the queue marks the original record as finished, and for
+    // longer after a crash. Wait for that mark, because the record cannot be requeued before it.
+    const named = new Set(offsets)
+    for (let waitedMs = 0; core.deadLetters(itemsMax).some(one => named.has(one.offset)); waitedMs += letterAgainMs) {
+      if (waitedMs >= searchMsMax || queue.isRetired) return lettersInFlight
+      await sleep(this.#clock, letterAgainMs)
     }
-    const error = await queue.durable()
-    return error === 'NONE' ? { ...ok, states } : { ...coded(failure(error, notStored)), states: [] }
+    queue.use()
+    const refusal = revived.refusal(letters)
+    if (refusal !== null) return refusal
+    const dead = offsets.filter((offset, i) => {
+      const epoch = letterEpochs[i] ?? -1
+      return !core.isUnfinished(offset) && (epoch < 0 || !retried.has(offset, epoch))
+    })
+    const count = revived.retry(dead, letters)
+    const requeued = dead.filter(offset => core.isUnfinished(offset))
+    // A coordinator of an earlier release would drop the write that removes an entry.
+    if (this.#queues.isSupported(jobControls)) for (const offset of requeued) retried.add(offset)
+    queue.observer?.requeued(requeued)
+    return (await refuseUnstored(queue)) ?? { ...ok, retried: count }
   }
 
-  async clear(request: Request<typeof clearApi>): Promise<Response<typeof clearApi>> {
-    const queue = await this.#queues.open(request.groupId, request, 'unused')
-    if (!(queue instanceof QueueDriver)) return { ...coded(queue), next: 0, to: 0, cancelled: 0 }
-    const step = await cancelWaiting(queue, request, this.#clock)
-    const error = await queue.durable()
-    return { ...(error === 'NONE' ? ok : coded(failure(error, notStored))), ...step }
-  }
-
-  async readLetter({
-    groupId,
-    offset,
-    jobOffset,
-    ...id
-  }: Request<typeof readLetterApi>): Promise<Response<typeof readLetterApi>> {
+  async #readLetter({ groupId, offset, jobOffset, ...id }: Request<typeof readLetterApi>) {
     const partition = this.#queues.led(id)
-    if ('error' in partition) return { ...coded(partition), batch: null }
+    if ('error' in partition) return partition
+    if (!partition.isReady) return failure('KAFKA_STORAGE_ERROR', 'late')
     const isThere = offset >= partition.logStartOffset && offset < partition.highWatermark
-    const letter = !partition.isReady
-      ? 'late'
-      : isThere
-        ? await readRecord(this.#queues.cache, partition, false, offset)
-        : null
-    if (typeof letter === 'string') return { ...coded(failure('KAFKA_STORAGE_ERROR', letter)), batch: null }
+    const letter = isThere ? await readRecord(this.#queues.cache, partition, false, offset) : null
+    if (typeof letter === 'string') return failure('KAFKA_STORAGE_ERROR', letter)
     return { ...ok, batch: letter && batchOfLetter(letter, groupId, jobOffset) }
   }
 
@@ -100,17 +151,17 @@ export class JobControls {
     return [...this.#limits.values(), ...stored].map(limit => [limit, limit.opensAtMs])
   }
 
-  async permit(request: Request<typeof permitApi>): Promise<Response<typeof permitApi>> {
+  async #permit(request: Request<typeof permitApi>) {
     const { groupId, topicId, partition, wanted, isKafka } = request
     const untilMs = this.#clock.monotonicMs() + responseMsMax
     const first = this.#queues.led({ topicId, partition: 0 })
-    if ('error' in first) return { ...coded(first), count: 0, waitMs: 0 }
+    if ('error' in first) return first
     const { rate } = this.#queues.configOf(groupId)
     // The asking leader has seen a limit, so one of the two nodes lags behind the metadata.
     if (rate === null) return { ...ok, count: 0, waitMs: lateAgainMs }
-    if (rate.windowMs >= storedWindowMsMin && this.#queues.storesWindows) {
+    if (rate.windowMs >= storedWindowMsMin && this.#queues.isSupported(jobOptions)) {
       const queue = await this.#queues.open(groupId, { topicId, partition: 0 }, isKafka ? 'latest' : 'earliest')
-      if (!(queue instanceof QueueDriver)) return { ...coded(queue), count: 0, waitMs: 0 }
+      if (!(queue instanceof QueueDriver)) return queue
       return { ...ok, ...(await queue.window.ask(partition, wanted, rate, untilMs)) }
     }
     const nowMs = this.#clock.calendar === undefined ? this.#clock.monotonicMs() : this.#clock.nowMs()
@@ -125,4 +176,20 @@ export class JobControls {
     if (permit.count > 0) limit.grant(partition, permit.count, rate, nowMs)
     return { ...ok, ...permit }
   }
+}
+
+/** Makes the handlers of a leader's operations, which return their response or a refusal. */
+export function leaderHandlers(failed: (error: unknown) => Refused) {
+  return <A extends Api>(api: A, work: (request: Request<A>) => Promise<Response<A> | Refused>) => {
+    const handle = async (request: unknown) => {
+      const outcome = (await work(request as Request<A>).catch(failed)) as Refused
+      return ('error' in outcome ? failureOf(api, outcome.error, outcome.message) : outcome) as never
+    }
+    return internalHandler<Api>(api, handle, leaderFailed)
+  }
+}
+
+export async function refuseUnstored(queue: QueueDriver): Promise<Refused | null> {
+  const error = await queue.writes.durable()
+  return error === 'NONE' ? null : failure(error, notStored)
 }

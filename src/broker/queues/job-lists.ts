@@ -3,12 +3,13 @@ import { coded, failure, ok } from '../../engine/api/refusals.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { ListedState } from '../../queues/types.ts'
 import type { Body } from '../../wire/messages/schema.ts'
-import { listedStates } from './api.ts'
+import { listedStates } from '../../wire/queue-operations.ts'
 import { excerptOf } from './excerpts.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import { type clearApi, type listApi, packHeaders } from './messages.ts'
-import { QueueDriver, searchMsMax } from './queue-driver.ts'
+import { QueueDriver } from './queue-driver.ts'
 import { type QueueReader, readRecord } from './queue-reader.ts'
+import { searchMsMax } from './queue-takes.ts'
 
 type Listed = Body<typeof listApi.response>
 
@@ -95,7 +96,7 @@ async function find(
   const untilMs = clock.monotonicMs() + searchMsMax
   const found: { offset: number; deliveries: number; untilMs: number; error: string | null }[] = []
   for (let at = start; ; ) {
-    const isBehind = readsOn && queue.canReadAhead(end)
+    const isBehind = readsOn && queue.takes.canReadAhead(end)
     const knownTo = isBehind ? (core.scanFrom() as number) : Number.POSITIVE_INFINITY
     for (const { from, to, deliveryCount: deliveries, untilMs } of core.held(state, at)) {
       for (let offset = from; offset < Math.min(to, knownTo) && found.length < countMax; offset++)

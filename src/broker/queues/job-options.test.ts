@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AddedRecord } from '../../services/gateway/add-records.ts'
-import type { JobQuery } from './api.ts'
+import type { BodyOf } from '../../wire/queue-operations.ts'
 import { groupId, numbered, ok, QueueWorld, topic, valuesOf, type WorldOptions } from './testing/queue-world.ts'
 
 async function start(settings: object = {}, options: WorldOptions = {}): Promise<QueueWorld> {
@@ -16,10 +16,10 @@ async function add(world: QueueWorld, jobs: Record<string, Partial<AddedRecord>>
   return (await world.until(world.broker().gateway('User:ada').addRecords(name, records))).refusal?.message ?? ''
 }
 
-async function listed(world: QueueWorld, state: JobQuery['state'], limit = 1000): Promise<string[]> {
+async function listed(world: QueueWorld, state: BodyOf<'jobs'>['state'], limit = 1000): Promise<string[]> {
   const values: string[] = []
   for (let after: string | null | undefined; after !== null; ) {
-    const query: JobQuery = { topic, state, limit, after }
+    const query: BodyOf<'jobs'> = { topic, state, limit, after }
     const page = ok(await world.until(world.queues().jobs(groupId, query)))
     values.push(...valuesOf(page.jobs))
     after = page.next

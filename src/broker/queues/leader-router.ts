@@ -18,7 +18,7 @@ import {
   unpackLock,
   watchApi,
 } from './messages.ts'
-import { durableMsMax } from './queue-driver.ts'
+import { durableMsMax } from './queue-writes.ts'
 import type { GatewayQueueDelivery, LockRequest } from './receipt-delivery.ts'
 
 export interface QueueLeaderRouterDeps {

@@ -15,6 +15,7 @@ import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups
 import type { FencedQueue, QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { canWait } from '../../engine/api/faults.ts'
+import type { Feature } from '../../engine/api/features.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { groupConfigOf } from '../../engine/api/group-configs.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
@@ -26,8 +27,9 @@ import type { Random } from '../../io/random.ts'
 import { BatchCache } from './batch-cache.ts'
 import { CrashGuard } from './crash-guard.ts'
 import type { DeadLetterDeps } from './dead-letters.ts'
-import { handOverApi, jobControls, jobOptions } from './messages.ts'
-import { QueueCounters, QueueDriver, type QueueHost, searchMsMax } from './queue-driver.ts'
+import { handOverApi, jobControls } from './messages.ts'
+import { QueueCounters, QueueDriver, type QueueHost } from './queue-driver.ts'
+import { searchMsMax } from './queue-takes.ts'
 import { ExpiredJobs } from './retention.ts'
 import { QueueStateBatcher } from './rounds.ts'
 import { memoryFullText, namedMax, type QueueTrouble } from './trouble.ts'
@@ -174,9 +176,8 @@ export class LoadedQueues {
     return groupId.startsWith(retryGroupPrefix) ? { ...share, deliveryCountLimit: Number.MAX_SAFE_INTEGER } : share
   }
 
-  /** Whether every node runs a release that can store a rate limit's window. */
-  get storesWindows(): boolean {
-    return this.#deps.storage.features.isSupported(jobOptions)
+  isSupported(feature: Feature): boolean {
+    return this.#deps.storage.features.isSupported(feature)
   }
 
   settingsOf({ topicId }: PartitionStore): TopicSettings | undefined {
@@ -267,7 +268,7 @@ export class LoadedQueues {
   /** Stops delivering records, and stores locks and pending acknowledgements. New acknowledgements are still accepted. */
   async handOver(): Promise<void> {
     // Store the locks now too, because no coordinator may be left when the partitions move.
-    if (!this.#isStopping) for (const queue of this.all()) queue.handOver()
+    if (!this.#isStopping) for (const queue of this.all()) queue.writes.handOver()
     this.#isStopping = true
     if (this.#host.rounds.isBusy) await within(this.#deps.clock, flushMsMax, this.#host.rounds.flushed())
   }
@@ -400,7 +401,7 @@ export class LoadedQueues {
       if (topic !== undefined) this.#host.expired.forget(groupId, topic.name)
       const partition = topic?.partitions[index]
       const queue = partition === undefined ? undefined : this.find(groupId, partition)
-      if (queue !== undefined && queue.ownerEpoch < ownerEpoch) queue.refused()
+      if (queue !== undefined && queue.ownerEpoch < ownerEpoch) queue.writes.refused()
     }
   }
 
@@ -417,7 +418,7 @@ export class LoadedQueues {
     const epochs = new Map(queues.map(one => [`${one.topicId} ${one.partition}`, one.ownerEpoch]))
     for (const queue of asked) {
       const epoch = epochs.get(`${queue.partition.topicId} ${queue.partition.index}`) ?? never
-      if (epoch > queue.ownerEpoch) queue.refused()
+      if (epoch > queue.ownerEpoch) queue.writes.refused()
     }
   }
 

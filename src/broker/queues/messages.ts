@@ -25,10 +25,11 @@ import {
   tagged,
   uuid,
 } from '../../wire/messages/schema.ts'
+import { receiptActions } from '../../wire/queue-operations.ts'
 import { WireReader } from '../../wire/reader.ts'
 import type { RecordHeader } from '../../wire/records.ts'
 import { WireWriter } from '../../wire/writer.ts'
-import { acknowledgementTypes, type TakenRecord } from './api.ts'
+import type { TakenRecord } from './api.ts'
 
 /** Maximum number of records or acknowledgements per request. A message is limited to 65,536 elements. */
 export const itemsMax = 10_000
@@ -113,9 +114,6 @@ export const lockApi = nodeApi(
  * `waitMs`.
  */
 export const watchApi = nodeApi(20_075, 'WatchQueues', { ...queues, partitions: array(int32), waitMs: int32 }, outcome)
-
-/** In a request, an action is encoded as its index in this list. */
-export const receiptActions = [...acknowledgementTypes, 'giveBack'] as const
 
 /**
  * Acknowledges records by receipt, and responds when all acknowledgements are durable. A `delayMs` of -1 means none.
@@ -208,6 +206,14 @@ export const cancelApi = nodeApi(
   'CancelJobs',
   { ...queues, partition: int32, offsets: array(int64), cancels: bool },
   { ...outcome, states: array(int8) },
+)
+
+/** Clears a waiting job's due time. `state` is an index in `jobStates`. */
+export const promoteApi = nodeApi(
+  20_145,
+  'PromoteJob',
+  { ...queues, partition: int32, offset: int64 },
+  { ...outcome, state: int8 },
 )
 
 /** Lists a partition's jobs in one state. `next` is -1 at the end, and so is an unknown `timestampMs`. */

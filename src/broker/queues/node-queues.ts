@@ -21,7 +21,7 @@ import { JobControls } from './job-controls.ts'
 import { byLeader, QueueLeaderRouter } from './leader-router.ts'
 import { LoadedQueues, type LoadedQueuesDeps } from './loaded-queues.ts'
 import { handOverApi, itemsMax, leaderFailed, learnConfigsApi, readLetterApi, withAction } from './messages.ts'
-import { searchMsMax } from './queue-driver.ts'
+import { searchMsMax } from './queue-takes.ts'
 import { GatewayQueueDelivery } from './receipt-delivery.ts'
 import { holdForQueues } from './retention.ts'
 import { ShareFetchDelivery } from './share-fetch-delivery.ts'
@@ -103,7 +103,8 @@ export class QueueSubsystem implements Subsystem {
       },
     })
     setRetentionHold(storage, holdForQueues(store))
-    this.controls = new JobControls(this.loaded, clock)
+    const failed = (error: unknown) => refusalUnlessFatal(error, 'queues', deps)
+    this.controls = new JobControls(this.loaded, clock, failed)
     this.share = new ShareFetchDelivery(this.loaded, clock)
     this.shareSessions = new ShareSessions({
       sessionsMax: groupId => this.loaded.configOf(groupId).sessionsMax,
@@ -141,7 +142,7 @@ export class QueueSubsystem implements Subsystem {
       take: (...take) => this.#take(...take),
       takeAtHand: (groupId, topicId, bytesMax) => this.#poolOf(groupId, topicId).takeAtHand(bytesMax),
       giveBack: (...records) => this.#giveBack(...records),
-      failed: error => refusalUnlessFatal(error, 'queues', deps),
+      failed,
     }
     const fail = (error: unknown) => this.#report(error)
     const deleted = new DeletedQueues({ ...deps, fail })

@@ -6,7 +6,6 @@ import type { QueueReader } from './queue-reader.ts'
 interface ScannedQueue {
   readonly core: SharePartitionQueue
   readonly reader: QueueReader
-  canReadAhead(end: number): boolean
   settle(): void
 }
 
@@ -16,13 +15,20 @@ const againMs = 2
 
 export class PriorityScan {
   readonly #queue: ScannedQueue
+  readonly #canReadAhead: (end: number) => boolean
   readonly #clock: Clock
   readonly #fail: (error: unknown) => void
   /** Null while no scan runs in the background. */
   #holdsUntilMs: number | null = null
 
-  constructor(queue: ScannedQueue, clock: Clock, fail: (error: unknown) => void) {
+  constructor(
+    queue: ScannedQueue,
+    canReadAhead: (end: number) => boolean,
+    clock: Clock,
+    fail: (error: unknown) => void,
+  ) {
     this.#queue = queue
+    this.#canReadAhead = canReadAhead
     this.#clock = clock
     this.#fail = fail
   }
@@ -63,6 +69,6 @@ export class PriorityScan {
   }
 
   #isBehind(end: number): boolean {
-    return this.#queue.core.hasPriorities && this.#queue.canReadAhead(end)
+    return this.#queue.core.hasPriorities && this.#canReadAhead(end)
   }
 }

@@ -15,10 +15,11 @@ import { type Clock, sleep } from '../../io/clock.ts'
 import { receiptHolder } from '../../queues/handover.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
+import { receiptActions } from '../../wire/queue-operations.ts'
 import { type LookupBudget, RecordTimestampCache } from '../records/record-timestamp-cache.ts'
 import { internalHandler } from '../request/handler.ts'
 import type { TakenRecord } from './api.ts'
-import { notReached, notStored } from './job-controls.ts'
+import { notReached } from './job-controls.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import {
   acknowledgeApi,
@@ -29,11 +30,10 @@ import {
   leaderFailed,
   lockApi,
   packLock,
-  receiptActions,
-  retryApi,
   watchApi,
 } from './messages.ts'
-import { type Locked, QueueDriver, searchMsMax } from './queue-driver.ts'
+import { QueueDriver } from './queue-driver.ts'
+import { type Locked, searchMsMax } from './queue-takes.ts'
 import { expiresByTime } from './retention.ts'
 import { untilCalled } from './waits.ts'
 
@@ -65,7 +65,6 @@ const withoutLocks: ReadonlySet<KafkaErrorName> = new Set([
 const responseBytesMax = 8 << 20
 const failedAgainMs = 250
 const undecodedPerStep = 50
-const letterAgainMs = 20
 /**
  * Maximum number of record timestamp lookups per metrics scrape, since each may read from disk. Later scrapes look up
  * the rest.
@@ -82,7 +81,6 @@ export class GatewayQueueDelivery {
     internalHandler(watchApi, request => this.watch(request), leaderFailed),
     internalHandler(acknowledgeApi, request => this.acknowledge(request), leaderFailed),
     internalHandler(describeApi, request => this.describe(request), leaderFailed),
-    internalHandler(retryApi, request => this.retry(request), leaderFailed),
   ]
   readonly #queues: LoadedQueues
   readonly #clock: Clock
@@ -100,34 +98,34 @@ export class GatewayQueueDelivery {
     const served: TakenRecord[][] = []
     const filled = { records: 0, bytes: 0 }
     // Round-robin: each entry of `takes` starts at a different partition, and fills up from the following ones.
-    const turn = queues.filter(queue => queue.hasRecords)
+    const turn = queues.filter(queue => queue.takes.hasRecords)
     for (const take of takes) {
       if (filled.bytes >= responseBytesMax || (served.length > 0 && filled.records + take.recordsMax > itemsMax)) break
       const records = await this.#fill(turn, take, filled, untilMs)
       if (records.length === 0) break
       served.push(records)
     }
-    const unread = queues.find(queue => queue.readError !== 'NONE')
-    const behind = queues.some(({ priorities }) => priorities.isHolding) ? readingPriorities : null
+    const unread = queues.find(queue => queue.takes.readError !== 'NONE')
+    const behind = queues.some(({ takes }) => takes.priorities.isHolding) ? readingPriorities : null
     const problem = failed ?? (unread === undefined ? behind : readFailure(unread))
-    const isDrained = !queues.some(queue => queue.hasRecords || queue.isRetired)
+    const isDrained = !queues.some(queue => queue.takes.hasRecords || queue.isRetired)
     return { ...(problem === null ? ok : coded(problem)), isDrained, takes: served }
   }
 
   /** Like `lock` for one record, if that needs no wait and overtakes no consumer. Otherwise returns null. */
   lockAtHand(groupId: string, id: QueueId, bytesMax: number): Promise<TakenRecord[]> | null {
     const queue = this.#queues.opened(groupId, id)
-    if (queue?.hasRecordAtHand !== true) return null
+    if (queue?.takes.hasRecordAtHand !== true) return null
     const untilMs = this.#clock.monotonicMs() + searchMsMax
     return this.#fill([queue], { recordsMax: 1, bytesMax }, { records: 0, bytes: 0 }, untilMs)
   }
 
   async watch({ waitMs, ...asked }: Request<typeof watchApi>): Promise<Response<typeof watchApi>> {
     const { queues, failed } = await this.#open(asked)
-    if (queues.some(queue => queue.hasRecords || queue.isRetired)) return ok
+    if (queues.some(queue => queue.takes.hasRecords || queue.isRetired)) return ok
     // No event signals that a failed partition is usable again, so end the long poll early and let the requesting node
     // retry.
-    const lists = queues.map(({ watchers }) => watchers)
+    const lists = queues.map(({ takes }) => takes.watchers)
     await untilCalled(lists, this.#clock, failed === null ? waitMs : Math.min(waitMs, failedAgainMs))
     return ok
   }
@@ -155,7 +153,7 @@ export class GatewayQueueDelivery {
       return target
     })
     for (const target of targets.values()) {
-      if (target.isChanged) target.storing = target.queue?.durable(mayWait)
+      if (target.isChanged) target.storing = target.queue?.writes.durable(mayWait)
       else target.queue?.settle()
     }
     for (const target of targets.values()) if (target.storing !== undefined) target.error = await target.storing
@@ -230,35 +228,6 @@ export class GatewayQueueDelivery {
     return { ...ok, partitions: await Promise.all(describing) }
   }
 
-  async retry({
-    groupId,
-    offsets,
-    letterEpochs,
-    letters,
-    ...id
-  }: Request<typeof retryApi>): Promise<Response<typeof retryApi>> {
-    const queue = await this.#queues.open(groupId, id, null)
-    if (!(queue instanceof QueueDriver))
-      return { ...(queue.error === 'OFFSET_NOT_AVAILABLE' ? ok : coded(queue)), retried: 0 }
-    // A dead letter is visible in its topic shortly before the queue marks the original record as finished, and for
-    // longer after a crash. Wait for that mark, because the record cannot be requeued before it.
-    const named = new Set(offsets)
-    for (
-      let waitedMs = 0;
-      queue.core.deadLetters(itemsMax).some(({ offset }) => named.has(offset));
-      waitedMs += letterAgainMs
-    ) {
-      if (waitedMs >= searchMsMax || queue.isRetired) return { ...coded(lettersInFlight), retried: 0 }
-      await sleep(this.#clock, letterAgainMs)
-    }
-    queue.use()
-    const refusal = queue.revived.refusal(letters)
-    if (refusal !== null) return { ...coded(refusal), retried: 0 }
-    const retried = queue.retry(offsets, letterEpochs, letters)
-    const error = await queue.durable()
-    return error === 'NONE' ? { ...ok, retried } : { ...coded(failure(error, notStored)), retried: 0 }
-  }
-
   async #open({ groupId, topicId, partitions }: Omit<Request<typeof lockApi>, 'takes' | 'only'>) {
     const opened = await Promise.all(
       partitions.map(partition => this.#queues.open(groupId, { topicId, partition }, 'earliest')),
@@ -280,7 +249,7 @@ export class GatewayQueueDelivery {
       const wanted = { recordsMax: take.recordsMax - records.length, bytesMax, minOne, as: 'records' } as const
       let isAlone = false
       for (let attempt = 1, before = records.length; records.length === before; attempt++) {
-        const locked = this.#clock.monotonicMs() < untilMs ? await queue.lock(receiptHolder, wanted) : null
+        const locked = this.#clock.monotonicMs() < untilMs ? await queue.takes.lock(receiptHolder, wanted) : null
         if (locked === null) break
         // A record's last delivery attempt gets a response of its own. Otherwise another bad record in the response
         // could use up that attempt.
@@ -296,7 +265,7 @@ export class GatewayQueueDelivery {
         filled.bytes += bytes
         if (records.length === before && attempt % undecodedPerStep === 0) await sleep(this.#clock, 0)
       }
-      if (queue.hasRecords) turn.push(queue)
+      if (queue.takes.hasRecords) turn.push(queue)
       if (isAlone && records.length > 0) break
     }
     filled.records += records.length
@@ -304,10 +273,10 @@ export class GatewayQueueDelivery {
   }
 
   async #describe(queue: QueueDriver, lookups: LookupBudget): Promise<Described> {
-    await queue.readAhead()
+    await queue.takes.readAhead()
     // A finished job blocks its key until that is durable. Meanwhile the counts would look like those of an idle queue.
     const { ready, locked, blocked } = queue.core.summary(0)
-    if (blocked > 0 && ready + locked === 0) await within(this.#clock, searchMsMax / 8, queue.durable())
+    if (blocked > 0 && ready + locked === 0) await within(this.#clock, searchMsMax / 8, queue.writes.durable())
     queue.tick()
     const endOffset = queue.reader.end
     const summary = queue.core.summary(endOffset)
@@ -318,7 +287,7 @@ export class GatewayQueueDelivery {
       ...ok,
       endOffset,
       oldestAgeMs: await this.#ageOf(queue.partition, summary.oldestOffset, lookups, ageWithoutRecord),
-      completed: queue.completed,
+      completed: queue.writes.completed,
       deadLettersWaiting: summary.deadLettersPending,
       deadLetterProblem: queue.letters.problem,
       badDelayHeaders: queue.reader.badDelayHeaders,
@@ -368,7 +337,6 @@ const readingPriorities = failure(
   'REQUEST_TIMED_OUT',
   'The queue is still reading the priorities of its jobs; try again.',
 )
-const lettersInFlight = failure('REQUEST_TIMED_OUT', 'Some of the dead letters are still being written; try again.')
 
 const noCounts: Described = {
   ...ok,
@@ -404,7 +372,7 @@ async function refusedDelays(receipts: readonly Acknowledging[], targets: Readon
 async function lockOne(queue: QueueDriver, offset: number): Promise<LockResult> {
   const without = (why: Refused | null) => ({ ...(why ? coded(why) : ok), isDrained: why === null, takes: [] })
   if (offset >= queue.partition.highWatermark) return without(null)
-  const record = (await queue.reach(offset)) ? await queue.reader.record(offset) : 'late'
+  const record = (await queue.takes.reach(offset)) ? await queue.reader.record(offset) : 'late'
   if (typeof record === 'string' || queue.isRetired) return without(notReached)
   if (record === null || queue.core.stateOf(offset) === 'finished') return without(null)
   const batches = [{ from: offset, to: offset + 1 }]
@@ -474,6 +442,6 @@ function decode(queue: QueueDriver, { taken, pieces }: Locked, records: TakenRec
   return bytes
 }
 
-function readFailure({ readError, partition }: QueueDriver): Refused {
+function readFailure({ takes: { readError }, partition }: QueueDriver): Refused {
   return failure(readError, `The next records of partition ${partition.index} cannot be read: ${readError}.`)
 }

@@ -18,7 +18,8 @@ import type {
   QueuePartition,
 } from '../records/share-delivery.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
-import { type Locked, QueueDriver } from './queue-driver.ts'
+import { QueueDriver } from './queue-driver.ts'
+import type { Locked } from './queue-takes.ts'
 import { untilCalled } from './waits.ts'
 
 /** The acknowledgement types, indexed by their wire codes. */
@@ -44,11 +45,11 @@ export class ShareFetchDelivery implements LeaderQueues {
       const leftMs = untilMs - this.#clock.monotonicMs()
       if (hasNews || leftMs <= 0 || signal.aborted || request.recordsMax <= 0) {
         // Wake the next consumer, because this one may have been woken for records that it did not take.
-        for (const queue of queues) queue.wake()
+        for (const queue of queues) queue.takes.wake()
         return acquired
       }
-      if (queues.some(queue => queue.hasRecords || queue.isRetired)) continue
-      const lists = queues.map(({ consumers }) => consumers)
+      if (queues.some(queue => queue.takes.hasRecords || queue.isRetired)) continue
+      const lists = queues.map(({ takes }) => takes.consumers)
       await untilCalled(lists, this.#clock, leftMs, signal)
     }
   }
@@ -69,7 +70,7 @@ export class ShareFetchDelivery implements LeaderQueues {
     const renewals = acknowledgements.filter(({ type }) => type === 'renew').length
     if (renewals > 0 && !queue.config.allowsRenewal) return 'INVALID_RECORD_STATE'
     const error = queue.acknowledge({ member: memberId }, acknowledgements)
-    if (error === 'NONE' && renewals < acknowledgements.length) return queue.durable()
+    if (error === 'NONE' && renewals < acknowledgements.length) return queue.writes.durable()
     queue.settle()
     return error
   }
@@ -102,13 +103,13 @@ export class ShareFetchDelivery implements LeaderQueues {
         continue
       }
       const minOne = locks.length === 0
-      const isWanted = recordsMax > 0 && (minOne || bytesMax > 0) && queue.hasRecords && !signal.aborted
-      const locked = isWanted ? await queue.lock(memberId, { recordsMax, bytesMax, minOne, as }) : null
+      const isWanted = recordsMax > 0 && (minOne || bytesMax > 0) && queue.takes.hasRecords && !signal.aborted
+      const locked = isWanted ? await queue.takes.lock(memberId, { recordsMax, bytesMax, minOne, as }) : null
       // A record's last delivery attempt gets a response of its own. Otherwise another bad record in the response could
       // use up that attempt.
       const isKept = locked !== null && (minOne || !locked.taken.alone)
       if (locked !== null && !isKept) undo(queue, locked)
-      const result = isKept ? acquiredOf(locked) : nothing(isWanted ? queue.readError : 'NONE')
+      const result = isKept ? acquiredOf(locked) : nothing(isWanted ? queue.takes.readError : 'NONE')
       acquired.push(result)
       if (!isKept) continue
       locks.push([queue, locked])

@@ -72,7 +72,6 @@ export async function scripted(options: QueueOptions<unknown> = {}, canShareSync
         receipts.map(receipt => ({ receipt, type: 'giveBack' })),
         lockMs,
       )),
-    jobs: unused,
     schedule: unused,
     schedules: unused,
     unschedule: unused,

@@ -5,7 +5,6 @@
  */
 
 import { partitionOfKey } from '../../base/murmur2.ts'
-import { idRules } from '../../broker/queues/found-job.ts'
 import { jobOptions, jobs } from '../../cluster/commands.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { hasErrorAmong } from '../../engine/api/forward.ts'
@@ -14,6 +13,7 @@ import type { Topic } from '../../engine/api/storage.ts'
 import type { Random } from '../../io/random.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { leaderMoved } from '../../wire/moved-errors.ts'
+import { idRules } from '../../wire/queue-operations.ts'
 import {
   type AddedRecord,
   type AddedRecords,

@@ -4,10 +4,12 @@
  */
 
 import type { TopicId } from '../../base/ids.ts'
-import { type IdRule, idRules } from '../../broker/queues/found-job.ts'
+import type { IdRule } from '../../broker/queues/found-job.ts'
 import { digestOf } from '../../security/digest.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
+import { idRules } from '../../wire/queue-operations.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
+import { bytesToJson } from '../gateway/json-bytes.ts'
 import type { NewRecord } from '../gateway/new-records.ts'
 import { idKeyBytes } from './id-table.ts'
 
@@ -40,6 +42,16 @@ export function markIn(topicId: TopicId, first: KafkaRecord | null): Mark | null
   const value = first?.headers.findLast(({ key }) => key === addHeader)?.value
   const [, tag, token = '', indexes = ''] = /^(\S+) ([\w-]{22}) ([\d,-]+)$/.exec(value?.toString('latin1') ?? '') ?? []
   return tag === tagOf(topicId) ? { token, indexes } : null
+}
+
+/** A job's record as clients get it, without the mark. */
+export function contentToJson({ key, value, headers }: Pick<KafkaRecord, 'key' | 'value' | 'headers'>) {
+  const own = headers.filter(header => header.key !== addHeader)
+  return {
+    key: bytesToJson(key),
+    value: bytesToJson(value),
+    headers: own.map(one => [one.key, bytesToJson(one.value)] as const),
+  }
 }
 
 /** Returns the key in the `IdTable` of the record's id, or null if it has none. */

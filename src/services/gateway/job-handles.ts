@@ -1,9 +1,9 @@
 /** What the queue service needs of `services/handles/`. The caller has checked the ACLs. */
 import type { TopicId } from '../../base/ids.ts'
 import type { Acknowledgement, JobPlace } from '../../broker/queues/api.ts'
-import type { FoundJob } from '../../broker/queues/found-job.ts'
 import type { Receipt } from '../../broker/queues/messages.ts'
 import type { Done } from '../../engine/api/refusals.ts'
+import type { FoundJob } from '../../wire/queue-operations.ts'
 
 export type Found = Done<{ readonly job: FoundJob | null }>
 export type ReportedReceipt = Receipt & { readonly action: number; readonly error: string | null }

@@ -6,7 +6,7 @@ export interface NewRecord {
   readonly value: Buffer | null
   readonly headers?: readonly (readonly [key: string, value: Buffer | null])[]
   /** Defaults to the current time. */
-  readonly timestampMs?: number
+  readonly timestampMs?: number | undefined
 }
 
 export interface Produced {

@@ -1,7 +1,7 @@
 /** The records of a results topic: how jobs with ids have ended (docs/formats/job-handles.md). */
 import type { TopicId } from '../../base/ids.ts'
-import type { FoundJob } from '../../broker/queues/found-job.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
+import type { FoundJob } from '../../wire/queue-operations.ts'
 
 export type JobEnd = Pick<FoundJob, 'partition' | 'offset' | 'timestampMs' | 'deliveries' | 'error' | 'result'> & {
   readonly state: 'completed' | 'dead'

@@ -3,20 +3,19 @@
  * index only says which offsets to ask it about. No response rests on the end of a job before that end is durable.
  */
 import { type BatchCache, batchFrom, type ReadMiss } from '../../broker/queues/batch-cache.ts'
-import { foundStates } from '../../broker/queues/found-job.ts'
-import { notReached, notStored } from '../../broker/queues/job-controls.ts'
+import { refuseUnstored } from '../../broker/queues/job-controls.ts'
 import type { LoadedQueues } from '../../broker/queues/loaded-queues.ts'
-import { jobStates } from '../../broker/queues/messages.ts'
 import { QueueDriver } from '../../broker/queues/queue-driver.ts'
 import { delayHeader } from '../../broker/queues/queue-reader.ts'
 import type { QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { failure, ok, type Refused } from '../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
+import { foundStates } from '../../wire/queue-operations.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { addHeader, idKeyOf, idKeysIn } from '../dedup/marks.ts'
 import { type IdIndex, type IdIndexes, leaderChanged, unreadable } from './id-index.ts'
-import type { describeJobApi, findUnfinishedApi, promoteApi, Request, Response, watchJobApi } from './messages.ts'
+import type { describeJobApi, findUnfinishedApi, Request, Response, watchJobApi } from './messages.ts'
 import { QueueHandles } from './queue-handles.ts'
 
 type Described = Response<typeof describeJobApi>['jobs'][number]
@@ -32,6 +31,7 @@ export class HandleLeader {
   readonly #store: QueueStore
   readonly #indexes: IdIndexes
   readonly #memory = { progressBytes: 0 }
+  readonly #handles = new WeakMap<QueueDriver, QueueHandles>()
   #watches = 0
 
   constructor(queues: LoadedQueues, store: QueueStore, indexes: IdIndexes) {
@@ -41,8 +41,10 @@ export class HandleLeader {
   }
 
   handlesOf(queue: QueueDriver): QueueHandles {
-    queue.observer ??= new QueueHandles(queue, this.#indexes, this.#memory)
-    return queue.observer as QueueHandles
+    const handles = this.#handles.get(queue) ?? new QueueHandles(queue, this.#indexes, this.#memory)
+    this.#handles.set(queue, handles)
+    queue.observer = handles
+    return handles
   }
 
   findUnfinished({ idKeys, ...request }: Request<typeof findUnfinishedApi>) {
@@ -81,17 +83,6 @@ export class HandleLeader {
     this.#watches--
     const isOver = isLost || handles.isOver(offset)
     return (await refuseUnstored(queue)) ?? { ...ok, isOver }
-  }
-
-  async promote({ groupId, offset, ...id }: Request<typeof promoteApi>) {
-    const queue = await this.#open(groupId, id)
-    if (!(queue instanceof QueueDriver)) return queue
-    if (offset < queue.partition.highWatermark && !(await queue.reach(offset))) return notReached
-    if (queue.isRetired) return leaderChanged
-    queue.use()
-    const state = jobStates.indexOf(queue.core.stateOf(offset))
-    queue.core.promote(offset)
-    return (await refuseUnstored(queue)) ?? { ...ok, state }
   }
 
   /** `lookup` must consult the index before its first wait. */
@@ -172,11 +163,6 @@ export async function readOneRecord(
   const batch = batchFrom(range, offset)
   if (batch?.isAtHand === false) await cache.decompress(range, batch)
   return batch?.record(offset) ?? null
-}
-
-async function refuseUnstored(queue: QueueDriver): Promise<Refused | null> {
-  const error = await queue.durable()
-  return error === 'NONE' ? null : failure(error, notStored)
 }
 
 function batchOf({ key, value, headers }: KafkaRecord): Buffer {

@@ -67,9 +67,6 @@ export const watchJobApi = nodeApi(
   { ...outcome, isOver: bool },
 )
 
-/** Clears a waiting job's due time. `state` is an index in `jobStates`. */
-export const promoteApi = nodeApi(20_145, 'PromoteJob', { ...queue, ...place }, { ...outcome, state: int8 })
-
 /** Precedes acknowledgements: keeps their progress, and stores the ends of their jobs. */
 export const reportJobsApi = nodeApi(
   20_146,

@@ -2,26 +2,20 @@
 
 import type { TopicId } from '../../base/ids.ts'
 import type { Acknowledgement, JobPlace } from '../../broker/queues/api.ts'
-import {
-  type FoundJob,
-  foundStates,
-  isUnfinished,
-  progressBytesMax,
-  resultBytesMax,
-} from '../../broker/queues/found-job.ts'
+import { isUnfinished, progressBytesMax, resultBytesMax } from '../../broker/queues/found-job.ts'
+import { leaderHandlers } from '../../broker/queues/job-controls.ts'
 import { byLeader } from '../../broker/queues/leader-router.ts'
-import { cancelApi, leaderFailed } from '../../broker/queues/messages.ts'
+import { cancelApi } from '../../broker/queues/messages.ts'
 import type { QueueServiceDeps, QueueSubsystem } from '../../broker/queues/node-queues.ts'
 import { IndexedRecordBatch } from '../../broker/queues/queue-batch.ts'
-import { type Handler, internalHandler, type Subsystem } from '../../broker/request/handler.ts'
-import { failureOf } from '../../engine/api/peer-api.ts'
+import type { Handler, Subsystem } from '../../broker/request/handler.ts'
 import { type Done, type FaultHooks, failureIn, type Refused, refusalFor } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
-import type { Api } from '../../wire/api-keys.ts'
+import { type FoundJob, foundStates } from '../../wire/queue-operations.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
+import { contentToJson } from '../dedup/marks.ts'
 import type { UnfinishedJobs } from '../dedup/unfinished-jobs.ts'
 import type { Found, JobHandles, ReportedReceipt } from '../gateway/job-handles.ts'
-import { bytesToJson } from '../gateway/json-bytes.ts'
 import { decodeEnd, resultsTopicOf } from './ends.ts'
 import { type IdIndexDeps, IdIndexes, leaderChanged } from './id-index.ts'
 import { HandleLeader } from './leader.ts'
@@ -29,8 +23,6 @@ import {
   describeJobApi,
   findUnfinishedApi,
   handles,
-  promoteApi,
-  type Request,
   type Response,
   readEndApi,
   reportJobsApi,
@@ -55,20 +47,11 @@ export class HandleSubsystem implements Subsystem, UnfinishedJobs, JobHandles {
     this.indexes = new IdIndexes({ ...deps, fail: error => refusalFor(error, 'job ids', deps) })
     const leader = new HandleLeader(loaded, service.store, this.indexes)
     const results = new JobResults({ ...deps, queues: loaded, leader, indexes: this.indexes })
-    const serve = <A extends Api>(api: A, work: (request: Request<A>) => Promise<Response<A> | Refused>) =>
-      internalHandler<Api>(
-        api,
-        async request => {
-          const outcome = (await work(request as Request<A>).catch(service.failed)) as Refused
-          return ('error' in outcome ? failureOf(api, outcome.error, outcome.message) : outcome) as never
-        },
-        leaderFailed,
-      )
+    const serve = leaderHandlers(service.failed)
     this.handlers = [
       serve(findUnfinishedApi, request => leader.findUnfinished(request)),
       serve(describeJobApi, request => leader.describe(request)),
       serve(watchJobApi, request => leader.watch(request)),
-      serve(promoteApi, request => leader.promote(request)),
       serve(reportJobsApi, request => results.report(request)),
       serve(readEndApi, request => results.read(request)),
     ]
@@ -195,11 +178,7 @@ function isEarlier(a: JobPlace & { readonly timestampMs: number }, b: FoundJob):
 
 function jobOf({ state, untilMs, batch, ...job }: Response<typeof describeJobApi>['jobs'][number]): FoundJob {
   const found = batch && new IndexedRecordBatch(readBatchHeader(batch), batch).record(0, true)
-  const record = found && {
-    key: bytesToJson(found.key),
-    value: bytesToJson(found.value),
-    headers: found.headers.map(({ key, value }) => [key, bytesToJson(value)] as const),
-  }
+  const record = found && contentToJson(found)
   return {
     ...job,
     state: foundStates[state] ?? 'finished',

@@ -2,24 +2,28 @@
 
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
 import type { JobAddress, JobPlace, Retried } from '../../broker/queues/api.ts'
-import { endWaitMsMax, isUnfinished, type JobHandle, type PromoteOutcome } from '../../broker/queues/found-job.ts'
+import { endWaitMsMax, isUnfinished, type JobHandle } from '../../broker/queues/found-job.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
-import { jobStates } from '../../broker/queues/messages.ts'
-import { type Done, failure, failureIn } from '../../engine/api/refusals.ts'
+import { type Done, failure, type Refused } from '../../engine/api/refusals.ts'
 import { sleep } from '../../io/clock.ts'
+import type { BodyOf } from '../../wire/queue-operations.ts'
 import { idProblem } from '../dedup/marks.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Found } from '../gateway/job-handles.ts'
-import { handles, promoteApi } from '../handles/messages.ts'
-
-export type Promoted = Done<{ readonly outcome: PromoteOutcome }>
+import { handles } from '../handles/messages.ts'
 
 const lookupsMax = 5
 const letterMsMax = 2_000
 const letterAgainMs = 20
-const promoteOutcomeOf = { unread: 'unknown', waiting: 'promoted', locked: 'locked', finished: 'finished' } as const
 const letterPending = failure('REQUEST_TIMED_OUT', "The job's dead letter is still being written; try again.")
 const replacedOften = failure('REQUEST_TIMED_OUT', 'The job was replaced again and again meanwhile; try again.')
+
+export function namedJob(given: BodyOf<'promote'> | undefined): JobAddress | JobHandle | Refused {
+  const { topic = '', id, partition, offset } = given ?? {}
+  if (id !== undefined && (partition ?? offset) === undefined) return { topic, id }
+  if (id === undefined && partition !== undefined && offset !== undefined) return { topic, partition, offset }
+  return failure('INVALID_REQUEST', 'A job needs either an id, or a partition and an offset.')
+}
 
 /** Waits up to `waitMs` until the id has no unfinished job. The wait passes from a job to its replacement. */
 export async function findJob(
@@ -50,9 +54,11 @@ export async function findJob(
 export async function changeJob<Outcome extends string>(
   gateway: Gateway,
   groupId: string,
-  job: JobAddress | JobHandle,
+  given: BodyOf<'promote'>,
   change: (place: JobPlace) => Promise<Done<{ readonly outcome: Outcome }>>,
 ): Promise<Done<{ readonly outcome: Outcome | 'finished' | 'unknown' }>> {
+  const job = namedJob(given)
+  if ('error' in job) return job
   if (!('id' in job)) return change(job)
   const allowed = await authorized(gateway, groupId, job.topic, 'offsetCommit')
   if (allowed.error !== 'NONE') return allowed
@@ -65,26 +71,6 @@ export async function changeJob<Outcome extends string>(
     if (changed.error !== 'NONE' || changed.outcome !== 'finished') return changed
   }
   return replacedOften
-}
-
-export async function promoteJob(
-  gateway: Gateway,
-  groupId: string,
-  name: string,
-  { partition, offset }: JobPlace,
-): Promise<Promoted> {
-  const allowed = await authorized(gateway, groupId, name, 'offsetCommit')
-  if (allowed.error !== 'NONE') return allowed
-  if (partition >= allowed.topic.partitions.length) return { error: 'NONE', outcome: 'unknown' }
-  const response = await gateway.queueDeps.leaders.change(promoteApi, {
-    groupId,
-    topicId: allowed.topic.id,
-    partition,
-    offset,
-  })
-  return (
-    failureIn(response) ?? { error: 'NONE', outcome: promoteOutcomeOf[jobStates[response?.state ?? 0] ?? 'unread'] }
-  )
 }
 
 /** Calls `retry` unless the id has an unfinished job. */

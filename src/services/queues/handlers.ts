@@ -1,5 +1,5 @@
 /** Handles the requests of `tidelog queue`. Any node serves them, under the client's ACLs. */
-import { listedStates, placeIn } from '../../broker/queues/api.ts'
+import { placeIn } from '../../broker/queues/api.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
 import { failureOf } from '../../engine/api/peer-api.ts'
@@ -8,6 +8,7 @@ import { coded, ok } from '../../engine/api/refusals.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { listedStates } from '../../wire/queue-operations.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import {
   cancelJobApi,

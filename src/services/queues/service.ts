@@ -6,16 +6,14 @@
 
 import type { Offset } from '../../base/ids.ts'
 import { type AccessRule, accessRules, topicRules } from '../../broker/access/api-permissions.ts'
-import type { CancelOutcome, DescribedQueue, JobList, LastError } from '../../broker/queues/api.ts'
+import type { DescribedQueue, JobList, LastError } from '../../broker/queues/api.ts'
 import {
   type Acknowledged,
   type Acknowledgement,
   type JobAddress,
   type JobPage,
   type JobPlace,
-  type JobQuery,
   lastErrorOf,
-  listedStates,
   placeIn,
   type QueueDescription,
   type Retried,
@@ -23,14 +21,11 @@ import {
   type Taken,
   type TakenRecord,
   type TakeRequest,
-  type WholeJob,
-  type WholeJobs,
 } from '../../broker/queues/api.ts'
 import type { QueueTotals } from '../../broker/queues/counts.ts'
 import { totalsOf } from '../../broker/queues/counts.ts'
 import { ownHeaders } from '../../broker/queues/dead-letters.ts'
 import type { Excerpt } from '../../broker/queues/excerpts.ts'
-import type { JobHandle } from '../../broker/queues/found-job.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { errorText } from '../../broker/queues/job-errors.ts'
 import { pageBytesMax } from '../../broker/queues/job-lists.ts'
@@ -43,7 +38,7 @@ import {
   jobStates,
   learnConfigsApi,
   parseReceipt,
-  receiptActions,
+  promoteApi,
   unpackHeaders,
 } from '../../broker/queues/messages.ts'
 import type { QueueServiceDeps } from '../../broker/queues/node-queues.ts'
@@ -55,11 +50,14 @@ import { failure, failureIn } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { type BodyOf, type Control, type ResultOf, receiptActions } from '../../wire/queue-operations.ts'
+import { contentToJson } from '../dedup/marks.ts'
 import type { DeadJobs } from '../gateway/admin/types.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Found } from '../gateway/job-handles.ts'
+import { handles } from '../handles/messages.ts'
 import { needsReport } from '../handles/node-handles.ts'
-import { changeJob, findJob, type Promoted, promoteJob, retryIfDead } from './by-id.ts'
+import { changeJob, findJob, namedJob, retryIfDead } from './by-id.ts'
 import type { DeadPage } from './dead-jobs.ts'
 import { deadJobs, retryDeadJob } from './dead-jobs.ts'
 import { clearQueue, isOlderList, pageOfJobs } from './many-jobs.ts'
@@ -86,18 +84,26 @@ const lockLost = failure(
 )
 const noReceipt = failure('INVALID_REQUEST', 'This is not a receipt of the topic.')
 const noPlace = failure('INVALID_REQUEST', 'A partition and an offset must be whole numbers of at least 0.')
-const cancelOutcomeOf = { unread: 'unknown', waiting: 'cancelled', locked: 'locked', finished: 'finished' } as const
 const done = { error: 'NONE', lockMs: 0 } as const
 
-type Cancelled = { readonly outcome: CancelOutcome }
 type QueueInfo = QueueTotals & { readonly hasBegun: boolean; readonly lastError: LastError | null }
 
 export const queuesOf = (gateway: Gateway): QueueService => new QueueService(gateway)
 
-/**
- * `setup`, `info`, `retry`, `cancel`, `pause` and `resume` take and return the bodies of the HTTP routes with those
- * names, so an embedded client calls them without a translation (`Controls` in `client/transport.ts`).
- */
+type Result<Name extends Control> = Promise<Done<ResultOf<Name>>>
+type Controls = { [Name in Control]: (groupId: string, body: BodyOf<Name>, signal?: AbortSignal) => Result<Name> }
+
+export function runControl<Name extends Control>(
+  gateway: Gateway,
+  groupId: string,
+  name: Name,
+  body: BodyOf<Name>,
+  signal?: AbortSignal,
+): Result<Name> {
+  const service: Controls = queuesOf(gateway)
+  return service[name](groupId, body, signal)
+}
+
 export class QueueService {
   readonly #deps: QueueServiceDeps
   readonly #gateway: Gateway
@@ -131,28 +137,23 @@ export class QueueService {
   }
 
   /** Like `cancelJob`, for a client that may have left out the group, and so names the wrong one. */
-  cancel(groupId: string, job: JobAddress | JobHandle): Promise<Done<Cancelled>> {
+  cancel(groupId: string, job: BodyOf<'cancel'>): Result<'cancel'> {
     return this.#gateway.withContext(
       'cancelJob',
       async ({ deps }) =>
         (await refuseWrongGroup(this.#gateway, deps, groupId, job.topic)) ??
-        changeJob(this.#gateway, groupId, job, place => this.#cancel(groupId, job.topic, place)),
+        changeJob(this.#gateway, groupId, job, place => this.#change('cancelled', groupId, job.topic, place)),
     )
   }
 
   /** Ends a waiting job's delay or backoff. Resolves when that is durable. Needs READ on the group and on the topic. */
-  promote(groupId: string, job: JobAddress | JobHandle): Promise<Promoted> {
-    const promote = async (place: JobPlace) =>
-      isPlace(place) ? promoteJob(this.#gateway, groupId, job.topic, place) : noPlace
+  promote(groupId: string, job: BodyOf<'promote'>): Result<'promote'> {
+    const promote = (place: JobPlace) => this.#change('promoted', groupId, job.topic, place)
     return changeJob(this.#gateway, groupId, job, promote).catch(this.#deps.failed)
   }
 
   /** Finds a job by its id, after waiting up to `waitMs` for its end. Needs DESCRIBE on the group and READ on the topic. */
-  async job(
-    groupId: string,
-    asked: JobHandle & { readonly waitMs?: number | undefined },
-    signal?: AbortSignal,
-  ): Promise<Found> {
+  async job(groupId: string, asked: BodyOf<'job'>, signal?: AbortSignal): Promise<Found> {
     const found = await findJob(this.#gateway, groupId, asked, asked.waitMs, signal).catch(this.#deps.failed)
     this.#gateway.charge('consumer_byte_rate', JSON.stringify(found).length)
     return found
@@ -218,11 +219,10 @@ export class QueueService {
    * retried once. Needs READ on the group, on its dead-letter topic and on the records' topics. With `job`, it
    * retries only that one.
    */
-  retry(
-    groupId: string,
-    { job, letter }: { readonly job?: JobAddress | JobHandle; readonly letter?: JobPlace | undefined } = {},
-  ): Promise<Done<Retried>> {
-    if (job === undefined) return this.#retry(groupId, null).catch(this.#deps.failed)
+  async retry(groupId: string, asked: BodyOf<'retry'> = {}): Result<'retry'> {
+    if (asked.job === undefined && !('letter' in asked)) return this.#retry(groupId, null).catch(this.#deps.failed)
+    const [job, letter] = [namedJob(asked.job), asked.letter]
+    if ('error' in job) return job
     const gateway = this.#gateway
     return gateway.withContext('retryDeadJob', context => {
       const retry = () => retryDeadJob(context, { gateway, queues: this }, groupId, { job, letter })
@@ -246,8 +246,8 @@ export class QueueService {
   }
 
   /** Finishes a job that no worker has locked. Resolves when that is durable. Needs READ on the group and on the topic. */
-  cancelJob(groupId: string, topic: string, job: JobPlace): Promise<Done<Cancelled>> {
-    return this.#cancel(groupId, topic, job).catch(this.#deps.failed)
+  cancelJob(groupId: string, topic: string, job: JobPlace): Result<'cancel'> {
+    return this.#change('cancelled', groupId, topic, job).catch(this.#deps.failed)
   }
 
   /** Lists jobs by partition and offset. Needs DESCRIBE on the group and READ on the topic. */
@@ -263,31 +263,30 @@ export class QueueService {
   }
 
   /** Like `list` and `deadJobs`, with whole records. Charges `consumer_byte_rate`. */
-  async jobs(groupId: string, { topic, state, limit = 100, after }: JobQuery): Promise<Done<WholeJobs>> {
+  async jobs(groupId: string, { topic, state, limit = 100, after }: BodyOf<'jobs'>): Result<'jobs'> {
     const resumeAt = placeIn(after ?? '0-0')
     if (resumeAt === null) return failure('INVALID_REQUEST', 'after must be the `next` of the previous page.')
     if (!(Number.isInteger(limit) && limit >= 1 && limit <= jobsPerPageMax))
       return failure('INVALID_REQUEST', `limit must be a whole number from 1 to ${jobsPerPageMax}.`)
     if (state === 'dead') return this.#wholeDead(groupId, topic, { limit, resumeAt })
-    if (!listedStates.includes(state))
-      return failure('INVALID_REQUEST', `state must be ${listedStates.join(', ')} or dead.`)
     const listed = await this.#list(groupId, topic, { state, limit, resumeAt }, true).catch(this.#deps.failed)
     if (listed.error !== 'NONE') return listed
     const jobs = listed.jobs.map(({ whole, ...job }) => {
       const { key = null, value = null, headers = null } = whole ?? {}
-      return { ...job, key, value, headers: unpackHeaders(headers) }
+      const content = { key, value, headers: unpackHeaders(headers) }
+      this.#gateway.charge('consumer_byte_rate', bytesOf(content))
+      return { ...job, ...contentToJson(content) }
     })
-    for (const job of jobs) this.#gateway.charge('consumer_byte_rate', bytesOf(job))
     return { error: 'NONE', jobs, next: listed.next }
   }
 
-  async #wholeDead(groupId: string, topic: string, page: DeadPage): Promise<Done<WholeJobs>> {
-    const jobs: WholeJob[] = []
+  async #wholeDead(groupId: string, topic: string, page: DeadPage): Result<'jobs'> {
+    const jobs: ResultOf<'jobs'>['jobs'][number][] = []
     let bytes = 0
     const onListed: DeadPage['onListed'] = ({ partition, offset, deliveries, error }, letter) => {
       jobs.push({
-        ...letter,
-        headers: ownHeaders(letter),
+        ...contentToJson({ ...letter, headers: ownHeaders(letter) }),
+        timestampMs: letter.timestampMs,
         partition,
         offset,
         deliveries: deliveries ?? 0,
@@ -302,7 +301,7 @@ export class QueueService {
   }
 
   /** Cancels all jobs that no worker has locked, under the ACLs of `cancel`. Resolves when that is durable. */
-  clear(groupId: string, asked: { readonly topic: string; readonly keepDelayed?: boolean | undefined }) {
+  clear(groupId: string, asked: BodyOf<'clear'>) {
     return this.#gateway.withContext<Done<{ readonly cancelled: number }>>('clearQueue', async ({ deps }) => {
       const found = await this.#readable(groupId, asked.topic)
       if (found.error !== 'NONE') return found
@@ -342,17 +341,31 @@ export class QueueService {
     return failureIn(response) ?? ({ error: 'NONE', offsets: new Set(retried) } as const)
   }
 
-  async #cancel(groupId: string, name: string, job: JobPlace): Promise<Done<Cancelled>> {
+  async #change<To extends 'cancelled' | 'promoted'>(
+    to: To,
+    groupId: string,
+    name: string,
+    job: JobPlace,
+  ): Promise<Done<{ readonly outcome: To | 'locked' | 'finished' | 'unknown' }>> {
+    const { leaders, storage } = this.#deps
     const found = isPlace(job) ? await this.#readable(groupId, name) : noPlace
     if (found.error !== 'NONE') return found
     const { partition, offset } = job
-    const refusal = (await this.#refuseOutdated()) ?? (await this.#refuseMissing(groupId, found.topic))
+    const outdated = await storage.features.requireSupport(to === 'promoted' ? handles : jobControls)
+    const refusal = outdated ?? (await this.#refuseMissing(groupId, found.topic))
     if (refusal !== null) return refusal
     if (partition >= found.topic.partitions.length) return { error: 'NONE', outcome: 'unknown' }
-    const request = { groupId, topicId: found.topic.id, partition, offsets: [offset], cancels: true }
-    const response = await this.#deps.leaders.change(cancelApi, request)
-    const state = jobStates[response?.states[0] ?? 0] ?? 'unread'
-    return failureIn(response) ?? { error: 'NONE', outcome: cancelOutcomeOf[state] }
+    const queue = { groupId, topicId: found.topic.id, partition }
+    const response = await (to === 'promoted'
+      ? leaders.change(promoteApi, { ...queue, offset })
+      : leaders.change(cancelApi, { ...queue, offsets: [offset], cancels: true }))
+    const state = jobStates[(response && 'state' in response ? response.state : response?.states[0]) ?? 0] ?? 'unread'
+    return (
+      failureIn(response) ?? {
+        error: 'NONE',
+        outcome: state === 'waiting' ? to : state === 'unread' ? 'unknown' : state,
+      }
+    )
   }
 
   async #refuseMissing(groupId: string, { id, name }: Topic): Promise<Refused | null> {

@@ -1,6 +1,6 @@
 /** The grammar of the text protocol. A command is a keyword, usually a topic, and the rest of the line. */
 import { type AccessRule, clusterRule, type OpenRule, topicRule } from '../../broker/access/api-permissions.ts'
-import type { Acknowledgement, AcknowledgementType } from '../../broker/queues/api.ts'
+import type { Acknowledgement } from '../../broker/queues/api.ts'
 
 export type TextCommand =
   | { readonly do: 'register' | 'state'; readonly topic: string }
@@ -92,7 +92,7 @@ function acknowledgeOf(op: string, topic: string, rest: string): TextCommand {
   if (group === undefined || receipt === undefined || (delay !== undefined && op !== 'RELEASE')) {
     return refuse(`ERR ${op} requires a group and a receipt`)
   }
-  const type = op.toLowerCase() as AcknowledgementType
+  const type = op.toLowerCase() as Acknowledgement['type']
   const acknowledgement = { receipt, type, ...(delay !== undefined && { delayMs: Number(delay) }) }
   return { do: 'acknowledge', topic, group, acknowledgement }
 }

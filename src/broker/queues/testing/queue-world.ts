@@ -153,7 +153,7 @@ export class QueueWorld implements AsyncDisposable {
 
   /** Ends the process of an embedded broker: its queues store nothing more. */
   async crash(): Promise<void> {
-    for (const queue of this.broker().queues.loaded.all()) queue.refused()
+    for (const queue of this.broker().queues.loaded.all()) queue.writes.refused()
     await this.until(this.broker().close())
     this.#start(1, true)
   }
@@ -213,6 +213,6 @@ export function watched(work: Promise<unknown>): { isOver: boolean } {
   return state
 }
 
-export const valuesOf = (records: readonly Pick<TakenRecord, 'value'>[]) => records.map(({ value }) => String(value))
+export const valuesOf = (records: readonly { readonly value: unknown }[]) => records.map(({ value }) => String(value))
 
 export const numbered = (count: number, from = 0) => Array.from({ length: count }, (_, i) => `job ${from + i}`)

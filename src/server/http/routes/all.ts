@@ -3,9 +3,9 @@
  * subject, and each subject is an OpenAPI tag.
  */
 import type { Routes } from '../route.ts'
+import { queueRoutes } from '../writes/queue-routes.ts'
 import { listingRoutes, nodeRoutes } from './basic.ts'
 import { openApiDocument } from './openapi.ts'
-import { queueRoutes } from './queues.ts'
 import { scheduleRoutes } from './schedules.ts'
 
 const basicSubjects = {

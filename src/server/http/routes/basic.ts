@@ -13,15 +13,17 @@ import {
   number,
   object,
   oneOf,
+  type Schema,
   string,
+  type TypeOf,
 } from '../../../base/json-schema.ts'
 import { accessRules, type OpenRule } from '../../../broker/access/api-permissions.ts'
 import { groupMembers } from '../../../services/gateway/admin/types.ts'
+import { queueCounts } from '../../../wire/queue-operations.ts'
 import * as api from '../api.ts'
 import { cluster, doors } from '../cluster/types.ts'
 import { pageQuery } from '../paging.ts'
 import { type Routes, read } from '../route.ts'
-import { queueCounts } from './queues.ts'
 
 const nodeIds = array(integer())
 const unknownCount = nullable(integer())
@@ -59,14 +61,18 @@ const segment = object({
   copies: array(integer(), 'The nodes that have a replica.'),
 })
 
+const counts = Object.fromEntries(
+  Object.entries(queueCounts).map(([name, count]) => [name, nullable<unknown>(count)]),
+) as { [Name in keyof typeof queueCounts]: Schema<TypeOf<(typeof queueCounts)[Name]> | null> }
+
 const queue = object({
   topic: string(),
-  ...queueCounts,
+  ...counts,
   partitions: array(
     object({
       partition: integer(),
       startOffset: unknownCount,
-      ...queueCounts,
+      ...counts,
       badDelayHeaders: unknownCount,
       problem: nullable(string("Why the partition's counts are null.")),
     }),

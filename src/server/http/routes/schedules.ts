@@ -14,9 +14,9 @@ import {
 } from '../../../base/json-schema.ts'
 import type { ScheduleDescription } from '../../../services/schedules/api.ts'
 import { optionalScheduleFields, scheduleFields } from '../../../services/schedules/types.ts'
+import { bytes } from '../../../wire/queue-operations.ts'
 import type { Operation, WriteRoute } from '../route.ts'
 import { scheduleHandlers } from '../writes/schedule-routes.ts'
-import { bytes } from './queues.ts'
 
 export const scheduleSchema: Schema<ScheduleDescription> = named(
   'Schedule',

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { WritePath } from '../server.ts'
-import { queueHandlers } from '../writes/queue-routes.ts'
+import { queueRoutes } from '../writes/queue-routes.ts'
 import { RouteTable } from './table.ts'
 
 test('every queue route is found before the table is loaded', () => {
-  for (const key of Object.keys(queueHandlers)) {
+  for (const key of Object.keys(queueRoutes)) {
     const { found } = new RouteTable(true).at('POST', key.slice('POST '.length).replace(':name', 'a%2Fb')) as WritePath
     assert.deepEqual([found?.key, found?.kind, found?.params], [key, 'queue', { name: 'a%2Fb' }])
   }

@@ -8,7 +8,7 @@ import { isRegistryPath } from '../problem.ts'
 import type { FoundRoute, WriteRoute } from '../route.ts'
 import type { Router } from '../router.ts'
 import type { WritePath, WritePaths } from '../server.ts'
-import { queueHandlers } from '../writes/queue-routes.ts'
+import { queueRoutes } from '../writes/queue-routes.ts'
 import { scheduleHandlers } from '../writes/schedule-routes.ts'
 
 const recentMax = 1_000
@@ -64,13 +64,13 @@ export async function loadRegistry(): Promise<Router> {
 
 const isReading = (method: string) => method === 'GET' || method === 'HEAD'
 
-const queueRoutes: ReadonlyMap<string, WriteRoute> = new Map(Object.entries({ ...queueHandlers, ...scheduleHandlers }))
+const earlyRoutes: ReadonlyMap<string, WriteRoute> = new Map(Object.entries({ ...queueRoutes, ...scheduleHandlers }))
 
 /** The paths of all queue routes have this one form, so finding them needs no router. */
 function queuePathAt(path: string): WritePath | null {
   const [, collection, name, verb] = /^\/api\/v1\/(\w+)\/([^/]+)\/(\w+)$/.exec(path) ?? []
   const key = `POST /api/v1/${collection}/:name/${verb}`
-  const route = queueRoutes.get(key)
+  const route = earlyRoutes.get(key)
   return route === undefined ? null : { allow: 'POST, OPTIONS', found: { route, key, params: { name }, kind: 'queue' } }
 }
 

@@ -15,6 +15,7 @@ import {
   string,
   type TypeOf,
 } from '../../../base/json-schema.ts'
+import { lastError } from '../../../wire/queue-operations.ts'
 
 const count = (description?: string) => nullable(integer(description))
 const total = integer('How many entries match, on all pages.')
@@ -281,14 +282,6 @@ const excerpt = nullable(
     'Excerpt',
     object({ text: string(), encoding: oneOf(['utf8', 'hex']), bytes: integer('Of the whole.'), truncated: boolean() }),
     'The first 512 bytes.',
-  ),
-)
-
-export const lastError = nullable(
-  named(
-    'LastError',
-    object({ text: string(), partition: integer(), offset: integer(), atMs: integer() }),
-    'The newest error that a worker has reported. Null without Read on the topic.',
   ),
 )
 

@@ -29,12 +29,12 @@ export const queueMutants = [
     ['src/services/schedules/ticker.ts', 'asked?.isOver === false', 'false'],
   ),
   planted('a leader confirms an acknowledgement before it is durable', 'queues-faults', cameAgain, [
-    'src/broker/queues/queue-driver.ts',
+    'src/broker/queues/queue-writes.ts',
     "if (durableVersion >= version) return Promise.resolve('NONE')",
     "return Promise.resolve('NONE')",
   ]),
   planted('a leader confirms an acknowledgement that waits for a shared sync', 'queues-shared-syncs', cameAgain, [
-    'src/broker/queues/queue-driver.ts',
+    'src/broker/queues/queue-writes.ts',
     'if (durableVersion >= version) return',
     'if (durableVersion >= version || this.#heldVersion === version) return',
   ]),
@@ -50,7 +50,7 @@ export const queueMutants = [
     "if (slot?.durable?.ownerEpoch !== ownerEpoch) return 'NONE'",
   ]),
   planted('a former leader keeps its locks to itself', 'queues-planned', twoLocks, [
-    'src/broker/queues/queue-driver.ts',
+    'src/broker/queues/queue-writes.ts',
     'if (!this.#isHandingOver) return null',
     'return null',
   ]),
@@ -70,7 +70,7 @@ export const queueMutants = [
     'a queue with priorities does not read ahead',
     'queues-priorities',
     ['urgent job passed over'],
-    ['src/broker/queues/priority-scan.ts', 'this.#queue.canReadAhead(end)', 'false'],
+    ['src/broker/queues/priority-scan.ts', 'this.#canReadAhead(end)', 'false'],
   ),
   planted(
     "a failure ignores the job's own attempts",
@@ -79,7 +79,7 @@ export const queueMutants = [
     ['src/queues/retries.ts', '...config, deliveryLimit,', '...config,'],
   ),
   planted('a queue forgets which jobs it has requeued', 'queues-dead-letters', cameAgain, [
-    'src/broker/queues/queue-driver.ts',
+    'src/broker/queues/job-controls.ts',
     'retried.add(offset)',
     '{}',
   ]),

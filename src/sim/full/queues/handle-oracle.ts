@@ -1,5 +1,6 @@
 /** What must hold for jobs with ids, judged only by what clients have sent and received. Times are the simulator's. */
-import { type FoundJob, isUnfinished } from '../../../broker/queues/found-job.ts'
+import { isUnfinished } from '../../../broker/queues/found-job.ts'
+import type { FoundJob } from '../../../wire/queue-operations.ts'
 
 /**
  * How the clients use an id. The jobs of `debounce` and `cancel` are delayed beyond the run; the former replace each

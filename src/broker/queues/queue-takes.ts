@@ -1,0 +1,297 @@
+/** Reads and locks the records of one queue for its consumers, one at a time, and wakes those that wait. */
+import { nextBackoffMs } from '../../base/backoff.ts'
+import type { ShareGroupConfig } from '../../config/group-configs.ts'
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
+import type { Starter } from '../../coordinator/groups/share/queue-store.ts'
+import { sleep } from '../../io/clock.ts'
+import type { SharePartitionQueue } from '../../queues/queue.ts'
+import type { Permit } from '../../queues/rate-limit.ts'
+import type { Take, Taken } from '../../queues/types.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { ReadMiss } from './batch-cache.ts'
+import type { CrashGuard } from './crash-guard.ts'
+import type { DeadLetterDeps } from './dead-letters.ts'
+import { retryRulesOf } from './job-headers.ts'
+import { jobOptions } from './messages.ts'
+import { PriorityScan } from './priority-scan.ts'
+import type { Piece, QueueReader, TakeLimits } from './queue-reader.ts'
+import type { QueueWrites, WrittenQueue } from './queue-writes.ts'
+
+export interface QueueTakesHost extends Pick<DeadLetterDeps, 'storage' | 'clock' | 'fail'> {
+  readonly memory: { bytes: number; readonly bytesMax: number }
+  /** Null unless a job may have ended the previous process. */
+  readonly crashGuard: CrashGuard | null
+  /** Asks the group's rate limit for deliveries. Null if its node does not respond. */
+  permit(queue: TakenQueue, wanted: number): Promise<Permit | null>
+  /** Schedules a call of `tick` no later than `atMs`, in monotonic time. */
+  tickBy(atMs: number): void
+}
+
+interface TakenQueue extends WrittenQueue {
+  readonly starter: Starter
+  readonly config: ShareGroupConfig
+  readonly reader: QueueReader
+  readonly writes: QueueWrites
+  tickAtMs: number
+  use(): void
+  refresh(): void
+}
+
+export interface Locked {
+  readonly taken: Taken
+  /** The batches that contain the locked records, each with its range of offsets. */
+  readonly pieces: readonly Piece[]
+}
+
+/** Time limit of one call's search for a deliverable record, which may lie behind a million delayed ones. */
+export const searchMsMax = 2_000
+const readAheadRecords = 10_000
+const lateAgainMs = 5
+/** How long the other nodes' watches wait for the node whose turn it is, which may have no waiting take any more. */
+const turnMs = 25
+/** Reading ahead of deliveries stops at this share of the memory for queues, so that it never stalls other queues. */
+const aheadMemoryShare = 0.75
+const pauseMsMin = 20
+const pauseMsMax = 1_000
+const never = Number.POSITIVE_INFINITY
+
+export class QueueTakes {
+  readonly priorities: PriorityScan
+  readonly #host: QueueTakesHost
+  readonly #queue: TakenQueue
+  readonly #core: SharePartitionQueue
+  readonly #reader: QueueReader
+  /**
+   * Callbacks of WatchQueues long polls, which lock no records. They are notified in turn, because otherwise the nearest
+   * node would get every record.
+   */
+  readonly watchers = new Set<() => void>()
+  /**
+   * Waiting share consumers. Only the first is notified when records are available; once it has locked its records, the
+   * next one is.
+   */
+  readonly consumers = new Set<() => void>()
+  /** Serializes reading and locking, so that two consumers never read the same records. */
+  #line: Promise<unknown> | null = null
+  #inLine = 0
+  /** The wait after a failed read or a refusal by the rate limit, or null. */
+  #pause: {
+    untilMs: number
+    readonly lengthMs: number
+    readonly waitMs?: number
+    readonly error: KafkaErrorName
+  } | null = null
+  /** When the turn of the watch that was notified last ends, unless records are locked before. */
+  #turnEndMs = never
+
+  constructor(host: QueueTakesHost, queue: TakenQueue) {
+    this.#host = host
+    this.#queue = queue
+    this.#core = queue.core
+    this.#reader = queue.reader
+    this.priorities = new PriorityScan(queue, end => this.canReadAhead(end), host.clock, host.fail)
+  }
+
+  get pauseEndMs(): number {
+    return this.#isPaused ? (this.#pause?.untilMs ?? never) : never
+  }
+
+  /** Whether the queue may have deliverable records, so that a call of `lock` is worthwhile. */
+  get hasRecords(): boolean {
+    if (this.#queue.isRetired || this.#isPaused) return false
+    return (this.#core.nextRead() ?? never) < this.#reader.end
+  }
+
+  /** The error of the last failed partition read while its backoff lasts, otherwise NONE. */
+  get readError(): KafkaErrorName {
+    return this.#isPaused ? (this.#pause?.error ?? 'NONE') : 'NONE'
+  }
+
+  /** Whether a consumer is asking for records, or waiting for some. */
+  get isAsked(): boolean {
+    return this.#inLine + this.watchers.size + this.consumers.size > 0
+  }
+
+  /** Whether a call of `lock` would overtake no consumer, and would probably wait for no read, permit or write. */
+  get hasRecordAtHand(): boolean {
+    if (this.isAsked || this.#queue.config.rate !== null || this.#host.crashGuard !== null || !this.hasRecords)
+      return false
+    if (this.#core.hasPriorities && (this.#core.scanFrom() ?? never) < this.#reader.end) return false
+    return this.#reader.isCached(this.#core.nextRead() ?? never)
+  }
+
+  /** Whether the queue has records below `end` to read, and the memory for them. */
+  canReadAhead(end: number): boolean {
+    const { bytes, bytesMax } = this.#host.memory
+    const from = this.#queue.isRetired ? never : (this.#core.scanFrom() ?? never)
+    return from < end && (bytes <= bytesMax * aheadMemoryShare || this.#core.stateOf(from) !== 'unread')
+  }
+
+  /** Locks records for a member. Returns null if none are available now, or if a read failed (see `readError`). */
+  lock(member: string, wanted: TakeLimits): Promise<Locked | null> {
+    this.#turnEndMs = never
+    return this.#inTurn(() => this.#lock(member, wanted))
+  }
+
+  /**
+   * Reads ahead for a short time to find out which records are ready, if that depends on their delay headers or keys.
+   */
+  async readAhead(): Promise<void> {
+    const untilMs = this.#host.clock.monotonicMs() + searchMsMax / 4
+    const isBehind = () => this.#core.opensBatches && (this.#core.scanFrom() ?? never) < this.#reader.end
+    const isEnough = () => this.#core.summary(0).ready >= readAheadRecords
+    while (!this.#queue.isRetired && isBehind() && !isEnough() && this.#host.clock.monotonicMs() < untilMs) {
+      if ((await this.#inTurn(() => this.#reader.scan(readAheadRecords))) !== null) return
+    }
+  }
+
+  /** Reads for a short time until the frontier has passed `offset`. Returns whether it has. */
+  async reach(offset: number): Promise<boolean> {
+    const { clock } = this.#host
+    const untilMs = clock.monotonicMs() + searchMsMax
+    while (this.#core.stateOf(offset) === 'unread') {
+      if (this.#queue.isRetired || clock.monotonicMs() >= untilMs) return false
+      const miss = await this.#inTurn(() => this.#reader.scanTowards(offset))
+      if (this.#core.stateOf(offset) === 'unread') await sleep(clock, miss === null ? 0 : pauseMsMin)
+    }
+    return true
+  }
+
+  /** The whole length of the rate limit's pause, 0 in a pause after a failure, and Infinity outside a pause. */
+  get ratePauseMs(): number {
+    return this.#isPaused ? (this.#pause?.waitMs ?? 0) : never
+  }
+
+  /** Lets the next request ask the rate limit again. */
+  endPause(): void {
+    this.#pause = null
+  }
+
+  wake(): void {
+    if (this.watchers.size + this.consumers.size === 0 || this.#inLine > 0 || !this.hasRecords) return
+    this.consumers.values().next().value?.()
+    if (this.watchers.size === 0) return
+    const nowMs = this.#host.clock.monotonicMs()
+    if (this.#turnEndMs === never) {
+      this.#turnEndMs = nowMs + turnMs
+      this.watchers.values().next().value?.()
+    } else if (this.#turnEndMs <= nowMs) {
+      this.#turnEndMs = never
+      for (const watcher of this.watchers) watcher()
+    }
+    if (this.watchers.size === 0) return
+    this.#queue.tickAtMs = Math.min(this.#queue.tickAtMs, this.#turnEndMs)
+    this.#host.tickBy(this.#queue.tickAtMs)
+  }
+
+  async #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    this.#inLine++
+    try {
+      const result = this.#line?.then(work, work) ?? work()
+      this.#line = result
+      return await result
+    } finally {
+      if (--this.#inLine === 0) this.#line = null
+      this.#queue.settle()
+    }
+  }
+
+  async #lock(member: string, wanted: TakeLimits): Promise<Locked | null> {
+    const { clock } = this.#host
+    const untilMs = clock.monotonicMs() + searchMsMax
+    for (this.#queue.use(); this.hasRecords && clock.monotonicMs() < untilMs; this.#queue.refresh()) {
+      if (this.#core.hasPriorities && !(await this.priorities.catchUp(untilMs))) return null
+      const scanMiss = await this.#reader.scan(wanted.recordsMax)
+      const hadReady = this.#core.firstReady() !== null
+      const pieces = await this.#reader.pieces(wanted)
+      if (this.#queue.isRetired) return null
+      if (typeof pieces !== 'string' && pieces.length > 0) {
+        const wholeBatches = wanted.as === 'batches'
+        const asked = {
+          member,
+          countMax: wanted.recordsMax,
+          batches: pieces,
+          wholeBatches,
+          rulesOf: this.#rulesIn(pieces),
+        }
+        const guarded = this.#guarded(asked)
+        const take = guarded === null || this.#queue.config.rate === null ? guarded : await this.#withPermit(guarded)
+        if (this.#queue.isRetired) return null
+        if (take === null) continue
+        const taken = this.#core.take(take)
+        this.#pause = null
+        if (taken !== null)
+          return !take.countsAhead || (await this.#storeCounts(take, taken)) ? { taken, pieces } : null
+      }
+      const miss = typeof pieces === 'string' ? pieces : scanMiss
+      // Wait for a pending object store read only for gateway callers, which would mistake an empty result for an empty
+      // queue. Kafka's share consumers simply fetch again.
+      const mustWait = miss === 'late' && wanted.as === 'records'
+      if (mustWait && clock.monotonicMs() + 2 * lateAgainMs < untilMs) await sleep(clock, lateAgainMs)
+      else if (miss !== null) this.#pauseAfter(mustWait ? 'KAFKA_STORAGE_ERROR' : miss)
+      // The first ready record is larger than the space left in the response.
+      else if (hadReady && !wanted.minOne) return null
+    }
+    return null
+  }
+
+  #rulesIn(pieces: readonly Piece[]): Take['rulesOf'] {
+    if (!this.#reader.hasDelays || !pieces.some(({ batch }) => batch.mayHaveRules)) return undefined
+    // A dead letter has its job's headers, which do not limit the retries of letters.
+    if (this.#queue.groupId.startsWith(retryGroupPrefix) || !this.#host.storage.features.isSupported(jobOptions))
+      return undefined
+    return (offset, piece) => retryRulesOf((piece as Piece).batch.peek(offset))
+  }
+
+  /** Returns null if the crash guard has paused the queue, or has given up on the take's first record. */
+  #guarded(take: Take): Take | null {
+    const { crashGuard, clock } = this.#host
+    const verdict =
+      crashGuard === null || this.#queue.groupId.startsWith(retryGroupPrefix)
+        ? 'plain'
+        : crashGuard.check(this.#queue, take)
+    if (verdict === 'wait') this.#pause = { untilMs: clock.monotonicMs() + pauseMsMin, lengthMs: 0, error: 'NONE' }
+    return verdict === 'plain' ? take : verdict === 'count' ? { ...take, countsAhead: true } : null
+  }
+
+  /** Waits until the take's delivery counts are durable, and restarts its locks. Undoes the take if that fails. */
+  async #storeCounts(take: Take, taken: Taken): Promise<boolean> {
+    this.#host.crashGuard?.counted(this.#queue, take, taken)
+    const renewals = taken.acquired.map(({ from, to }) => ({ from, to, type: 'renew' as const }))
+    const isStored = (await this.#queue.writes.durable()) === 'NONE' && !this.#queue.isRetired
+    if (isStored && renewals.every(one => this.#core.acknowledge(taken, [one]).outcome === 'ok')) return true
+    this.#core.undoTake(taken)
+    return false
+  }
+
+  /** Returns null, and pauses the queue, if the rate limit allows no delivery now. */
+  async #withPermit(take: Take): Promise<Take | null> {
+    const { count: wanted } = this.#core.choose(take)
+    if (wanted === 0) return { ...take, permitted: 0 }
+    const permit = await this.#host.permit(this.#queue, wanted)
+    if (permit === null) this.#pauseAfter('late')
+    else if (permit.count > 0) return { ...take, permitted: permit.count }
+    else
+      this.#pause = {
+        untilMs: this.#host.clock.monotonicMs() + permit.waitMs,
+        lengthMs: 0,
+        waitMs: permit.waitMs,
+        error: 'NONE',
+      }
+    return null
+  }
+
+  #pauseAfter(miss: ReadMiss): void {
+    // Retention has deleted the records, so no backoff is needed; the next step counts them as expired.
+    if (miss === 'OFFSET_OUT_OF_RANGE' && (this.#core.nextRead() ?? never) < this.#queue.partition.logStartOffset)
+      return
+    const lengthMs = Math.max(nextBackoffMs(this.#pause?.lengthMs ?? 0, pauseMsMax), pauseMsMin)
+    const isError = miss !== 'late' && miss !== 'empty' && miss !== 'OFFSET_NOT_AVAILABLE'
+    const error = miss === 'OFFSET_OUT_OF_RANGE' ? 'KAFKA_STORAGE_ERROR' : isError ? miss : 'NONE'
+    this.#pause = { untilMs: this.#host.clock.monotonicMs() + lengthMs, lengthMs, error }
+  }
+
+  get #isPaused(): boolean {
+    return this.#pause !== null && this.#host.clock.monotonicMs() < this.#pause.untilMs
+  }
+}

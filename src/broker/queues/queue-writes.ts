@@ -1,0 +1,203 @@
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
+import type { QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
+import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { Clock } from '../../io/clock.ts'
+import {
+  encodeChange,
+  encodeHandover,
+  encodeJobError,
+  encodePermits,
+  encodeRetried,
+  encodeRevived,
+  encodeSkipped,
+} from '../../queues/encoding.ts'
+import type { SharePartitionQueue } from '../../queues/queue.ts'
+import type { RetriedRecords } from '../../queues/retried.ts'
+import type { Granted, Handover } from '../../queues/types.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { JobErrors } from './job-errors.ts'
+import { jobControls } from './messages.ts'
+import type { ExpiredJobs } from './retention.ts'
+import type { ChangeSource, QueueStateBatcher } from './rounds.ts'
+
+export interface QueueWritesHost {
+  readonly storage: Storage
+  readonly clock: Clock
+  readonly rounds: QueueStateBatcher
+  readonly expired: ExpiredJobs
+}
+
+export interface WrittenQueue {
+  readonly groupId: string
+  readonly partition: PartitionStore
+  readonly ownerEpoch: number
+  readonly core: SharePartitionQueue
+  readonly errors: JobErrors
+  readonly retried: RetriedRecords
+  readonly isRetired: boolean
+  readonly observer: { written(): void } | null
+  settle(): void
+  retire(): void
+}
+
+interface Durability {
+  readonly version: number
+  readonly untilMs: number
+  readonly done: PromiseWithResolvers<KafkaErrorName>
+}
+
+/**
+ * Time limit for an acknowledgement to become durable. After it the acknowledgement fails with REQUEST_TIMED_OUT, but
+ * may still become durable.
+ */
+export const durableMsMax = 20_000
+const never = Number.POSITIVE_INFINITY
+
+export class QueueWrites implements ChangeSource {
+  readonly #host: QueueWritesHost
+  readonly #queue: WrittenQueue
+  readonly #core: SharePartitionQueue
+  /** Callers that wait for a version of the queue's state to become durable, in version order. */
+  #waiting: Durability[] = []
+  #isHandingOver = false
+  /** The version that is not written yet because all who wait for it have agreed to that. */
+  #heldVersion = never
+  /** The total of expired records in the last change. */
+  #expired: number
+  readonly #skippedBefore: number
+  #skippedWritten = 0
+  #unwrittenPermits: Buffer | null = null
+  #isRefused = false
+
+  constructor(host: QueueWritesHost, queue: WrittenQueue, before: { expired: number; skipped: number }) {
+    this.#host = host
+    this.#queue = queue
+    this.#core = queue.core
+    this.#expired = before.expired
+    this.#skippedBefore = before.skipped
+  }
+
+  get isIdle(): boolean {
+    return this.#waiting.length === 0 && this.#core.durableVersion >= this.#core.version
+  }
+
+  start(): void {
+    const isHeld = this.#heldVersion === this.#core.durableVersion + 1
+    if (this.#core.hasChange && !isHeld && !this.#isRefused) this.#host.rounds.add(this.#queue.groupId, this)
+  }
+
+  async storePermits(permits: readonly Granted[]): Promise<boolean> {
+    this.#unwrittenPermits = encodePermits(permits)
+    this.#core.touch()
+    return (await this.durable()) === 'NONE'
+  }
+
+  get completed(): number {
+    return Math.max(this.#core.completed(this.#skippedBefore), 0)
+  }
+
+  /** Lets the changes since `version` wait a moment for further ones, if those can be expected. */
+  hold(version: number, expectsMore: boolean): void {
+    // A version that has other changes already may have a caller who is in a hurry.
+    if (version === this.#core.version && version !== this.#heldVersion) return
+    const isUseful = expectsMore && !this.#isHandingOver
+    this.#heldVersion = isUseful ? this.#core.version : never
+    if (isUseful) this.#host.rounds.hold(this.#queue.groupId, this)
+  }
+
+  endHold(): void {
+    this.#heldVersion = never
+    this.#queue.settle()
+  }
+
+  /**
+   * Resolves when all changes so far are durable, or with NOT_LEADER_OR_FOLLOWER if the queue has another owner. Changes
+   * that are held are written now, unless the caller may wait.
+   */
+  durable(mayWait = false): Promise<KafkaErrorName> {
+    const { version, durableVersion } = this.#core
+    if (!mayWait) this.#heldVersion = never
+    this.#queue.settle()
+    if (durableVersion >= version) return Promise.resolve('NONE')
+    if (this.#isRefused) return Promise.resolve('NOT_LEADER_OR_FOLLOWER')
+    const last = this.#waiting.at(-1)
+    if (last?.version === version) return last.done.promise
+    const done = Promise.withResolvers<KafkaErrorName>()
+    this.#waiting.push({ version, done, untilMs: this.#host.clock.monotonicMs() + durableMsMax })
+    return done.promise
+  }
+
+  /** Stores the locks and errors for the next owner, now and with every later change. */
+  handOver(): void {
+    this.#isHandingOver = !this.#isRefused && this.#host.storage.features.isSupported(jobControls)
+    this.#core.uncountLocks()
+    if (this.#handover() !== null) this.#core.touch()
+    this.endHold()
+  }
+
+  #handover(): Handover | null {
+    if (!this.#isHandingOver) return null
+    const locks = this.#core.passedLocks(this.#queue.ownerEpoch)
+    const errors = this.#queue.errors.passed(offset => this.#core.isUnfinished(offset))
+    return locks.length + errors.length === 0 ? null : { atMs: Math.ceil(this.#host.clock.nowMs()), locks, errors }
+  }
+
+  nextWrite(): QueueWrite | null {
+    const change = this.#isRefused ? null : this.#core.nextChange()
+    if (change === null) return null
+    const { topicId, index: partition } = this.#queue.partition
+    this.#noteExpired(change.totals.expired)
+    const [handover, lastError, revived] = [
+      this.#handover(),
+      this.#queue.errors.unwritten(),
+      this.#core.revived.unwritten(),
+    ]
+    const retried = this.#queue.retried.after(change)
+    const { skipped } = this.#core
+    const notes = {
+      handover: handover && encodeHandover(handover),
+      lastError: lastError && encodeJobError(lastError),
+      revived: revived && encodeRevived(revived),
+      retried: retried && encodeRetried(retried),
+      skipped: skipped === this.#skippedWritten ? null : encodeSkipped(this.#skippedBefore + skipped),
+      permits: this.#unwrittenPermits,
+    }
+    this.#skippedWritten = skipped
+    this.#unwrittenPermits = null
+    return { topicId, partition, ownerEpoch: this.#queue.ownerEpoch, change: encodeChange(change), ...notes }
+  }
+
+  #noteExpired(total: number): void {
+    const { storage, expired, clock } = this.#host
+    const topic = total > this.#expired ? storage.topicById(this.#queue.partition.topicId) : undefined
+    if (topic !== undefined && !this.#queue.groupId.startsWith(retryGroupPrefix))
+      expired.note(this.#queue.groupId, topic.name, clock.monotonicMs())
+    this.#expired = total
+  }
+
+  written(): void {
+    this.#core.written()
+    this.#queue.observer?.written()
+    const { durableVersion } = this.#core
+    this.#respond('NONE', ({ version }) => version <= durableVersion)
+    this.#queue.settle()
+  }
+
+  delayed(): boolean {
+    const nowMs = this.#host.clock.monotonicMs()
+    this.#respond('REQUEST_TIMED_OUT', ({ untilMs }) => untilMs <= nowMs)
+    return !this.#isRefused && (!this.#queue.isRetired || this.#waiting.length > 0)
+  }
+
+  /** Retires the queue and stops its writes, because the coordinator has fenced it. */
+  refused(): void {
+    this.#isRefused = true
+    this.#queue.retire()
+    this.#respond('NOT_LEADER_OR_FOLLOWER', () => true)
+  }
+
+  #respond(error: KafkaErrorName, isOver: (waiting: Durability) => boolean): void {
+    const count = this.#waiting.findIndex(one => !isOver(one))
+    for (const { done } of this.#waiting.splice(0, count < 0 ? this.#waiting.length : count)) done.resolve(error)
+  }
+}

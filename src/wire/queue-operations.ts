@@ -1,0 +1,359 @@
+/**
+ * The operations on a queue, each declared once. A declaration gives the HTTP route, the check of its body, its part of
+ * the OpenAPI file, and the types of the client and of the queue service. A body has the type that it has after its check.
+ */
+import {
+  array,
+  boolean,
+  either,
+  integer,
+  map,
+  named,
+  nullable,
+  number,
+  object,
+  oneOf,
+  type Schema,
+  string,
+  type TypeOf,
+  tuple,
+} from '../base/json-schema.ts'
+import type { JsonBytes } from './json-bytes.ts'
+
+/** What an add does if the group has an unfinished job with the same id. */
+export const idRules = ['skip', 'replace'] as const
+/** Requests between nodes encode a member of the next three lists as its index. */
+export const receiptActions = ['accept', 'release', 'reject', 'renew', 'giveBack'] as const
+export const listedStates = ['locked', 'delayed', 'ready', 'blocked'] as const
+/** A `finished` job has no stored end: it was cancelled, its last lock ran out, or its end could not be written. */
+export const foundStates = ['ready', 'delayed', 'blocked', 'locked', 'completed', 'dead', 'finished'] as const
+
+/** A field for which null means the same as leaving it out. */
+const omissible = <T>(schema: Schema<T>) => nullable(schema) as Schema<T | undefined>
+const whole = (minimum: number, description?: string): Schema<number> => ({ ...integer(description), minimum })
+const list = <T>(items: Schema<T>): Schema<readonly T[]> => ({ ...array(items), minItems: 1, maxItems: 10_000 })
+
+export const queueCounts = {
+  ready: integer(),
+  locked: integer(),
+  delayed: integer(),
+  blocked: integer(),
+  dead: integer(),
+  expired: integer(),
+  completed: nullable(integer()),
+  oldestAgeMs: nullable(number()),
+  deadLettersWaiting: integer(),
+  deadLetterProblem: nullable(string()),
+  isPaused: boolean(),
+  holdsLog: boolean('Whether an unfinished job keeps records that are older than retention.ms.'),
+}
+
+export const lastError = nullable(
+  named(
+    'LastError',
+    object({ text: string(), partition: integer(), offset: integer(), atMs: integer() }),
+    'The newest error that a worker has reported. Null without Read on the topic.',
+  ),
+)
+
+export const bytes: Schema<JsonBytes> = named(
+  'Bytes',
+  either(nullable(string()), object({ base64: string() })),
+  'A string for valid UTF-8, base64 for other bytes, or null.',
+)
+
+const header = tuple(string(), bytes)
+export const givenBytes = bytes as Schema as Schema<Buffer | null>
+export const givenHeaders = nullable(either(map(bytes), array(header))) as Schema as Schema<
+  readonly (readonly [string, Buffer | null])[]
+>
+/** A client may have cut it within a character, which must not fail the acknowledgement. */
+export const givenError = omissible(string('Why the job failed. It is cut to 2,048 bytes.'))
+
+const optionalCount = omissible(whole(0))
+const content = { key: bytes, value: bytes, headers: array(header) }
+const place = object({ partition: whole(0), offset: whole(0) })
+const jobName = {
+  partition: optionalCount,
+  offset: optionalCount,
+  id: omissible(string('Instead of `partition` and `offset`.')),
+}
+const address = object({ topic: string() }, jobName)
+const unchanged = ['locked', 'finished', 'unknown'] as const
+const stored = array(
+  nullable(boolean()),
+  'If a record has an id: false for each that another job with its id kept out, and null if that is unknown.',
+)
+
+export type FoundJob = TypeOf<typeof foundJob>
+const foundJob = named(
+  'FoundJob',
+  object({
+    partition: integer(),
+    offset: integer(),
+    timestampMs: integer(),
+    state: oneOf(foundStates),
+    deliveries: integer(),
+    untilMs: nullable(integer('The due time, or the end of the lock.')),
+    error: nullable(string('The last error. For a completed job, why its result was not kept.')),
+    progress: nullable(string()),
+    result: nullable(string()),
+    record: nullable(object(content)),
+  }),
+)
+const results = array(
+  object(
+    { code: string('`OK`, or an error code.') },
+    {
+      lockMs: integer(),
+      message: string(),
+      hint: string(),
+      notStored: string('Why the result or the progress was not kept.'),
+    },
+  ),
+  'One for each acknowledgement.',
+)
+const needsRead = 'Needs Read on the group and on the topic.'
+const seeQueues = 'docs/queue-reference.md lists the ACLs that it needs.'
+
+const once = object({
+  client: string(),
+  sequence: whole(0),
+  sinceMs: whole(0),
+  partitions: whole(0),
+  isRetry: boolean(),
+})
+const basis = object({ nowMs: integer(), partitions: integer() }, { hasTestClock: boolean() })
+
+/** What every job goes through. `records` is a route of the topic. */
+export const deliveryOperations = {
+  records: {
+    id: 'produce',
+    action: 'produce',
+    isRoutine: true,
+    quota: 'producer_byte_rate',
+    summary: 'Produce records',
+    description: 'Needs Write on the topic. Responds when all records are durable.',
+    body: object(
+      {
+        records: list(
+          object(
+            { value: givenBytes },
+            {
+              key: givenBytes,
+              headers: givenHeaders,
+              partition: optionalCount,
+              timestampMs: optionalCount,
+              delayMs: optionalCount,
+              atMs: omissible(whole(0, 'Replaces `delayMs` if a test has moved the clock of an embedded broker.')),
+              id: omissible(string('The record is not stored if the topic has one with this id within its window.')),
+              priority: omissible(whole(-10, 'From -10 to 10. Higher ones are delivered first. Default: 0.')),
+              attempts: omissible(whole(1, "From 1 to 1,000, in place of the queue's setting.")),
+              backoffMs: omissible(whole(0, "At most a day, in place of the queue's setting.")),
+              ifUnfinished: omissible(oneOf(idRules)),
+              index: omissible(whole(0, 'In a retry with `once`: the position of the record in the first attempt.')),
+            },
+          ),
+        ),
+      },
+      { once: omissible(once), group: omissible(string('The queue in which `ifUnfinished` looks for the id.')) },
+    ),
+    response: object({ records: array(place) }, { stored, basis }),
+    refusalFields: {
+      records: array(nullable(place), 'Null for each record that is not known to be written.'),
+      stored,
+      basis,
+    },
+  },
+  take: {
+    id: 'take',
+    quota: 'consumer_byte_rate',
+    summary: 'Take and lock records of a queue',
+    description: needsRead,
+    body: object(
+      { topic: string() },
+      { max: omissible(whole(1)), waitMs: omissible(whole(0, 'At most 30 seconds are waited.')) },
+    ),
+    response: object(
+      {
+        records: array(
+          object(
+            {
+              receipt: string(),
+              partition: integer(),
+              offset: integer(),
+              deliveryCount: integer(),
+              lockMs: integer(),
+              timestampMs: integer(),
+              ...content,
+            },
+            {
+              attempts: integer('The `deliveryCount` of the last attempt.'),
+              isSuspect: boolean('The record may be what crashes its workers. Process it alone.'),
+            },
+          ),
+        ),
+      },
+      { keepsResults: boolean('Whether the topic keeps the results of jobs with ids.') },
+    ),
+  },
+  acknowledge: {
+    id: 'acknowledge',
+    summary: 'Accept, release, reject, renew or give back taken records',
+    description: needsRead,
+    body: object(
+      {
+        topic: string(),
+        acknowledgements: list(
+          object(
+            { receipt: string(), type: oneOf(receiptActions) },
+            {
+              delayMs: optionalCount,
+              error: givenError,
+              result: omissible(string('With accept. At most 16,384 bytes.')),
+              progress: omissible(string('With renew. At most 1,024 bytes.')),
+            },
+          ),
+        ),
+      },
+      {
+        mayWait: boolean('Lets the broker wait up to 10 ms for further acknowledgements, to store them with one sync.'),
+      },
+    ),
+    response: object({ results }),
+    refusalFields: { results },
+  },
+} as const
+
+/** Each is a route of the group, and the method of the queue service with its name. `action` names it in the log. */
+export const controls = {
+  setup: {
+    id: 'setUpQueue',
+    action: 'set up queue',
+    summary: "Create a queue's topics, and store its settings",
+    description: seeQueues,
+    body: object(
+      { topic: string() },
+      {
+        partitions: optionalCount,
+        attempts: optionalCount,
+        backoffMs: optionalCount,
+        backoffMsMax: optionalCount,
+        lockMs: optionalCount,
+        order: omissible(string()),
+        isolation: omissible(string()),
+        deadLetters: omissible(string('The name of the dead-letter topic.')),
+        idWindowMs: optionalCount,
+        keepResultsMs: omissible(integer('How long the results of jobs with ids are kept. 0 keeps none.')),
+        rateMax: omissible(integer('The most deliveries within `ratePerMs`. 0 removes the limit.')),
+        ratePerMs: optionalCount,
+        retentionMs: omissible(integer("The topic's retention.ms. -1 for no limit.")),
+        keepUnfinished: omissible(boolean("Whether retention by time waits for this queue's unfinished jobs.")),
+      },
+    ),
+    response: object({}),
+  },
+  info: {
+    id: 'countQueue',
+    summary: "Count a queue's records",
+    description: seeQueues,
+    body: object({ topic: string() }),
+    response: object({ ...queueCounts, hasBegun: boolean('False until a worker has asked for a record.'), lastError }),
+  },
+  retry: {
+    id: 'retryDeadLetters',
+    action: 'retry dead letters',
+    summary: "Put a queue's dead letters back, or that of one job",
+    description: seeQueues,
+    // A null `job` or `letter` alone is refused: a client's mistake must not retry every job.
+    body: object({}, { job: address, letter: omissible(place) }),
+    response: object({ retried: integer(), skipped: integer() }),
+  },
+  cancel: {
+    id: 'cancelJob',
+    action: 'cancel job',
+    isRoutine: true,
+    summary: 'Cancel a job that no worker has locked',
+    description: needsRead,
+    body: address,
+    response: object({ outcome: oneOf(['cancelled', ...unchanged]) }),
+  },
+  jobs: {
+    id: 'readJobs',
+    quota: 'consumer_byte_rate',
+    summary: 'The jobs of a queue in one state, with their whole records',
+    description:
+      'Needs Describe on the group, and Read on the topic or, for dead jobs, on the dead-letter topic. A page may be short and still have a `next`.',
+    body: object(
+      { topic: string(), state: oneOf([...listedStates, 'dead']) },
+      {
+        limit: omissible(whole(1, 'At most 1,000. Default: 100.')),
+        after: omissible(string('The `next` of the previous page.')),
+      },
+    ),
+    response: object({
+      jobs: array(
+        object({
+          partition: integer(),
+          offset: integer(),
+          deliveries: integer(),
+          untilMs: integer('The end of the lock, the due time, or 0.'),
+          timestampMs: nullable(integer()),
+          error: nullable(string()),
+          ...content,
+        }),
+      ),
+      next: nullable(string()),
+    }),
+  },
+  clear: {
+    id: 'clearQueue',
+    action: 'clear queue',
+    summary: 'Cancel all jobs that no worker has locked',
+    description: needsRead,
+    body: object({ topic: string() }, { keepDelayed: boolean() }),
+    response: object({ cancelled: integer() }),
+  },
+  job: {
+    id: 'findJob',
+    quota: 'consumer_byte_rate',
+    waits: true,
+    summary: 'Find a job by its id, or wait for its end',
+    description: 'Needs Describe on the group and Read on the topic.',
+    body: object(
+      { topic: string(), id: string() },
+      { waitMs: omissible(whole(0, 'How long to wait while the job is unfinished. At most 10 seconds are waited.')) },
+    ),
+    response: object({ job: nullable(foundJob) }),
+  },
+  promote: {
+    id: 'promoteJob',
+    action: 'promote job',
+    isRoutine: true,
+    summary: "End a waiting job's delay or backoff",
+    description: needsRead,
+    body: address,
+    response: object({ outcome: oneOf(['promoted', ...unchanged]) }),
+  },
+  pause: {
+    id: 'pauseQueue',
+    action: 'pause queue',
+    summary: "Stop a queue's deliveries",
+    description: 'Needs AlterConfigs on the group.',
+    body: object({}),
+    response: object({}),
+  },
+  resume: {
+    id: 'resumeQueue',
+    action: 'resume queue',
+    summary: "Resume a queue's deliveries",
+    description: 'Needs AlterConfigs on the group.',
+    body: object({}),
+    response: object({}),
+  },
+} as const
+
+type Operations = typeof deliveryOperations & typeof controls
+export type Control = keyof typeof controls
+export type BodyOf<Name extends keyof Operations> = TypeOf<Operations[Name]['body']>
+export type ResultOf<Name extends keyof Operations> = TypeOf<Operations[Name]['response']>
