@@ -11,8 +11,17 @@ export type { Codec } from './client/codec.ts'
 export type { IdleOptions } from './client/idle.ts'
 export type { Job, RawRecord, ReleaseOptions } from './client/job.ts'
 export type { ResultOptions } from './client/job-lookups.ts'
-export type { JobPage, JobStatus, JobSummary, JobsOptions } from './client/job-status.ts'
-export type { AddOptions, JobContent, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
+export type {
+  EndedJob,
+  HistoryOptions,
+  HistoryPage,
+  JobPage,
+  JobStatus,
+  JobSummary,
+  JobsOptions,
+} from './client/job-status.ts'
+export type { Handler } from './client/named-jobs.ts'
+export type { AddOptions, JobContent, NamedQueue, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
 export type {
   Added,
   AddedJob,
@@ -27,7 +36,7 @@ export type {
   Scheduled,
   Timing,
 } from './client/transport.ts'
-export type { ErrorListener, Handler, Worker, WorkOptions } from './client/worker.ts'
+export type { ErrorListener, Worker, WorkOptions } from './client/worker.ts'
 export type { Appended } from './embed/append.ts'
 export {
   type EmbeddedBroker,

@@ -12,8 +12,17 @@ export type { ConnectOptions } from './client/http-client.ts'
 export type { IdleOptions } from './client/idle.ts'
 export type { Job, RawRecord, ReleaseOptions } from './client/job.ts'
 export type { ResultOptions } from './client/job-lookups.ts'
-export type { JobPage, JobStatus, JobSummary, JobsOptions } from './client/job-status.ts'
-export type { AddOptions, JobContent, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
+export type {
+  EndedJob,
+  HistoryOptions,
+  HistoryPage,
+  JobPage,
+  JobStatus,
+  JobSummary,
+  JobsOptions,
+} from './client/job-status.ts'
+export type { Handler } from './client/named-jobs.ts'
+export type { AddOptions, JobContent, NamedQueue, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
 export type {
   Added,
   AddedJob,
@@ -28,4 +37,4 @@ export type {
   Scheduled,
   Timing,
 } from './client/transport.ts'
-export type { ErrorListener, Handler, Worker, WorkOptions } from './client/worker.ts'
+export type { ErrorListener, Worker, WorkOptions } from './client/worker.ts'

@@ -1,5 +1,6 @@
 /** Validates the arguments that a program passes to a queue. A misspelt option is an error, not a silent default. */
 import { TidelogError } from '../base/errors.ts'
+import { nameBytesMax } from '../wire/queue-frames.ts'
 import type { Added, JobOptions } from './transport.ts'
 
 export const usageError = (message: string): TidelogError => new TidelogError('USAGE', message)
@@ -40,9 +41,12 @@ export function placeIn(topic: string, job: unknown): Added {
 
 const idBytesMax = 256
 
-export function jobId(id: unknown): string {
-  if (typeof id === 'string' && id !== '' && id.isWellFormed() && Buffer.byteLength(id) <= idBytesMax) return id
-  throw usageError(`The id of a job must be a string of 1 to ${idBytesMax} bytes.`)
+export const jobId = (id: unknown): string => shortText('id', id, idBytesMax)
+export const jobName = (name: unknown): string => shortText('name', name, nameBytesMax)
+
+function shortText(what: string, text: unknown, bytesMax: number): string {
+  if (typeof text === 'string' && text !== '' && text.isWellFormed() && Buffer.byteLength(text) <= bytesMax) return text
+  throw usageError(`The ${what} of a job must be a string of 1 to ${bytesMax} bytes.`)
 }
 
 export function flag(name: string, value: unknown = false): boolean {

@@ -2,6 +2,7 @@
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { bodyBytesMax, type JsonBytes } from '../wire/json-bytes.ts'
+import type { ResultOf } from '../wire/queue-operations.ts'
 import { type HttpClient, type Problem, RequestTooLarge } from './http-client.ts'
 import type { JsonRequest, JsonResponse } from './json-request.ts'
 import {
@@ -18,15 +19,12 @@ import {
   type Once,
   type OutgoingRecord,
   type QueueName,
-  type ReadContent,
   type Schedule,
   type Scheduled,
   type ScheduledRecord,
   type SentTiming,
   type Transport,
 } from './transport.ts'
-
-type InJson<T> = Omit<T, keyof ReadContent> & ReadContent<JsonBytes>
 
 /**
  * Maps the HTTP API's error codes to the client's. Other codes become `REFUSED`, or `OVERLOADED` if the status is above
@@ -79,7 +77,7 @@ export class HttpTransport implements Transport {
 
   async add(queue: QueueName, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
     const isNamed = nodeClock.monotonicMs() >= this.#unnamedUntilMs
-    const group = records.some(record => record.ifUnfinished !== undefined) ? queue.group : undefined
+    const group = records.some(({ ifUnfinished = 'add' }) => ifUnfinished !== 'add') ? queue.group : undefined
     const sent = {
       records: records.map(record => recordToJson(record, isNamed, this.#hasTestClock)),
       once: isNamed ? once : undefined,
@@ -114,8 +112,8 @@ export class HttpTransport implements Transport {
   async take({ topic, group }: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<Delivery[]> {
     const timeoutMs = this.#timeoutMs + waitMs
     const response = await this.#post(groupPath(group, 'take'), { topic, max, waitMs }, { timeoutMs, signal })
-    const { records, keepsResults } = bodyOf<{ records: readonly InJson<Delivery>[]; keepsResults?: true }>(response)
-    return records.map(record => contentFromJson(keepsResults ? { ...record, keepsResults } : record))
+    const { records, keepsResults, keepsHistory } = bodyOf<ResultOf<'take'>>(response)
+    return records.map(record => contentFromJson(keepsResults ? { ...record, keepsResults, keepsHistory } : record))
   }
 
   async acknowledge(
@@ -128,7 +126,8 @@ export class HttpTransport implements Transport {
     const body = { topic: queue.topic, acknowledgements, mayWait: mayWait || undefined }
     const timeoutMs = this.#client.canFailOver ? Math.min(failOverMs, this.#timeoutMs) : this.#timeoutMs
     const response = await this.#postList(groupPath(queue.group, 'acknowledge'), body, length, { timeoutMs })
-    if (response === null) {
+    // A node of release 0.5.0 refuses a whole request for one postponement.
+    if (response === null || (length > 1 && isUnknownChoice(response) && acknowledgements.some(isPostponement))) {
       const send = (half: readonly Acknowledgement[]) =>
         this.acknowledge(queue, half, failOverMs).catch(error => half.map(() => error))
       return (await Promise.all(halvesOf(acknowledgements).map(send))).flat()
@@ -236,7 +235,7 @@ function bodyOf<T>(response: JsonResponse): T {
 function errorOf({ status, body }: JsonResponse): TidelogError {
   const { code = `status ${status}`, message = 'The response is not from tidelog.', hint } = body as Partial<Problem>
   const isUnknownRoute = code === 'METHOD_NOT_ALLOWED' || code === 'UNKNOWN_PATH'
-  const isUnknownField = unknownFieldIn({ status, body }) !== null
+  const isUnknownField = unknownFieldIn({ status, body }) !== null || isUnknownChoice({ status, body })
   const advice = isUnknownRoute ? unknownRouteAdvice : isUnknownField ? earlierRelease : hint
   const text = `${message.replace(/\.$/, '')}${advice === undefined ? '' : `; ${advice}`} (${code})`
   return new TidelogError(errorCodes[code] ?? (status > 500 ? 'OVERLOADED' : 'REFUSED'), text)
@@ -246,6 +245,13 @@ function errorOf({ status, body }: JsonResponse): TidelogError {
 function unknownFieldIn({ status, body }: JsonResponse): string | null {
   return status === 400 ? (/ has no field '(\w+)'/.exec((body as Problem).message)?.[1] ?? null) : null
 }
+
+/** The client sends only valid choices, so the node is older. */
+function isUnknownChoice({ status, body }: JsonResponse): boolean {
+  return status === 400 && /(\.type|ifUnfinished) must be /.test((body as Problem).message)
+}
+
+const isPostponement = ({ type }: Acknowledgement) => type === 'postpone'
 
 function contentToJson({ key, value, headers, priority, attempts, backoffMs }: ScheduledRecord) {
   return {

@@ -7,7 +7,8 @@
  */
 import { randomBytes } from 'node:crypto'
 import { nextIteration } from '../platform/real-time.ts'
-import { type QueueDeps, RetryBackoff } from './retries.ts'
+import { type QueueDeps, RetryBackoff, retrying, Turns } from './retries.ts'
+import { noteHook, runningHooks } from './running-hooks.ts'
 import {
   type Added,
   type AddedJob,
@@ -23,8 +24,9 @@ interface Call {
   readonly records: readonly OutgoingRecord[]
   readonly places: AddedJob[]
   readonly sinceMs: number
-  readonly resolve: (places: AddedJob[]) => void
-  readonly reject: (error: unknown) => void
+  readonly outcome: PromiseWithResolvers<AddedJob[]>
+  /** Its replacements that are stored, and still have to cancel the older jobs. */
+  aside: Promise<void>[] | null
   /** The records before this index are written. */
   next: number
   /**
@@ -70,6 +72,8 @@ export class JobBatcher {
   /** The request that may be written in part. */
   #batch: Batch | null = null
   #wasStale = false
+  readonly #aside = new Set<Promise<void>>()
+  readonly #turns = new Turns()
 
   constructor(deps: QueueDeps) {
     this.#deps = deps
@@ -78,20 +82,28 @@ export class JobBatcher {
 
   add(records: readonly OutgoingRecord[]): Promise<AddedJob[]> {
     if (records.length === 0) return Promise.resolve([])
-    return new Promise((resolve, reject) => {
-      const sinceMs = this.#retries.stopwatch.elapsedMs
-      this.#calls.push({ records, places: [], sinceMs, resolve, reject, next: 0, isAlone: false, isDone: false })
-      this.#sending ??= this.#sendAll()
-    })
+    const outcome = Promise.withResolvers<AddedJob[]>()
+    const sinceMs = this.#retries.stopwatch.elapsedMs
+    this.#calls.push({ records, places: [], sinceMs, outcome, aside: null, next: 0, isAlone: false, isDone: false })
+    this.#sending ??= this.#sendAll()
+    // A hook need not await its add.
+    if (runningHooks.size > 0 && !runningHooks.has(this.#sending)) noteHook(this.#sending)
+    return outcome.promise
   }
 
   get isBusy(): boolean {
-    return this.#sending !== null
+    return this.#sending !== null || this.#aside.size > 0
+  }
+
+  /** The calls whose jobs are not all stored. */
+  pending(): Promise<unknown>[] {
+    return this.#calls.filter(call => !call.isDone).map(call => call.outcome.promise)
   }
 
   /** Resolves when every call has succeeded or failed. */
   async drained(): Promise<void> {
     await this.#sending
+    await Promise.allSettled(this.#aside)
   }
 
   async #sendAll(): Promise<void> {
@@ -150,7 +162,7 @@ export class JobBatcher {
     const {
       places,
       stored,
-      error,
+      error: refusal,
       basis,
       isStale = false,
     } = await transport.add(name, records, once).catch((error): AddOutcome => ({ places: [], error }))
@@ -159,6 +171,17 @@ export class JobBatcher {
       const isStored = records[at]?.id === undefined || (stored?.[at] ?? null)
       if (place !== null) written(batch.calls[member] as Call, batch.indexes[member] as number, place, isStored)
     }
+    const isAside =
+      isRetriable(refusal) &&
+      this.#setAside(
+        batch,
+        members.filter((_, at) => places[at] === null && stored?.[at] != null),
+        members.filter((_, at) => places[at] === null && stored?.[at] === true),
+      )
+    const error =
+      isAside && !batch.calls.some((call, at) => call.places[batch.indexes[at] as number] === undefined)
+        ? null
+        : refusal
     if (basis !== undefined)
       this.#basis = { nowMs: basis.nowMs, partitions: basis.partitions, arrivedMs: clock.monotonicMs() }
     // No broker has stored a record under a name that is stale or had no basis.
@@ -181,6 +204,35 @@ export class JobBatcher {
       if (refused.size === 1) fail(call, error)
       else call.isAlone = true
     }
+  }
+
+  /**
+   * A job that is stored but has no place is a replacement that has not cancelled the older job. Its order is settled,
+   * so it is repeated beside the later requests, together with the jobs that it has kept out. Returns whether any was.
+   */
+  #setAside({ once, records, calls, indexes }: Batch, unplaced: readonly number[], stored: readonly number[]): boolean {
+    const { transport, name } = this.#deps
+    const byId = Map.groupBy(unplaced, at => records[at]?.id)
+    for (const replacement of stored) {
+      const members = byId.get(records[replacement]?.id) ?? []
+      const again = members.map(index => ({ ...(records[index] as OutgoingRecord), index }))
+      const attempt = async () => {
+        const { places, error } = await transport.add(name, again, { ...once, isRetry: true })
+        if (error !== null) throw error
+        for (const at of members) Object.assign(calls[at]?.places[indexes[at] as number] as AddedJob, places[0])
+      }
+      const finishing = this.#turns.run(() => retrying(this.#deps, attempt))
+      const forget = () => this.#aside.delete(finishing)
+      this.#aside.add(finishing)
+      finishing.then(forget, forget)
+      for (const at of members) {
+        const call = calls[at] as Call
+        call.aside ??= []
+        call.aside.push(finishing)
+        written(call, indexes[at] as number, { partition: -1, offset: -1 }, at === replacement)
+      }
+    }
+    return stored.length > 0
   }
 
   #timeOut(): void {
@@ -214,14 +266,14 @@ function unwrittenOf({ calls, indexes }: Batch): number[] {
 function written(call: Call, index: number, { partition, offset }: Added, isStored: boolean | null): void {
   call.places[index] = Object.defineProperty({ partition, offset }, 'isStored', { value: isStored }) as AddedJob
   while (call.places[call.next] !== undefined) call.next++
-  if (call.next < call.records.length) return
+  if (call.isDone || call.next < call.records.length) return
   call.isDone = true
-  call.resolve(call.places)
+  call.outcome.resolve(call.aside === null ? call.places : Promise.all(call.aside).then(() => call.places))
 }
 
 function fail(call: Call, error: unknown): void {
   call.isDone = true
-  call.reject(error)
+  call.outcome.reject(error)
 }
 
 function sizeOf({ key, value, headers, id }: OutgoingRecord): number {

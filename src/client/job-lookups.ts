@@ -4,7 +4,7 @@
  */
 import { TidelogError } from '../base/errors.ts'
 import type { FoundJob } from '../wire/queue-operations.ts'
-import { type QueueDeps, RetryBackoff, retrying } from './retries.ts'
+import { type QueueDeps, RetryBackoff, retrying, Turns } from './retries.ts'
 import type { UnfinishedState } from './transport.ts'
 
 export interface ResultOptions {
@@ -17,7 +17,6 @@ export interface ResultOptions {
 export const unfinishedStates: readonly UnfinishedState[] = ['ready', 'delayed', 'blocked', 'locked']
 
 const longPollsMax = 16
-const briefRequestsMax = 16
 const pollMsMax = 10_000
 /** The more calls poll, the less often each does, so that they leave the broker time for the jobs. */
 const pauseMsPerWait = 10
@@ -26,25 +25,18 @@ const pauseMsMax = 5_000
 export class JobLookups {
   readonly #deps: QueueDeps
   readonly #waits = new Set<AbortController>()
-  readonly #queued: (() => void)[] = []
+  readonly #turns = new Turns()
   #longPolls = 0
-  #briefRequests = 0
 
   constructor(deps: QueueDeps) {
     this.#deps = deps
   }
 
   find(id: string, signal?: AbortSignal): Promise<FoundJob | null> {
-    return retrying(this.#deps, async () => {
-      if (++this.#briefRequests > briefRequestsMax) await new Promise<void>(resolve => this.#queued.push(resolve))
-      return this.#request(id, 0, signal).finally(() => {
-        this.#briefRequests--
-        this.#queued.shift()?.()
-      })
-    })
+    return this.#turns.run(() => retrying(this.#deps, () => this.#request(id, 0, signal)))
   }
 
-  async result(id: string, waitMs: number, given: AbortSignal | undefined): Promise<unknown> {
+  async result(id: string, waitMs: number, given: AbortSignal | undefined, earlier: Promise<void>): Promise<unknown> {
     given?.throwIfAborted()
     const wait = new AbortController()
     const signal = given === undefined ? wait.signal : AbortSignal.any([wait.signal, given])
@@ -52,7 +44,7 @@ export class JobLookups {
     const onAbort = () => reject(signal.reason)
     signal.addEventListener('abort', onAbort)
     this.#waits.add(wait)
-    this.#awaitEnd(id, waitMs, signal).then(resolve, reject)
+    earlier.then(() => this.#awaitEnd(id, waitMs, signal)).then(resolve, reject)
     try {
       return resultOf(id, await promise)
     } finally {

@@ -1,11 +1,13 @@
 /** What `get()` and `jobs()` say about a job. */
 
+import { nameHeader } from '../wire/queue-frames.ts'
 import type { FoundJob, ResultOf } from '../wire/queue-operations.ts'
 import type { ValueCodec } from './codec.ts'
 import { type Added, contentFromJson, headersAsText, type JobState, textOf, type UnfinishedState } from './transport.ts'
 
 export interface JobSummary<T> extends Added {
   readonly id: string | null
+  readonly name: string | null
   readonly state: JobState
   /** How often the job has been delivered. */
   readonly attempt: number
@@ -13,7 +15,7 @@ export interface JobSummary<T> extends Added {
   /** When a delayed job is due, or when the lock of a locked one ends. */
   readonly untilMs: number | null
   readonly timestampMs: number | null
-  /** Undefined if the codec cannot decode it. `get()` has no value, key or headers of a job that has ended. */
+  /** Undefined if the codec cannot decode it. A job that has ended has its record only with `keepHistory`. */
   readonly value: T | undefined
   readonly key: string | null
   readonly headers: Readonly<Record<string, string | null>>
@@ -24,6 +26,22 @@ export interface JobStatus<T> extends JobSummary<T> {
   readonly progress: unknown
   /** What the handler of a completed job returned, if that was stored. */
   readonly result: unknown
+  /** For a job in the history: when its last attempt began, or null if its partition has moved during that. */
+  readonly startedAtMs?: number | null
+  readonly endedAtMs?: number
+}
+
+export interface EndedJob<T> extends Required<JobStatus<T>> {
+  readonly state: 'completed' | 'dead'
+}
+
+export interface HistoryOptions extends Omit<JobsOptions, 'state'> {
+  readonly state?: 'completed' | 'dead'
+  readonly name?: string
+}
+
+export interface HistoryPage<T> extends JobPage<T> {
+  readonly jobs: EndedJob<T>[]
 }
 
 export interface JobsOptions {
@@ -47,6 +65,7 @@ export function summaryOf<T>(codec: ValueCodec<T>, state: JobState, job: ListedJ
   const headers = headersAsText(given)
   return {
     id: headers['tidelog-id'] ?? null,
+    name: headers[nameHeader] ?? null,
     partition,
     offset,
     state,
@@ -60,10 +79,12 @@ export function summaryOf<T>(codec: ValueCodec<T>, state: JobState, job: ListedJ
   }
 }
 
-export function statusOf<T>(codec: ValueCodec<T>, id: string, job: FoundJob): JobStatus<T> {
+export function statusOf<T>(codec: ValueCodec<T>, id: string | null, job: FoundJob): JobStatus<T> {
   const content = job.record ?? { key: null, value: null, headers: [] }
   const [progress, result] = [decoded(job.progress, JSON.parse), decoded(job.result, JSON.parse)]
-  return { ...summaryOf(codec, job.state, { ...job, ...content }), id, progress, result }
+  const { name = null, startedAtMs = null, endedAtMs } = job
+  const history = endedAtMs !== undefined && { name, startedAtMs, endedAtMs }
+  return { ...summaryOf(codec, job.state, { ...job, ...content }), id, progress, result, ...history }
 }
 
 /** A malformed job must not hide its page, or keep a program from finding and cancelling it. */

@@ -1,5 +1,6 @@
 /** One delivery of a record to this program. */
 import { asError, TidelogError } from '../base/errors.ts'
+import { nameHeader } from '../wire/queue-frames.ts'
 import { checkOptions, durationMs, usageError } from './arguments.ts'
 import type { ValueCodec } from './codec.ts'
 import { errorText } from './error-text.ts'
@@ -19,6 +20,8 @@ export interface Job<T> {
   readonly value: T
   /** The id that the job was added with. */
   readonly id: string | null
+  /** The kind of job, by which a worker chooses its handler. */
+  readonly name: string | null
   /** The record's key, as UTF-8 text. */
   readonly key: string | null
   /** The record's headers, as UTF-8 text. If a header name occurs more than once, the last value is used. */
@@ -52,6 +55,8 @@ export interface Job<T> {
    * topic cannot keep the job for that long, this throws `REFUSED` and the job stays locked.
    */
   release(options?: ReleaseOptions): Promise<void>
+  /** Like `release` with a delay, but uses no attempt. Also throws `REFUSED` while a node runs release 0.5.0. */
+  postpone(delayMs: number): Promise<void>
   /** Marks the job as dead, without further attempts. `error` says why, on the dead letter and in `info()`. */
   reject(error?: unknown): Promise<void>
   /** Restarts the lock's timeout. A worker does this automatically. */
@@ -146,6 +151,10 @@ export class LockedJob<T> implements Job<T> {
     return this.headers['tidelog-id'] ?? null
   }
 
+  get name(): string | null {
+    return this.headers[nameHeader] ?? null
+  }
+
   get headers(): Job<T>['headers'] {
     return headersAsText(this.#lock.delivery.headers)
   }
@@ -171,6 +180,10 @@ export class LockedJob<T> implements Job<T> {
     return this.#choose('release', failureOf(options.error), delayMs)
   }
 
+  postpone(delayMs: number): Promise<void> {
+    return this.#choose('postpone', null, durationMs('The delay of postpone()', delayMs))
+  }
+
   reject(error?: unknown): Promise<void> {
     return this.#choose('reject', failureOf(error))
   }
@@ -186,8 +199,17 @@ export class LockedJob<T> implements Job<T> {
     return this.#sendingProgress
   }
 
+  get #isResultKept(): boolean {
+    const { keepsResults, keepsHistory } = this.#lock.delivery
+    return keepsResults === true && (keepsHistory === true || this.id !== null)
+  }
+
+  get hasOutcome(): boolean {
+    return this.#outcome !== null
+  }
+
   /** Handlers return all kinds of values by the way, so those are serialized only for a queue that keeps results. */
-  setResult(result: unknown, isSent = this.#lock.delivery.keepsResults === true && this.id !== null): void {
+  setResult(result: unknown, isSent = this.#isResultKept): void {
     if (this.#outcome !== null) return
     this.#result = result
     this.#sendsResult = isSent && result !== undefined
@@ -198,6 +220,7 @@ export class LockedJob<T> implements Job<T> {
    * that outcome stands. A job whose delay was refused is not done, so it is released without the delay.
    */
   settle(failure: Failure | null, delayMs?: number): Promise<void> {
+    if (this.#outcome === null && this.#refusal === null && delayMs) void this.#finish('release', failure, delayMs)
     if (this.#outcome !== null) {
       return this.#outcome.confirmed.catch(error =>
         error === this.#refusal ? this.settle(failure, delayMs) : Promise.reject(error),
@@ -269,7 +292,7 @@ export class LockedJob<T> implements Job<T> {
           this,
         )
     }
-    const onError = (delayMs ?? 0) > 0 ? (error: unknown) => this.#delayFailed(error) : null
+    const onError = (delayMs ?? 0) > 0 || type === 'postpone' ? (error: unknown) => this.#delayFailed(error) : null
     const confirmed = this.#locks.finish(this.#lock, acknowledgement, mayWait).then(onConfirmed, onError)
     // Avoid an unhandled rejection if the handler does not await this promise. The worker awaits it and reports a
     // failure.

@@ -1,15 +1,19 @@
 /** The queue API for programs, over any transport. A queue is a share group on a topic. See docs/queues.md. */
+
+import { randomUUID } from 'node:crypto'
 import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { fakedNowMs } from '../platform/real-time.ts'
+import { delayHeader, nameHeader } from '../wire/queue-frames.ts'
 import type { BodyOf, Control } from '../wire/queue-operations.ts'
 import {
   checkOptions,
   durationMs,
   flag,
   jobId,
+  jobName,
   jobOptionsIn,
   nameOf,
   oneOf,
@@ -17,6 +21,7 @@ import {
   usageError,
   wholeNumber,
 } from './arguments.ts'
+import { CallOrder } from './call-order.ts'
 import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
 import { errorText } from './error-text.ts'
 import { type IdleOptions, idleTimeoutMsDefault, untilIdle } from './idle.ts'
@@ -24,10 +29,20 @@ import { decodeValue, type Job, LockedJob } from './job.ts'
 import { JobBatcher } from './job-batcher.ts'
 import { JobFetcher, takeMax } from './job-fetcher.ts'
 import { JobLookups, type ResultOptions, unfinishedStates } from './job-lookups.ts'
-import { type JobPage, type JobStatus, type JobsOptions, statusOf, summaryOf } from './job-status.ts'
+import {
+  type EndedJob,
+  type HistoryOptions,
+  type HistoryPage,
+  type JobPage,
+  type JobStatus,
+  type JobsOptions,
+  statusOf,
+  summaryOf,
+} from './job-status.ts'
 import { type JobLock, JobLockTracker } from './locks.ts'
+import type { Handler, Handlers } from './named-jobs.ts'
 import { OpenQueues } from './open-queues.ts'
-import { type QueueDeps, retrying } from './retries.ts'
+import { type QueueDeps, retrying, Turns } from './retries.ts'
 import { withTraceHeaders } from './tracing.ts'
 import type {
   Added,
@@ -48,7 +63,6 @@ import type {
 } from './transport.ts'
 import {
   type ErrorListener,
-  type Handler,
   type JobSource,
   RunningWorker,
   reportError,
@@ -73,6 +87,8 @@ export interface QueueOptions<T, Encoded = T> extends QueueSettings {
 export interface NewJob<T> extends JobContent<T>, AddOptions {}
 
 export interface JobContent<T> {
+  /** The kind of job, in at most 256 bytes. `work` can have a handler for each. */
+  readonly name?: string | null
   readonly value: T
   /** Jobs with the same key go to the same partition. */
   readonly key?: Bytes | null
@@ -87,9 +103,12 @@ export interface AddOptions extends JobOptions {
   readonly id?: string
   /**
    * In place of the id's window: what happens if the group has an unfinished job with this id. `skip` stores nothing.
-   * `replace` stores this job and cancels the other, unless that is running.
+   * `replace` stores this job and cancels the other, unless that is running. `supersede` also ends the retries of a
+   * running one.
    */
-  readonly ifUnfinished?: 'skip' | 'replace'
+  readonly ifUnfinished?: 'skip' | 'replace' | 'supersede'
+  /** Gives a job without an id a random one, which takes no room in the topic's window. `add` returns it. */
+  readonly generateId?: boolean
   /** No worker gets the job before this time has passed. */
   readonly delayMs?: number
   /** In place of `delayMs`: no worker gets the job before this time. A time in the past means now. */
@@ -110,26 +129,54 @@ export interface TakeOptions {
  * options differ.
  */
 export interface OpenQueue {
+  /** Every job of this queue needs a name. `Jobs` has the type of the value for each. */
+  <Jobs = Record<string, unknown>>(
+    topic: string,
+    options: QueueOptions<NoInfer<Jobs[keyof Jobs]>> & { readonly named: true },
+  ): Promise<NamedQueue<Jobs>>
   (topic: string, options: QueueOptions<string> & { readonly codec: 'string' }): Promise<Queue<string>>
   (topic: string, options: QueueOptions<Uint8Array> & { readonly codec: 'bytes' }): Promise<Queue<Uint8Array>>
   // With one type parameter, an `encode` such as `JSON.stringify` would hide the type that `decode` returns.
   <T = unknown, Encoded = T>(topic: string, options?: QueueOptions<T, Encoded>): Promise<Queue<T>>
 }
 
-export interface Queue<T> extends AsyncDisposable {
-  readonly topic: string
-  readonly group: string
+type Generating = AddOptions & { readonly generateId: true }
+
+interface Adding<New> {
+  add(job: New, options: Generating): Promise<AddedJob & { readonly id: string }>
+  add(jobs: readonly New[], options: Generating): Promise<(AddedJob & { readonly id: string })[]>
   /**
    * Resolves when the job is durable. Jobs with the same key are stored in the order of the calls.
    *
    * One call stores the job once, however often the client has to send it. After `TIMED_OUT`, it may or may not be
    * there; with an `id`, it is safe to add it again.
    */
-  add(job: NewJob<T>, options?: AddOptions): Promise<AddedJob>
+  add(job: New, options?: AddOptions): Promise<AddedJob>
   /** Adds many jobs. This is not atomic: after an error, some of them may be in the queue. */
-  add(jobs: readonly NewJob<T>[], options?: AddOptions): Promise<AddedJob[]>
-  /** Starts a worker, which renews the locks of its jobs and survives restarts of the broker. */
-  work(handler: Handler<T>, options?: WorkOptions<T>): Worker
+  add(jobs: readonly New[], options?: AddOptions): Promise<AddedJob[]>
+}
+
+type Named<Jobs> = { [Name in keyof Jobs & string]: { readonly name: Name; readonly value: Jobs[Name] } }[keyof Jobs &
+  string]
+
+export interface NamedQueue<Jobs>
+  extends Omit<Queue<Jobs[keyof Jobs]>, 'add' | 'work' | 'schedule'>,
+    Adding<NewJob<unknown> & Named<Jobs>> {
+  work(
+    handlers: { readonly [Name in keyof Jobs]: Handler<Jobs[Name]> } | ((job: Job<unknown> & Named<Jobs>) => unknown),
+    options?: WorkOptions<Jobs[keyof Jobs]>,
+  ): Worker
+  schedule(name: string, timing: Timing, job: JobContent<unknown> & Named<Jobs> & JobOptions): Promise<Scheduled>
+}
+
+export interface Queue<T> extends AsyncDisposable, Adding<NewJob<T>> {
+  readonly topic: string
+  readonly group: string
+  /**
+   * Starts a worker, which renews the locks of its jobs and survives restarts of the broker. With a handler for each
+   * name, it postpones and reports other jobs, so that a newer worker can take them.
+   */
+  work(handler: Handlers<T>, options?: WorkOptions<T>): Worker
   /** Locks jobs without a worker. The caller acknowledges each, and renews its lock if necessary. */
   take(options?: TakeOptions): Promise<Job<T>[]>
   info(): Promise<QueueInfo>
@@ -142,6 +189,8 @@ export interface Queue<T> extends AsyncDisposable {
   result<Result = unknown>(id: string, options?: ResultOptions): Promise<Result>
   /** One page of the jobs in a state, by partition and offset. */
   jobs(options: JobsOptions): Promise<JobPage<T>>
+  /** One page of the jobs that workers have completed or given up, newest first. The queue needs `keepHistory`. */
+  history(options?: HistoryOptions): Promise<HistoryPage<T>>
   /**
    * Resolves when no job of the group is ready or running, in any program. Jobs that wait for a delay or a backoff do
    * not count. Throws `TIMED_OUT`, and says what is left.
@@ -151,8 +200,11 @@ export interface Queue<T> extends AsyncDisposable {
   retryDead(): Promise<RetriedJobs>
   /** Puts one dead job back. Both counts are 0 if there is no such dead job. */
   retryDead(job: string | Added): Promise<RetriedJobs>
-  /** Finishes a waiting job without running it, for this group only. A running job goes on. */
-  cancel(job: string | Added): Promise<CancelOutcome>
+  /**
+   * Finishes a waiting job without running it, for this group only. A running job goes on. With `all`, cancels every
+   * waiting job that has the id, and resolves with `locked` if one runs.
+   */
+  cancel(job: string | Added, options?: { readonly all?: boolean }): Promise<CancelOutcome>
   /**
    * Cancels all waiting jobs, and resolves with their number. The client does not retry this call, because that would
    * also cancel newer jobs. After an error, some jobs may be cancelled.
@@ -195,11 +247,12 @@ const settingNames = [
   'rateMax',
   'ratePerMs',
   'keepResultsMs',
+  'keepHistory',
 ]
-const optionNames = ['group', 'codec', 'timeoutMs', 'onError', ...settingNames]
-const contentNames = ['value', 'key', 'headers']
+const optionNames = ['group', 'named', 'codec', 'timeoutMs', 'onError', ...settingNames]
+const contentNames = ['name', 'value', 'key', 'headers']
 const jobOptionNames = ['priority', 'attempts', 'backoffMs']
-const addNames = ['id', 'ifUnfinished', 'delayMs', 'at', ...jobOptionNames]
+const addNames = ['id', 'generateId', 'ifUnfinished', 'delayMs', 'at', ...jobOptionNames]
 const jobNames = [...contentNames, ...addNames]
 
 export interface QueueHost {
@@ -211,17 +264,18 @@ export interface QueueHost {
 }
 
 export function queueOpener({ transport, clock = nodeClock, open = new OpenQueues() }: QueueHost): OpenQueue {
-  return async <T>(topic: string, options: QueueOptions<T> = {}) => {
+  const openQueue = async <T>(topic: string, options: QueueOptions<T> & { readonly named?: boolean } = {}) => {
     checkOptions(options, optionNames, 'queue()')
-    const { group = topic, codec, timeoutMs = timeoutMsDefault, onError, ...settings } = options
+    const { group = topic, named, codec, timeoutMs = timeoutMsDefault, onError, ...settings } = options
     const name = { topic: nameOf('topic', topic), group: nameOf('group', group) }
     const report = (error: unknown) => queue.report(error)
     const deps = { name, transport: transport(durationMs('timeoutMs', timeoutMs, 1), report), clock, timeoutMs }
-    const queue: OpenedQueue<T> = new OpenedQueue(deps, codecOf(codec), onError, open)
+    const queue: OpenedQueue<T> = new OpenedQueue(deps, codecOf(codec), onError, open, flag('named', named))
     await retrying(deps, () => deps.transport.control(name.group, 'setup', { topic: name.topic, ...settings }))
     open.queues.add(queue)
     return queue
   }
+  return openQueue as OpenQueue
 }
 
 class OpenedQueue<T> implements Queue<T> {
@@ -231,6 +285,9 @@ class OpenedQueue<T> implements Queue<T> {
   readonly #codec: ValueCodec<T>
   readonly #host: OpenQueues
   readonly #adds: JobBatcher
+  readonly #order: CallOrder
+  readonly #turns = new Turns()
+  readonly #isNamed: boolean
   readonly #takes: JobFetcher
   readonly #locks: JobLockTracker
   readonly #lookups: JobLookups
@@ -244,20 +301,27 @@ class OpenedQueue<T> implements Queue<T> {
    * jobs.
    */
   #isClosed = false
-  /** The latest `cancelAll` in progress. Later adds wait for it, or it would cancel their jobs. */
-  #cancelling: Promise<void> | null = null
 
-  constructor(deps: QueueDeps, codec: ValueCodec<T>, onError: ErrorListener<T> | undefined, host: OpenQueues) {
+  constructor(
+    deps: QueueDeps,
+    codec: ValueCodec<T>,
+    onError: ErrorListener<T> | undefined,
+    host: OpenQueues,
+    isNamed: boolean,
+  ) {
     this.topic = deps.name.topic
     this.group = deps.name.group
     this.#deps = deps
     this.#codec = codec
     this.#host = host
     this.#adds = new JobBatcher(deps)
+    this.#order = new CallOrder(this.#adds)
+    this.#isNamed = isNamed
     this.#locks = new JobLockTracker(deps)
     this.#takes = new JobFetcher(deps, this.#locks)
     this.#lookups = new JobLookups(deps)
     this.#source = {
+      topic: this.topic,
       clock: deps.clock,
       onError,
       locks: this.#locks,
@@ -266,17 +330,22 @@ class OpenedQueue<T> implements Queue<T> {
     }
   }
 
-  add(job: NewJob<T>, options?: AddOptions): Promise<AddedJob>
-  add(jobs: readonly NewJob<T>[], options?: AddOptions): Promise<AddedJob[]>
-  async add(jobs: NewJob<T> | readonly NewJob<T>[], options: AddOptions = {}): Promise<AddedJob | AddedJob[]> {
+  add<Result>(jobs: NewJob<T> | readonly NewJob<T>[], options?: AddOptions): Promise<Result>
+  async add(jobs: NewJob<T> | readonly NewJob<T>[], options: AddOptions = {}): Promise<unknown> {
     if (this.#isClosed) throw closed()
     checkOptions(options, addNames, 'add()')
-    if (Array.isArray(jobs) && options.id !== undefined) throw usageError('Give each job of a list its own id.')
-    if (Array.isArray(jobs)) return this.#add(jobs.map(job => this.#recordOf(job, options)))
-    return (await this.#add([this.#recordOf(jobs as NewJob<T>, options)]))[0] as AddedJob
+    const isList = Array.isArray(jobs)
+    if (isList && options.id !== undefined) throw usageError('Give each job of a list its own id.')
+    const given: readonly NewJob<T>[] = isList ? jobs : [jobs]
+    const records = given.map(job => this.#recordOf(job, options))
+    const added = await this.#order.add(records)
+    added.forEach((job, at) => {
+      if (options.generateId || given[at]?.generateId) Object.assign(job, { id: records[at]?.id })
+    })
+    return isList ? added : added[0]
   }
 
-  work(handler: Handler<T>, options: WorkOptions<T> = {}): Worker {
+  work(handler: Handlers<T>, options: WorkOptions<T> = {}): Worker {
     if (this.#closing !== null || this.#host.isStopping) throw closed()
     const worker = new RunningWorker(this.#source, handler, options)
     for (const workers of [this.#workers, this.#host.workers]) {
@@ -299,20 +368,21 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   async info(): Promise<QueueInfo> {
-    return { ...olderInfo, ...(await this.#control('info', { topic: this.topic })) }
+    await this.#earlier()
+    return this.#info()
   }
 
   async idle(options: IdleOptions = {}): Promise<void> {
+    if (this.#isClosed) throw closed()
     checkOptions(options, ['timeoutMs'], 'idle()')
     const timeoutMs = durationMs('timeoutMs', options.timeoutMs ?? idleTimeoutMsDefault)
-    const isBusy = () =>
-      this.#adds.isBusy || this.#cancelling !== null || [...this.#workers].some(worker => worker.isBusy)
-    await untilIdle(this.#deps, { info: () => this.info(), isBusy }, timeoutMs)
+    const isBusy = () => this.#order.isBusy || [...this.#workers].some(worker => worker.isBusy)
+    await untilIdle(this.#deps, { info: () => this.#info(), isBusy }, timeoutMs)
   }
 
   async get(id: string): Promise<JobStatus<T> | null> {
-    if (this.#isClosed) throw closed()
-    const job = await this.#lookups.find(jobId(id))
+    await this.#earlier(jobId(id))
+    const job = await this.#lookups.find(id)
     return job && statusOf(this.#codec, id, job)
   }
 
@@ -320,60 +390,58 @@ class OpenedQueue<T> implements Queue<T> {
     if (this.#isClosed) throw closed()
     checkOptions(options, ['waitMs', 'signal'], 'result()')
     const waitMs = options.waitMs === undefined ? Number.POSITIVE_INFINITY : durationMs('waitMs', options.waitMs)
-    return (await this.#lookups.result(jobId(id), waitMs, options.signal)) as Result
+    return (await this.#lookups.result(jobId(id), waitMs, options.signal, this.#earlier(id))) as Result
   }
 
   async jobs(options: JobsOptions): Promise<JobPage<T>> {
     checkOptions(options, ['state', 'max', 'after'], 'jobs()')
-    const { state, max = 100, after } = options
-    const page = {
-      state: oneOf('state', state, [...unfinishedStates, 'dead'] as const),
-      limit: wholeNumber('max', max, 1, 1_000),
-      ...(after != null && { after }),
-    }
-    const { jobs, next } = await this.#control('jobs', { topic: this.topic, ...page })
+    const state = oneOf('state', options.state, [...unfinishedStates, 'dead'] as const)
+    const body = { topic: this.topic, state, ...pageIn(options) }
+    await this.#earlier()
+    const { jobs, next } = await this.#control('jobs', body)
     return { jobs: jobs.map(job => summaryOf(this.#codec, state, job)), next }
+  }
+
+  async history(options: HistoryOptions = {}): Promise<HistoryPage<T>> {
+    if (this.#isClosed) throw closed()
+    checkOptions(options, ['state', 'name', 'max', 'after'], 'history()')
+    const state = options.state === undefined ? undefined : oneOf('state', options.state, ['completed', 'dead'])
+    const name = options.name === undefined ? undefined : jobName(options.name)
+    const { jobs, next } = await this.#control('history', { topic: this.topic, state, name, ...pageIn(options) })
+    return { jobs: jobs.map(job => statusOf(this.#codec, job.id ?? null, job) as EndedJob<T>), next }
   }
 
   async retryDead(...given: readonly (string | Added)[]): Promise<RetriedJobs> {
     // A job that is undefined by mistake must not retry all the others.
-    return this.#control('retry', given.length === 0 ? {} : { job: this.#addressOf(given[0]) })
+    if (given.length === 0) return this.#call(transport => transport.control(this.group, 'retry', {}))
+    return this.#change(given[0], job => this.#control('retry', { job }))
   }
 
-  async cancel(job: string | Added): Promise<CancelOutcome> {
-    return (await this.#control('cancel', this.#addressOf(job))).outcome
+  async cancel(job: string | Added, options?: { readonly all?: boolean }): Promise<CancelOutcome> {
+    // Earlier releases ignore a second argument, as in `ids.map(queue.cancel, queue)`.
+    if (options !== undefined && typeof options !== 'number') checkOptions(options, ['all'], 'cancel()')
+    const all = flag('all', options?.all)
+    if (all && typeof job !== 'string') throw usageError('cancel() with all needs an id.')
+    return (await this.#change(job, address => this.#control('cancel', all ? { ...address, all } : address))).outcome
   }
 
   async cancelAll(options: { readonly keepDelayed?: boolean } = {}): Promise<number> {
+    if (this.#isClosed) throw closed()
     checkOptions(options, ['keepDelayed'], 'cancelAll()')
     const body = { topic: this.topic, keepDelayed: flag('keepDelayed', options.keepDelayed) }
-    const earlier = this.#cancelling
-    const { promise, resolve } = Promise.withResolvers<void>()
-    this.#cancelling = promise
-    try {
-      await earlier
-      await this.#adds.drained()
-      // This call is retried, so the only attempt below goes to a node that serves.
-      await this.info()
-      return (await this.#deps.transport.control(this.group, 'clear', body)).cancelled
-    } finally {
-      resolve()
-      // The adds that have waited go before any new one.
-      await promise
-      if (this.#cancelling === promise) this.#cancelling = null
-    }
+    return (await this.#order.changeAll(() => this.#controlOnce('clear', body))).cancelled
   }
 
   async promote(job: string | Added): Promise<PromoteOutcome> {
-    return (await this.#control('promote', this.#addressOf(job))).outcome
+    return (await this.#change(job, address => this.#control('promote', address))).outcome
   }
 
   async pause(): Promise<void> {
-    await this.#control('pause', {})
+    await this.#call(transport => transport.control(this.group, 'pause', {}))
   }
 
   async resume(): Promise<void> {
-    await this.#control('resume', {})
+    await this.#call(transport => transport.control(this.group, 'resume', {}))
   }
 
   async schedule(name: string, timing: Timing, job: JobContent<T> & JobOptions): Promise<Scheduled> {
@@ -413,23 +481,38 @@ class OpenedQueue<T> implements Queue<T> {
   async #close(): Promise<void> {
     for (const wait of this.#waits.keys()) wait.abort()
     await Promise.all([...this.#workers].map(worker => worker.stop()))
-    while (this.#cancelling !== null) await this.#cancelling
     this.#isClosed = true
     this.#lookups.close(closed())
-    await Promise.all([this.#adds.drained(), this.#locks.close(Promise.allSettled(this.#waits.values()))])
+    const drained = this.#order.earlier().then(() => this.#adds.drained())
+    await Promise.all([drained, this.#locks.close(Promise.allSettled(this.#waits.values()))])
     this.#host.queues.delete(this)
   }
 
-  #add(records: readonly OutgoingRecord[]): Promise<AddedJob[]> {
-    return this.#cancelling?.then(() => this.#adds.add(records)) ?? this.#adds.add(records)
+  #earlier(id?: string): Promise<void> {
+    if (this.#isClosed) throw closed()
+    return this.#order.earlier(id)
   }
 
-  #addressOf(job: string | Added | undefined) {
-    return { topic: this.topic, ...(typeof job === 'string' ? { id: jobId(job) } : placeIn(this.topic, job)) }
+  #change<R>(job: string | Added | undefined, call: (address: BodyOf<'promote'>) => Promise<R>): Promise<R> {
+    if (this.#isClosed) throw closed()
+    const id = typeof job === 'string' ? jobId(job) : undefined
+    const address = { topic: this.topic, ...(id === undefined ? placeIn(this.topic, job) : { id }) }
+    return this.#order.change(id, () => this.#turns.run(() => call(address)))
   }
 
+  async #info(): Promise<QueueInfo> {
+    return { ...olderInfo, ...(await this.#control('info', { topic: this.topic })) }
+  }
+
+  /** Also serves a call that was made before `close`, and has waited for others. */
   #control<Name extends Control>(name: Name, body: BodyOf<Name>) {
-    return this.#call(transport => transport.control(this.group, name, body))
+    return retrying(this.#deps, () => this.#deps.transport.control(this.group, name, body))
+  }
+
+  /** For a call whose repeat would affect other jobs. `info` is retried, so the only attempt goes to a node that serves. */
+  async #controlOnce<Name extends Control>(name: Name, body: BodyOf<Name>) {
+    await this.#info()
+    return this.#deps.transport.control(this.group, name, body)
   }
 
   async #call<R>(call: (transport: Transport) => Promise<R>): Promise<R> {
@@ -440,6 +523,8 @@ class OpenedQueue<T> implements Queue<T> {
   async #take(max: number, untilMs: number, signal: AbortSignal): Promise<Job<T>[]> {
     const { clock } = this.#deps
     const report = (error: unknown, job?: Job<T>) => reportError(this.#source.onError, error, job)
+    // A take that may wait gets the jobs of earlier adds anyway.
+    if (this.#order.isBusy && untilMs <= clock.monotonicMs()) await this.#order.earlier()
     for (;;) {
       const locks = await this.#takes.take(() => max, untilMs - clock.monotonicMs(), signal)
       if (this.#closing === null) await this.#locks.verify(locks)
@@ -458,29 +543,32 @@ class OpenedQueue<T> implements Queue<T> {
     checkJob(job, jobNames, 'A job')
     const { id = options.id, ifUnfinished = options.ifUnfinished } = job
     if (ifUnfinished !== undefined) {
-      oneOf('ifUnfinished', ifUnfinished, ['skip', 'replace'])
+      oneOf('ifUnfinished', ifUnfinished, ['skip', 'replace', 'supersede'])
       if (id === undefined) throw usageError('A job with ifUnfinished needs an id.')
     }
     const { priority, attempts, backoffMs } = jobOptionsIn(job, options)
     const { key, value, headers } = this.#contentOf(job, withTraceHeaders(job.headers))
     const when = job.delayMs === undefined && job.at === undefined ? options : job
     const delayMs = this.#delayOf(when)
+    const isGenerated = flag('generateId', job.generateId ?? options.generateId) && id === undefined
     const atMs = when.at !== undefined && fakedNowMs() === null ? Math.max(when.at.getTime(), 0) : undefined
     return {
       key,
       value,
-      headers,
-      id: id === undefined ? undefined : jobId(id),
+      // The broker gets no delay of 0, and would follow a header that was copied from another job.
+      headers: (when.delayMs ?? when.at) === undefined ? headers : headers.filter(([name]) => name !== delayHeader),
+      id: isGenerated ? randomUUID() : id === undefined ? undefined : jobId(id),
       delayMs,
       atMs,
-      ifUnfinished,
+      ifUnfinished: isGenerated ? 'add' : ifUnfinished,
       priority,
       attempts,
       backoffMs,
     }
   }
 
-  #contentOf({ key = null, value }: JobContent<T>, headers: JobContent<T>['headers']): RecordContent {
+  #contentOf({ name, key = null, value }: JobContent<T>, given: JobContent<T>['headers']): RecordContent {
+    const headers = name != null || this.#isNamed ? { ...given, [nameHeader]: jobName(name) } : given
     const headerOf = ([name, bytes]: [string, Bytes | null]) =>
       [name.toWellFormed(), bytes === null ? null : checkedBytes(bytes, `The header ${name}`)] as const
     return {
@@ -511,6 +599,10 @@ class OpenedQueue<T> implements Queue<T> {
       return null
     }
   }
+}
+
+function pageIn({ max = 100, after }: Omit<JobsOptions, 'state'>) {
+  return { limit: wholeNumber('max', max, 1, 1_000), ...(after != null && { after }) }
 }
 
 function checkJob(job: unknown, names: readonly string[], owner: string): void {

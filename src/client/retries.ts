@@ -99,3 +99,39 @@ export function retrying<T>(deps: QueueDeps, call: () => Promise<T>): Promise<T>
     attempts().then(resolve, reject)
   }).finally(() => retries.stopwatch.stop())
 }
+
+const turnsMax = 16
+
+/** Lets thousands of calls take turns, so that they share a connection. A call's timeout begins with its turn. */
+export class Turns {
+  readonly #waiting = new Set<PromiseWithResolvers<void>>()
+  #running = 0
+  #successes = 0
+
+  async run<T>(call: () => Promise<T>): Promise<T> {
+    if (this.#running < turnsMax) this.#running++
+    else {
+      const turn = Promise.withResolvers<void>()
+      this.#waiting.add(turn)
+      await turn.promise
+    }
+    const successes = this.#successes
+    try {
+      const result = await call()
+      this.#successes++
+      return result
+    } catch (error) {
+      // No call was served for a whole timeout. Each of the others would otherwise wait for one more.
+      if ((error as TidelogError).code === 'TIMED_OUT' && successes === this.#successes) {
+        for (const turn of this.#waiting) turn.reject(error)
+        this.#waiting.clear()
+      }
+      throw error
+    } finally {
+      const [next] = this.#waiting
+      if (next === undefined) this.#running--
+      else this.#waiting.delete(next)
+      next?.resolve()
+    }
+  }
+}

@@ -5,7 +5,7 @@
  */
 import { TidelogError } from '../base/errors.ts'
 import type { JsonBytes } from '../wire/json-bytes.ts'
-import type { BodyOf, Control, ResultOf } from '../wire/queue-operations.ts'
+import type { BodyOf, Control, idRules, ResultOf } from '../wire/queue-operations.ts'
 
 /** A string stands for its UTF-8 bytes. */
 export type Bytes = string | Uint8Array
@@ -84,6 +84,8 @@ export interface QueueSettings {
   readonly ratePerMs?: number
   /** How long the end and the result of each job with an id are kept. 0, the default, keeps none. */
   readonly keepResultsMs?: number
+  /** Keeps the ends of all jobs for `keepResultsMs`, also of those without an id, and lets `history()` list them. */
+  readonly keepHistory?: boolean
 }
 
 export interface JobOptions {
@@ -104,7 +106,7 @@ export interface RecordContent {
 export interface ScheduledRecord extends RecordContent, JobOptions {}
 
 export interface OutgoingRecord extends ScheduledRecord {
-  readonly ifUnfinished?: 'skip' | 'replace' | undefined
+  readonly ifUnfinished?: (typeof idRules)[number] | undefined
   /** 0 for no delay. */
   readonly delayMs: number
   /** Replaces `delayMs` at a broker whose clock a test has moved. */
@@ -164,6 +166,7 @@ export interface Delivery extends Added, ReadContent {
   /** The job's limit of deliveries. A node of release 0.4.0 leaves it out, or makes it 0. */
   readonly attempts?: number | undefined
   readonly keepsResults?: boolean | undefined
+  readonly keepsHistory?: boolean | undefined
 }
 
 export type UnfinishedState = 'ready' | 'delayed' | 'blocked' | 'locked'

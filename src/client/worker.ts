@@ -11,11 +11,10 @@ import { checkOptions, durationMs, flag, usageError, wholeNumber } from './argum
 import type { Failure, Job, JobEnd, LockedJob } from './job.ts'
 import { takeMax } from './job-fetcher.ts'
 import type { JobLock, JobLockTracker } from './locks.ts'
+import { type Handler, type Handlers, handlerFinder, passOn } from './named-jobs.ts'
+import { noteHook } from './running-hooks.ts'
 import { runInTrace } from './tracing.ts'
-import { isRetriable } from './transport.ts'
-
-/** Returning accepts the job, with that result, and throwing releases it for another attempt. */
-export type Handler<T> = (job: Job<T>) => unknown
+import { type Delivery, isRetriable } from './transport.ts'
 
 /** `job` is undefined for an error that concerns no single job, or a record that could not be decoded. */
 export type ErrorListener<T> = (error: unknown, job: Job<T> | undefined) => void
@@ -30,6 +29,8 @@ export interface WorkOptions<T> {
    * connection may repeat them. With false, at most twice `concurrency` are unconfirmed.
    */
   readonly sharedSyncs?: boolean
+  /** The wait in ms after a handler has thrown or timed out. Undefined leaves it to the backoff of the job or queue. */
+  readonly backoff?: (job: Job<T>, error: unknown) => number | undefined
   /** Stops the worker, and aborts the `signal` of each running job. */
   readonly signal?: AbortSignal
   /** Replaces the queue's `onError`. */
@@ -43,6 +44,10 @@ export interface WorkOptions<T> {
 export interface Worker extends AsyncDisposable {
   /** Can be changed at any time. Running jobs above a lower value go on. */
   concurrency: number
+  readonly isPaused: boolean
+  /** This worker starts no job until `resume()`. Its running jobs and other workers go on. */
+  pause(): void
+  resume(): void
   /**
    * Resolves when the worker has stopped. Rejects if the broker refuses the worker's requests, for example because of
    * an ACL or a deleted topic.
@@ -58,6 +63,7 @@ export interface Worker extends AsyncDisposable {
 
 /** The part of a queue that its workers use. */
 export interface JobSource<T> {
+  readonly topic: string
   readonly clock: Clock
   readonly onError: ErrorListener<T> | undefined
   readonly locks: JobLockTracker
@@ -69,7 +75,7 @@ export interface JobSource<T> {
   open(lock: JobLock, report: (error: unknown, job?: Job<T>) => void): LockedJob<T> | null
 }
 
-const hookNames = ['onCompleted', 'onDead'] as const
+const functionNames = ['onCompleted', 'onDead', 'backoff'] as const
 /** How long an aborted handler has to end before the worker releases its job. */
 const graceMs = 250
 /** How long a `stop` that has timed out then waits for the broker. */
@@ -80,13 +86,17 @@ export class RunningWorker<T> implements Worker {
   /** As `done`, but never rejects. */
   readonly ended: Promise<void>
   readonly #source: JobSource<T>
-  readonly #handler: Handler<T>
+  readonly #handlerOf: (delivery: Delivery) => Handler<T> | undefined
+  readonly #backoff: WorkOptions<T>['backoff']
   #concurrency = 1
   readonly #timeoutMs: number | null
   readonly onError: ErrorListener<T> | undefined
   readonly #onCompleted: WorkOptions<T>['onCompleted']
   readonly #onDead: WorkOptions<T>['onDead']
-  readonly #stopping = new AbortController()
+  #isStopping = false
+  /** Ends the wait for jobs, at a pause or a stop. */
+  #taking = new AbortController()
+  #isPaused = false
   readonly #cutOff = Promise.withResolvers<void>()
   readonly #running = new Set<LockedJob<T>>()
   readonly #sharesSyncs: boolean
@@ -97,15 +107,15 @@ export class RunningWorker<T> implements Worker {
   #abortReason: { readonly reason: unknown } | null = null
   #wake: (() => void) | null = null
 
-  constructor(source: JobSource<T>, handler: Handler<T>, options: WorkOptions<T>) {
-    if (typeof handler !== 'function') throw usageError('work() needs a function that handles a job.')
-    checkOptions(options, ['concurrency', 'timeoutMs', 'sharedSyncs', 'signal', 'onError', ...hookNames], 'work()')
-    for (const name of hookNames) {
-      if (typeof (options[name] ?? handler) !== 'function') throw usageError(`${name} must be a function.`)
+  constructor(source: JobSource<T>, handlers: Handlers<T>, options: WorkOptions<T>) {
+    this.#handlerOf = handlerFinder(handlers)
+    checkOptions(options, ['concurrency', 'timeoutMs', 'sharedSyncs', 'signal', 'onError', ...functionNames], 'work()')
+    for (const name of functionNames) {
+      if (options[name] != null && typeof options[name] !== 'function') throw usageError(`${name} must be a function.`)
     }
     const { concurrency = 1, timeoutMs, signal, onError = source.onError } = options
     this.#source = source
-    this.#handler = handler
+    this.#backoff = options.backoff
     this.concurrency = concurrency
     this.#timeoutMs = timeoutMs === undefined ? null : durationMs('timeoutMs', timeoutMs, 1)
     this.onError = onError
@@ -135,12 +145,30 @@ export class RunningWorker<T> implements Worker {
     this.#wake?.()
   }
 
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
+  pause(): void {
+    this.#isPaused = true
+    this.#taking.abort()
+    this.#wake?.()
+  }
+
+  resume(): void {
+    if (!this.#isPaused) return
+    this.#isPaused = false
+    this.#taking = new AbortController()
+    this.#wake?.()
+  }
+
   async stop(options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkOptions(options, ['timeoutMs'], 'stop()')
     this.#stops++
     const { timeoutMs } = options
     const timer = timeoutMs === undefined ? null : this.#limitStop(durationMs('timeoutMs', timeoutMs))
-    this.#stopping.abort()
+    this.#isStopping = true
+    this.#taking.abort()
     this.#wake?.()
     await this.ended
     timer?.cancel()
@@ -168,7 +196,7 @@ export class RunningWorker<T> implements Worker {
     if (signal?.aborted === true) return
     signal?.addEventListener('abort', onAbort)
     try {
-      while (!this.#stopping.signal.aborted) await (this.#freeSlots() > 0 ? this.#takeSome() : this.#change())
+      while (!this.#isStopping) await (!this.#isPaused && this.#freeSlots() > 0 ? this.#takeSome() : this.#change())
     } catch (error) {
       // The program has closed its broker or connection, so stop without an error.
       if (isClosed(error)) return this.#abort(error)
@@ -196,7 +224,7 @@ export class RunningWorker<T> implements Worker {
   #mayShareSync(): boolean {
     const hasRoom =
       2 * this.#concurrency < sharingJobsMax && this.#unconfirmed + this.#running.size + 1 < sharingJobsMax
-    return this.#sharesSyncs && hasRoom && !this.#stopping.signal.aborted
+    return this.#sharesSyncs && hasRoom && !this.#isStopping
   }
 
   #isBusy(): boolean {
@@ -214,7 +242,7 @@ export class RunningWorker<T> implements Worker {
     try {
       // Request at least one job. The slot that was free before this call still runs no job, even if unconfirmed
       // acknowledgements have piled up since.
-      locks = await this.#source.take(() => Math.max(this.#freeSlots(), 1), this.#stopping.signal)
+      locks = await this.#source.take(() => Math.max(this.#freeSlots(), 1), this.#taking.signal)
     } catch (error) {
       if (!isRetriable(error)) throw error
       this.#report(error)
@@ -227,8 +255,8 @@ export class RunningWorker<T> implements Worker {
 
   /** While the suspect runs, this worker holds no other lock that a crash could leave to run out. */
   async #runAlone(suspect: JobLock): Promise<void> {
-    while (this.#isBusy() && !this.#stopping.signal.aborted) await this.#change()
-    if (this.#stopping.signal.aborted) return this.#giveBack(suspect)
+    while (this.#isBusy() && !this.#isStopping && !this.#isPaused) await this.#change()
+    if (this.#isStopping) return this.#giveBack(suspect)
     await this.#startAll([suspect])
     while (this.#isBusy()) await this.#change()
   }
@@ -260,7 +288,7 @@ export class RunningWorker<T> implements Worker {
 
   /** The concurrency may have been lowered since the job was asked for. */
   #isWanted(lock: JobLock): boolean {
-    return this.#abortReason === null && !lock.isAborted && this.#running.size < this.#concurrency
+    return this.#abortReason === null && !this.#isPaused && !lock.isAborted && this.#running.size < this.#concurrency
   }
 
   #start(lock: JobLock): void {
@@ -268,15 +296,20 @@ export class RunningWorker<T> implements Worker {
       this.#giveBack(lock)
       return
     }
+    const handler = this.#handlerOf(lock.delivery)
+    if (handler === undefined) {
+      void this.#confirm(passOn(this.#source.topic, lock, this.#source.locks))
+      return
+    }
     const job = this.#source.open(lock, (error, job) => this.#report(error, job))
-    if (job !== null) void this.#handle(job)
+    if (job !== null) void this.#handle(job, handler)
   }
 
   #giveBack(lock: JobLock): void {
     void this.#confirm(this.#source.locks.giveBack(lock))
   }
 
-  async #handle(job: LockedJob<T>): Promise<void> {
+  async #handle(job: LockedJob<T>, handler: Handler<T>): Promise<void> {
     const { clock } = this.#source
     let failure = null as Failure | null
     const fail = (error: unknown) => {
@@ -288,12 +321,12 @@ export class RunningWorker<T> implements Worker {
     const overrun = () => {
       fail(new TidelogError('TIMED_OUT', `The handler ran for more than ${this.#timeoutMs} ms.`))
       job.abort(failure?.error)
-      timer = clock.setTimer(graceMs, () => this.#abandon(job))
+      timer = clock.setTimer(graceMs, () => this.#abandon(job, this.#backoffMs(job, failure)))
     }
     let timer = this.#timeoutMs === null ? null : clock.setTimer(this.#timeoutMs, overrun)
     this.#running.add(job)
     try {
-      job.setResult(await runInTrace(job, () => this.#handler.call(undefined, job)))
+      job.setResult(await runInTrace(job, () => handler(job)))
     } catch (error) {
       fail(error)
     }
@@ -301,7 +334,21 @@ export class RunningWorker<T> implements Worker {
     if (!this.#running.delete(job)) return
     const shared = failure === null && this.#mayShareSync() ? job.acceptWithOthers() : null
     if (shared !== null) this.#sharing++
-    await this.#confirm(shared?.finally(() => this.#sharing--) ?? job.settle(failure), job, failure?.error)
+    await this.#confirm(
+      shared?.finally(() => this.#sharing--) ?? job.settle(failure, this.#backoffMs(job, failure)),
+      job,
+      failure?.error,
+    )
+  }
+
+  #backoffMs(job: LockedJob<T>, failure: Failure | null): number | undefined {
+    if (failure === null || !this.#backoff || job.hasOutcome) return undefined
+    try {
+      const waitMs = job.isLastAttempt ? undefined : this.#backoff.call(undefined, job, failure.error)
+      return waitMs === undefined ? undefined : durationMs('The result of backoff', waitMs)
+    } catch (fault) {
+      return void this.#report(fault, job)
+    }
   }
 
   /** Frees the job and its slot. Nothing can end the handler itself, which may still be running. */
@@ -312,6 +359,8 @@ export class RunningWorker<T> implements Worker {
   /** Waits for an acknowledgement, and reports its failure unless the handler has `thrown` that already. */
   async #confirm(acknowledged: Promise<unknown>, job?: LockedJob<T>, thrown?: unknown): Promise<void> {
     this.#unconfirmed++
+    const hook = (this.#onCompleted ?? this.#onDead) && Promise.withResolvers<void>()
+    if (hook) noteHook(hook.promise)
     this.#wake?.()
     try {
       await acknowledged
@@ -319,12 +368,13 @@ export class RunningWorker<T> implements Worker {
       if (error !== thrown && !(isLockLost(error) && isLockLost(thrown))) this.#report(error, job)
     }
     // A hook counts as unconfirmed, so `stop` waits for it, and slow hooks cannot pile up.
-    if (job?.end && (this.#onCompleted ?? this.#onDead)) {
+    if (hook && job?.end && job.end.type !== 'postpone') {
       const stops = this.#stops
       const running = this.#runHook(job, job.end)
       // A hook that has called `stop` would wait for itself.
       if (stops === this.#stops) await running
     }
+    hook?.resolve()
     this.#unconfirmed--
     this.#wake?.()
   }
@@ -340,7 +390,8 @@ export class RunningWorker<T> implements Worker {
 
   #abort(reason: unknown): void {
     this.#abortReason ??= { reason }
-    this.#stopping.abort()
+    this.#isStopping = true
+    this.#taking.abort()
     for (const job of this.#running) job.abort(reason)
     this.#wake?.()
   }
@@ -355,7 +406,7 @@ export function reportError<T>(listener: ErrorListener<T> | undefined, error: un
   const what = job === undefined ? 'queue' : `job ${job.topic}-${job.partition}@${job.offset}, attempt ${job.attempt}`
   const print = (error: unknown) => console.error(`tidelog ${what}:`, error)
   try {
-    Promise.resolve(runInTrace(job, () => (listener ?? print)(error, job))).catch(print)
+    noteHook(Promise.resolve(runInTrace(job, () => (listener ?? print)(error, job))).catch(print))
   } catch (fault) {
     print(fault)
   }

@@ -125,6 +125,8 @@ export const longLeases = 15
 export const schemaGuids = 14
 /** The feature level for the options of single jobs, such as priorities, which earlier releases would ignore. */
 export const jobOptions = 14
+/** The feature level for the history of jobs, superseded jobs and generated ids, which earlier releases would misread. */
+export const jobHistory = 15
 /** The feature level for giving up records whose objects the store no longer has. */
 const lostObjects = 15
 /** The config that a topic has if it is or was linked (`config/topic-link.ts`). */
@@ -605,6 +607,7 @@ const namesByType = new Map<number, CommandName>(
  */
 export function levelOf(command: Command): number {
   if (command.do === 'registerSchema' && command.guid) return schemaGuids
+  if (/true/i.test(topicConfigIn(command, 'tidelog.results.history') ?? '')) return jobHistory
   if (enablesPriorities(command)) return jobOptions
   if (keepsResults(command)) return jobOptions
   if (holdsRetention(command)) return jobs

@@ -277,6 +277,7 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     localRetentionBytes: number('local.retention.bytes'),
     keepResultsMs: number('tidelog.results.ms'),
     acceptsResults: text('tidelog.results.accept').toLowerCase() === 'true',
+    keepsHistory: text('tidelog.results.history').toLowerCase() === 'true',
     idWindowMs: number('tidelog.id.window.ms'),
     keptFor: listItems(text('tidelog.retention.share.groups')).filter(groupId => groupId !== ''),
     allowsDelays: text('tidelog.share.delay.enable').toLowerCase() === 'true',

@@ -371,6 +371,13 @@ export const topicConfigTable = [
     doc: 'For a topic named `NAME.results`: whether the broker may keep the results of the jobs of `NAME` in it.',
   },
   {
+    name: 'tidelog.results.history',
+    type: 'boolean',
+    default: 'false',
+    synonyms: [],
+    doc: 'Whether the ends of all jobs are kept for tidelog.results.ms, and can be listed.',
+  },
+  {
     name: 'tidelog.results.ms',
     type: 'long',
     default: '0',

@@ -58,6 +58,8 @@ export interface TopicSettings {
   readonly idWindowMs: number
   /** `tidelog.results.ms` */
   readonly keepResultsMs: number
+  /** `tidelog.results.history` */
+  readonly keepsHistory: boolean
   /** `tidelog.results.accept` */
   readonly acceptsResults: boolean
   /** `tidelog.retention.share.groups`: retention by time waits until these groups have finished a record. */

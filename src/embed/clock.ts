@@ -3,6 +3,7 @@
  * brokers have done what is due. So the outcome does not depend on how long that takes.
  */
 import { isClosed, TidelogError } from '../base/errors.ts'
+import { runningHooks } from '../client/running-hooks.ts'
 import { within } from '../engine/api/deadline.ts'
 import type { CalendarFollower, Pending } from '../io/calendar.ts'
 import { nodeClock } from '../platform/clock.ts'
@@ -39,6 +40,10 @@ const stopsMax = 1_000
 const stopMsMax = 30_000
 /** A partition may have no replica left, and must not hold up the others for longer than this. */
 const failoverMsMax = 3_000
+/** As for jobs: the rounds of about a millisecond for one hook, and the time for all hooks at one stop. */
+const hookRoundsMax = 1_000
+const hooksMsMax = 10_000
+const hookRounds = new WeakMap<object, number>()
 
 /**
  * `serving` returns the brokers that can work now, or throws if there is none.
@@ -66,6 +71,7 @@ class Advance {
   readonly #serving: () => readonly Broker[]
   readonly #restores: number
   readonly #stops = new Map<object, number>()
+  #hasEndlessHooks = false
 
   constructor(time: MovableTime, serving: () => readonly Broker[]) {
     this.#time = time
@@ -106,8 +112,9 @@ class Advance {
   /** Needs two quiet rounds in a row, because one follower may have made work for another that was asked before it. */
   async #settle(): Promise<void> {
     const untilMs = nodeClock.monotonicMs() + stopMsMax
+    const hooksUntilMs = nodeClock.monotonicMs() + hooksMsMax
     for (let quiet = 0; quiet < 2; ) {
-      const pending = await this.#askFollowers(follower => follower.catchUp())
+      const pending = (await this.#askFollowers(follower => follower.catchUp())) ?? this.#pendingHook(hooksUntilMs)
       quiet = pending === null ? quiet + 1 : 0
       if (pending !== null && nodeClock.monotonicMs() > untilMs) {
         const at = new Date(this.#time.nowMs()).toISOString()
@@ -115,6 +122,14 @@ class Advance {
       }
       await (pending === null ? nextIteration() : pause(1))
     }
+  }
+
+  #pendingHook(untilMs: number): Pending {
+    const awaited = [...runningHooks].filter(hook => (hookRounds.get(hook) ?? 0) < hookRoundsMax)
+    for (const hook of awaited) hookRounds.set(hook, (hookRounds.get(hook) ?? 0) + 1)
+    if (awaited.length === 0) return null
+    this.#hasEndlessHooks ||= nodeClock.monotonicMs() > untilMs
+    return this.#hasEndlessHooks ? null : "a worker's hook"
   }
 
   #learnMetadata(): Promise<Pending> {

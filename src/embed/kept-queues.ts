@@ -1,5 +1,5 @@
 /**
- * Lets open queues outlive a reset, in this process and over HTTP. A queue that the reset has removed is set up again as
+ * Lets open queues outlive a reset, in this process and over HTTP. A queue is set up again as
  * it was opened: at once if a worker is waiting, and otherwise at its next call, so that unused queues leave no trace.
  */
 import type { Storage } from '../engine/api/storage.ts'
@@ -16,7 +16,7 @@ interface KnownQueue {
   readonly group: string
   /** The settings of all its `setup` calls. */
   readonly setup: { readonly topic: string }
-  /** Its topic before the reset that removed the queue. Null while the queue exists. */
+  /** Its topic before the reset. Null once the queue is set up. */
   removed: KeptTopic | null
   restoring?: Promise<void> | undefined
 }
@@ -91,7 +91,6 @@ export class KeptQueues {
 
   /** Call at the end of a reset, with the topics from before it. */
   async restore(before: ReadonlyMap<string, KeptTopic>): Promise<void> {
-    const { storage, gateway } = this.#deps
     // A worker that uses HTTP directly needs no `setup`.
     for (const call of this.#calls) {
       const {
@@ -102,13 +101,10 @@ export class KeptQueues {
         this.#remember({ group, body: { topic } })
     }
     for (const [key, queue] of this.#known) {
-      const { group, setup } = queue
-      const id = storage().topicByName(setup.topic)?.id
-      const former = queue.removed ?? before.get(setup.topic)
-      const { queues } = await gateway().queueDeps.store.summaries(group)
-      if (queues.some(({ topicId }) => topicId === id)) queue.removed = null
+      // A snapshot may have the queue, but not the settings that it got later.
+      const former = queue.removed ?? before.get(queue.setup.topic)
       // The program has deleted the topic itself.
-      else if (former === undefined) this.#known.delete(key)
+      if (former === undefined) this.#known.delete(key)
       else queue.removed = former
     }
     for (const { group, body } of this.#calls) {

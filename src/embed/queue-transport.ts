@@ -1,6 +1,6 @@
 /** A queue transport that calls a broker in this process directly. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
-import type { TakenRecord } from '../broker/queues/api.ts'
+import type { Taken, TakenRecord } from '../broker/queues/api.ts'
 import { injected, type Verdict } from '../broker/request/intercept.ts'
 import {
   bufferOf,
@@ -57,7 +57,7 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
     async take({ topic, group }, recordsMax, waitMs, signal) {
       const request = { groupId: group, topic, recordsMax, waitMs, signal }
       const taken = await ask({ ...callOf('take', group, request), signal }, gateway => queuesOf(gateway).take(request))
-      return taken.records.map(record => deliveryOf(record, taken.keepsResults))
+      return taken.records.map(record => deliveryOf(record, taken))
     },
     async acknowledge({ topic, group }, acknowledgements) {
       const { results } = await ask(callOf('acknowledge', group, { topic }), gateway =>
@@ -132,7 +132,7 @@ function recordOf(record: OutgoingRecord): AddedRecord {
   }
 }
 
-function deliveryOf(record: TakenRecord, keepsResults: boolean | undefined): Delivery {
+function deliveryOf(record: TakenRecord, { keepsResults, keepsHistory }: Taken): Delivery {
   const { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, isSuspect, attempts } = record
   const headers = headersOf(record)
   return {
@@ -148,6 +148,7 @@ function deliveryOf(record: TakenRecord, keepsResults: boolean | undefined): Del
     isSuspect,
     attempts,
     keepsResults,
+    keepsHistory,
   }
 }
 

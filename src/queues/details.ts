@@ -13,10 +13,12 @@ export const isPlain = (details: Details): boolean => details.dueMs === 0 && fla
 
 /** The latest due time, in the year 10889. Later times are clamped to it. */
 export const dueMsMax = 2 ** 48
-export const deliveryCountMax = 0x3fff
+/** In place of a delivery count: a newer job has superseded the locked record, which is finished when its lock ends. */
+export const supersededCount = 0x3fff
+export const deliveryCountMax = supersededCount - 1
 
 const causes = [null, 'rejected', 'deliveryLimit'] as const
-export const flagsMax = deliveryCountMax * 4 + causes.length - 1
+export const flagsMax = supersededCount * 4 + causes.length - 1
 
 /** Packs the delivery count and the dead-letter mark into 16 bits. */
 export const flagsOf = (details: Details): number => details.deliveryCount * 4 + causes.indexOf(details.dead)

@@ -2,6 +2,8 @@
  * Passes locks from one owner of a queue to the next (decision 79). The stored state may be newer than the passed
  * locks, so the new owner accepts only those that still fit it.
  */
+
+import { supersededCount } from './details.ts'
 import type { PerKeyOrdering } from './key-order.ts'
 import type { AcquisitionLocks } from './locks.ts'
 import type { QueueState } from './state.ts'
@@ -39,6 +41,7 @@ export function* inheritedLocks({ atMs, locks }: Handover, state: QueueState, no
     if (leftMs <= 0) continue
     for (const range of state.unfinished.ranges(lock.from, lock.to))
       for (const { from, to, deliveryCount, dead } of state.details.runs(range.from, range.to))
-        if (dead === null && deliveryCount === lock.deliveryCount - 1) yield { ...lock, from, to, leftMs }
+        if (dead === null && (deliveryCount === lock.deliveryCount - 1 || deliveryCount === supersededCount))
+          yield { ...lock, from, to, leftMs }
   }
 }

@@ -11,6 +11,8 @@ export interface Grant {
   readonly lockId: number
   readonly member: string
   readonly lockMs: number | undefined
+  /** The wall time of the take. An inherited lock has none. */
+  readonly atMs?: number
   /** The owner epoch under which an inherited lock was granted. */
   readonly formerOwner?: number
   /** A record with rules of its own has its own copy of the grant. */

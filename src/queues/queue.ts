@@ -13,7 +13,7 @@
 import { unreachable } from '../base/invariant.ts'
 import type { Prng } from '../base/prng.ts'
 import { type Clock, machineClock } from '../io/clock.ts'
-import { dueMsMax } from './details.ts'
+import { dueMsMax, supersededCount } from './details.ts'
 import { inheritedLocks, passedLocks, receiptHolder } from './handover.ts'
 import { blockedMax, PerKeyOrdering } from './key-order.ts'
 import { listed, statusOf, summaryOf } from './listing.ts'
@@ -73,6 +73,8 @@ export class SharePartitionQueue {
    */
   #lastLockId: number
   #isMemoryFull = false
+  /** The frontier may move up to here although too many records are blocked. */
+  #neededTo = 0
   /**
    * Unfinished offsets not yet checked for whether they are deliverable, because they were just loaded or key ordering
    * was turned off.
@@ -98,6 +100,9 @@ export class SharePartitionQueue {
     this.#records.ready.usePriorities(config.priorities === true, state.unfinished)
     if (config.order === 'key') this.#orderByKey()
     for (const lock of handover === null ? [] : [...inheritedLocks(handover, state, clock.nowMs())]) this.#inherit(lock)
+    const { superseded, locks } = this.#records
+    for (const { from, to } of [...superseded.ranges(0, none)])
+      for (let at = from; at < to; at++) if (!locks.offsets.has(at)) this.cancel(at)
     this.#records.listRevived()
     this.tick()
   }
@@ -106,7 +111,8 @@ export class SharePartitionQueue {
     const grant = { lockId, member: receiptHolder, lockMs: undefined, formerOwner: ownerEpoch, rules }
     this.#records.locks.add({ from, to }, grant, deliveryCount, this.#clock.monotonicMs() + leftMs)
     // The stored due time has passed for the former owner, whatever this node's clock says.
-    this.#records.state.details.set(from, to, { deliveryCount: deliveryCount - 1, dueMs: 0, dead: null })
+    if (!this.isSuperseded(from))
+      this.#records.state.details.set(from, to, { deliveryCount: deliveryCount - 1, dueMs: 0, dead: null })
     if (key === null) return
     // The record stays the first of its key, even if a retried record has a lower offset or retention has deleted it.
     this.#records.keys?.unread.delete(from, to)
@@ -137,6 +143,25 @@ export class SharePartitionQueue {
   /** Finishes a record if it is waiting. */
   cancel(offset: number): void {
     if (this.stateOf(offset) === 'waiting') this.#records.finish({ from: offset, to: offset + 1 }, 'skipped')
+  }
+
+  /** Makes the present delivery of a locked record its last. Unless that is accepted, the record counts as cancelled. */
+  supersede(offset: number): void {
+    if (this.stateOf(offset) !== 'locked') return
+    this.#records.superseded.add(offset, offset + 1)
+    this.#records.assign(this.#records.locks.cut(offset, offset + 1), {
+      deliveryCount: supersededCount,
+      dueMs: 0,
+      dead: null,
+    })
+  }
+
+  isSuperseded(offset: number): boolean {
+    return this.#records.superseded.has(offset)
+  }
+
+  lockedAtMs(offset: number): number | null {
+    return this.#records.locks.at(offset)?.grant.atMs ?? null
   }
 
   /** Cancels waiting records from the start of a range, up to the frontier at most. `next` is where to go on. */
@@ -228,12 +253,17 @@ export class SharePartitionQueue {
   scanFrom(): number | null {
     if (this.durableVersion < this.#requiredVersion || this.#unsorted.size > 0) return null
     const { keys, ready, logStart } = this.#records
-    if (keys !== null && keys.blocked.size >= blockedMax) return null
+    const frontier = this.#isMemoryFull ? null : this.#records.state.frontier
+    if (keys !== null && keys.blocked.size >= blockedMax) return (frontier ?? none) < this.#neededTo ? frontier : null
     // Read unknown keys even when memory is full. Otherwise the records that fill the memory could never be delivered
     // and finished.
     const unread = Math.min(keys?.unread.next(logStart) ?? none, ready.unranked.next(logStart))
-    if (unread !== none) return unread
-    return this.#isMemoryFull ? null : this.#records.state.frontier
+    return unread === none ? frontier : unread
+  }
+
+  /** Lets the frontier pass `offset` however many records are blocked. Their keys are then read later, as after a load. */
+  need(offset: number): void {
+    this.#neededTo = Math.max(this.#neededTo, offset + 1)
   }
 
   firstReady(from = 0): number | null {
@@ -277,8 +307,11 @@ export class SharePartitionQueue {
     this.#records.state.frontier = to
     this.#records.state.unfinished.add(from, to)
     this.#records.ready.enter(from, to, found.priority ?? 0)
-    if (this.#records.keys !== null && typeof found.key === 'number')
-      for (let offset = from; offset < to; offset++) this.#records.keys.append(offset, found.key)
+    const { keys } = this.#records
+    if (keys !== null && typeof found.key === 'number') {
+      if (keys.blocked.size >= blockedMax) keys.unread.add(from, to)
+      else for (let offset = from; offset < to; offset++) keys.append(offset, found.key)
+    }
     if (isDelayed) this.#records.assign({ from, to }, { deliveryCount: 0, dueMs, dead: null })
     else this.#records.offer(from, to)
   }
@@ -299,6 +332,7 @@ export class SharePartitionQueue {
       lockId: this.#lastLockId + 1,
       member: take.member,
       lockMs: take.lockMs,
+      atMs: Math.floor(this.#clock.nowMs()),
       isCounted: take.countsAhead === true,
     }
     const { acquired, count, alone } = this.choose(take)
@@ -334,7 +368,7 @@ export class SharePartitionQueue {
   }
 
   #uncount(lock: Lock): void {
-    if (lock.grant.isCounted)
+    if (lock.grant.isCounted && !this.isSuperseded(lock.from))
       this.#records.assign(lock, { deliveryCount: lock.deliveryCount - 1, dueMs: 0, dead: null })
   }
 
@@ -395,10 +429,11 @@ export class SharePartitionQueue {
     }
     this.#records.locks.delete(lock)
     if (type === 'accept') this.#records.finish(lock)
-    else if (type === 'gap') this.#records.finish(lock, 'skipped')
+    else if (type === 'gap' || this.isSuperseded(lock.from)) this.#records.finish(lock, 'skipped')
     else if (type === 'release') this.#release(lock, delayMs)
     else if (type === 'reject') this.#giveUp(lock, 'rejected')
     else if (type === 'giveBack') this.#giveBack(lock)
+    else if (type === 'postpone') this.#requeue(lock, lock.deliveryCount - 1, delayMs ?? 0)
     else unreachable(type)
   }
 
@@ -429,10 +464,11 @@ export class SharePartitionQueue {
 
   #fail(lock: Lock, waitMs: number): void {
     const { deliveryCount } = lock
-    if (deliveryCount >= withRules(this.#config, lock.grant.rules).deliveryLimit) {
-      this.#giveUp(lock, 'deliveryLimit')
-      return
-    }
+    if (deliveryCount >= withRules(this.#config, lock.grant.rules).deliveryLimit) this.#giveUp(lock, 'deliveryLimit')
+    else this.#requeue(lock, deliveryCount, waitMs)
+  }
+
+  #requeue(lock: Lock, deliveryCount: number, waitMs: number): void {
     const dueMs = waitMs > 0 ? Math.min(Math.ceil(this.#clock.nowMs() + waitMs), dueMsMax) : 0
     this.#records.assign(lock, { deliveryCount, dueMs, dead: null })
     if (dueMs === 0) this.#records.offer(lock.from, lock.to)
@@ -544,8 +580,9 @@ export class SharePartitionQueue {
       const lock = this.#records.locks.first
       if (lock === undefined || lock.timeMs > nowMs) return
       this.#records.locks.delete(lock)
+      if (this.isSuperseded(lock.from)) this.#records.finish(lock, 'skipped')
       // The change of owner may have kept an inherited lock from reaching its worker, so that delivery does not count.
-      if (lock.grant.formerOwner !== undefined) this.#giveBack(lock)
+      else if (lock.grant.formerOwner !== undefined) this.#giveBack(lock)
       else this.#failUnanswered(lock)
       left -= (lock.to - lock.from) >>> 4
     }

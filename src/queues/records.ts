@@ -2,7 +2,7 @@
  * The unfinished records of a queue: their stored state, the indexes on it that the leader keeps in memory, and the
  * transitions that keep all of them in step. `queue.ts` decides which transition a record takes.
  */
-import { plain } from './details.ts'
+import { plain, supersededCount } from './details.ts'
 import type { PerKeyOrdering } from './key-order.ts'
 import { AcquisitionLocks } from './locks.ts'
 import { OffsetSet, pageSize } from './offset-set.ts'
@@ -32,6 +32,8 @@ export class UnfinishedRecords {
   readonly letters = new OffsetSet()
   /** Offsets whose last failed delivery may have ended without an acknowledgement. */
   readonly unanswered = new OffsetSet()
+  /** Locked offsets that get no further delivery and no dead letter. */
+  readonly superseded = new OffsetSet()
   keys: PerKeyOrdering | null = null
   logStart = 0
   /**
@@ -49,6 +51,10 @@ export class UnfinishedRecords {
     this.state = state
     this.unwritten = new UnwrittenQueueChanges(state)
     for (const { from, to } of state.details.deadRanges()) this.letters.add(from, to)
+    for (const page of state.pageNumbers())
+      state.details.eachRun(page, (from, to, flags) => {
+        if (flags >>> 2 === supersededCount) this.superseded.add(from, to)
+      })
   }
 
   get memoryBytes(): number {
@@ -105,6 +111,7 @@ export class UnfinishedRecords {
     this.ready.finish(from, to)
     this.failedBefore.delete(from, to)
     this.letters.delete(from, to)
+    if (this.superseded.size > 0) this.superseded.delete(from, to)
     this.unanswered.delete(from, to)
     this.revived.delete(from, to)
     this.unwritten.note(from, to)

@@ -51,7 +51,7 @@ export function choose(take: Take, supply: Supply): Omit<Taken, 'lockId'> {
   return { acquired, count, alone: false }
 }
 
-const types: ReadonlySet<string> = new Set(['accept', 'release', 'reject', 'renew', 'gap', 'giveBack'])
+const types: ReadonlySet<string> = new Set(['accept', 'release', 'reject', 'renew', 'gap', 'giveBack', 'postpone'])
 
 export function areValid(acknowledgements: readonly Acknowledgement[]): boolean {
   let end = 0

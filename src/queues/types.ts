@@ -185,11 +185,11 @@ export interface JobError {
 }
 
 /** `giveBack` is for a record that never reached its consumer: there is no backoff, and the delivery does not count. */
-export type AcknowledgeType = 'accept' | 'release' | 'reject' | 'renew' | 'gap' | 'giveBack'
+export type AcknowledgeType = 'accept' | 'release' | 'reject' | 'renew' | 'gap' | 'giveBack' | 'postpone'
 
 export interface Acknowledgement extends Range {
   readonly type: AcknowledgeType
-  /** For `release`: a delay to use instead of the backoff. */
+  /** For `release`: a delay to use instead of the backoff. `postpone` is `giveBack` with this delay. */
   readonly delayMs?: number
 }
 

@@ -41,3 +41,10 @@ export function decodeFrame(chunks: readonly Buffer[]): QueueFrame {
   if (head === null) throw new ProtocolError('a frame does not begin with an id and a word')
   return { id: Number(head[1]), word: head[2] as string, body: bytes.subarray(end + 1) }
 }
+
+/** The record header with the name of a job. */
+export const nameHeader = 'tidelog-name'
+export const nameBytesMax = 256
+
+/** The record header that delays delivery. Its value is a time in ms since 1970, in decimal digits. */
+export const delayHeader = 'tidelog-deliver-after'

@@ -20,13 +20,14 @@ import {
 } from '../base/json-schema.ts'
 import type { JsonBytes } from './json-bytes.ts'
 
-/** What an add does if the group has an unfinished job with the same id. */
-export const idRules = ['skip', 'replace'] as const
+/** What an add does if the group has an unfinished job with the same id. `add` does not look for one. */
+export const idRules = ['skip', 'replace', 'supersede', 'add'] as const
 /** Requests between nodes encode a member of the next three lists as its index. */
-export const receiptActions = ['accept', 'release', 'reject', 'renew', 'giveBack'] as const
+export const receiptActions = ['accept', 'release', 'reject', 'renew', 'giveBack', 'postpone'] as const
 export const listedStates = ['locked', 'delayed', 'ready', 'blocked'] as const
 /** A `finished` job has no stored end: it was cancelled, its last lock ran out, or its end could not be written. */
 export const foundStates = ['ready', 'delayed', 'blocked', 'locked', 'completed', 'dead', 'finished'] as const
+export const endStates = ['completed', 'dead'] as const
 
 /** A field for which null means the same as leaving it out. */
 const omissible = <T>(schema: Schema<T>) => nullable(schema) as Schema<T | undefined>
@@ -79,27 +80,41 @@ const jobName = {
   id: omissible(string('Instead of `partition` and `offset`.')),
 }
 const address = object({ topic: string() }, jobName)
+const page = {
+  limit: omissible(whole(1, 'At most 1,000. Default: 100.')),
+  after: omissible(string('The `next` of the previous page.')),
+}
 const unchanged = ['locked', 'finished', 'unknown'] as const
 const stored = array(
   nullable(boolean()),
   'If a record has an id: false for each that another job with its id kept out, and null if that is unknown.',
 )
 
+export const historyFields = {
+  id: nullable(string('This field and the next three are those of a job in the history.')),
+  name: nullable(string()),
+  startedAtMs: nullable(integer('When its last attempt began.')),
+  endedAtMs: integer(),
+}
+
 export type FoundJob = TypeOf<typeof foundJob>
 const foundJob = named(
   'FoundJob',
-  object({
-    partition: integer(),
-    offset: integer(),
-    timestampMs: integer(),
-    state: oneOf(foundStates),
-    deliveries: integer(),
-    untilMs: nullable(integer('The due time, or the end of the lock.')),
-    error: nullable(string('The last error. For a completed job, why its result was not kept.')),
-    progress: nullable(string()),
-    result: nullable(string()),
-    record: nullable(object(content)),
-  }),
+  object(
+    {
+      partition: integer(),
+      offset: integer(),
+      timestampMs: integer(),
+      state: oneOf(foundStates),
+      deliveries: integer(),
+      untilMs: nullable(integer('The due time, or the end of the lock.')),
+      error: nullable(string('The last error. For a completed job, why its result was not kept.')),
+      progress: nullable(string()),
+      result: nullable(string()),
+      record: nullable(object(content)),
+    },
+    historyFields,
+  ),
 )
 const results = array(
   object(
@@ -194,12 +209,15 @@ export const deliveryOperations = {
           ),
         ),
       },
-      { keepsResults: boolean('Whether the topic keeps the results of jobs with ids.') },
+      {
+        keepsResults: boolean('Whether the topic keeps the results of jobs with ids.'),
+        keepsHistory: boolean('Whether it also keeps those of other jobs.'),
+      },
     ),
   },
   acknowledge: {
     id: 'acknowledge',
-    summary: 'Accept, release, reject, renew or give back taken records',
+    summary: 'Accept, release, reject, renew, postpone or give back taken records',
     description: needsRead,
     body: object(
       {
@@ -245,6 +263,9 @@ export const controls = {
         deadLetters: omissible(string('The name of the dead-letter topic.')),
         idWindowMs: optionalCount,
         keepResultsMs: omissible(integer('How long the results of jobs with ids are kept. 0 keeps none.')),
+        keepHistory: omissible(
+          boolean('Whether the ends of all jobs are kept for `keepResultsMs`, and can be listed.'),
+        ),
         rateMax: omissible(integer('The most deliveries within `ratePerMs`. 0 removes the limit.')),
         ratePerMs: optionalCount,
         retentionMs: omissible(integer("The topic's retention.ms. -1 for no limit.")),
@@ -275,7 +296,10 @@ export const controls = {
     isRoutine: true,
     summary: 'Cancel a job that no worker has locked',
     description: needsRead,
-    body: address,
+    body: object(
+      { topic: string() },
+      { ...jobName, all: boolean('With `id`: every waiting job that has it. The outcome is `locked` if one runs.') },
+    ),
     response: object({ outcome: oneOf(['cancelled', ...unchanged]) }),
   },
   jobs: {
@@ -284,13 +308,7 @@ export const controls = {
     summary: 'The jobs of a queue in one state, with their whole records',
     description:
       'Needs Describe on the group, and Read on the topic or, for dead jobs, on the dead-letter topic. A page may be short and still have a `next`.',
-    body: object(
-      { topic: string(), state: oneOf([...listedStates, 'dead']) },
-      {
-        limit: omissible(whole(1, 'At most 1,000. Default: 100.')),
-        after: omissible(string('The `next` of the previous page.')),
-      },
-    ),
+    body: object({ topic: string(), state: oneOf([...listedStates, 'dead']) }, page),
     response: object({
       jobs: array(
         object({
@@ -325,6 +343,14 @@ export const controls = {
       { waitMs: omissible(whole(0, 'How long to wait while the job is unfinished. At most 10 seconds are waited.')) },
     ),
     response: object({ job: nullable(foundJob) }),
+  },
+  history: {
+    id: 'readHistory',
+    quota: 'consumer_byte_rate',
+    summary: 'The jobs of a queue that have ended, newest first',
+    description: 'Needs Describe on the group and Read on the topic. A page may be short and still have a `next`.',
+    body: object({ topic: string() }, { state: omissible(oneOf(endStates)), name: omissible(string()), ...page }),
+    response: object({ jobs: array(foundJob), next: nullable(string()) }),
   },
   promote: {
     id: 'promoteJob',

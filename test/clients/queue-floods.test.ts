@@ -6,13 +6,13 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import type { Acknowledgement } from '../../src/broker/queues/api.ts'
-import { delayHeader } from '../../src/broker/queues/queue-reader.ts'
 import { groupId, ok, topic } from '../../src/broker/queues/testing/queue-world.ts'
 import { machineClock, startNode, type TestNode } from '../../src/broker/testing/engine-broker.ts'
 import { brokerConfigs } from '../../src/config/configs.ts'
 import { type GroupConfigValues, setGroupConfigs } from '../../src/engine/api/group-configs.ts'
 import { queuesOf } from '../../src/services/queues/service.ts'
 import { MemoryDisk } from '../../src/sim/testing/disk.ts'
+import { delayHeader } from '../../src/wire/queue-frames.ts'
 
 const million = 1_000_000
 const perRequest = 2_000

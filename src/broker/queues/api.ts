@@ -75,6 +75,8 @@ export interface Taken {
   readonly giveBack: () => void
   /** Set if the topic keeps the results of jobs with ids. */
   readonly keepsResults?: true
+  /** Set if it also keeps those of other jobs. */
+  readonly keepsHistory?: true
 }
 
 export interface TakenRecord extends KafkaRecord {

@@ -228,7 +228,7 @@ export function ownHeaders({ headers }: KafkaRecord): KafkaRecord['headers'] {
 }
 
 /** Parses a dead letter's headers. Returns null for a record that is not a dead letter. */
-export function addressOf({ headers }: KafkaRecord): LetterAddress | null {
+export function addressOf({ headers }: Pick<KafkaRecord, 'headers'>): LetterAddress | null {
   const text = (name: string) => factIn(headers, name)
   const [groupId, topic, partition, offset] = [text('group'), text('topic'), text('partition'), text('offset')]
   if (!/^\d{1,9}$/.test(partition) || !/^\d{1,15}$/.test(offset)) return null

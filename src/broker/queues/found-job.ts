@@ -1,3 +1,5 @@
+/** What the operations on a job's id take and return. */
+
 import { type FoundJob, type idRules, listedStates } from '../../wire/queue-operations.ts'
 
 export const resultBytesMax = 16 << 10
@@ -6,6 +8,9 @@ export const progressBytesMax = 1 << 10
 export const endWaitMsMax = 10_000
 
 export type IdRule = (typeof idRules)[number]
+
+export const replaces = (rule: IdRule | undefined): boolean => rule === 'replace' || rule === 'supersede'
+export const asksQueue = (rule: IdRule | undefined): boolean => rule !== undefined && rule !== 'add'
 
 export interface JobHandle {
   readonly topic: string

@@ -26,6 +26,13 @@ export async function listJobs(
   const state = listedStates[request.state] ?? (isLocked ? 'locked' : 'delayed')
   const queue = await queues.open(groupId, request, null)
   if (queue instanceof QueueDriver) {
+    if (request.ended.length > 0)
+      return readPage(
+        plainJobs(request.ended.filter(at => queue.core.stateOf(at) === 'finished')),
+        at => queue.reader.record(at),
+        request,
+        clock,
+      )
     const readsOn = state !== 'locked' && (state !== 'delayed' || isWhole)
     return readPage(
       await find(queue, state, from, limit + 1, readsOn, clock),
@@ -39,13 +46,20 @@ export async function listJobs(
   // A list must not decide where a queue begins. Until then, all records count as ready.
   const start = Math.max(from, await queues.startOf(groupId, partition, 'earliest'))
   const length = state === 'ready' ? Math.min(limit + 1, partition.highWatermark - start) : 0
-  const found = Array.from({ length }, (_, i) => ({ offset: start + i, deliveries: 0, untilMs: 0, error: null }))
   return readPage(
-    { found, unreadFrom: -1, miss: null },
+    plainJobs(Array.from({ length }, (_, i) => start + i)),
     at => readRecord(queues.cache, partition, false, at),
     request,
     clock,
   )
+}
+
+function plainJobs(offsets: readonly number[]) {
+  return {
+    found: offsets.map(offset => ({ offset, deliveries: 0, untilMs: 0, error: null })),
+    unreadFrom: -1,
+    miss: null,
+  }
 }
 
 async function readPage(

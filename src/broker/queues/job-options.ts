@@ -57,7 +57,9 @@ async function enablePriorities(storage: Storage, { id, name }: Topic): Promise<
 export function withJobOptions<
   T extends JobOptions & { readonly headers?: readonly (readonly [string, Buffer | null])[] },
 >(job: T): T {
-  if (!hasOptions(job)) return job
+  // A priority of 0 needs no header, unless the job has copied one from another.
+  const isReset = job.priority === 0 && job.headers?.some(([name]) => name === jobHeaders.priority.name)
+  if (!hasOptions(job) && !isReset) return job
   const own = options
     .filter(option => job[option] !== undefined)
     .map(option => [jobHeaders[option].name, Buffer.from(String(job[option]))] as const)

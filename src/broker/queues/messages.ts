@@ -3,7 +3,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
-import { jobOptions as jobOptionsLevel, jobs } from '../../cluster/commands.ts'
+import { jobHistory as jobHistoryLevel, jobOptions as jobOptionsLevel, jobs } from '../../cluster/commands.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'
 import { outcome } from '../../engine/api/refusals.ts'
@@ -204,7 +204,14 @@ export const jobStates = ['unread', 'waiting', 'locked', 'finished'] as const
 export const cancelApi = nodeApi(
   20_080,
   'CancelJobs',
-  { ...queues, partition: int32, offsets: array(int64), cancels: bool },
+  {
+    ...queues,
+    partition: int32,
+    offsets: array(int64),
+    cancels: bool,
+    /** Those of `offsets` that get no further attempt if they are locked. */
+    superseded: tagged(0, 0, array(int64), []),
+  },
   { ...outcome, states: array(int8) },
 )
 
@@ -230,6 +237,8 @@ export const listApi = nodeApi(
     state: tagged(0, 0, int8, -1),
     /** Asks for `whole` instead of excerpts. */
     isWhole: tagged(1, 0, bool, false),
+    /** Lists those of these jobs that are finished, in place of a state. */
+    ended: tagged(2, 0, array(int64), []),
   },
   {
     ...outcome,
@@ -297,6 +306,8 @@ export const handOverApi = nodeApi(
 export const jobControls: Feature = { level: jobs, name: 'These functions of queues' }
 /** What the queues of release 0.4.0 lack. */
 export const jobOptions: Feature = { level: jobOptionsLevel, name: 'These functions of queues' }
+/** What the queues of release 0.5.0 lack. */
+export const jobHistory: Feature = { level: jobHistoryLevel, name: 'These functions of queues' }
 
 type SentLock = Body<(typeof lockApi)['response']>
 

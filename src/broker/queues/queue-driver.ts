@@ -1,3 +1,9 @@
+/**
+ * Runs one queue: one share group on one partition that this node leads, under one owner epoch (the coordinator's
+ * fencing token). It feeds the core, the queue's state machine, with reads, time and configs. After every step it
+ * carries out the core's effects: it writes state, sets a timer, writes dead letters or wakes a waiting consumer.
+ */
+
 import type { TopicId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
@@ -159,7 +165,8 @@ export class QueueDriver {
     // Without further jobs there is nothing to wait for, and a key's next job waits for the write.
     if (mayWait && outcome === 'ok') this.writes.hold(version, this.takes.hasRecords && this.#config.order !== 'key')
     for (const { type, from, to } of outcome === 'ok' ? acknowledgements : [])
-      if (type !== 'gap' && type !== 'giveBack') this.activity.acknowledgements[type] += to - from
+      if (type !== 'gap' && type !== 'giveBack')
+        this.activity.acknowledgements[type === 'postpone' ? 'release' : type] += to - from
     return outcome === 'ok' ? 'NONE' : outcome === 'invalid' ? 'INVALID_REQUEST' : 'INVALID_RECORD_STATE'
   }
 

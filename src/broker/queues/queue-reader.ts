@@ -10,13 +10,11 @@ import type { RecordIterator } from '../../log/compaction/record-iterator.ts'
 import { keyHash } from '../../queues/key-order.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Found, Range } from '../../queues/types.ts'
+import { delayHeader } from '../../wire/queue-frames.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { type BatchCache, type BatchRange, batchFrom, type ReadMiss } from './batch-cache.ts'
 import { optionOf } from './job-headers.ts'
 import type { IndexedRecordBatch } from './queue-batch.ts'
-
-/** The record header that delays delivery. Its value is a time in ms since 1970, in decimal digits. */
-export const delayHeader = 'tidelog-deliver-after'
 
 export interface TakeLimits {
   readonly recordsMax: number

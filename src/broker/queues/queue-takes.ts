@@ -146,13 +146,23 @@ export class QueueTakes {
   }
 
   /** Reads for a short time until the frontier has passed `offset`. Returns whether it has. */
-  async reach(offset: number): Promise<boolean> {
+  reach(offset: number): Promise<boolean> {
+    this.#core.need(offset)
+    return this.#readWhile(offset, () => this.#core.stateOf(offset) === 'unread')
+  }
+
+  /** Like `reach`, until the keys up to `offset` are known, or as many as the queue can hold. */
+  readKeys(offset: number): Promise<boolean> {
+    return this.#readWhile(offset, () => this.canReadAhead(Math.min(offset + 1, this.#reader.end)))
+  }
+
+  async #readWhile(offset: number, isBehind: () => boolean): Promise<boolean> {
     const { clock } = this.#host
     const untilMs = clock.monotonicMs() + searchMsMax
-    while (this.#core.stateOf(offset) === 'unread') {
+    while (isBehind()) {
       if (this.#queue.isRetired || clock.monotonicMs() >= untilMs) return false
       const miss = await this.#inTurn(() => this.#reader.scanTowards(offset))
-      if (this.#core.stateOf(offset) === 'unread') await sleep(clock, miss === null ? 0 : pauseMsMin)
+      if (isBehind()) await sleep(clock, miss === null ? 0 : pauseMsMin)
     }
     return true
   }

@@ -1,3 +1,5 @@
+/** Turns the changes of one queue into writes to its coordinator, and tells callers when theirs are durable. */
+
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'

@@ -195,7 +195,7 @@ export class GatewayQueueDelivery {
     const { offset, ownerEpoch, lockId, delayMs, error: text } = receipt
     const holder = { lockId, formerOwner: ownerEpoch === queue.ownerEpoch ? undefined : ownerEpoch }
     const one = { from: offset, to: offset + 1, type }
-    const error = queue.acknowledge(holder, [type === 'release' && delayMs >= 0 ? { ...one, delayMs } : one], mayWait)
+    const error = queue.acknowledge(holder, [delayMs >= 0 ? { ...one, delayMs } : one], mayWait)
     if (error !== 'NONE') return error
     if (text !== null) queue.errors.note({ offset, atMs: Math.floor(this.#clock.nowMs()), text })
     if (!queue.core.isUnfinished(offset)) queue.errors.forget(offset)
@@ -358,7 +358,8 @@ const noCounts: Described = {
   holdsLog: false,
 }
 
-const isDelayed = ({ delayMs, action }: Acknowledging) => delayMs > 0 && receiptActions[action] === 'release'
+const isDelayed = ({ delayMs, action }: Acknowledging) =>
+  delayMs > 0 && (receiptActions[action] === 'release' || receiptActions[action] === 'postpone')
 
 async function refusedDelays(receipts: readonly Acknowledging[], targets: ReadonlyMap<number, Target>) {
   const refused = new Map<Acknowledging, KafkaErrorName>()

@@ -16,7 +16,7 @@ import { Text } from '../ui/text.tsx'
 import { DeleteGroupDialog, type GroupDialogProps, ResetDialog } from './group-changes.tsx'
 import { State } from './group-list.tsx'
 import { PauseDialog, ResumeDialog } from './job-changes.tsx'
-import { DeadTab, DelayedTab, LockedTab, ReadyTab } from './job-lists.tsx'
+import { DeadTab, DelayedTab, HistoryTab, LockedTab, ReadyTab } from './job-lists.tsx'
 import { FindTab } from './job-search.tsx'
 import { JobFigures, jobColumns, LastError } from './jobs.tsx'
 import { behind, LagRecords, LagTime, LogBar, lagTone, longestOf, QueueBar } from './lag.tsx'
@@ -36,6 +36,7 @@ const tabs = [
   { id: 'locked', label: 'Locked jobs', component: LockedTab },
   { id: 'delayed', label: 'Delayed jobs', component: DelayedTab },
   { id: 'dead', label: 'Dead jobs', component: DeadTab },
+  { id: 'history', label: 'History', component: HistoryTab },
   { id: 'find', label: 'Find a job', component: FindTab },
   { id: 'schedules', label: 'Schedules', component: SchedulesTab },
   { id: 'settings', label: 'Settings', component: SettingsTab },

@@ -1,17 +1,27 @@
-/** The tabs that list a queue's ready, locked, delayed and dead jobs. */
+/** The tabs that list a queue's ready, locked, delayed and dead jobs, and its history. */
 import { useState } from 'preact/hooks'
-import type { DeadJob, DeadJobs, GroupDetails, ListedJob, ListedJobs } from '../../services/gateway/admin/types.ts'
+import type {
+  DeadJob,
+  DeadJobs,
+  GroupDetails,
+  JobHistory,
+  ListedJob,
+  ListedJobs,
+} from '../../services/gateway/admin/types.ts'
 import { apiPath } from '../core/api.ts'
 import { dateTime, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
-import { href, useParam } from '../core/router.ts'
+import { href, setQuery, useParam } from '../core/router.ts'
+import { Badge } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
+import { None } from '../ui/figure.tsx'
+import { Select } from '../ui/form.tsx'
 import { Card } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/state.tsx'
 import type { Column } from '../ui/table.tsx'
 import { Ago, Text } from '../ui/text.tsx'
 import { CancelDialog, RetryAllDialog, RetryDialog } from './job-changes.tsx'
-import { ErrorLine, JobTable, nameOf, RecordLink } from './job-table.tsx'
+import { ErrorLine, JobTable, nameOf, placeKey, RecordLink } from './job-table.tsx'
 import { everyMs } from './listing.tsx'
 import { useQueueTopic } from './queue-topic.tsx'
 
@@ -121,7 +131,7 @@ export function DeadTab({ group }: Shown) {
             page={page}
             time={died}
             cause={cause}
-            placeOf={({ letter }) => letter}
+            keyOf={({ letter }) => placeKey(letter)}
             facts={job => [
               ['Job', <RecordLink key="job" topic={job.topic} at={job} />],
               ['Letter', <RecordLink key="letter" topic={deadLetterTopic} at={job.letter} />],
@@ -140,6 +150,74 @@ export function DeadTab({ group }: Shown) {
     </>
   )
 }
+
+export function HistoryTab({ group }: Shown) {
+  const { topic, choice } = useQueueTopic(group)
+  const [[after], [state]] = [useParam('after'), useParam('state')]
+  const loading = useApi<JobHistory>(topic && apiPath(['groups', group.id, 'history'], { topic, state, after }), {
+    everyMs,
+  })
+  if (topic === null) return choice
+  const choose = (next: string) => setQuery({ state: next === 'all' ? null : next, after: null, job: null })
+  const missing = (
+    <Card>
+      <Empty icon="queues" title="This queue keeps no history">
+        With the options <code>keepHistory</code> and <code>keepResultsMs</code>, it lists the jobs that have ended.
+      </Empty>
+    </Card>
+  )
+  const facts = (job: Ended) =>
+    [
+      ['Job', <RecordLink key="job" topic={topic} at={job} />],
+      ['Name', textOrNone(job.name)],
+      ['Id', textOrNone(job.id)],
+      ['Added', dateTime(job.timestampMs)],
+      ['Started', dateTime(job.startedAtMs ?? null)],
+      ['Ended', dateTime(job.endedAtMs ?? null)],
+      ['Result', textOrNone(job.result)],
+    ] as const
+  const keyOf = (job: Ended) => `${placeKey(job)}-${job.endedAtMs}`
+  return (
+    <>
+      <div class="toolbar">
+        {choice}
+        <Select
+          label="State"
+          hideLabel
+          options={['all', 'completed', 'dead']}
+          value={state || 'all'}
+          onChange={choose}
+        />
+        <span class="muted">Jobs that workers have completed or given up, newest first.</span>
+      </div>
+      <Loaded from={loading}>
+        {page =>
+          page.isKept ? (
+            <JobTable state="ended" page={page} time={ended} more={outcome} keyOf={keyOf} facts={facts} />
+          ) : (
+            missing
+          )
+        }
+      </Loaded>
+    </>
+  )
+}
+
+type Ended = JobHistory['jobs'][number]
+
+const textOrNone = (text: string | null = null) => (text === null ? <None /> : <Text value={text} mono multiline />)
+
+const ended: Column<Ended> = { id: 'ended', label: 'Ended', cell: ({ endedAtMs = 0 }) => <Ago ms={endedAtMs} /> }
+
+const outcome: readonly Column<Ended>[] = [
+  { id: 'state', label: 'State', cell: ({ state }) => <Badge tone={state === 'dead' ? 'bad' : 'good'}>{state}</Badge> },
+  {
+    id: 'name',
+    label: 'Name',
+    wideOnly: true,
+    cell: ({ name }) => (name ? <Text value={name} clip max={24} /> : <None />),
+  },
+]
 
 const added: Column<ListedJob> = {
   id: 'added',

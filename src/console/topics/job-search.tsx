@@ -65,8 +65,8 @@ function Found({ group, job }: { readonly group: GroupDetails; readonly job: Job
       </Button>
     </>
   )
-  const reports = Object.entries({ Progress: job.progress, Result: job.result }).flatMap(([label, text]) =>
-    text === null ? [] : [[label, <Text key={label} value={text} mono multiline />] as const],
+  const reports = Object.entries({ Name: job.name ?? null, Progress: job.progress, Result: job.result }).flatMap(
+    ([label, text]) => (text === null ? [] : [[label, <Text key={label} value={text} mono multiline />] as const]),
   )
   return (
     <Card title={<Badge>{state}</Badge>} actions={actions}>
@@ -75,9 +75,10 @@ function Found({ group, job }: { readonly group: GroupDetails; readonly job: Job
           ['Job', <RecordLink key="job" topic={job.topic} at={job} />],
           ['Added', dateTime(job.timestampMs)],
           ...(untilMs === null ? [] : [[state === 'locked' ? 'Lock ends' : 'Due', dateTime(untilMs)] as const]),
+          ...(job.endedAtMs === undefined ? [] : [['Ended', dateTime(job.endedAtMs)] as const]),
           ['Attempts', job.deliveries],
           ...reports,
-          // A job that has ended has only its error here, and the link leads to its record.
+          // Without a history, an ended job has only its error here, and the link leads to its record.
           ...contentOf(job).slice(0, job.value === null ? 1 : undefined),
         ]}
       />

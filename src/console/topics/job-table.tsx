@@ -1,4 +1,4 @@
-/** What the lists of ready, locked, delayed and dead jobs share: a table whose rows open, and which is paged by `after`. */
+/** What the lists of jobs share: a table whose rows open, and which is paged by `after`. */
 import type { ComponentChildren } from 'preact'
 import type { DeadJob, Excerpt } from '../../services/gateway/admin/types.ts'
 import { bytes } from '../core/format.ts'
@@ -14,24 +14,25 @@ export type Place = Pick<DeadJob, 'partition' | 'offset'>
 type Shown = Place & Pick<DeadJob, 'deliveries' | 'error' | 'key' | 'value'>
 
 export interface JobTableProps<Job> {
-  readonly state: 'ready' | 'locked' | 'delayed' | 'dead'
+  readonly state: 'ready' | 'locked' | 'delayed' | 'dead' | 'ended'
   readonly page: { readonly jobs: readonly Job[]; readonly next: string | null }
   /** The first column. */
   readonly time: Column<Job>
   /** Replaces the column of the last error. */
   readonly cause?: Column<Job>
-  /** The record that identifies a row. */
-  readonly placeOf?: (job: Job) => Place
+  /** The columns that follow the first. */
+  readonly more?: readonly Column<Job>[]
+  /** Identifies a row, where its job can have several. */
+  readonly keyOf?: (job: Job) => string
   /** The first lines of a row's details. */
   readonly facts: (job: Job) => readonly (readonly [string, ComponentChildren])[]
   readonly action?: (job: Job) => ComponentChildren
 }
 
 export function JobTable<Job extends Shown>(props: JobTableProps<Job>) {
-  const { state, page, time, cause = lastError, placeOf = job => job, facts, action } = props
+  const { state, page, time, cause = lastError, more = [], keyOf = placeKey, facts, action } = props
   const [after] = useParam('after')
   const [opened, setOpened] = useParam('job')
-  const keyOf = (job: Job) => `${placeOf(job).partition}-${placeOf(job).offset}`
   const toggle = (job: Job) => setOpened(opened === keyOf(job) ? '' : keyOf(job))
   const buttons: Column<Job> = {
     id: 'open',
@@ -56,7 +57,7 @@ export function JobTable<Job extends Shown>(props: JobTableProps<Job>) {
     <Card flush>
       <Table
         label={`${state} jobs`}
-        columns={[time, ...content, cause, attempts, buttons]}
+        columns={[time, ...more, ...content, cause, attempts, buttons]}
         rows={page.jobs}
         rowKey={keyOf}
         onRowClick={toggle}
@@ -109,6 +110,8 @@ export function contentOf({ error, key, value }: Shown): (readonly [string, Comp
     ['Value', <Bytes key="value" of={value} whole />],
   ]
 }
+
+export const placeKey = ({ partition, offset }: Place) => `${partition}-${offset}`
 
 export const nameOf = ({ partition, offset }: Place) => `partition ${partition}, offset ${offset}`
 

@@ -5,7 +5,8 @@
  */
 
 import { partitionOfKey } from '../../base/murmur2.ts'
-import { jobOptions, jobs } from '../../cluster/commands.ts'
+import { asksQueue, replaces } from '../../broker/queues/found-job.ts'
+import { jobHistory, jobOptions, jobs } from '../../cluster/commands.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { hasErrorAmong } from '../../engine/api/forward.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
@@ -21,7 +22,6 @@ import {
   type BatchWriter,
   type Deduplicating,
   type Once,
-  type RecordPlace,
 } from '../gateway/add-records.ts'
 import { aheadMsMax, DeduplicatingLeader, type DeduplicatingLeaderDeps, placeIn, respondMs } from './leader.ts'
 import { addHeader, idHeader, idProblem, indexesText, markBytes, markedBatch, ruleHeader, tokenOf } from './marks.ts'
@@ -39,6 +39,7 @@ interface Plan {
 const deduplication: Feature = { level: jobs, name: 'Job ids' }
 /** Earlier releases would keep such an id taken for the topic's window. */
 const addsByRule: Feature = { level: jobOptions, name: 'Adds with ifUnfinished' }
+const addsByNewerRule: Feature = { level: jobHistory, name: 'Generated ids and adds that supersede' }
 /** The size of a batch allows for this many digits for each record. */
 const indexMax = 999_999
 /** A first attempt that is older than this would make the leader read its log, only because a clock is wrong. */
@@ -116,22 +117,29 @@ export class Deduplicator implements Deduplicating {
       (plan.sinceMs > nowMs + aheadMsMax ? early : null)
     if (refusal !== null) return { places: [], refusal }
     const { features } = this.#deps.storage
-    const hasRules = groupId !== undefined && given.some(({ ifUnfinished }) => ifUnfinished !== undefined)
-    const outdated = hasRules && !features.has(addsByRule) ? await features.requireLevel(addsByRule) : null
+    const rules = new Set(given.map(record => record.ifUnfinished))
+    rules.delete(undefined)
+    const needed = rules.has('supersede') || rules.has('add') ? addsByNewerRule : addsByRule
+    const outdated = rules.size > 0 && !features.has(needed) ? await features.requireLevel(needed) : null
     if (outdated !== null) return { places: [], refusal: outdated }
     // Of the records that share an id, only one is sent: the last that replaces, or else the first.
     const chosen = new Map<string, number>()
     given.forEach((record, at) => {
-      if (record.id !== undefined && (record.ifUnfinished === 'replace' || !chosen.has(nameOf(record))))
-        chosen.set(nameOf(record), at)
+      if (record.id !== undefined && (replaces(record.ifUnfinished) || !chosen.has(nameOf(record, at))))
+        chosen.set(nameOf(record, at), at)
     })
+    const superseding = rules.has('supersede')
+      ? new Set(given.map(one => one.ifUnfinished === 'supersede' && one.id))
+      : null
     const records: AddedRecord[] = []
     const indexes: number[] = []
     const sentAs = given.map((record, at) => {
-      if (record.id !== undefined && chosen.get(nameOf(record)) !== at) return -1
+      if (record.id !== undefined && chosen.get(nameOf(record, at)) !== at) return -1
       indexes.push(record.index ?? at)
-      return records.push(withId(record, plan)) - 1
+      const supersedes = record.ifUnfinished === 'replace' && superseding?.has(record.id)
+      return records.push(withId(supersedes ? { ...record, ifUnfinished: 'supersede' } : record, plan)) - 1
     })
+    let uncancelled: Refused | null = null
     const stored = new Map<number, boolean | undefined>()
     const writer: BatchWriter = {
       reservedBytes: markBytes,
@@ -150,21 +158,31 @@ export class Deduplicator implements Deduplicating {
           sinceMs,
           hasIds,
           batch: bytes,
-          groupId: hasRules && members.some(at => records[at]?.ifUnfinished !== undefined) ? groupId : null,
+          groupId:
+            rules.size > 0 && members.some(at => asksQueue(records[at]?.ifUnfinished)) ? (groupId ?? null) : null,
         })
         if (response === null) return leaderless
         const error = kafkaErrorName(response.errorCode)
-        if (error !== 'NONE') return { error, message: response.message }
+        if (error !== 'NONE' && response.stored.length === 0) return { error, message: response.message }
+        if (error !== 'NONE')
+          uncancelled = {
+            error,
+            message: `The job is stored, but the one that it replaces may still run. ${response.message}`,
+          }
         if (chosen.size > 0) for (const [i, at] of members.entries()) stored.set(at, !hasIds || response.stored[i])
-        return { error, places: members.map((_, at) => placeIn(response, at) as RecordPlace) }
+        return { error: 'NONE', places: members.map((_, at) => placeIn(response, at)) }
       },
     }
     const added = await addRecords(writer, topic, records, nowMs)
     if (added.places.length === 0 || chosen.size === 0) return added
     const places = given.map(
-      (record, at) => added.places[sentAs[record.id === undefined ? at : chosen.get(nameOf(record))!]!] ?? null,
+      (record, at) => added.places[sentAs[record.id === undefined ? at : chosen.get(nameOf(record, at))!]!] ?? null,
     )
-    return { ...added, places, stored: sentAs.map(at => (at < 0 ? false : (stored.get(at) ?? null))) }
+    return {
+      refusal: added.refusal ?? uncancelled,
+      places,
+      stored: sentAs.map(at => (at < 0 ? false : (stored.get(at) ?? null))),
+    }
   }
 
   #send(request: AppendOnceRequest): Promise<PlacesResponse | null> {
@@ -187,7 +205,8 @@ function planOf({ client, sequence, sinceMs }: Omit<Once, 'partitions' | 'isRetr
 }
 
 /** The window and the queue decide independently whether an id is taken. */
-const nameOf = ({ id, ifUnfinished }: AddedRecord) => `${ifUnfinished === undefined ? 'w' : 'q'}${id}`
+const nameOf = ({ id, ifUnfinished }: AddedRecord, at: number) =>
+  ifUnfinished === 'add' ? `${at}` : `${ifUnfinished === undefined ? 'w' : 'q'}${id}`
 
 function problemIn(records: readonly AddedRecord[], groupId: string | undefined): Refused | null {
   let last = -1
@@ -201,7 +220,7 @@ function problemIn(records: readonly AddedRecord[], groupId: string | undefined)
     if (problem !== null) return invalid(problem)
     if (ifUnfinished === undefined) continue
     if (!idRules.includes(ifUnfinished)) return invalid(`ifUnfinished must be ${idRules.join(' or ')}.`)
-    if (id === undefined || groupId === undefined)
+    if (id === undefined || (groupId === undefined && asksQueue(ifUnfinished)))
       return invalid("ifUnfinished needs the job's id and the queue's group.")
   }
   return null
@@ -216,7 +235,8 @@ function withId(record: AddedRecord, plan: Plan): AddedRecord {
   const bytes = Buffer.from(id)
   if (ifUnfinished === undefined) return { ...record, headers: [...others, [idHeader, bytes]] }
   // In one partition, offsets show which job of an id is the newest.
-  const partition = record.partition ?? partitionOfKey(record.key ?? bytes, plan.partitions)
+  const partition =
+    record.partition ?? (asksQueue(ifUnfinished) ? partitionOfKey(record.key ?? bytes, plan.partitions) : undefined)
   return { ...record, partition, headers: [...others, [idHeader, bytes], [ruleHeader, Buffer.from(ifUnfinished)]] }
 }
 

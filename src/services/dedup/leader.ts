@@ -14,7 +14,7 @@
 import { isClosed } from '../../base/errors.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { ropeOf } from '../../base/rope.ts'
-import type { IdRule } from '../../broker/queues/found-job.ts'
+import { asksQueue, type IdRule } from '../../broker/queues/found-job.ts'
 import { appendBatch, rulesOf } from '../../broker/records/append.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
 import { within } from '../../engine/api/deadline.ts'
@@ -22,7 +22,7 @@ import { canWait, isUndecided } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { failureOf } from '../../engine/api/peer-api.ts'
 import type { FaultHooks } from '../../engine/api/refusals.ts'
-import { refusalFor } from '../../engine/api/refusals.ts'
+import { coded, refusalFor } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -40,7 +40,7 @@ import {
   findAddedApi,
   type PlacesResponse,
 } from './messages.ts'
-import type { UnfinishedJobs } from './unfinished-jobs.ts'
+import type { OlderJob, UnfinishedJobs } from './unfinished-jobs.ts'
 
 export interface DeduplicatingLeaderDeps extends AddCachesDeps, FaultHooks {
   readonly forwarder: RequestForwarder
@@ -113,7 +113,7 @@ export class DeduplicatingLeader {
       const indexes = indexesIn(request.indexes, readBatchHeader(batch).recordCount)
       const records = hasIds ? recordsOf(batch) : []
       const idKeys = records.map(record => idKeyIn(topicId, record))
-      const rules = request.groupId === null ? [] : records.map(ruleIn)
+      const rules = records.map(ruleIn)
       const attempt = {
         request,
         indexes,
@@ -181,7 +181,7 @@ export class DeduplicatingLeader {
       if (offset !== undefined) places[at] = { partition, offset }
     }
     const open = [...idKeys.keys()].filter(at => idKeys[at] !== null)
-    if (open.some(at => places[at] === null)) {
+    if (open.some(at => places[at] === null && rules[at] !== 'add')) {
       const keys = Buffer.from(idKeys.join(''), 'latin1')
       for (const response of await this.#findEverywhere(request, keys, claim)) {
         if (response.errorCode !== kafkaErrors.NONE) return response
@@ -197,20 +197,21 @@ export class DeduplicatingLeader {
   async #appendByRules(attempt: Attempt, cache: AddCache, groupId: string): Promise<PlacesResponse> {
     const { unfinished } = this.#deps
     const { request, idKeys, rules, places, stored } = attempt
-    const asked = [...rules.keys()].filter(at => rules[at] !== undefined)
+    const asked = [...rules.keys()].filter(at => asksQueue(rules[at]))
     const found = await unfinished.find(
       groupId,
       request.topicId,
       asked.map(at => idKeys[at] as string),
     )
     if (found.error !== 'NONE') return refused(found.error, found.message)
-    const older: RecordPlace[] = []
+    const older: (OlderJob & { readonly at: number })[] = []
     for (const job of found.jobs) {
       const at = asked[job.at] as number
       const own = places[at] ?? null
       if (rules[at] === 'skip') keepOut(attempt, at, job)
       // If an earlier attempt has stored the record, only its own partition shows which jobs came before it.
-      else if (own === null || (job.partition === own.partition && job.offset < own.offset)) older.push(job)
+      else if (own === null || (job.partition === own.partition && job.offset < own.offset))
+        older.push({ ...job, at, isSuperseded: rules[at] === 'supersede' })
     }
     const more = Math.max(asked.filter(at => places[at] === null).length - older.length, 0)
     if (more > 0 && !unfinished.indexes.hasCapacityFor(this.#pendingUnfinished + more)) return this.#tooManyUnfinished()
@@ -221,8 +222,11 @@ export class DeduplicatingLeader {
     } finally {
       this.#pendingUnfinished -= more
     }
-    const uncancelled = await unfinished.cancel(groupId, request.topicId, older)
-    return uncancelled === null ? responseOf(places, stored) : refused(uncancelled.error, uncancelled.message)
+    const cancelled = await unfinished.cancel(groupId, request.topicId, older)
+    if (cancelled.error === 'NONE') return responseOf(places, stored)
+    // All records are stored, so only the replacements fail.
+    for (const { at } of older) places[at] = null
+    return { ...responseOf(places, stored), ...coded(cancelled) }
   }
 
   async #appendMissing({ request, indexes, idKeys, rules: idRules, places }: Attempt, cache: AddCache) {

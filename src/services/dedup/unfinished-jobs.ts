@@ -1,8 +1,11 @@
 /** What an add with `ifUnfinished` needs of the group's queue. `services/handles/` supplies it. */
 import type { TopicId } from '../../base/ids.ts'
-import type { Done, Refused } from '../../engine/api/refusals.ts'
+import type { Done } from '../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { JobState } from '../../queues/types.ts'
 import type { RecordPlace } from '../gateway/add-records.ts'
+
+export type OlderJob = RecordPlace & { readonly isSuperseded?: boolean }
 
 export interface UnfinishedJobs {
   /** Searches all partitions. `at` is the position of a job's key in `idKeys`. A partition's newest job comes first. */
@@ -11,8 +14,12 @@ export interface UnfinishedJobs {
     topicId: TopicId,
     idKeys: readonly string[],
   ): Promise<Done<{ readonly jobs: readonly (RecordPlace & { readonly at: number })[] }>>
-  /** Resolves when those of the jobs that wait are durably cancelled. */
-  cancel(groupId: string, topicId: TopicId, jobs: readonly RecordPlace[]): Promise<Refused | null>
+  /** Resolves when those of the jobs that wait are durably cancelled, with the states that all had, in any order. */
+  cancel(
+    groupId: string,
+    topicId: TopicId,
+    jobs: readonly OlderJob[],
+  ): Promise<Done<{ readonly states: readonly JobState[] }>>
   readonly indexes: {
     hasCapacityFor(ids: number): boolean
     noteAppend(partition: PartitionStore, base: number, count: number, idKeys: readonly (string | null)[]): void

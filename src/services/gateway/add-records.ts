@@ -6,10 +6,10 @@
 
 import type { IdRule } from '../../broker/queues/found-job.ts'
 import { type JobOptions, withJobOptions } from '../../broker/queues/job-options.ts'
-import { delayHeader } from '../../broker/queues/queue-reader.ts'
 import { delayAdvice, outlasts } from '../../broker/queues/retention.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
+import { delayHeader } from '../../wire/queue-frames.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import type { NewRecord, Produced } from './new-records.ts'
 
@@ -80,7 +80,7 @@ export interface BatchWriter {
     partition: number,
     batch: readonly NewRecord[],
     members: readonly number[],
-  ): Promise<Done<{ readonly places: readonly RecordPlace[] }>>
+  ): Promise<Done<{ readonly places: readonly (RecordPlace | null)[] }>>
 }
 
 /** The gateway's operations that `plainWriter` needs. */
@@ -118,7 +118,7 @@ export async function addRecords(
       const batch = members.map(index => records[index] as NewRecord)
       const done = await writer.write(partition, batch, members)
       if (done.error !== 'NONE') return done
-      for (const [at, index] of members.entries()) places[index] = done.places[at] as RecordPlace
+      for (const [at, index] of members.entries()) places[index] = done.places[at] ?? null
     }
     return null
   })

@@ -17,6 +17,7 @@ import {
   clusterResource,
   topicRules,
 } from '../../broker/access/api-permissions.ts'
+import { replaces } from '../../broker/queues/found-job.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { admitJobOptions } from '../../broker/queues/job-options.ts'
 import type { QueueServiceDeps, QueueSubsystem } from '../../broker/queues/node-queues.ts'
@@ -322,7 +323,7 @@ export class Gateway {
 
   /** A skipped job reveals the state of the queue, and a replacement cancels jobs. */
   #refuseRules(groupId: string, topic: string, records: readonly AddedRecord[]): Refused | null {
-    if (records.every(({ ifUnfinished }) => ifUnfinished !== 'replace'))
+    if (records.every(({ ifUnfinished }) => !replaces(ifUnfinished)))
       return refuseQueueGroup(this, accessRules.describeGroups, groupId)
     return refuseQueueGroup(this, accessRules.offsetCommit, groupId) ?? this.refusal(topicRules.read, topic)
   }

@@ -3,6 +3,7 @@ import type { TopicId } from '../../base/ids.ts'
 import type { Acknowledgement, JobPlace } from '../../broker/queues/api.ts'
 import type { Receipt } from '../../broker/queues/messages.ts'
 import type { Done } from '../../engine/api/refusals.ts'
+import type { JobState } from '../../queues/types.ts'
 import type { FoundJob } from '../../wire/queue-operations.ts'
 
 export type Found = Done<{ readonly job: FoundJob | null }>
@@ -11,6 +12,8 @@ export type ReportedReceipt = Receipt & { readonly action: number; readonly erro
 export interface JobHandles {
   /** Finds the group's newest unfinished job with the id, or else the newest that has ended within `keepResultsMs`. */
   job(groupId: string, topicId: TopicId, id: string): Promise<Found>
+  /** Cancels every waiting job with the id. Returns the states that its unfinished jobs had. */
+  cancelAll(groupId: string, topicId: TopicId, id: string): Promise<Done<{ readonly states: ReadonlySet<JobState> }>>
   /** Resolves when the job's end is durable, or after `waitMs`. */
   watch(groupId: string, topicId: TopicId, job: JobPlace, waitMs: number): Promise<Done<{ readonly isOver: boolean }>>
   /**

@@ -1,9 +1,9 @@
-/** The records of a results topic: how jobs with ids have ended (docs/formats/job-handles.md). */
+/** The records of a results topic: how jobs have ended (docs/formats/job-handles.md). */
 import type { TopicId } from '../../base/ids.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import type { FoundJob } from '../../wire/queue-operations.ts'
 
-export type JobEnd = Pick<FoundJob, 'partition' | 'offset' | 'timestampMs' | 'deliveries' | 'error' | 'result'> & {
+export type JobEnd = Omit<FoundJob, 'untilMs' | 'progress' | 'record'> & {
   readonly state: 'completed' | 'dead'
 }
 
@@ -28,7 +28,7 @@ export function resultsTopicOf(storage: Storage, topicId: TopicId): Topic | stri
     : `There is no topic ${name} with ${acceptsResultsConfig}=true.`
 }
 
-export const endKeyOf = (topicId: TopicId, groupId: string, id: string) =>
+export const endKeyOf = (topicId: TopicId, groupId: string, id: string | null) =>
   Buffer.from(JSON.stringify([topicId, groupId, id]))
 
 export const encodeEnd = (end: JobEnd) => Buffer.from(JSON.stringify({ version, ...end }))
@@ -42,10 +42,20 @@ export function decodeEnd(value: Buffer | null): JobEnd | null {
     return null
   }
   const { partition, offset, timestampMs, state, deliveries, error, result } = given
+  const { id = null, name = null, startedAtMs = null, endedAtMs } = given
   const isValid =
     given.version === version &&
     (state === 'completed' || state === 'dead') &&
-    [partition, offset, timestampMs, deliveries].every(Number.isSafeInteger) &&
-    [error, result].every(text => text === null || typeof text === 'string')
-  return isValid ? { partition, offset, timestampMs, state, deliveries, error, result } : null
+    [partition, offset, timestampMs, deliveries, startedAtMs ?? 0, endedAtMs ?? 0].every(Number.isSafeInteger) &&
+    [error, result, id, name].every(text => text === null || typeof text === 'string')
+  const history = endedAtMs == null ? {} : { id, name, startedAtMs, endedAtMs }
+  return isValid ? { partition, offset, timestampMs, state, deliveries, error, result, ...history } : null
+}
+
+export const foundJobOf = (end: JobEnd): FoundJob => ({ ...end, untilMs: null, progress: null, record: null })
+
+/** Two jobs have the same place if the partition has lost its tail. */
+export function isEarlier(a: JobEnd, b: JobEnd | FoundJob): boolean {
+  if (a.partition !== b.partition) return a.timestampMs <= b.timestampMs
+  return a.offset < b.offset || a.timestampMs < b.timestampMs
 }

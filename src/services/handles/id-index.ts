@@ -32,8 +32,8 @@ export interface IdSource {
   nextUnfinished(from: number): number
   countUnfinished(): number
   mayHaveIds(header: BatchHeader): boolean
-  /** Returns a function that gives the key of a record's id, or null if the batch's ids do not count. */
-  keysIn(batch: IndexedRecordBatch): ((offset: number) => string | null) | null
+  /** Returns a function that gives the keys of a record, or null if the batch's ids do not count. */
+  keysIn(batch: IndexedRecordBatch): ((offset: number) => readonly (string | null)[]) | null
 }
 
 /** How long a request waits for the index. The reading goes on, and the next request waits for the same. */
@@ -212,9 +212,10 @@ export class IdIndex {
     const isWanted = (header: BatchHeader) =>
       mayHaveIds(header) && nextWanted(header.baseOffset) <= header.baseOffset + header.lastOffsetDelta
     for await (const batch of batchesIn(search, range, isWanted, nextWanted)) {
-      const keyAt = source.keysIn(batch)
-      if (keyAt !== null)
-        for (const offset of batch.offsets() ?? []) if (this.isWanted(offset)) this.add(keyAt(offset), offset)
+      const keysAt = source.keysIn(batch)
+      if (keysAt !== null)
+        for (const offset of batch.offsets() ?? [])
+          if (this.isWanted(offset)) for (const key of keysAt(offset)) this.add(key, offset)
       if (this.#node.isFull()) return this.#giveUp()
       this.#readTo = Math.max(this.#readTo, batch.end)
     }

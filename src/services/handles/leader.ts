@@ -5,17 +5,20 @@
 import { type BatchCache, batchFrom, type ReadMiss } from '../../broker/queues/batch-cache.ts'
 import { refuseUnstored } from '../../broker/queues/job-controls.ts'
 import type { LoadedQueues } from '../../broker/queues/loaded-queues.ts'
+import { itemsMax } from '../../broker/queues/messages.ts'
 import { QueueDriver } from '../../broker/queues/queue-driver.ts'
-import { delayHeader } from '../../broker/queues/queue-reader.ts'
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { failure, ok, type Refused } from '../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
+import { delayHeader } from '../../wire/queue-frames.ts'
 import { foundStates } from '../../wire/queue-operations.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { addHeader, idKeyOf, idKeysIn } from '../dedup/marks.ts'
 import { type IdIndex, type IdIndexes, leaderChanged, unreadable } from './id-index.ts'
 import type { describeJobApi, findUnfinishedApi, Request, Response, watchJobApi } from './messages.ts'
+import { foundPerIdMin } from './messages.ts'
 import { QueueHandles } from './queue-handles.ts'
 
 type Described = Response<typeof describeJobApi>['jobs'][number]
@@ -49,9 +52,15 @@ export class HandleLeader {
 
   findUnfinished({ idKeys, ...request }: Request<typeof findUnfinishedApi>) {
     const keys = idKeysIn(idKeys)
+    const jobsMax = Math.max(Math.floor(itemsMax / keys.length / request.partitions.length), foundPerIdMin)
     return this.#search(request, async (handles, index) => {
       const partition = handles.queue.partition.index
-      const unfinishedOf = (key: string) => index.offsetsOf(key).filter(offset => !handles.isOver(offset))
+      const isLocked = (offset: number) => Number(handles.queue.core.stateOf(offset) === 'locked')
+      const unfinishedOf = (key: string) => {
+        const all = index.offsetsOf(key).filter(offset => !handles.isOver(offset))
+        // Cancelling the waiting ones makes room for the others in the next response.
+        return all.length > jobsMax ? all.sort((a, b) => isLocked(a) - isLocked(b)).slice(0, jobsMax) : all
+      }
       return keys.flatMap((key, at) => unfinishedOf(key).map(offset => ({ at, partition, offset })))
     })
   }
@@ -59,7 +68,7 @@ export class HandleLeader {
   describe({ id, ...request }: Request<typeof describeJobApi>) {
     const key = idKeyOf(request.topicId, Buffer.from(id))
     return this.#search<Described>(request, async (handles, index) => {
-      const offsets = index.offsetsOf(key)
+      const offsets = index.offsetsOf(key).filter(one => !handles.queue.core.isSuperseded(one))
       const offset = offsets.find(one => !handles.isOver(one)) ?? offsets[0]
       return offset === undefined ? [] : this.#describe(handles, offset)
     })
@@ -105,7 +114,9 @@ export class HandleLeader {
   }
 
   async #describe(handles: QueueHandles, offset: number): Promise<Described[] | Refused> {
-    const { core, partition, reader, errors } = handles.queue
+    const { core, partition, reader, errors, takes, config } = handles.queue
+    // Only the keys of the earlier jobs tell whether this one is ready.
+    if (config.order === 'key' && ['unread', 'blocked'].includes(core.jobAt(offset).state)) await takes.readKeys(offset)
     const job = core.jobAt(offset)
     const [error, progress] = [errors.of(offset), handles.progressOf(offset)]
     const isInLog = offset >= partition.logStartOffset
@@ -140,7 +151,7 @@ export class HandleLeader {
 
   /** Starts a partition that the queue has not used yet, but creates no queue: the group's name may be wrong. */
   async #open(groupId: string, id: QueueId): Promise<QueueDriver | Refused> {
-    const queue = await this.#queues.open(groupId, id, null)
+    const queue = await this.#queues.open(groupId, id, groupId.startsWith(retryGroupPrefix) ? 'earliest' : null)
     if (queue instanceof QueueDriver || queue.error !== 'OFFSET_NOT_AVAILABLE') return queue
     const { error, queues } = await this.#store.summaries(groupId)
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return queue

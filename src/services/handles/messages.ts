@@ -29,6 +29,9 @@ export type Response<A extends { readonly response: unknown }> = Body<A['respons
 const queue = { groupId: string, topicId: uuid }
 const place = { partition: int32, offset: int64 }
 
+/** A response may leave out the jobs of an id beyond this many. */
+export const foundPerIdMin = 16
+
 /** Finds the unfinished jobs with these ids. `at` is the position of a job's key in `idKeys`. */
 export const findUnfinishedApi = nodeApi(
   20_142,
@@ -88,10 +91,18 @@ export const reportJobsApi = nodeApi(
   { ...outcome, notStored: array(nullableString) },
 )
 
-/** To the leader of a results topic: returns the end of the job at this place, or else the newest end with the id. */
+/** To the leader of a results topic: returns the end of the job at this place, or else that of the newest job with the id. */
 export const readEndApi = nodeApi(
   20_147,
   'ReadJobEnd',
   { ...queue, id: string, ...place },
   { ...outcome, end: nullableBytes },
+)
+
+/** To the same leader: lists the ends below the offset `before`, newest first. `next` is 0 after the oldest. */
+export const listEndsApi = nodeApi(
+  20_148,
+  'ListJobEnds',
+  { ...queue, before: int64, limit: int32, state: nullableString, name: nullableString },
+  { ...outcome, next: int64, ends: array(struct({ at: int64, end: bytes })) },
 )

@@ -5,24 +5,27 @@ import type { Acknowledgement, JobPlace } from '../../broker/queues/api.ts'
 import { isUnfinished, progressBytesMax, resultBytesMax } from '../../broker/queues/found-job.ts'
 import { leaderHandlers } from '../../broker/queues/job-controls.ts'
 import { byLeader } from '../../broker/queues/leader-router.ts'
-import { cancelApi } from '../../broker/queues/messages.ts'
+import { cancelApi, jobStates } from '../../broker/queues/messages.ts'
 import type { QueueServiceDeps, QueueSubsystem } from '../../broker/queues/node-queues.ts'
 import { IndexedRecordBatch } from '../../broker/queues/queue-batch.ts'
 import type { Handler, Subsystem } from '../../broker/request/handler.ts'
 import { type Done, type FaultHooks, failureIn, type Refused, refusalFor } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
+import type { JobState } from '../../queues/types.ts'
 import { type FoundJob, foundStates } from '../../wire/queue-operations.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { contentToJson } from '../dedup/marks.ts'
-import type { UnfinishedJobs } from '../dedup/unfinished-jobs.ts'
+import { contentToJson, idKeyOf } from '../dedup/marks.ts'
+import type { OlderJob, UnfinishedJobs } from '../dedup/unfinished-jobs.ts'
 import type { Found, JobHandles, ReportedReceipt } from '../gateway/job-handles.ts'
-import { decodeEnd, resultsTopicOf } from './ends.ts'
+import { decodeEnd, foundJobOf, isEarlier, resultsTopicOf } from './ends.ts'
 import { type IdIndexDeps, IdIndexes, leaderChanged } from './id-index.ts'
 import { HandleLeader } from './leader.ts'
 import {
   describeJobApi,
   findUnfinishedApi,
+  foundPerIdMin,
   handles,
+  listEndsApi,
   type Response,
   readEndApi,
   reportJobsApi,
@@ -54,6 +57,7 @@ export class HandleSubsystem implements Subsystem, UnfinishedJobs, JobHandles {
       serve(watchJobApi, request => leader.watch(request)),
       serve(reportJobsApi, request => results.report(request)),
       serve(readEndApi, request => results.read(request)),
+      serve(listEndsApi, request => results.list(request)),
     ]
   }
 
@@ -66,17 +70,41 @@ export class HandleSubsystem implements Subsystem, UnfinishedJobs, JobHandles {
     return this.#askAll(topicId, where => this.#queues.leaders.change(findUnfinishedApi, { groupId, idKeys, ...where }))
   }
 
-  async cancel(groupId: string, topicId: TopicId, jobs: readonly JobPlace[]): Promise<Refused | null> {
+  async cancel(groupId: string, topicId: TopicId, jobs: readonly OlderJob[]): ReturnType<UnfinishedJobs['cancel']> {
     const cancelling = Array.from(
       Map.groupBy(jobs, job => job.partition),
       async ([partition, some]) => {
         const offsets = some.map(({ offset }) => offset)
-        return failureIn(
-          await this.#queues.leaders.change(cancelApi, { groupId, topicId, partition, offsets, cancels: true }),
-        )
+        const superseded = some.flatMap(job => (job.isSuperseded ? job.offset : []))
+        return this.#queues.leaders.change(cancelApi, {
+          groupId,
+          topicId,
+          partition,
+          offsets,
+          cancels: true,
+          superseded,
+        })
       },
     )
-    return (await Promise.all(cancelling)).find(refusal => refusal !== null) ?? null
+    const responses = await Promise.all(cancelling)
+    const states = responses.flatMap(response => response?.states ?? []).map(state => jobStates[state] ?? 'unread')
+    return responses.map(failureIn).find(refusal => refusal !== null) ?? { error: 'NONE', states }
+  }
+
+  async cancelAll(groupId: string, topicId: TopicId, id: string): ReturnType<JobHandles['cancelAll']> {
+    if (!(await this.#queues.storage.catchUp())) return leaderChanged
+    const states = new Set<JobState>()
+    // The first search fixes the newest job of each partition, so that jobs which are added meanwhile stay.
+    for (let newest: Map<number, number> | undefined; ; ) {
+      const found = await this.find(groupId, topicId, [idKeyOf(topicId, Buffer.from(id))])
+      if (found.error !== 'NONE') return found
+      newest ??= new Map(found.jobs.toSorted((a, b) => a.offset - b.offset).map(job => [job.partition, job.offset]))
+      const jobs = found.jobs.filter(job => job.offset <= (newest?.get(job.partition) ?? -1))
+      const cancelled = await this.cancel(groupId, topicId, jobs)
+      if (cancelled.error !== 'NONE') return cancelled
+      for (const state of cancelled.states) states.add(state)
+      if (found.jobs.length < foundPerIdMin || !cancelled.states.includes('waiting')) return { error: 'NONE', states }
+    }
   }
 
   async job(groupId: string, topicId: TopicId, id: string): Promise<Found> {
@@ -98,7 +126,7 @@ export class HandleSubsystem implements Subsystem, UnfinishedJobs, JobHandles {
     const end = decodeEnd(response.end)
     // The result of an earlier job with this id must not pass for that of the newest.
     if (end === null || (job !== null && isEarlier(end, job))) return { error: 'NONE', job }
-    return { error: 'NONE', job: { ...end, untilMs: null, progress: null, record: null } }
+    return { error: 'NONE', job: foundJobOf(end) }
   }
 
   async watch(
@@ -158,7 +186,7 @@ export class HandleSubsystem implements Subsystem, UnfinishedJobs, JobHandles {
 }
 
 export function needsReport({ settings }: Topic, given: Acknowledgement): boolean {
-  return textOf(given) !== null || (settings.keepResultsMs > 0 && given.type !== 'renew' && given.type !== 'giveBack')
+  return textOf(given) !== null || (settings.keepResultsMs > 0 && ['accept', 'release', 'reject'].includes(given.type))
 }
 
 const textOf = ({ type, result, progress }: Acknowledgement) =>
@@ -168,12 +196,6 @@ function whyTooLarge(given: Acknowledgement): string | null {
   const [what, bytesMax] = given.type === 'accept' ? ['result', resultBytesMax] : ['progress', progressBytesMax]
   const bytes = Buffer.byteLength(textOf(given) ?? '')
   return bytes > bytesMax ? `The ${what} has at least ${bytes} bytes, and the limit is ${bytesMax}.` : null
-}
-
-/** Two jobs have the same place if the partition has lost its tail. */
-function isEarlier(a: JobPlace & { readonly timestampMs: number }, b: FoundJob): boolean {
-  if (a.partition !== b.partition) return a.timestampMs <= b.timestampMs
-  return a.offset < b.offset || a.timestampMs < b.timestampMs
 }
 
 function jobOf({ state, untilMs, batch, ...job }: Response<typeof describeJobApi>['jobs'][number]): FoundJob {

@@ -7,7 +7,7 @@ import { wordAt } from '../dedup/id-table.ts'
 
 export interface WantedOffsets {
   isWanted(offset: number): boolean
-  /** When a key has too many offsets, these are the last to go. */
+  /** When a key has too many offsets, only these are kept. */
   isPreferred(offset: number): boolean
 }
 
@@ -52,6 +52,8 @@ class Shard {
 
 export class OffsetTable {
   readonly #shards = new Map<number, Shard>()
+  /** The preferred offsets for which their key had no slot left. */
+  readonly #displaced = new Map<string, number[]>()
   readonly #owner: WantedOffsets
   readonly #node: { entries: number }
   #size = 0
@@ -70,9 +72,9 @@ export class OffsetTable {
   /** The key's wanted offsets, highest first. */
   get(key: string): number[] {
     const shard = this.#shards.get(key.charCodeAt(0) % shardCount)
-    if (shard === undefined) return []
-    const offsets = shard.slotsOf(wordAt(key, 1), wordAt(key, 5), wordAt(key, 9)).map(slot => shard.offsets[slot]!)
-    return offsets.filter(offset => this.#owner.isWanted(offset)).sort((a, b) => b - a)
+    const offsets = shard?.slotsOf(wordAt(key, 1), wordAt(key, 5), wordAt(key, 9)).map(slot => shard.offsets[slot]!)
+    const all = new Set([...(offsets ?? []), ...(this.#displaced.get(key) ?? [])])
+    return [...all].filter(offset => this.#owner.isWanted(offset)).sort((a, b) => b - a)
   }
 
   add(key: string, offset: number): void {
@@ -87,7 +89,9 @@ export class OffsetTable {
     let reused = slots.find(slot => !this.#owner.isWanted(offsets[slot]!))
     if (slots.length >= offsetsPerKeyMax) {
       slots.sort((x, y) => offsets[x]! - offsets[y]!)
-      reused ??= slots.find(slot => !this.#owner.isPreferred(offsets[slot]!)) ?? slots[0]
+      reused ??= slots.find(slot => !this.#owner.isPreferred(offsets[slot]!))
+      if (reused === undefined) this.#displace(key, offsets[slots[0]!]!)
+      reused ??= slots[0]
     }
     if (reused !== undefined) offsets[reused] = offset
     else {
@@ -98,6 +102,13 @@ export class OffsetTable {
 
   /** Frees the entries of one shard that are no longer wanted. */
   sweep(index: number): void {
+    for (const [key, offsets] of this.#displaced) {
+      if (key.charCodeAt(0) % shardCount !== index) continue
+      const kept = offsets.filter(offset => this.#owner.isPreferred(offset))
+      this.#count(kept.length - offsets.length)
+      if (kept.length > 0) this.#displaced.set(key, kept)
+      else this.#displaced.delete(key)
+    }
     const shard = this.#shards.get(index)
     if (shard === undefined) return
     const wanted = this.#wantedIn(shard)
@@ -107,7 +118,13 @@ export class OffsetTable {
 
   clear(): void {
     this.#shards.clear()
+    this.#displaced.clear()
     this.#count(-this.#size)
+  }
+
+  #displace(key: string, offset: number): void {
+    if (this.#displaced.get(key)?.push(offset) === undefined) this.#displaced.set(key, [offset])
+    this.#count(1)
   }
 
   #wantedIn({ offsets }: Shard): number[] {

@@ -2,12 +2,18 @@
  * What a leader keeps beside a loaded queue once a client has asked about a single job: the index of ids, the progress
  * of running jobs, and the calls that wait for a job's end. None of it is stored, and it ends with the queue's driver.
  */
+
+import type { JobAddress } from '../../broker/queues/api.ts'
+import { addressOf } from '../../broker/queues/dead-letters.ts'
+import type { JobHandle } from '../../broker/queues/found-job.ts'
 import type { QueueDriver } from '../../broker/queues/queue-driver.ts'
 import { untilCalled } from '../../broker/queues/waits.ts'
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import { none, OffsetSet } from '../../queues/offset-set.ts'
+import type { KafkaRecord } from '../../wire/records.ts'
 import { hasOwnIds } from '../dedup/add-cache.ts'
-import { idKeyIn } from '../dedup/marks.ts'
+import { idIn, idKeyIn, idKeyOf } from '../dedup/marks.ts'
 import { type IdIndex, type IdIndexes, type IdSource, stillReading, unreadable } from './id-index.ts'
 
 const progressNodeBytesMax = 32 << 20
@@ -110,7 +116,7 @@ export class QueueHandles {
     const topic = () => this.#indexes.deps.storage.topicById(partition.topicId)
     const linkState = topic()?.settings.link?.state
     for (const { offset } of core.revived.all()) this.#unindexed.add(offset, offset + 1)
-    return {
+    const source: IdSource = {
       partition,
       keepMs,
       // The ids that a link has copied count only after its promotion.
@@ -120,10 +126,29 @@ export class QueueHandles {
       mayHaveIds: ({ producerId }) => producerId < 0,
       keysIn: batch =>
         hasOwnIds(partition, topic()?.settings.link, batch)
-          ? offset => idKeyIn(partition.topicId, batch.record(offset, true))
+          ? offset => [idKeyIn(partition.topicId, batch.record(offset, true))]
           : null,
     }
+    if (!queue.groupId.startsWith(retryGroupPrefix)) return source
+    // Dead letters must not use up the room for unfinished jobs.
+    return {
+      ...source,
+      countUnfinished: () => 0,
+      mayHaveIds: () => true,
+      keysIn: batch => offset => letterKeys(queue, batch.record(offset, true)),
+    }
   }
+}
+
+/** The id under which the group that retries dead letters finds a job's letter. */
+export const letterIdOf = (job: JobAddress | JobHandle): string =>
+  'id' in job ? `${job.topic}:${job.id}` : `${job.topic}/${job.partition}/${job.offset}`
+
+function letterKeys({ groupId, partition }: QueueDriver, letter: KafkaRecord | null): string[] {
+  const [address, id] = [letter && addressOf(letter), idIn(letter)?.toString()]
+  if (address === null || retryGroupPrefix + address.groupId !== groupId) return []
+  const names = id === undefined ? [address] : [address, { topic: address.topic, id }]
+  return names.map(name => idKeyOf(partition.topicId, Buffer.from(letterIdOf(name))))
 }
 
 const bytesOf = (text: string) => 128 + 2 * text.length

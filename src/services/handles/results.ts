@@ -4,22 +4,26 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { DeadLetterDeps } from '../../broker/queues/dead-letters.ts'
+import { pageBytesMax } from '../../broker/queues/job-lists.ts'
 import type { LoadedQueues } from '../../broker/queues/loaded-queues.ts'
 import { QueueDriver } from '../../broker/queues/queue-driver.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { canWait } from '../../engine/api/faults.ts'
-import { ok } from '../../engine/api/refusals.ts'
+import { ok, type Refused } from '../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import { none } from '../../queues/offset-set.ts'
+import { nameBytesMax, nameHeader } from '../../wire/queue-frames.ts'
 import { receiptActions } from '../../wire/queue-operations.ts'
+import type { KafkaRecord } from '../../wire/records.ts'
+import { batchesIn } from '../dedup/added-batches.ts'
 import { idIn, idKeyOf } from '../dedup/marks.ts'
 import { batchesOf } from '../gateway/add-records.ts'
 import { kindOfRefusal } from '../gateway/refusal-kinds.ts'
-import { decodeEnd, encodeEnd, endKeyOf, resultsTopicOf } from './ends.ts'
+import { decodeEnd, encodeEnd, endKeyOf, isEarlier, type JobEnd, resultsTopicOf } from './ends.ts'
 import { type IdIndexes, type IdSource, leaderChanged, unreadable } from './id-index.ts'
 import { type HandleLeader, readOneRecord } from './leader.ts'
-import type { Request, readEndApi, reportJobsApi } from './messages.ts'
+import type { listEndsApi, Request, readEndApi, reportJobsApi } from './messages.ts'
 
 export interface JobResultsDeps extends Pick<DeadLetterDeps, 'storage' | 'clock' | 'append'> {
   readonly queues: LoadedQueues
@@ -38,6 +42,10 @@ interface Report {
 /** Longer than a failover of the results topic, and shorter than a client waits for a node. */
 const storeMsMax = 8_000
 const againMs = 100
+/** A log is read forwards, so a page of ends goes back in steps of this many records, up to the two limits. */
+const stepRecords = 250
+const stepsMax = 40
+const searchedBytesMax = 4 << 20
 
 export class JobResults {
   readonly #deps: JobResultsDeps
@@ -81,28 +89,70 @@ export class JobResults {
   }
 
   async read({ groupId, topicId, id, ...job }: Request<typeof readEndApi>) {
-    const { storage, clock, queues, indexes } = this.#deps
+    const { clock, queues, indexes } = this.#deps
+    const partition = await this.#led(topicId)
+    if ('error' in partition) return partition
+    const source = this.#sourceOf(topicId, partition)
+    const index = indexes.of(partition, partition, () => source)
+    const refusal = (await index.catchUp()) ?? (index.isCurrent() ? null : leaderChanged)
+    if (refusal !== null) return refusal
+    let newest: { readonly end: JobEnd; readonly kept: Buffer | null } | undefined
+    for (const offset of index.offsetsOf(idKeyOf(topicId, endKeyOf(topicId, groupId, id)))) {
+      const record = await readOneRecord(queues.cache, partition, offset)
+      if (typeof record === 'string') return unreadable
+      const end = record && decodeEnd(record.value)
+      if (record === null || end === null) continue
+      const kept = record.timestampMs + source.keepMs > clock.nowMs() ? record.value : null
+      if (end.partition === job.partition && end.offset === job.offset) return { ...ok, end: kept }
+      // A replaced job can end after its replacement.
+      if (newest === undefined || (isEarlier(newest.end, end) && !isEarlier(end, newest.end))) newest = { end, kept }
+    }
+    return { ...ok, end: newest?.kept ?? null }
+  }
+
+  /** Needs no index, so its work does not depend on the number of ends. */
+  async list({ groupId, topicId, before, limit, state, name }: Request<typeof listEndsApi>) {
+    const partition = await this.#led(topicId)
+    if ('error' in partition) return partition
+    const source = this.#sourceOf(topicId, partition)
+    const ofQueue = String(endKeyOf(topicId, groupId, null)).replace(/null]$/, '')
+    const ends: { at: number; end: Buffer }[] = []
+    const bytes = { searched: 0, listed: 0 }
+    let next = Math.min(before, partition.highWatermark)
+    for (let steps = 0; next > partition.logStartOffset; steps++, next -= stepRecords) {
+      if (steps === stepsMax || bytes.searched >= searchedBytesMax) return { ...ok, ends, next }
+      for (const { offset, timestampMs, key, value } of await this.#recordsBefore(source, next)) {
+        bytes.searched += value?.length ?? 0
+        const end = String(key).startsWith(ofQueue) ? decodeEnd(value) : null
+        if (value === null || end?.endedAtMs === undefined) continue
+        if (timestampMs + source.keepMs <= this.#deps.clock.nowMs()) return { ...ok, ends, next: 0 }
+        if (end.state !== (state ?? end.state) || end.name !== (name ?? end.name)) continue
+        if (ends.length >= limit || bytes.listed >= pageBytesMax) return { ...ok, ends, next: offset + 1 }
+        ends.push({ at: offset, end: value })
+        bytes.listed += value.length
+      }
+    }
+    return { ...ok, ends, next: 0 }
+  }
+
+  async #recordsBefore(source: IdSource, to: number): Promise<KafkaRecord[]> {
+    const from = to - stepRecords
+    const search = { ...this.#deps.indexes.deps, ...source }
+    const records: (KafkaRecord | null)[] = []
+    for await (const batch of batchesIn(search, { from, to }, header => header.baseOffset < to))
+      for (const offset of batch.offsets() ?? []) if (offset >= from && offset < to) records.push(batch.record(offset))
+    return records.filter(record => record !== null).reverse()
+  }
+
+  async #led(topicId: TopicId): Promise<PartitionStore | Refused> {
+    const { storage } = this.#deps
     const topic = resultsTopicOf(storage, topicId)
     // The sender knows the topic, so one of the two nodes lags behind the metadata.
     const partition = typeof topic === 'string' ? undefined : topic.partitions[0]
     // A former leader would miss the newest ends, and its lease does not prove that no other node has taken over.
     if (partition === undefined || !(await storage.catchUp())) return leaderChanged
     if (partition.leader !== storage.nodeId || !partition.isReady) return leaderChanged
-    const source = this.#sourceOf(topicId, partition)
-    const index = indexes.of(partition, partition, () => source)
-    const refusal = (await index.catchUp()) ?? (index.isCurrent() ? null : leaderChanged)
-    if (refusal !== null) return refusal
-    let newest: Buffer | null = null
-    for (const offset of index.offsetsOf(idKeyOf(topicId, endKeyOf(topicId, groupId, id)))) {
-      const record = await readOneRecord(queues.cache, partition, offset)
-      if (typeof record === 'string') return unreadable
-      if (record === null || record.timestampMs + source.keepMs <= clock.nowMs()) break
-      const end = decodeEnd(record.value)
-      if (job.offset < 0 || (end?.partition === job.partition && end.offset === job.offset))
-        return { ...ok, end: record.value }
-      newest ??= record.value
-    }
-    return { ...ok, end: newest }
+    return partition
   }
 
   /** Renews all locks of the request meanwhile, so that a slow results topic makes no job run again. */
@@ -138,20 +188,28 @@ export class JobResults {
       for (const report of left) settle(report, topic)
       return
     }
+    const keepsHistory = storage.topicById(topicId)?.settings.keepsHistory === true
     const drafts: { report: Report; key: Buffer; value: Buffer; timestampMs: number }[] = []
     for (const report of left) {
-      const { groupId, reader } = report.queue
-      const record = await reader.record(report.receipt.offset)
+      const { groupId, reader, core } = report.queue
+      const { offset } = report.receipt
+      const record = await reader.record(offset)
       if (typeof record === 'string') continue
-      const id = idIn(record)?.toString()
-      if (record === null || id === undefined) settle(report, 'The job has no id, or retention has deleted it.')
-      else
-        drafts.push({
-          report,
-          key: endKeyOf(topicId, groupId, id),
-          value: endOf(report, record.timestampMs),
-          timestampMs: Math.floor(clock.nowMs()),
-        })
+      const id = idIn(record)?.toString() ?? null
+      if (record === null || (id === null && !keepsHistory)) {
+        settle(report, 'The job has no id, or retention has deleted it.')
+        continue
+      }
+      const timestampMs = Math.floor(clock.nowMs())
+      const history = keepsHistory && {
+        id,
+        name: nameIn(record),
+        startedAtMs: core.lockedAtMs(offset),
+        endedAtMs: timestampMs,
+      }
+      // The id names the newer job, for as long as this end is kept.
+      const key = endKeyOf(topicId, groupId, core.isSuperseded(offset) ? null : id)
+      drafts.push({ report, key, value: encodeEnd({ ...endOf(report, record.timestampMs), ...history }), timestampMs })
     }
     for (const { members } of batchesOf([...drafts.keys()], drafts, topic)) {
       const batch = members.map(at => drafts[at]!)
@@ -176,7 +234,7 @@ export class JobResults {
       mayHaveIds: () => true,
       keysIn: batch => offset => {
         const key = batch.record(offset, true)?.key
-        return key == null ? null : idKeyOf(topicId, key)
+        return key == null ? [] : [idKeyOf(topicId, key)]
       },
     }
   }
@@ -193,13 +251,17 @@ function renew({ queue, receipt: { offset, ownerEpoch, lockId } }: Omit<Report, 
 
 function isEnding({ queue, receipt }: Report): boolean {
   const type = receiptActions[receipt.action]
+  if (queue.core.isSuperseded(receipt.offset)) return type === 'accept'
   return (
     type === 'accept' || type === 'reject' || (type === 'release' && queue.core.jobAt(receipt.offset).isLastAttempt)
   )
 }
 
-function endOf({ queue, receipt: { partition, offset, action, error, text } }: Report, timestampMs: number): Buffer {
+function endOf({ queue, receipt: { partition, offset, action, error, text } }: Report, timestampMs: number): JobEnd {
   const job = { partition, offset, timestampMs, deliveries: queue.core.jobAt(offset).deliveries }
-  if (receiptActions[action] === 'accept') return encodeEnd({ ...job, state: 'completed', error, result: text })
-  return encodeEnd({ ...job, state: 'dead', error: error ?? queue.errors.of(offset), result: null })
+  if (receiptActions[action] === 'accept') return { ...job, state: 'completed', error, result: text }
+  return { ...job, state: 'dead', error: error ?? queue.errors.of(offset), result: null }
 }
+
+const nameIn = ({ headers }: KafkaRecord) =>
+  headers.findLast(({ key }) => key === nameHeader)?.value?.toString('utf8', 0, nameBytesMax) ?? null

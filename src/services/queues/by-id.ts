@@ -1,16 +1,18 @@
 /** The queue service's calls that name a job by its id. */
 
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
-import type { JobAddress, JobPlace, Retried } from '../../broker/queues/api.ts'
+import type { JobAddress, JobPlace } from '../../broker/queues/api.ts'
 import { endWaitMsMax, isUnfinished, type JobHandle } from '../../broker/queues/found-job.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
+import { jobHistory } from '../../broker/queues/messages.ts'
 import { type Done, failure, type Refused } from '../../engine/api/refusals.ts'
 import { sleep } from '../../io/clock.ts'
-import type { BodyOf } from '../../wire/queue-operations.ts'
+import type { BodyOf, ResultOf } from '../../wire/queue-operations.ts'
 import { idProblem } from '../dedup/marks.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Found } from '../gateway/job-handles.ts'
 import { handles } from '../handles/messages.ts'
+import { withRecords } from './history.ts'
 
 const lookupsMax = 5
 const letterMsMax = 2_000
@@ -26,7 +28,7 @@ export function namedJob(given: BodyOf<'promote'> | undefined): JobAddress | Job
 }
 
 /** Waits up to `waitMs` until the id has no unfinished job. The wait passes from a job to its replacement. */
-export async function findJob(
+async function findJob(
   gateway: Gateway,
   groupId: string,
   { topic: name, id }: JobHandle,
@@ -48,6 +50,20 @@ export async function findJob(
     const watched = await unlessAborted(gateway.handles.watch(groupId, topic.id, found.job, leftMs), signal)
     if (watched?.error !== 'NONE') return watched ?? found
   }
+}
+
+/** Like `findJob`, and a job of the history has its record. A caller that waits wants only the result. */
+export async function findWholeJob(
+  gateway: Gateway,
+  groupId: string,
+  asked: BodyOf<'job'>,
+  signal?: AbortSignal,
+): Promise<Found> {
+  const found = await findJob(gateway, groupId, asked, asked.waitMs, signal)
+  const topic = gateway.queueDeps.storage.topicByName(asked.topic)
+  if (found.error !== 'NONE' || found.job?.endedAtMs === undefined || asked.waitMs || !topic) return found
+  const read = await withRecords(gateway, groupId, topic, [found.job])
+  return read.error === 'NONE' ? { error: 'NONE', job: read.jobs[0] ?? found.job } : read
 }
 
 /** Looks again if the job has ended before the change, because another may have replaced it. */
@@ -73,27 +89,32 @@ export async function changeJob<Outcome extends string>(
   return replacedOften
 }
 
-/** Calls `retry` unless the id has an unfinished job. */
-export async function retryIfDead(
+export async function cancelAllWithId(
   gateway: Gateway,
   groupId: string,
-  job: JobHandle,
-  retry: () => Promise<Done<Retried>>,
-): Promise<Done<Retried>> {
-  const { clock } = gateway.queueDeps
+  given: BodyOf<'cancel'>,
+): Promise<Done<ResultOf<'cancel'>>> {
+  const job = namedJob(given)
+  if (!('id' in job)) return failure('INVALID_REQUEST', 'all needs an id, and no partition or offset.')
   const allowed = await authorized(gateway, groupId, job.topic, 'offsetCommit')
   if (allowed.error !== 'NONE') return allowed
-  for (
-    const untilMs = clock.monotonicMs() + letterMsMax;
-    clock.monotonicMs() < untilMs;
-    await sleep(clock, letterAgainMs)
-  ) {
+  const outdated = await gateway.queueDeps.storage.features.requireSupport(jobHistory)
+  const had = outdated ?? (await gateway.handles.cancelAll(groupId, allowed.topic.id, job.id))
+  if (had.error !== 'NONE') return had
+  if (had.states.has('locked')) return { error: 'NONE', outcome: 'locked' }
+  if (had.states.has('waiting')) return { error: 'NONE', outcome: 'cancelled' }
+  const found = await findJob(gateway, groupId, job)
+  return found.error === 'NONE' ? { error: 'NONE', outcome: found.job === null ? 'unknown' : 'finished' } : found
+}
+
+/** Like `findJob`, after a wait for the letter of a job that has just died, which a search would miss. */
+export async function findWithLetter(gateway: Gateway, groupId: string, job: JobHandle): Promise<Found> {
+  const { clock } = gateway.queueDeps
+  const untilMs = clock.monotonicMs() + letterMsMax
+  for (; clock.monotonicMs() < untilMs; await sleep(clock, letterAgainMs)) {
     const found = await findJob(gateway, groupId, job)
-    if (found.error !== 'NONE') return found
-    const { state = 'finished', record = null } = found.job ?? {}
-    if (isUnfinished(state)) return { error: 'NONE', retried: 0, skipped: 0 }
-    // A dead job has its record until its letter is written, and the search would miss it before.
-    if (record === null) return retry()
+    // A dead job has its record until its letter is written.
+    if (found.error !== 'NONE' || found.job?.state !== 'dead' || found.job.record === null) return found
   }
   return letterPending
 }

@@ -8,23 +8,27 @@ import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
 import { type JobAddress, type JobPlace, placeIn, type Retried } from '../../broker/queues/api.ts'
 import { addressOf, causeOf, type LetterAddress, outdatedAmong } from '../../broker/queues/dead-letters.ts'
 import { excerptOf } from '../../broker/queues/excerpts.ts'
-import type { JobHandle } from '../../broker/queues/found-job.ts'
+import { isUnfinished, type JobHandle } from '../../broker/queues/found-job.ts'
+import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
+import { jobControls, jobHistory } from '../../broker/queues/messages.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import { groupConfigOf } from '../../engine/api/group-configs.ts'
-import type { Done } from '../../engine/api/refusals.ts'
+import { type Done, failure } from '../../engine/api/refusals.ts'
+import type { BodyOf } from '../../wire/queue-operations.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { idIn } from '../dedup/marks.ts'
 import { locate } from '../gateway/admin/targets.ts'
 import type { DeadJob, DeadJobs } from '../gateway/admin/types.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { done, refusalOf, topicFor } from '../gateway/requests.ts'
-import { isLetterOf } from './retry.ts'
+import { letterIdOf } from '../handles/queue-handles.ts'
+import { findWithLetter, namedJob } from './by-id.ts'
+import { isLetterOf, type OneLetter, retryDeadLetters } from './retry.ts'
 
 interface Caller {
   readonly gateway: Gateway
   readonly queues: {
-    retryOne(groupId: string, job: JobAddress, letter: JobPlace): Promise<Done<Retried>>
     retriedAmong(
       groupId: string,
       letterTopic: string,
@@ -137,7 +141,7 @@ async function unretriedRanges(context: RequestContext, groupId: string) {
     mayBeRetriedTo: retried.get(partition)?.frontier ?? 0,
     end,
   }))
-  return { ...done, deadLetterTopic: name, ranges, isDead }
+  return { ...done, deadLetterTopic: name, topicId: topic.id, ranges, isDead }
 }
 
 function jobOf(letter: KafkaRecord, letterPartition: number, { topic, partition, offset }: LetterAddress): DeadJob {
@@ -156,17 +160,70 @@ function jobOf(letter: KafkaRecord, letterPartition: number, { topic, partition,
 /** How long the search for a job's dead letter may take. */
 const searchMsMax = 10_000
 
-/** Retries one dead job. Without `letter`, it searches the list of dead jobs for it, or for the last with the id to die. */
-export async function retryDeadJob(
+const nothing = { ...done, retried: 0, skipped: 0 }
+
+/** Retries the job that is named, or else all dead jobs. */
+export async function handleDeadJobs(
   context: RequestContext,
   caller: Caller,
   groupId: string,
-  { job, letter }: { readonly job: JobAddress | JobHandle; readonly letter: JobPlace | undefined },
+  asked: BodyOf<'retry'>,
 ): Promise<Done<Retried>> {
+  const { gateway } = caller
+  const { storage, configOf } = gateway.queueDeps
+  const refuseSource = (source: string) => gateway.refusal(topicRules.read, source)
+  const job = asked.job === undefined && !('letter' in asked) ? null : namedJob(asked.job)
+  if (job !== null && 'error' in job) return job
   const refusal =
-    refusalOf(context, accessRules.offsetCommit, groupId) ?? refusalOf(context, topicRules.read, job.topic)
+    refuseQueueGroup(gateway, accessRules.offsetCommit, groupId) ??
+    (job && (refuseSource(job.topic) ?? (await storage.features.requireSupport(jobControls))))
   if (refusal !== null) return refusal
-  if (letter !== undefined && !('id' in job)) return caller.queues.retryOne(groupId, job, letter)
+  if (job !== null && 'id' in job) {
+    const named = await findWithLetter(gateway, groupId, job)
+    if (named.error !== 'NONE') return named
+    if (named.job !== null && isUnfinished(named.job.state)) return nothing
+  }
+  // Catch up with the metadata: the group's dead-letter topic may just have been configured through another node.
+  await storage.catchUp()
+  const one = job && (await findLetter(context, caller, groupId, job, asked.letter))
+  if (one !== null && 'error' in one) return one
+  const name = configOf(groupId).deadLetters?.topic
+  if (name === undefined)
+    return failure('INVALID_CONFIG', `The group ${groupId} has no errors.deadletterqueue.topic.name.`)
+  const found = await gateway.authorized(topicRules.read, name)
+  if (found.error !== 'NONE') return found
+  return retryDeadLetters({ ...gateway.queueDeps, refuseSource }, groupId, found.topic, one)
+}
+
+/** Finds the letter of a job, or of the last with an id to die, in the index of the group that retries letters. */
+async function findLetter(
+  context: RequestContext,
+  caller: Caller,
+  groupId: string,
+  job: JobAddress | JobHandle,
+  known: JobPlace | undefined,
+): Promise<OneLetter | Done<Retried>> {
+  if (known !== undefined && !('id' in job)) return { job, letter: known }
+  if (!context.deps.storage.features.isSupported(jobHistory)) return searchLetter(context, caller, groupId, job)
+  const letters = await unretriedRanges(context, groupId)
+  if (letters.error !== 'NONE') return letters
+  const found = await caller.gateway.handles.job(retryGroupPrefix + groupId, letters.topicId, letterIdOf(job))
+  if (found.error !== 'NONE') return found
+  if (found.job?.record == null) return nothing
+  const headers = found.job.record.headers.map(([key, text]) => ({ key, value: Buffer.from(String(text)) }))
+  const address = addressOf({ headers })
+  return address !== null && letters.isDead(address)
+    ? { job: address, letter: found.job }
+    : searchLetter(context, caller, groupId, job)
+}
+
+/** Reads all letters, because a node of release 0.5.0 has no index of them, or because the newest is outdated. */
+async function searchLetter(
+  context: RequestContext,
+  caller: Caller,
+  groupId: string,
+  job: JobAddress | JobHandle,
+): Promise<OneLetter | Done<Retried>> {
   const { clock } = context.deps
   const only = (address: LetterAddress, record: KafkaRecord) =>
     'id' in job ? address.topic === job.topic && idIn(record)?.toString() === job.id : isLetterOf(job, address)
@@ -177,9 +234,8 @@ export async function retryDeadJob(
     const page: Done<DeadJobs> = await deadJobs(context, caller, groupId, { limit, resumeAt, only })
     if (page.error !== 'NONE') return page
     for (const one of page.jobs) if (found === undefined || one.diedAtMs >= found.diedAtMs) found = one
-    if (found !== undefined && (limit === 1 || page.next === null))
-      return caller.queues.retryOne(groupId, found, found.letter)
-    if (page.next === null) return { ...done, retried: 0, skipped: 0 }
+    if (found !== undefined && (limit === 1 || page.next === null)) return { job: found, letter: found.letter }
+    if (page.next === null) return nothing
     resumeAt = placeIn(page.next)
   }
   const message = "There are too many dead letters to search. Name the job's letter, as the list of dead jobs shows it."

@@ -32,7 +32,7 @@ export async function pageOfJobs(
 ): Promise<Done<{ readonly jobs: readonly Row[]; readonly next: string | null }>> {
   const { state, limit, resumeAt } = asked
   const isOlder = isOlderList(asked, isWhole)
-  const kind = { isLocked: state === 'locked', state: isOlder ? -1 : listedStates.indexOf(state), isWhole }
+  const kind = { isLocked: state === 'locked', state: isOlder ? -1 : listedStates.indexOf(state), isWhole, ended: [] }
   const jobs: Row[] = []
   const page = (next: string | null) => ({ error: 'NONE', jobs, next }) as const
   let bytes = 0

@@ -33,6 +33,8 @@ export interface DeadLetterRetryDeps {
   refuseSource(topic: string): Refused | null
 }
 
+export type OneLetter = { readonly job: JobAddress; readonly letter: JobPlace }
+
 /** The dead letters whose original records are in one partition. */
 interface Named {
   readonly topic: Topic
@@ -56,7 +58,7 @@ export async function retryDeadLetters(
   deps: DeadLetterRetryDeps,
   groupId: string,
   letterTopic: Topic,
-  one: { readonly job: JobAddress; readonly letter: JobPlace } | null,
+  one: OneLetter | null,
 ): Promise<Done<Retried>> {
   const retry = new DeadLetterRetry(deps, groupId, letterTopic)
   const failed = await (one === null ? retry.run() : retry.runOne(one.job, one.letter))

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import type { Offset } from '../../base/ids.ts'
-import { delayHeader } from '../../broker/queues/queue-reader.ts'
 import { groupId, numbered, ok, QueueWorld, topic, valuesOf, watched } from '../../broker/queues/testing/queue-world.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
+import { delayHeader } from '../../wire/queue-frames.ts'
 
 const gzip = { compression: { codec: 'gzip', compress: gzipSync } } as const
 const withDelays = { topicConfigs: { 'tidelog.share.delay.enable': 'true' } }

@@ -10,13 +10,11 @@ import type { DescribedQueue, JobList, LastError } from '../../broker/queues/api
 import {
   type Acknowledged,
   type Acknowledgement,
-  type JobAddress,
   type JobPage,
   type JobPlace,
   lastErrorOf,
   placeIn,
   type QueueDescription,
-  type Retried,
   type Scrape,
   type Taken,
   type TakenRecord,
@@ -34,6 +32,7 @@ import {
   cancelApi,
   itemsMax,
   jobControls,
+  jobHistory,
   jobOptions,
   jobStates,
   learnConfigsApi,
@@ -57,12 +56,12 @@ import type { Gateway } from '../gateway/gateway.ts'
 import type { Found } from '../gateway/job-handles.ts'
 import { handles } from '../handles/messages.ts'
 import { needsReport } from '../handles/node-handles.ts'
-import { changeJob, findJob, namedJob, retryIfDead } from './by-id.ts'
+import { cancelAllWithId, changeJob, findWholeJob } from './by-id.ts'
 import type { DeadPage } from './dead-jobs.ts'
-import { deadJobs, retryDeadJob } from './dead-jobs.ts'
+import { deadJobs, handleDeadJobs } from './dead-jobs.ts'
+import { pageOfHistory } from './history.ts'
 import { clearQueue, isOlderList, pageOfJobs } from './many-jobs.ts'
 import { checkQueueGroup, refuseWrongGroup } from './missing-queues.ts'
-import { retryDeadLetters } from './retry.ts'
 import type { QueueSettings } from './setup.ts'
 import { setUpQueue, storePause } from './setup.ts'
 
@@ -142,7 +141,9 @@ export class QueueService {
       'cancelJob',
       async ({ deps }) =>
         (await refuseWrongGroup(this.#gateway, deps, groupId, job.topic)) ??
-        changeJob(this.#gateway, groupId, job, place => this.#change('cancelled', groupId, job.topic, place)),
+        (job.all
+          ? cancelAllWithId(this.#gateway, groupId, job)
+          : changeJob(this.#gateway, groupId, job, place => this.#change('cancelled', groupId, job.topic, place))),
     )
   }
 
@@ -154,9 +155,22 @@ export class QueueService {
 
   /** Finds a job by its id, after waiting up to `waitMs` for its end. Needs DESCRIBE on the group and READ on the topic. */
   async job(groupId: string, asked: BodyOf<'job'>, signal?: AbortSignal): Promise<Found> {
-    const found = await findJob(this.#gateway, groupId, asked, asked.waitMs, signal).catch(this.#deps.failed)
+    const found = await findWholeJob(this.#gateway, groupId, asked, signal).catch(this.#deps.failed)
     this.#gateway.charge('consumer_byte_rate', JSON.stringify(found).length)
     return found
+  }
+
+  /** Needs the ACLs of `job`. */
+  history(groupId: string, asked: BodyOf<'history'>): Result<'history'> {
+    return this.#gateway.withContext('history', async (): Result<'history'> => {
+      const found = refuseLimit(asked.limit) ?? (await this.#listable(groupId, asked.topic))
+      if (found.error !== 'NONE') return found
+      const page =
+        (await this.#refuseMissing(groupId, found.topic)) ??
+        (await pageOfHistory(this.#gateway, groupId, found.topic, asked))
+      this.#gateway.charge('consumer_byte_rate', JSON.stringify(page).length)
+      return page
+    })
   }
 
   pause(groupId: string): Promise<Done> {
@@ -219,20 +233,11 @@ export class QueueService {
    * retried once. Needs READ on the group, on its dead-letter topic and on the records' topics. With `job`, it
    * retries only that one.
    */
-  async retry(groupId: string, asked: BodyOf<'retry'> = {}): Result<'retry'> {
-    if (asked.job === undefined && !('letter' in asked)) return this.#retry(groupId, null).catch(this.#deps.failed)
-    const [job, letter] = [namedJob(asked.job), asked.letter]
-    if ('error' in job) return job
+  retry(groupId: string, asked: BodyOf<'retry'> = {}): Result<'retry'> {
     const gateway = this.#gateway
-    return gateway.withContext('retryDeadJob', context => {
-      const retry = () => retryDeadJob(context, { gateway, queues: this }, groupId, { job, letter })
-      return 'id' in job ? retryIfDead(gateway, groupId, job, retry) : retry()
-    })
-  }
-
-  /** Like `retry`, for the dead letter at `letter` if that refers to `job`. Both counts are 0 if it does not. */
-  async retryOne(groupId: string, job: JobAddress, letter: JobPlace): Promise<Done<Retried>> {
-    return isPlace(job) && isPlace(letter) ? this.#retry(groupId, { job, letter }).catch(this.#deps.failed) : noPlace
+    return gateway.withContext('retryDeadJobs', context =>
+      handleDeadJobs(context, { gateway, queues: this }, groupId, asked),
+    )
   }
 
   /** Returns those offsets in a partition of the group's dead-letter topic that are retried. Needs DESCRIBE on the group. */
@@ -266,8 +271,8 @@ export class QueueService {
   async jobs(groupId: string, { topic, state, limit = 100, after }: BodyOf<'jobs'>): Result<'jobs'> {
     const resumeAt = placeIn(after ?? '0-0')
     if (resumeAt === null) return failure('INVALID_REQUEST', 'after must be the `next` of the previous page.')
-    if (!(Number.isInteger(limit) && limit >= 1 && limit <= jobsPerPageMax))
-      return failure('INVALID_REQUEST', `limit must be a whole number from 1 to ${jobsPerPageMax}.`)
+    const refusal = refuseLimit(limit)
+    if (refusal !== null) return refusal
     if (state === 'dead') return this.#wholeDead(groupId, topic, { limit, resumeAt })
     const listed = await this.#list(groupId, topic, { state, limit, resumeAt }, true).catch(this.#deps.failed)
     if (listed.error !== 'NONE') return listed
@@ -330,12 +335,18 @@ export class QueueService {
   }
 
   async #retriedAmong(groupId: string, name: string, partition: number, offsets: readonly number[]) {
-    const found =
-      this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await this.#gateway.authorized(topicRules.read, name))
+    const found = await this.#listable(groupId, name)
     if (found.error !== 'NONE') return found
     // Only this release retries single letters.
     if (!this.#isUpgraded) return { error: 'NONE', offsets: new Set<number>() } as const
-    const request = { groupId: retryGroupPrefix + groupId, topicId: found.topic.id, partition, offsets, cancels: false }
+    const request = {
+      groupId: retryGroupPrefix + groupId,
+      topicId: found.topic.id,
+      partition,
+      offsets,
+      cancels: false,
+      superseded: [],
+    }
     const response = await this.#deps.leaders.change(cancelApi, request)
     const retried = offsets.filter((_, i) => jobStates[response?.states[i] ?? 0] === 'finished')
     return failureIn(response) ?? ({ error: 'NONE', offsets: new Set(retried) } as const)
@@ -358,7 +369,7 @@ export class QueueService {
     const queue = { groupId, topicId: found.topic.id, partition }
     const response = await (to === 'promoted'
       ? leaders.change(promoteApi, { ...queue, offset })
-      : leaders.change(cancelApi, { ...queue, offsets: [offset], cancels: true }))
+      : leaders.change(cancelApi, { ...queue, offsets: [offset], cancels: true, superseded: [] }))
     const state = jobStates[(response && 'state' in response ? response.state : response?.states[0]) ?? 0] ?? 'unread'
     return (
       failureIn(response) ?? {
@@ -376,8 +387,7 @@ export class QueueService {
   }
 
   async #list(groupId: string, name: string, page: JobPage, isWhole: boolean) {
-    const found =
-      this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await this.#gateway.authorized(topicRules.read, name))
+    const found = await this.#listable(groupId, name)
     if (found.error !== 'NONE') return found
     const { topic } = found
     const { leaders, storage } = this.#deps
@@ -461,8 +471,15 @@ export class QueueService {
       'consumer_byte_rate',
       records.reduce((sum, record) => sum + bytesOf(record), 0),
     )
-    if (this.#deps.storage.topicById(id)?.settings.keepResultsMs)
-      return { error: 'NONE', records, giveBack, keepsResults: true }
+    const settings = this.#deps.storage.topicById(id)?.settings
+    if (settings?.keepResultsMs)
+      return {
+        error: 'NONE',
+        records,
+        giveBack,
+        keepsResults: true,
+        ...(settings.keepsHistory && { keepsHistory: true }),
+      }
     return { error: 'NONE', records, giveBack }
   }
 
@@ -478,14 +495,16 @@ export class QueueService {
     for (const [place, { receipt: text, type, delayMs, error: given }] of acknowledgements.entries()) {
       const receipt = parseReceipt(text)
       const action = receiptActions.indexOf(type)
+      const outdated = type === 'postpone' ? this.#deps.storage.features.whyOutdated(jobHistory) : null
       if (receipt === null || receipt.partition >= topic.partitions.length) results[place] = noReceipt
       else if (action < 0) results[place] = failure('INVALID_REQUEST', 'The type of the acknowledgement is unknown.')
       else if (delayMs !== undefined && !(delayMs >= 0 && delayMs <= Number.MAX_SAFE_INTEGER / 2))
         results[place] = failure('INVALID_REQUEST', 'The delay must be a number of at least 0.')
+      else if (outdated !== null) results[place] = outdated
       else if (!mayHaveLocks) results[place] = lockLost
       else {
         const { partition, offset, ownerEpoch, lockId } = receipt
-        const error = keepsErrors && given && (type === 'release' || type === 'reject') ? errorText(given) : null
+        const error = keepsErrors && given && ['release', 'reject', 'postpone'].includes(type) ? errorText(given) : null
         asked.push({ partition, offset, ownerEpoch, lockId, action, delayMs: Math.ceil(delayMs ?? -1), error, place })
       }
     }
@@ -559,26 +578,16 @@ export class QueueService {
     return descriptions
   }
 
-  async #retry(groupId: string, one: Parameters<typeof retryDeadLetters>[3]): Promise<Done<Retried>> {
-    const refusal = this.#refuseGroup(accessRules.offsetCommit, groupId) ?? (one && (await this.#refuseOutdated()))
-    if (refusal !== null) return refusal
-    // Catch up with the metadata: the group's dead-letter topic may just have been configured through another node.
-    await this.#deps.storage.catchUp()
-    const name = this.#deps.configOf(groupId).deadLetters?.topic
-    if (name === undefined)
-      return failure('INVALID_CONFIG', `The group ${groupId} has no errors.deadletterqueue.topic.name.`)
-    const found = await this.#gateway.authorized(topicRules.read, name)
-    if (found.error !== 'NONE') return found
-    const refuseSource = (source: string) => this.#gateway.refusal(topicRules.read, source)
-    return retryDeadLetters({ ...this.#deps, refuseSource }, groupId, found.topic, one)
-  }
-
   get #isUpgraded(): boolean {
     return this.#deps.storage.features.isSupported(jobControls)
   }
 
   #readable(groupId: string, topic: string): Refused | ReturnType<Gateway['authorized']> {
     return this.#refuseGroup(accessRules.offsetCommit, groupId) ?? this.#gateway.authorized(topicRules.read, topic)
+  }
+
+  #listable(groupId: string, topic: string): Refused | ReturnType<Gateway['authorized']> {
+    return this.#refuseGroup(accessRules.describeGroups, groupId) ?? this.#gateway.authorized(topicRules.read, topic)
   }
 
   #refuseGroup(rule: AccessRule, groupId: string): Refused | null {
@@ -615,6 +624,11 @@ async function countRecords(gateway: Gateway, name: string): Promise<Done<QueueI
     hasBegun: false,
     lastError: null,
   }
+}
+
+function refuseLimit(limit = 1): Refused | null {
+  if (Number.isInteger(limit) && limit >= 1 && limit <= jobsPerPageMax) return null
+  return failure('INVALID_REQUEST', `limit must be a whole number from 1 to ${jobsPerPageMax}.`)
 }
 
 const isPlace = ({ partition, offset }: JobPlace) => [partition, offset].every(n => Number.isSafeInteger(n) && n >= 0)

@@ -9,6 +9,7 @@ import { accessRules } from '../../broker/access/api-permissions.ts'
 import { configOperations } from '../../broker/admin/config-changes.ts'
 import { resourceTypes } from '../../broker/admin/config-resources.ts'
 import { incrementalAlterConfigs } from '../../broker/handlers/incremental-alter-configs.ts'
+import { jobHistory } from '../../broker/queues/messages.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { jobs } from '../../cluster/commands.ts'
 import { topicSettings } from '../../config/configs.ts'
@@ -19,6 +20,7 @@ import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { BodyOf } from '../../wire/queue-operations.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { denied } from '../gateway/outcomes.ts'
 import { kindOfRefusal } from '../gateway/refusal-kinds.ts'
@@ -29,14 +31,7 @@ import { handles } from '../handles/messages.ts'
 import { checkQueueGroup, refuseMissingGroup, refuseWrongGroup } from './missing-queues.ts'
 
 /** Queue settings as supplied by a client, not yet validated. */
-export type QueueSettings = Readonly<
-  Partial<
-    Record<
-      keyof typeof configNames | 'partitions' | 'idWindowMs' | 'keepResultsMs' | 'retentionMs' | 'keepUnfinished',
-      unknown
-    >
-  >
->
+export type QueueSettings = { readonly [Name in Exclude<keyof BodyOf<'setup'>, 'topic'>]?: unknown }
 
 /** A null value removes the config. */
 type Configs = readonly (readonly [name: string, value: string | null, operation?: number])[]
@@ -78,7 +73,9 @@ export async function setUpQueue(
   // Only for the message, which names the outdated nodes. Storing the config raises the level.
   const outdated = settings.keepUnfinished === true ? await features.requireSupport(keepingJobs) : null
   if (outdated !== null) return outdated
-  const withoutResults = settings.keepResultsMs ? await features.requireSupport(handles) : null
+  const withoutResults = settings.keepResultsMs
+    ? await features.requireSupport(settings.keepHistory ? jobHistory : handles)
+    : null
   if (withoutResults !== null) return withoutResults
   const hadConfigs = groupConfigs.overrides(groupId).size > 0
   const changes = changesOfGroup(gateway, context, groupId, settings)
@@ -134,14 +131,13 @@ export async function storePause(
 function problemIn(settings: QueueSettings, topic: string, { deps }: RequestContext): string | null {
   for (const [name, value] of Object.entries(settings)) {
     const isText = name === 'order' || name === 'isolation' || name === 'deadLetters'
-    if (
-      name === 'keepUnfinished' ||
-      value == null ||
-      (isText ? typeof value === 'string' : Number.isSafeInteger(value))
-    )
-      continue
-    return `${name} must be a ${isText ? 'string' : 'whole number'}.`
+    const isFlag = name === 'keepUnfinished' || name === 'keepHistory'
+    const fits = isFlag ? typeof value === 'boolean' : isText ? typeof value === 'string' : Number.isSafeInteger(value)
+    if (value != null && !fits)
+      return `${name} must be ${isFlag ? 'true or false' : isText ? 'a string' : 'a whole number'}.`
   }
+  if (settings.keepHistory && !settings.keepResultsMs)
+    return 'keepHistory needs keepResultsMs, which says for how long.'
   const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string }
   if (partitions != null && (partitions < 1 || partitions > partitionsMax)) {
     return `partitions must be from 1 to ${partitionsMax}.`
@@ -160,7 +156,6 @@ function problemIn(settings: QueueSettings, topic: string, { deps }: RequestCont
 function retentionProblemIn({ retentionMs, keepUnfinished }: QueueSettings, groupId: string): string | null {
   if (retentionMs != null && retentionMs !== -1 && Number(retentionMs) < 1)
     return 'retentionMs must be at least 1, or -1 for no limit.'
-  if (keepUnfinished != null && typeof keepUnfinished !== 'boolean') return 'keepUnfinished must be true or false.'
   const fitsList = !groupId.includes(',') && groupId === groupId.trim()
   return keepUnfinished !== true || fitsList ? null : 'keepUnfinished needs a group id without commas or outer spaces.'
 }
@@ -168,7 +163,7 @@ function retentionProblemIn({ retentionMs, keepUnfinished }: QueueSettings, grou
 /** The changes that an existing topic needs, or without `topic` the configs of a new one. */
 function changesOfTopic(
   groupId: string,
-  { retentionMs, keepUnfinished, idWindowMs, keepResultsMs }: QueueSettings,
+  { retentionMs, keepUnfinished, idWindowMs, keepResultsMs, keepHistory }: QueueSettings,
   topic?: Topic,
 ): Configs {
   const changes: Configs[number][] = []
@@ -180,6 +175,8 @@ function changesOfTopic(
     changes.push(['tidelog.id.window.ms', String(idWindowMs)])
   if (keepResultsMs != null && keepResultsMs !== (topic?.settings.keepResultsMs ?? 0))
     changes.push(['tidelog.results.ms', String(keepResultsMs)])
+  if (keepHistory != null && keepHistory !== (topic?.settings.keepsHistory ?? false))
+    changes.push(['tidelog.results.history', String(keepHistory)])
   return changes
 }
 

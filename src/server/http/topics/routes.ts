@@ -22,9 +22,9 @@ import type { ConfigChange, Cut, Move } from '../../../services/gateway/admin/ty
 import * as schemas from '../../../services/gateway/admin/types.ts'
 import type { Gateway } from '../../../services/gateway/gateway.ts'
 import type { SeenTopic } from '../../../services/gateway/requests.ts'
-import { shownJob } from '../../../services/queues/shown-job.ts'
+import { shownHistory, shownJob } from '../../../services/queues/shown-job.ts'
 import { scheduleList } from '../../../services/schedules/types.ts'
-import { listedStates } from '../../../wire/queue-operations.ts'
+import { endStates, listedStates } from '../../../wire/queue-operations.ts'
 import { pageQuery } from '../paging.ts'
 import { integerIn, parametersIn } from '../query.ts'
 import { type ReadCall, type Reply, type Routes, read, type WriteCall } from '../route.ts'
@@ -266,6 +266,17 @@ export const topicRoutes: Routes = {
     showsRecords: true,
     run: showJob,
   }),
+  'GET /api/v1/groups/:name/history': read({
+    id: 'listHistory',
+    summary: 'The jobs of a queue that have ended, newest first, with excerpts',
+    description: 'Needs Describe on the group and Read on the topic. A page may be short and still have a `next`.',
+    query: { topic: string(), state: oneOf(endStates), ...jobPageQuery },
+    requiredQuery: ['topic'],
+    response: schemas.jobHistory,
+    rule,
+    showsRecords: true,
+    run: showHistory,
+  }),
   'GET /api/v1/summaries/schedules': read({
     id: 'listScheduleSummaries',
     summary: 'Schedules, by topic and name',
@@ -311,6 +322,14 @@ function showJobs(seen: CallerView, call: ReadCall) {
 function showJob(seen: CallerView, call: ReadCall) {
   const { topic, id } = parametersIn(call.query, ['topic', 'id'])
   return resultOf(shownJob(seen.queues(), call.params.name, { topic: textIn(topic, 'topic'), id: textIn(id, 'id') }))
+}
+
+function showHistory(seen: CallerView, call: ReadCall) {
+  const { topic, limit = '50', after, ...query } = parametersIn(call.query, ['topic', 'state', 'limit', 'after'])
+  const state = endStates.find(known => known === query.state)
+  if (state !== query.state) throw wrongField('state', `must be ${endStates.join(' or ')}`)
+  const asked = { topic: textIn(topic, 'topic'), state, limit: integerIn(limit, 'limit', 1, 500), after }
+  return resultOf(shownHistory(seen.queues(), call.params.name, asked))
 }
 
 function showDead(seen: CallerView, call: ReadCall) {

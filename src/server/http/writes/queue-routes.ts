@@ -88,7 +88,11 @@ async function take(
   if (taken.error !== 'NONE') return refusedReply(taken)
   return {
     status: 200,
-    body: { records: taken.records.map(takenToJson), keepsResults: taken.keepsResults },
+    body: {
+      records: taken.records.map(takenToJson),
+      keepsResults: taken.keepsResults,
+      keepsHistory: taken.keepsHistory,
+    },
     onUnsent: taken.giveBack,
   }
 }
@@ -117,8 +121,8 @@ async function acknowledge(body: BodyOf<'acknowledge'>, { gateway, name }: Write
 const typesWith: readonly (readonly [keyof Acknowledgement, readonly Acknowledgement['type'][]])[] = [
   ['result', ['accept']],
   ['progress', ['renew']],
-  ['delayMs', ['release']],
-  ['error', ['release', 'reject']],
+  ['delayMs', ['release', 'postpone']],
+  ['error', ['release', 'reject', 'postpone']],
 ]
 
 function checkType(given: Acknowledgement, at: number): void {

@@ -15,7 +15,7 @@ import {
   string,
   type TypeOf,
 } from '../../../base/json-schema.ts'
-import { lastError } from '../../../wire/queue-operations.ts'
+import { historyFields, lastError } from '../../../wire/queue-operations.ts'
 
 const count = (description?: string) => nullable(integer(description))
 const total = integer('How many entries match, on all pages.')
@@ -304,23 +304,31 @@ export const listedJobs = object({
   lastError,
 })
 
+const shownJob = object(
+  {
+    partition: integer(),
+    offset: integer(),
+    state: string(),
+    deliveries: integer(),
+    untilMs: nullable(number('The end of the lock, or the due time.')),
+    timestampMs: number(),
+    error: nullable(string()),
+    progress: nullable(string()),
+    result: nullable(string()),
+    key: excerpt,
+    value: excerpt,
+  },
+  historyFields,
+)
+
 export type JobById = TypeOf<typeof jobById>
-export const jobById = object({
-  job: nullable(
-    object({
-      partition: integer(),
-      offset: integer(),
-      state: string(),
-      deliveries: integer(),
-      untilMs: nullable(number('The end of the lock, or the due time.')),
-      timestampMs: number(),
-      error: nullable(string()),
-      progress: nullable(string()),
-      result: nullable(string()),
-      key: excerpt,
-      value: excerpt,
-    }),
-  ),
+export const jobById = object({ job: nullable(shownJob) })
+
+export type JobHistory = TypeOf<typeof jobHistory>
+export const jobHistory = object({
+  jobs: array(shownJob),
+  next: nextPage,
+  isKept: boolean('Whether the queue keeps a history.'),
 })
 
 export type DeadJobs = TypeOf<typeof deadJobs>

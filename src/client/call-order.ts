@@ -1,0 +1,106 @@
+/**
+ * Keeps the calls of one queue object in order where that matters, also if the program does not await them. A call
+ * sees the earlier adds and changes, and a change by id does not affect the job of a later add. Calls about different
+ * jobs do not wait for each other.
+ */
+import type { JobBatcher } from './job-batcher.ts'
+import { type AddedJob, type OutgoingRecord, textOf } from './transport.ts'
+
+type Pending = Map<string, Promise<unknown>>
+
+export class CallOrder {
+  readonly #adds: JobBatcher
+  /** By id, until its adds and changes so far have ended. */
+  readonly #byId: Pending = new Map()
+  /** By id or key, until the next add may follow: when a change has ended, or a waiting add has reached the batcher. */
+  readonly #holds: Pending = new Map()
+  /** The changes, and the adds that have had to wait. */
+  readonly #others = new Set<Promise<unknown>>()
+  /** The latest change of all jobs. Every later call waits for it. */
+  #barrier: Promise<void> | null = null
+
+  constructor(adds: JobBatcher) {
+    this.#adds = adds
+  }
+
+  get isBusy(): boolean {
+    return this.#adds.isBusy || this.#others.size > 0 || this.#barrier !== null
+  }
+
+  add(records: readonly OutgoingRecord[]): Promise<AddedJob[]> {
+    return this.#barrier?.then(() => this.#add(records)) ?? this.#add(records)
+  }
+
+  /** Resolves when the earlier calls with this id have ended, or without an id all of them. */
+  async earlier(id?: string): Promise<void> {
+    if (this.#barrier !== null) await this.#barrier
+    await (id === undefined ? this.#all() : this.#byId.get(id))
+  }
+
+  /** `id` is undefined for a job that is named by its place, and so has been added. */
+  async change<T>(id: string | undefined, call: () => Promise<T>): Promise<T> {
+    if (this.#barrier !== null) await this.#barrier
+    if (id === undefined) return this.#track(call())
+    const changing = this.#track(this.#byId.get(id)?.then(call) ?? call())
+    note(this.#byId, [id], changing)
+    note(this.#holds, [`id ${id}`], changing)
+    return changing
+  }
+
+  async changeAll<T>(call: () => Promise<T>): Promise<T> {
+    const earlier = this.#barrier
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#barrier = promise
+    try {
+      await earlier
+      await this.#all()
+      await this.#adds.drained()
+      return await call()
+    } finally {
+      resolve()
+      // The calls that have waited go before any new one.
+      await promise
+      if (this.#barrier === promise) this.#barrier = null
+    }
+  }
+
+  #add(records: readonly OutgoingRecord[]): Promise<AddedJob[]> {
+    const adding = (this.#holds.size > 0 && this.#addIfHeld(records)) || this.#adds.add(records)
+    if (records.some(({ id }) => id !== undefined))
+      note(
+        this.#byId,
+        records.flatMap(({ id }) => id ?? []),
+        adding,
+      )
+    return adding
+  }
+
+  #addIfHeld(records: readonly OutgoingRecord[]): Promise<AddedJob[]> | null {
+    const names = records.flatMap(({ id, key }) => [
+      ...(id === undefined ? [] : [`id ${id}`]),
+      ...(key === null ? [] : [`key ${textOf(key)}`]),
+    ])
+    const holds = names.flatMap(name => this.#holds.get(name) ?? [])
+    if (holds.length === 0) return null
+    const free = Promise.all(holds)
+    const adding = this.#track(free.then(() => this.#adds.add(records)))
+    note(this.#holds, names, free)
+    return adding
+  }
+
+  #track<T>(call: Promise<T>): Promise<T> {
+    this.#others.add(call)
+    return call.finally(() => this.#others.delete(call))
+  }
+
+  #all(): Promise<unknown> {
+    return Promise.allSettled([...this.#others, ...this.#adds.pending()])
+  }
+}
+
+function note(pending: Pending, names: readonly string[], call: Promise<unknown>): void {
+  const ended = Promise.allSettled([call, ...names.flatMap(name => pending.get(name) ?? [])]).then(() => {
+    for (const name of names) if (pending.get(name) === ended) pending.delete(name)
+  })
+  for (const name of names) pending.set(name, ended)
+}
