@@ -201,6 +201,11 @@ export interface Queue<T> extends AsyncDisposable, Adding<NewJob<T>> {
   /** Puts one dead job back. Both counts are 0 if there is no such dead job. */
   retryDead(job: string | Added): Promise<RetriedJobs>
   /**
+   * Gives up dead jobs for good, and resolves with their number: all of the group, one, or those that died at least
+   * `olderThanMs` ago. Their letters stay in their topic. Like `cancelAll`, this call is not retried.
+   */
+  discardDead(...which: [] | [job: string | Added | { readonly olderThanMs: number }]): Promise<number>
+  /**
    * Finishes a waiting job without running it, for this group only. A running job goes on. With `all`, cancels every
    * waiting job that has the id, and resolves with `locked` if one runs.
    */
@@ -413,8 +418,21 @@ class OpenedQueue<T> implements Queue<T> {
 
   async retryDead(...given: readonly (string | Added)[]): Promise<RetriedJobs> {
     // A job that is undefined by mistake must not retry all the others.
-    if (given.length === 0) return this.#call(transport => transport.control(this.group, 'retry', {}))
+    if (given.length === 0) return this.#earlier().then(() => this.#control('retry', {}))
     return this.#change(given[0], job => this.#control('retry', { job }))
+  }
+
+  async discardDead(...given: Parameters<Queue<T>['discardDead']>): Promise<number> {
+    const [which] = given
+    const discard = async (body: BodyOf<'discard'>) => (await this.#controlOnce('discard', body)).discarded
+    if (typeof which === 'object' && which !== null && 'olderThanMs' in which) {
+      checkOptions(which, ['olderThanMs'], 'discardDead()')
+      // Unlike other times, one below zero does not mean 0, which would discard all.
+      if (which.olderThanMs < 0) throw usageError(`olderThanMs must be at least 0, not ${which.olderThanMs}.`)
+      const olderThanMs = durationMs('olderThanMs', which.olderThanMs)
+      return this.#earlier().then(() => discard({ olderThanMs }))
+    }
+    return given.length === 0 ? this.#earlier().then(() => discard({})) : this.#change(which, job => discard({ job }))
   }
 
   async cancel(job: string | Added, options?: { readonly all?: boolean }): Promise<CancelOutcome> {

@@ -507,6 +507,17 @@ export class SharePartitionQueue {
     return this.#records.retry(offsets, copies)
   }
 
+  /** Counts dead records as cancelled, and returns their offsets. The next change has them again, for `retried.ts`. */
+  discard(offsets: Iterable<number>): number[] {
+    const { state, unwritten } = this.#records
+    const { assigned: finished } = state.retryChange(offsets)
+    for (const { from, to } of finished) unwritten.note(from, to)
+    const count = Math.min(finished.length, state.totals.dead)
+    this.#records.count('dead', -count)
+    this.#records.count('skipped', count)
+    return finished.map(({ from }) => from)
+  }
+
   /**
    * Called when retention has deleted the records below `logStart`. Locked records can still be acknowledged, and
    * pending dead letters are kept.

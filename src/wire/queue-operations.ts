@@ -290,6 +290,14 @@ export const controls = {
     body: object({}, { job: address, letter: omissible(place) }),
     response: object({ retried: integer(), skipped: integer() }),
   },
+  discard: {
+    id: 'discardDeadLetters',
+    action: 'discard dead letters',
+    summary: "Mark a queue's dead letters as handled: all, the older ones, or that of one job",
+    description: seeQueues,
+    body: object({}, { job: address, letter: place, olderThanMs: whole(0, 'Only the jobs that died so long ago.') }),
+    response: object({ discarded: integer() }),
+  },
   cancel: {
     id: 'cancelJob',
     action: 'cancel job',

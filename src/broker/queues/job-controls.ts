@@ -110,8 +110,8 @@ export class JobControls {
     return (await refuseUnstored(queue)) ?? { ...ok, ...result }
   }
 
-  /** Requeues the jobs of dead letters, except those that were requeued since their letter was written. */
-  async #retry({ groupId, offsets, letterEpochs, letters, ...id }: Request<typeof retryApi>) {
+  /** Requeues or discards the jobs of dead letters, unless one of the two has happened since their letter was written. */
+  async #retry({ groupId, offsets, letterEpochs, letters, discards, ...id }: Request<typeof retryApi>) {
     const queue = await this.#queues.open(groupId, id, null)
     if (!(queue instanceof QueueDriver)) return queue.error === 'OFFSET_NOT_AVAILABLE' ? { ...ok, retried: 0 } : queue
     const { core, retried, revived } = queue
@@ -129,10 +129,11 @@ export class JobControls {
       const epoch = letterEpochs[i] ?? -1
       return !core.isUnfinished(offset) && (epoch < 0 || !retried.has(offset, epoch))
     })
-    const count = revived.retry(dead, letters)
+    const discarded = discards ? core.discard(dead) : null
+    const count = discarded?.length ?? revived.retry(dead, letters)
     const requeued = dead.filter(offset => core.isUnfinished(offset))
     // A coordinator of an earlier release would drop the write that removes an entry.
-    if (this.#queues.isSupported(jobControls)) for (const offset of requeued) retried.add(offset)
+    if (this.#queues.isSupported(jobControls)) for (const offset of discarded ?? requeued) retried.add(offset)
     queue.observer?.requeued(requeued)
     return (await refuseUnstored(queue)) ?? { ...ok, retried: count }
   }

@@ -183,6 +183,8 @@ export const retryApi = nodeApi(
     ),
     /** For each of `offsets`, the owner epoch under which its letter was written, or -1. */
     letterEpochs: tagged(1, 0, array(int64), []),
+    /** The records stay finished, and no longer count as dead. */
+    discards: tagged(2, 0, bool, false),
   },
   { ...outcome, retried: int32 },
 )

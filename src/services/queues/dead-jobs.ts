@@ -162,26 +162,27 @@ const searchMsMax = 10_000
 
 const nothing = { ...done, retried: 0, skipped: 0 }
 
-/** Retries the job that is named, or else all dead jobs. */
+/** Retries or discards the job that is named, or else all dead jobs. Either counts as `retried`. */
 export async function handleDeadJobs(
   context: RequestContext,
   caller: Caller,
   groupId: string,
-  asked: BodyOf<'retry'>,
+  { discards = false, olderThanMs = 0, ...asked }: BodyOf<'retry'> & { discards?: boolean; olderThanMs?: number },
 ): Promise<Done<Retried>> {
   const { gateway } = caller
-  const { storage, configOf } = gateway.queueDeps
+  const { storage, clock, configOf } = gateway.queueDeps
   const refuseSource = (source: string) => gateway.refusal(topicRules.read, source)
   const job = asked.job === undefined && !('letter' in asked) ? null : namedJob(asked.job)
   if (job !== null && 'error' in job) return job
   const refusal =
     refuseQueueGroup(gateway, accessRules.offsetCommit, groupId) ??
+    (discards ? await storage.features.requireSupport(jobHistory) : null) ??
     (job && (refuseSource(job.topic) ?? (await storage.features.requireSupport(jobControls))))
   if (refusal !== null) return refusal
   if (job !== null && 'id' in job) {
     const named = await findWithLetter(gateway, groupId, job)
     if (named.error !== 'NONE') return named
-    if (named.job !== null && isUnfinished(named.job.state)) return nothing
+    if (!discards && named.job !== null && isUnfinished(named.job.state)) return nothing
   }
   // Catch up with the metadata: the group's dead-letter topic may just have been configured through another node.
   await storage.catchUp()
@@ -192,7 +193,8 @@ export async function handleDeadJobs(
     return failure('INVALID_CONFIG', `The group ${groupId} has no errors.deadletterqueue.topic.name.`)
   const found = await gateway.authorized(topicRules.read, name)
   if (found.error !== 'NONE') return found
-  return retryDeadLetters({ ...gateway.queueDeps, refuseSource }, groupId, found.topic, one)
+  const diedUntilMs = olderThanMs > 0 ? clock.nowMs() - olderThanMs : Number.POSITIVE_INFINITY
+  return retryDeadLetters({ ...gateway.queueDeps, refuseSource, discards, diedUntilMs }, groupId, found.topic, one)
 }
 
 /** Finds the letter of a job, or of the last with an id to die, in the index of the group that retries letters. */

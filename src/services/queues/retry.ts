@@ -29,6 +29,10 @@ export interface DeadLetterRetryDeps {
   readonly clock: Clock
   readonly store: QueueStore
   readonly leaders: Pick<QueueLeaderRouter, 'describe' | 'lock' | 'retry' | 'acknowledge'>
+  /** The letters are handled without requeuing their jobs. */
+  readonly discards: boolean
+  /** The first later letter of a partition stays, with all that follow it. */
+  readonly diedUntilMs: number
   /** Returns the authorization error if the caller may not read the topic, otherwise null. */
   refuseSource(topic: string): Refused | null
 }
@@ -66,7 +70,10 @@ export async function retryDeadLetters(
   if (failed === null) return { error: 'NONE', retried, skipped }
   return retried === 0
     ? failed
-    : failure(failed.error, `${failed.message} Before that, ${retried} records were retried.`)
+    : failure(
+        failed.error,
+        `${failed.message} Before that, ${retried} records were ${deps.discards ? 'discarded' : 'retried'}.`,
+      )
 }
 
 export const isLetterOf = (job: JobAddress, address: JobAddress | null): boolean =>
@@ -78,6 +85,8 @@ class DeadLetterRetry {
   readonly #deps: DeadLetterRetryDeps
   readonly #groupId: string
   readonly #letterTopic: Topic
+  /** Where the work ends in each partition. */
+  readonly #ends: number[] = []
   readonly #letterQueues: { readonly groupId: string; readonly topicId: Topic['id'] }
 
   constructor(deps: DeadLetterRetryDeps, groupId: string, letterTopic: Topic) {
@@ -95,17 +104,15 @@ class DeadLetterRetry {
         this.#deps.leaders.describe({ ...this.#letterQueues, partitions: [{ partition: index, isStored: false }] }),
       ),
     )
-    const ends = new Map<number, number>()
     for (const [index, response] of responses.entries()) {
       const told = response?.partitions[0] ?? null
-      const end = told?.endOffset ?? 0
-      const failed = failureIn(response) ?? failureIn(told) ?? (await this.#partition(index, end))
+      this.#ends[index] = told?.endOffset ?? 0
+      const failed = failureIn(response) ?? failureIn(told) ?? (await this.#partition(index))
       if (failed !== null) return failed
-      if (end > 0) ends.set(index, end)
     }
     const untilMs = this.#deps.clock.monotonicMs() + lockedMsMax
-    for (const [index, end] of ends) {
-      const failed = await this.#leftByOthers(index, end, untilMs)
+    for (const [index, end] of this.#ends.entries()) {
+      const failed = end === 0 ? null : await this.#leftByOthers(index, untilMs)
       if (failed !== null) return failed
     }
     return null
@@ -129,8 +136,8 @@ class DeadLetterRetry {
     }
   }
 
-  /** Waits until other retries have finished the dead letters below `end`, and takes over any that they release. */
-  async #leftByOthers(index: number, end: number, untilMs: number): Promise<Refused | null> {
+  /** Waits until other retries have finished the dead letters below the end, and takes over any that they release. */
+  async #leftByOthers(index: number, untilMs: number): Promise<Refused | null> {
     const { leaders, clock } = this.#deps
     for (;;) {
       const response = await leaders.describe({
@@ -140,20 +147,23 @@ class DeadLetterRetry {
       const told = response?.partitions[0] ?? null
       const unknown = failureIn(response) ?? failureIn(told)
       if (unknown !== null || told === null) return unknown
-      // Check the counts too: behind an open transaction, the start offset stays below `end` although no dead letter is
+      // Check the counts too: behind an open transaction, the start offset stays below the end although no dead letter is
       // left to take.
-      if (told.startOffset >= end || told.ready + told.locked + told.delayed === 0) return null
+      if (told.startOffset >= this.#ends[index]! || told.ready + told.locked + told.delayed === 0) return null
       if (clock.monotonicMs() >= untilMs) return lettersLocked
       await sleep(clock, lockedAgainMs)
-      const failed = await this.#partition(index, end)
+      const failed = await this.#partition(index)
       if (failed !== null) return failed
     }
   }
 
-  async #partition(index: number, end: number): Promise<Refused | null> {
-    for (let isOver = end === 0; !isOver; ) {
+  async #partition(index: number): Promise<Refused | null> {
+    for (let isOver = this.#ends[index] === 0; !isOver; ) {
       const result = await this.#deps.leaders.lock({ ...this.#letterQueues, partitions: [index], takes: [take] })
       const records = result?.takes[0] ?? []
+      const tooNew = records.filter(({ timestampMs }) => timestampMs > this.#deps.diedUntilMs)
+      const end = Math.min(this.#ends[index]!, ...tooNew.map(({ offset }) => offset))
+      this.#ends[index] = end
       const handled = new Set<TakenRecord>()
       const failed =
         failureIn(result) ??
@@ -170,7 +180,7 @@ class DeadLetterRetry {
 
   /** Requeues the records of the dead letters. Adds to `handled` the dead letters that need no further retry. */
   async #revive(letters: readonly TakenRecord[], handled: Set<TakenRecord>): Promise<Refused | null> {
-    const { storage, store, leaders, refuseSource } = this.#deps
+    const { storage, store, leaders, refuseSource, discards } = this.#deps
     if (letters.length === 0) return null
     // Catch up with the metadata first, because a dead letter whose source topic is unknown to this node is skipped
     // permanently.
@@ -209,7 +219,8 @@ class DeadLetterRetry {
         // A tenant can write any letter to its own topic. That content must not become a job outside the tenant.
         const { tenants } = storage.security.state
         const isCrossing = tenants.ofTopic(topic.name) !== tenants.ofTopic(this.#letterTopic.name)
-        const copies = isCrossing ? [] : letters.flatMap((letter, i) => this.#copyIn(letter, offsets[i] as number))
+        const copies =
+          isCrossing || discards ? [] : letters.flatMap((letter, i) => this.#copyIn(letter, offsets[i] as number))
         const isDeleted = ({ offset }: NamedLetter) => offset < (topic.partitions[partition]?.logStartOffset ?? 0)
         const refusal = copies.some(isDeleted) ? await storage.features.requireLevel(expiredRetries) : null
         if (refusal !== null) return refusal
@@ -220,6 +231,7 @@ class DeadLetterRetry {
           offsets,
           letterEpochs,
           letters: copies,
+          discards,
         })
         if (response === null || response.errorCode !== 0) return failureIn(response)
         this.retried += response.retried

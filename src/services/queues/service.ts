@@ -240,6 +240,17 @@ export class QueueService {
     )
   }
 
+  /** Like `retry`, with its ACLs, but the jobs stay finished and no longer count as dead. */
+  async discard(groupId: string, asked: BodyOf<'discard'>): Result<'discard'> {
+    if (asked.job !== undefined && asked.olderThanMs !== undefined)
+      return failure('INVALID_REQUEST', 'Give either a job or olderThanMs.')
+    const gateway = this.#gateway
+    const done = await gateway.withContext('discardDeadJobs', context =>
+      handleDeadJobs(context, { gateway, queues: this }, groupId, { ...asked, discards: true }),
+    )
+    return done.error === 'NONE' ? { error: 'NONE', discarded: done.retried } : done
+  }
+
   /** Returns those offsets in a partition of the group's dead-letter topic that are retried. Needs DESCRIBE on the group. */
   retriedAmong(
     groupId: string,
