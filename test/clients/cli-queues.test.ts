@@ -244,3 +244,17 @@ it('queue ls and group ls fail while groups have no coordinator', async () => {
     assert.match(stderr, /incomplete.*__consumer_offsets without a leader \(all\)/)
   }
 })
+
+it('queue discard needs --yes, and takes one job, the older ones or all', async () => {
+  await using broker = await startBroker()
+  const queue = await broker.queue('mail', { deadLetters: 'dlq.mail' })
+  await queue.add(['a', 'b', 'c'].map(id => ({ id, value: id })))
+  queue.work(job => job.reject())
+  await queue.idle({ timeoutMs: 30_000 })
+  const discard = (...args: string[]) => new Cli(broker.bootstrap).run(['queue', 'discard', 'mail', ...args])
+  assert.match((await discard()).stderr, /add --yes to discard all dead jobs/)
+  assert.equal((await discard('--older-than', '1h', '--yes')).stdout, 'discarded 0 jobs\n')
+  assert.equal((await discard('--job', 'mail:b', '--yes')).stdout, 'discarded 1 job\n')
+  assert.match((await discard('--job', 'mail:b', '--yes')).stderr, /has no dead job mail:b/)
+  assert.equal((await discard('--yes')).stdout, 'discarded 2 jobs\n')
+})

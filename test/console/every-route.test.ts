@@ -48,6 +48,8 @@ const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt =
   'POST /api/v1/groups/{name}/take': { topic: queue, waitMs: 10_000 },
   'POST /api/v1/groups/{name}/acknowledge': { topic: queue, acknowledgements: [{ receipt, type: 'accept' }] },
   'POST /api/v1/groups/{name}/retry': {},
+  'POST /api/v1/groups/{name}/discard': {},
+  'POST /api/v1/groups/{name}/history': { topic: queue },
   'POST /api/v1/groups/{name}/job': { topic: queue, id: 'a' },
   'POST /api/v1/groups/{name}/promote': { topic: queue, id: 'a' },
   'POST /api/v1/groups/{name}/cancel': { topic: queue, partition: 0, offset: 0 },
@@ -75,6 +77,7 @@ const requiredQueries = ({ user = 'eve', topic, queue }: Names): Readonly<Record
   'GET /api/v1/topics/{name}/trim': { to: 'latest' },
   'GET /api/v1/groups/{name}/reset': { to: 'earliest' },
   'GET /api/v1/groups/{name}/jobs': { topic: queue, state: 'locked' },
+  'GET /api/v1/groups/{name}/history': { topic: queue },
   'GET /api/v1/groups/{name}/job': { topic: queue, id: 'one' },
   'GET /api/v1/acls/decision': aclOf(user, topic),
 })
@@ -87,15 +90,16 @@ function requestsFor(names: Names): Request[] {
   assert.deepEqual(others.sort(), Object.keys(bodies).sort(), 'each route that is not a GET needs a body in this file')
   return [...reads, ...Object.keys(bodies)].flatMap(key => {
     const [method = '', template = ''] = key.split(' ')
-    const isOfQueue = /\/(setup|info|take|acknowledge|retry|dead|jobs?|promote|clear|cancel|pause|resume)$/.test(
-      template,
-    )
+    const isOfQueue =
+      /\/(setup|info|take|acknowledge|retry|discard|history|dead|jobs?|promote|clear|cancel|pause|resume)$/.test(
+        template,
+      )
     const isOfAnyGroup = method === 'GET' && template.endsWith('/groups/{name}')
     const groups = isOfAnyGroup ? [names.group, names.queue] : [isOfQueue ? names.queue : names.group]
     const query = requiredQueries(names)[key] ?? {}
     // A job is found only in a topic on which the group has a queue.
     const takesTopic =
-      !key.endsWith('/job') && describedOperations.get(key)?.parameters?.some(({ name }) => name === 'topic')
+      !/\/(job|history)$/.test(key) && describedOperations.get(key)?.parameters?.some(({ name }) => name === 'topic')
     return groups.flatMap(group => {
       const path = template
         .replace('topics/{name}', `topics/${names.topic}`)

@@ -91,6 +91,33 @@ test('a job is found by its id, run at once, listed as ready, and counted when i
   assert.equal(await button(page, 'Cancel job').count(), 0)
 })
 
+test('the history shows how jobs have ended, and dead ones are discarded', async () => {
+  await using broker = await startBroker({ http: true, configs })
+  await openMail(broker)
+  await using tab = await openConsole(broker, '/queues/mail/history')
+  const { page } = tab
+  await page.getByText('This queue keeps no history').waitFor()
+  const mail = await broker.queue<string>('mail', { keepResultsMs: hourMs, keepHistory: true })
+  await mail.add(['sent', 'bounced', 'lost'].map(value => ({ name: 'welcome', value })))
+  mail.work(job => (job.value === 'sent' ? markup : job.reject('no such address')))
+  assert.match(await cellsOf(page, '"lost"'), /\|dead\|welcome\|none\|"lost"\|no such address\|1\|$/)
+  await button(page, 'Details of partition 0, offset 0').click()
+  await page.getByText(markup).waitFor()
+  await tab.check('queue-history')
+  await page.getByLabel('State').selectOption('dead')
+  await rowOf(page, '"sent"').waitFor({ state: 'detached' })
+
+  await page.getByRole('link', { name: 'Dead jobs' }).click()
+  await button(page, 'Discard partition 0, offset 1').click()
+  await tab.check('queue-discard')
+  await confirm(page, 'Discard')
+  await rowOf(page, '"bounced"').waitFor({ state: 'detached' })
+  assert.equal((await mail.info()).dead, 1)
+  await button(page, 'Discard dead jobs').click()
+  await confirm(page, 'Discard')
+  await page.getByText('No dead jobs').waitFor()
+})
+
 test('a long list has pages, and a group with two topics has a list for each', async () => {
   await using broker = await startBroker({ http: true, configs })
   const mail = await openMail(broker)

@@ -1,6 +1,7 @@
-/** Calls by id, results and the newer schedules over HTTP, in a cluster with a node of release 0.4.0 and after its upgrade. */
+/** Calls by id, results and the newer schedules over HTTP, in a cluster with a node of an earlier release and after its upgrade. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { connect } from '../../src/queue.ts'
 import { smallInternalTopics } from '../support/js-producers.ts'
 import { Machines } from '../support/machines.ts'
 import { isHistoryMissing, programOf } from '../support/released-program.ts'
@@ -27,14 +28,19 @@ const newCalls: readonly (readonly [path: string, body: object])[] = [
   ['topics/other/schedule', { ...tick, everyMs: 60_000, job: { value: 'tick', attempts: 2 } }],
 ]
 
-it(`no node ignores an option while one runs ${commit}`, { skip: isHistoryMissing(commit) }, async () => {
-  await using source = await tempDir()
-  await using dir = await tempDir()
-  await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false, set: smallInternalTopics })
+async function mixedCluster(owned: AsyncDisposableStack, release: string) {
+  const [source, dir] = [owned.use(await tempDir()), owned.use(await tempDir())]
+  const cluster = owned.use(await Machines.layOut({ dir: dir.path, canBeCut: false, set: smallInternalTopics }))
   const old = cluster.node(1)
-  old.options = { ...old.options, program: programOf(commit, source.path), under: [process.execPath] }
+  old.options = { ...old.options, program: programOf(release, source.path), under: [process.execPath] }
   await cluster.startAll()
   await cluster.whole()
+  return { cluster, old }
+}
+
+it(`no node ignores an option while one runs ${commit}`, { skip: isHistoryMissing(commit) }, async () => {
+  await using owned = new AsyncDisposableStack()
+  const { cluster, old } = await mixedCluster(owned, commit)
   const post = async (node: number, path: string, body: object) => {
     const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
     let reply = ''
@@ -68,4 +74,33 @@ it(`no node ignores an option while one runs ${commit}`, { skip: isHistoryMissin
   assert.doesNotMatch(await complete(), /notStored/)
   assert.match(await post(3, 'groups/g/job', named), /"state":"completed".*"result":"42"/)
   for (const { said } of cluster.nodes) assert.doesNotMatch(said, /"level":"error"/)
+})
+
+it('what release 0.5.0 lacks is refused at every node, and fails no call beside it', {
+  skip: isHistoryMissing('bfb291b'),
+}, async () => {
+  await using owned = new AsyncDisposableStack()
+  const { cluster, old } = await mixedCluster(owned, 'bfb291b')
+  const outcomesAt = async (node: number, name: string) => {
+    await using connection = connect(`127.0.0.1:${cluster.node(node).httpPort}`)
+    const queue = await connection.queue(name, { partitions: 1, deadLetters: `dlq.${name}` })
+    await queue.add(['a', 'b'].map(id => ({ id, name: 'named', value: 0 })))
+    const [a, b] = await queue.take({ max: 2, waitMs: 30_000 })
+    const newer = [
+      a!.postpone(0),
+      queue.add({ id: 'c', value: 0, ifUnfinished: 'supersede' }),
+      queue.add({ value: 0, generateId: true }),
+      queue.cancel('d', { all: true }),
+      queue.discardDead({ olderThanMs: 600_000 }),
+      connection.queue(name, { keepResultsMs: 600_000, keepHistory: true }),
+    ].map(call => call.then(() => 'done', String))
+    await Promise.all([b!.reject(), queue.add({ value: 0 }), ...newer])
+    assert.deepEqual([a!.name, (await queue.retryDead('b')).retried], ['named', 1])
+    return Promise.all(newer)
+  }
+  for (const node of [1, 2])
+    for (const outcome of await outcomesAt(node, `at-${node}`)) assert.match(outcome, /earlier release/)
+  await old.restart({ program, under: [] })
+  await cluster.whole()
+  assert.deepEqual(new Set(await outcomesAt(1, 'upgraded')), new Set(['done']))
 })

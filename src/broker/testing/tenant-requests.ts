@@ -13,6 +13,7 @@ import {
   cancelJobApi,
   changeJobApi,
   countQueuesApi,
+  discardDeadJobsApi,
   listQueueJobsApi,
   pauseQueueApi,
   retryDeadJobApi,
@@ -127,6 +128,7 @@ export function requestsAbout(ofTopic: string, topicId: TopicId, ofRest: string)
     ...['cancel', 'promote', 'retry'].map(change =>
       one(changeJobApi, { groupId: queue, topic, partition: -1, offset: -1, id: 'one', change }),
     ),
+    one(discardDeadJobsApi, { groupId: queue, topic, partition: -1, offset: -1, id: 'one', olderThanMs: 0 }),
     one(pauseQueueApi, { groupId: queue, isPaused: true }),
     one(listSchedulesApi, { topic: null }),
     one(listSchedulesApi, { topic }),

@@ -5,6 +5,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { withSeekOptions } from '../group/command.ts'
 import { brokersOption, outputOption, verb, yesOption } from '../terminal/options.ts'
+import { parseDuration } from '../terminal/values.ts'
 
 const retryHelp = `
 The command reads the group's dead-letter topic, and retries each letter once. Other groups do not see the records again.`
@@ -75,6 +76,15 @@ export function define(program: Command): void {
     .addOption(new Option('--job <JOB>', 'only this job, as TOPIC:ID or TOPIC/PARTITION/OFFSET').argParser(jobIn))
     .addHelpText('after', retryHelp)
     .action(async (id, flags) => (await import('./retry.ts')).retryQueue(id, flags))
+  subcommand('discard <GROUP>', 'Give up the dead jobs of a queue for good. Their letters stay in their topic.')
+    .addOption(new Option('--job <JOB>', 'only this job, as TOPIC:ID or TOPIC/PARTITION/OFFSET').argParser(jobIn))
+    .addOption(
+      new Option('--older-than <DURATION>', 'only those that died so long ago')
+        .argParser(parseDuration)
+        .conflicts('job'),
+    )
+    .addOption(yesOption())
+    .action(async (id, flags) => (await import('./retry.ts')).discardDead(id, flags))
   subcommand('schedules [TOPIC]', 'List the schedules of a topic, or of all topics.').action(async (topic, flags) =>
     (await import('./schedules.ts')).listSchedules(topic, flags),
   )

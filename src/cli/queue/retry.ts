@@ -1,14 +1,14 @@
-/** `queue retry`: redelivers a queue's dead letters. */
+/** `queue retry` and `queue discard`, which handle a queue's dead letters. */
 
 import { exitCodes } from '../../base/errors.ts'
-import { retryDeadJobApi, retryDeadLettersApi } from '../../services/queues/messages.ts'
+import { discardDeadJobsApi, retryDeadJobApi, retryDeadLettersApi } from '../../services/queues/messages.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
 import { requireQueue } from '../group/describe.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
-import { counted, show } from '../terminal/output.ts'
+import { counted, note, printable, show } from '../terminal/output.ts'
 import { changeRequest, jobText, type NamedJob } from './jobs.ts'
 
 /** Retrying millions of dead letters takes minutes. */
@@ -38,11 +38,7 @@ export async function retryQueue(
     }
     requireSuccess(doing, [response])
     const { retried, skipped } = response
-    if (job !== undefined && retried + skipped === 0)
-      throw new CliError(
-        exitCodes.notFound,
-        `queue ${id} has no dead job ${jobText(job)}; 'tidelog queue jobs --state dead' lists them`,
-      )
+    if (job !== undefined && retried + skipped === 0) throw noDeadJob(id, job)
     const rest =
       skipped === 0
         ? ''
@@ -54,3 +50,32 @@ export async function retryQueue(
     })
   })
 }
+
+export async function discardDead(
+  id: string,
+  flags: BrokerFlags & OutputFlags & { readonly job?: NamedJob; readonly olderThan?: number; readonly yes?: boolean },
+): Promise<void> {
+  await withCluster(flags.brokers, async cluster => {
+    const { coordinator } = await requireQueue(cluster, id)
+    const { job, olderThan: olderThanMs = 0 } = flags
+    const which = job ? `the dead job ${jobText(job)}` : `${olderThanMs > 0 ? 'the older' : 'all'} dead jobs`
+    const doing = printable(`discard ${which} of queue ${id}`)
+    if (flags.yes !== true) return note(`nothing was discarded; add --yes to ${doing}`)
+    const body = { groupId: id, topic: null, id: null, partition: -1, offset: -1, olderThanMs, ...job }
+    const response = await sendDirectRequest([coordinator], { doing, api: discardDeadJobsApi, body, waitMs })
+    requireSuccess(doing, [response])
+    const { discarded } = response
+    if (job !== undefined && discarded === 0) throw noDeadJob(id, job)
+    await show(flags.output, {
+      data: { id, discarded },
+      names: () => [id],
+      table: () => `discarded ${counted(discarded, 'job')}\n`,
+    })
+  })
+}
+
+const noDeadJob = (id: string, job: NamedJob) =>
+  new CliError(
+    exitCodes.notFound,
+    `queue ${id} has no dead job ${jobText(job)}; 'tidelog queue jobs --state dead' lists them`,
+  )

@@ -1,4 +1,4 @@
-/** The dialogs that pause and resume a queue, cancel or promote a waiting job, and retry dead jobs. */
+/** The dialogs that pause and resume a queue, cancel or promote a waiting job, and retry or discard dead jobs. */
 import type { DeadJob } from '../../services/gateway/admin/types.ts'
 import { apiPath, post } from '../core/api.ts'
 import { count, plural } from '../core/format.ts'
@@ -142,5 +142,27 @@ export function RetryAllDialog({ queue, onClose }: QueueDialogProps) {
     <FormDialog title={`Retry the dead jobs of ${queue}?`} action="Retry" onSubmit={retry} onClose={onClose}>
       <p>All dead jobs become ready again, with all their attempts. Other groups do not get them a second time.</p>
     </FormDialog>
+  )
+}
+
+export function DiscardDialog({ queue, job, onClose }: QueueDialogProps & { readonly job: DeadJob | 'all' }) {
+  const discard = async () => {
+    const body =
+      job === 'all'
+        ? {}
+        : { job: { topic: job.topic, partition: job.partition, offset: job.offset }, letter: job.letter }
+    const { discarded } = await post<{ discarded: number }>(apiPath(['groups', queue, 'discard']), body, {
+      timeoutMs: retryMsMax,
+    })
+    if (job === 'all') setQuery({ after: null, job: null })
+    else if (discarded === 0) throw new Error('the job is no longer dead')
+    toast(`Discarded ${plural(discarded, 'job')}`)
+  }
+  const title = job === 'all' ? `Discard all dead jobs of ${queue}?` : 'Discard this job?'
+  return (
+    <ConfirmDialog title={title} action="Discard" onSubmit={discard} onClose={onClose}>
+      {job !== 'all' && <JobFacts job={job} />}
+      <p>A discarded job can no longer be retried. Its letter stays in the dead-letter topic.</p>
+    </ConfirmDialog>
   )
 }

@@ -20,7 +20,7 @@ import { Card } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/state.tsx'
 import type { Column } from '../ui/table.tsx'
 import { Ago, Text } from '../ui/text.tsx'
-import { CancelDialog, RetryAllDialog, RetryDialog } from './job-changes.tsx'
+import { CancelDialog, DiscardDialog, RetryAllDialog, RetryDialog } from './job-changes.tsx'
 import { ErrorLine, JobTable, nameOf, placeKey, RecordLink } from './job-table.tsx'
 import { everyMs } from './listing.tsx'
 import { useQueueTopic } from './queue-topic.tsx'
@@ -90,6 +90,7 @@ export function DeadTab({ group }: Shown) {
   const { id, deadLetterTopic, may } = group
   const [after] = useParam('after')
   const [retrying, setRetrying] = useState<DeadJob | 'all' | null>(null)
+  const [discarding, setDiscarding] = useState<DeadJob | 'all' | null>(null)
   const loading = useApi<DeadJobs>(deadLetterTopic && apiPath(['groups', id, 'dead'], { after }), { everyMs })
   if (deadLetterTopic === null) {
     return (
@@ -101,23 +102,43 @@ export function DeadTab({ group }: Shown) {
       </Card>
     )
   }
-  const retry = (job: DeadJob) =>
+  const actions = (job: DeadJob) =>
     may.read && (
-      <Button kind="quiet" small changes icon="retry" label={`Retry ${nameOf(job)}`} onClick={() => setRetrying(job)} />
+      <>
+        <Button
+          kind="quiet"
+          small
+          changes
+          icon="retry"
+          label={`Retry ${nameOf(job)}`}
+          onClick={() => setRetrying(job)}
+        />
+        <Button
+          kind="quiet"
+          small
+          changes
+          icon="trash"
+          label={`Discard ${nameOf(job)}`}
+          onClick={() => setDiscarding(job)}
+        />
+      </>
     )
   const close = () => setRetrying(null)
   return (
     <>
       <div class="toolbar">
         <span class="muted">
-          Dead jobs that were not retried. They are stored in{' '}
+          Dead jobs that can be retried. They are stored in{' '}
           <a href={href(['topics', deadLetterTopic])}>
             <Text value={deadLetterTopic} />
           </a>
           .
         </span>
         {may.read && (
-          <span class="push">
+          <span class="push chips">
+            <Button icon="trash" changes onClick={() => setDiscarding('all')}>
+              Discard dead jobs
+            </Button>
             <Button kind="primary" icon="retry" changes onClick={() => setRetrying('all')}>
               Retry dead jobs
             </Button>
@@ -141,10 +162,11 @@ export function DeadTab({ group }: Shown) {
               ],
               ['Cause', <Text key="cause" value={causeOf(job.reason)} />],
             ]}
-            action={retry}
+            action={actions}
           />
         )}
       </Loaded>
+      {discarding && <DiscardDialog queue={id} job={discarding} onClose={() => setDiscarding(null)} />}
       {retrying === 'all' && <RetryAllDialog queue={id} onClose={close} />}
       {retrying !== 'all' && retrying && <RetryDialog queue={id} job={retrying} onClose={close} />}
     </>

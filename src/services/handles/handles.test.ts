@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import type { Offset } from '../../base/ids.ts'
 import { allowAll } from '../../broker/access/api-permissions.ts'
 import type { Acknowledgement } from '../../broker/queues/api.ts'
 import { progressBytesMax, resultBytesMax } from '../../broker/queues/found-job.ts'
@@ -15,11 +16,13 @@ import {
 } from '../../broker/queues/testing/queue-world.ts'
 import type { AddedRecord, Once } from '../gateway/add-records.ts'
 import type { QueueSettings } from '../queues/setup.ts'
+import { endKeyOf } from './ends.ts'
 import { handles } from './messages.ts'
 
 const hourMs = 3_600_000
 const skip = { ifUnfinished: 'skip' } as const
 const replace = { ifUnfinished: 'replace' } as const
+const supersede = { ifUnfinished: 'supersede' } as const
 const keeping = { keepResultsMs: hourMs }
 const down = { error: 'NOT_ENOUGH_REPLICAS', message: 'a replica is down' } as const
 
@@ -110,20 +113,23 @@ describe("a job's id", () => {
     )
     const named = { topic, id: 'a' }
     const refusals = async () => {
-      const adds = [skip, replace].map(async rule => (await q.send([job('a', 'a', rule)])).refusal)
+      const adds = [skip, replace, supersede].map(async rule => (await q.send([job('a', 'a', rule)])).refusal)
       const calls = [
         q.queues().job(groupId, named),
         q.queues().promote(groupId, named),
         q.queues().cancel(groupId, named),
+        q.queues().cancel(groupId, { ...named, all: true }),
+        q.queues().discard(groupId, { job: named }),
+        q.queues().history(groupId, { topic }),
       ]
       return (await q.until(Promise.all([...adds, ...calls]))).map(done => /AUTHORIZATION/.test(done?.error ?? ''))
     }
     denied = `READ ${groupId}`
-    assert.deepEqual(await refusals(), [false, true, false, true, true])
+    assert.deepEqual(await refusals(), [false, true, true, false, true, true, true, true, false])
     denied = `READ ${topic}`
-    assert.deepEqual(await refusals(), [false, true, true, true, true])
+    assert.deepEqual(await refusals(), [false, true, true, true, true, true, true, true, true])
     denied = `DESCRIBE ${groupId}`
-    assert.deepEqual(await refusals(), [true, false, true, true, true])
+    assert.deepEqual(await refusals(), [true, false, false, true, true, true, true, true, true])
     denied = ''
     assert.match(
       `${(await q.until(q.send([job('a', 'a', skip)], undefined, 'typo'))).refusal?.message}`,
@@ -310,6 +316,79 @@ describe("a job's end", () => {
     assert.equal((await q.answer(stale, { type: 'accept', result: 'stale' })).error, 'INVALID_RECORD_STATE')
     assert.equal((await q.get('a'))?.result, 'current')
   })
+})
+
+describe('a superseded job', () => {
+  for (const event of ['restart', 'crash', 'the end of its lock'] as const) {
+    it(`holds its key while it runs, and does not come again after ${event}`, async () => {
+      await using q = await open({ order: 'key', deadLetters: 'dlq.jobs' })
+      const key = Buffer.from('a')
+      await q.put(job('a', 'old', { key }), job('b'))
+      const [old, neighbour] = await q.take()
+      await q.put(job('a', 'kept out', { key, ...supersede }), job('a', 'new', { key, ...replace }))
+      if (event === 'restart') {
+        for (let i = 0; i < 2; i++) {
+          await q.restart()
+          assert.deepEqual(await q.take(), [])
+        }
+        assert.deepEqual(await q.acknowledge([old!, neighbour!], 'release'), ['NONE', 'NONE'])
+      } else await (event === 'crash' ? q.crash() : q.clock.run(31_000))
+      assert.deepEqual(valuesOf([...(await q.take()), ...(await q.take({ waitMs: 1000 }))]), ['b', 'new'])
+      assert.partialDeepStrictEqual(await q.counts(), { dead: 0, completed: 0, locked: 2 })
+    })
+  }
+})
+
+it('a postponed job keeps its time, its attempts and its key through a crash', async () => {
+  await using q = await open({ order: 'key', attempts: 1 })
+  await q.put(...['a', 'b'].map(id => job(id, id, { key: Buffer.from('same') })))
+  await q.run({ type: 'postpone', delayMs: hourMs })
+  await q.crash()
+  assert.deepEqual(await q.take(), [])
+  q.clock.jumpWall(hourMs)
+  assert.partialDeepStrictEqual(await q.take({ waitMs: 5000 }), [{ offset: 0, deliveryCount: 1 }])
+})
+
+it('generated ids take no room in the window, also when a new leader reads them', async () => {
+  await using q = await open({}, { set: { 'tidelog.ids.max': '2' } })
+  assert.deepEqual(await q.put(...numbered(5).map(id => job(id, id, { ifUnfinished: 'add' }))), Array(5).fill(true))
+  await q.restart()
+  assert.deepEqual([await q.put(job('a'), job('b')), (await q.get('job 3'))?.offset], [[true, true], 3])
+})
+
+it('a page of history reads only the newest ends, passes over foreign records, and copies no value', async t => {
+  await using q = await open({ ...keeping, keepHistory: true }, { nodes: 2 })
+  const gateway = q.broker().gateway('User:ada')
+  const forged = {
+    version: 0,
+    offset: 0,
+    timestampMs: 0,
+    state: 'dead',
+    deliveries: 1,
+    error: null,
+    result: null,
+    endedAtMs: 0,
+  }
+  const key = endKeyOf(q.partition().topicId, groupId, null)
+  for (let i = 0; i < 12; i++) await q.until(gateway.addRecords('jobs.results', Array(1000).fill({ value: null })))
+  await q.until(
+    gateway.addRecords('jobs.results', [{ key, value: Buffer.from(JSON.stringify({ ...forged, partition: 9 })) }]),
+  )
+  await q.put(job('a', 'secret'), job('b', 'secret'))
+  for (const type of ['accept', 'reject'] as const) await q.run({ type })
+  const { mock } = t.mock.method(q.partition(0, 'jobs.results'), 'read')
+  const page = async (limit: number) => ok(await q.until(q.queues(2).history(groupId, { topic, limit })))
+  assert.partialDeepStrictEqual((await page(1)).jobs, [{ id: 'b', record: { value: 'secret' } }])
+  assert.equal(mock.callCount(), 1)
+  const { jobs, next } = await page(100)
+  assert.deepEqual([jobs.map(({ id }) => id), next], [['b', 'a'], '2003'])
+  const { records } = ok(
+    await q.until(gateway.read({ topic: 'jobs.results', partition: 0, from: 12_001 as Offset, recordsMax: 2 })),
+  )
+  assert.deepEqual(
+    valuesOf(records).map(end => end.includes('secret')),
+    [false, false],
+  )
 })
 
 it('a queue that uses none of this sends no request for it, and has no index', async () => {

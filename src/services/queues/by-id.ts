@@ -98,8 +98,10 @@ export async function cancelAllWithId(
   if (!('id' in job)) return failure('INVALID_REQUEST', 'all needs an id, and no partition or offset.')
   const allowed = await authorized(gateway, groupId, job.topic, 'offsetCommit')
   if (allowed.error !== 'NONE') return allowed
-  const outdated = await gateway.queueDeps.storage.features.requireSupport(jobHistory)
-  const had = outdated ?? (await gateway.handles.cancelAll(groupId, allowed.topic.id, job.id))
+  const refusal =
+    refuseQueueGroup(gateway, accessRules.describeGroups, groupId) ??
+    (await gateway.queueDeps.storage.features.requireSupport(jobHistory))
+  const had = refusal ?? (await gateway.handles.cancelAll(groupId, allowed.topic.id, job.id))
   if (had.error !== 'NONE') return had
   if (had.states.has('locked')) return { error: 'NONE', outcome: 'locked' }
   if (had.states.has('waiting')) return { error: 'NONE', outcome: 'cancelled' }

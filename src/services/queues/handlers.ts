@@ -14,6 +14,7 @@ import {
   cancelJobApi,
   changeJobApi,
   countQueuesApi,
+  discardDeadJobsApi,
   groupsPerRequestMax,
   listQueueJobsApi,
   packDescription,
@@ -54,6 +55,9 @@ export function queueToolHandlers(gatewayOf: (connection: ConnectionContext) => 
     ),
     serve(retryDeadLettersApi, (queues, { groupId }) => queues.retry(groupId)),
     serve(retryDeadJobApi, (queues, { groupId, ...job }) => queues.retry(groupId, { job })),
+    serve(discardDeadJobsApi, (queues, { groupId, topic, id, olderThanMs, ...place }) =>
+      queues.discard(groupId, topic === null ? { olderThanMs } : { job: { topic, ...(id === null ? place : { id }) } }),
+    ),
     serve(cancelJobApi, (queues, { groupId, topic, ...place }) => queues.cancelJob(groupId, topic, place)),
     serve(pauseQueueApi, (queues, { groupId, isPaused }) =>
       isPaused ? queues.pause(groupId) : queues.resume(groupId),

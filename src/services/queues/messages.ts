@@ -48,6 +48,14 @@ export const retryDeadLettersApi = toolApi(
 
 export const retryDeadJobApi = toolApi(20_105, 'RetryDeadJob', job, { ...outcome, retried: int64, skipped: int64 })
 
+/** A `topic` names one job, as in ChangeJob. */
+export const discardDeadJobsApi = toolApi(
+  20_109,
+  'DiscardDeadJobs',
+  { ...job, topic: nullableString, id: nullableString, olderThanMs: int64 },
+  { ...outcome, discarded: int64 },
+)
+
 export const cancelJobApi = toolApi(20_104, 'CancelJob', job, { ...outcome, outcome: string })
 
 export const showJobApi = toolApi(

@@ -11,6 +11,12 @@ function planted(name: string, scenario: string, kinds: readonly string[], ...ed
 
 export const queueMutants = [
   planted(
+    'a superseded job is retried',
+    'queues-handles',
+    ['replaced job ran'],
+    ['src/broker/queues/job-controls.ts', 'core.supersede(offset)', '{}'],
+  ),
+  planted(
     'a repeated replacement cancels newer jobs',
     'queues-handles',
     ['newest job lost'],

@@ -6,7 +6,7 @@ import type { FoundJob } from '../../../wire/queue-operations.ts'
  * How the clients use an id. The jobs of `debounce` and `cancel` are delayed beyond the run; the former replace each
  * other and are promoted at the end. A `tick` comes from a schedule that skips.
  */
-export type IdUse = 'skip' | 'replace' | 'debounce' | 'cancel' | 'tick'
+export type IdUse = 'skip' | 'replace' | 'supersede' | 'debounce' | 'cancel' | 'tick'
 
 const never = Number.POSITIVE_INFINITY
 
@@ -60,7 +60,10 @@ export function* handleViolations(all: readonly TrackedJob[], lookups: readonly 
   for (const [id, jobs] of byId) {
     const { use } = jobs[0]!
     if (use === 'skip' || use === 'tick') yield* ofUniqueId(jobs)
-    if (use !== 'replace' && use !== 'debounce') continue
+    for (const old of use === 'supersede' ? jobs : [])
+      if (jobs.some(job => job.sentMs > old.knownMs && job.confirmedMs < old.lastTakeSentMs))
+        yield ['replaced job ran', `${id} at ${old.place}`]
+    if (use !== 'replace' && use !== 'supersede' && use !== 'debounce') continue
     const ran = jobs.filter(({ hasRun }) => hasRun)
     if (!ran.some(job => jobs.every(({ sentMs }) => sentMs <= job.confirmedMs))) yield ['newest job lost', id]
     if (use === 'debounce' && ran.length > 1) yield ['replaced job ran', `${id} at ${ran.map(({ place }) => place)}`]

@@ -92,7 +92,16 @@ export class HandleUsers implements Feature {
   /** Ids move with the time, so that clients often want the same one at once. */
   async #addJobs(prng: Prng): Promise<void> {
     for (; !this.#isDraining; await this.#run.sleep(200 * prng.float())) {
-      const use = prng.pick<IdUse>(['skip', 'skip', 'replace', 'replace', 'debounce', 'debounce', 'cancel'])
+      const use = prng.pick<IdUse>([
+        'skip',
+        'skip',
+        'replace',
+        'replace',
+        'supersede',
+        'debounce',
+        'debounce',
+        'cancel',
+      ])
       const value = String(this.#jobs.size)
       const id = `${use} ${use === 'cancel' ? value : Math.floor(this.#nowMs / 1000) - prng.pick([0, 0, 1, 4])}`
       const job = new TrackedJob(use, id, value, this.#nowMs)
@@ -111,10 +120,10 @@ export class HandleUsers implements Feature {
     const record = {
       id,
       value: Buffer.from(value),
-      key: isParked || prng.chance(0.5) ? null : Buffer.from(`key-${prng.between(0, 8)}`),
+      key: isParked || use === 'supersede' || prng.chance(0.5) ? null : Buffer.from(`key-${prng.between(0, 8)}`),
       delayMs: isParked ? hourMs : prng.pick([0, 0, 300, 4000]),
       priority: prng.between(0, 3),
-      ifUnfinished: use === 'cancel' ? undefined : use === 'skip' ? use : 'replace',
+      ifUnfinished: use === 'cancel' ? undefined : use === 'skip' || use === 'supersede' ? use : 'replace',
     } as const
     const sinceMs = Math.floor(this.#run.scheduler.wallMs)
     const once = { client: 'handles', sequence: Number(value), sinceMs, partitions: this.#partitions, isRetry: true }
@@ -159,7 +168,8 @@ export class HandleUsers implements Feature {
     }
     if (prng.chance(0.3)) await acknowledge({ type: 'renew', progress: value })
     await this.#run.sleep(200 * prng.float())
-    if (!this.#isDraining && prng.chance(0.3)) return void (await acknowledge({ type: 'release', delayMs: 1500 }))
+    if (!this.#isDraining && prng.chance(0.3))
+      return void (await acknowledge({ type: prng.pick(['release', 'postpone'] as const), delayMs: 1500 }))
     job.firstAcceptSentMs = Math.min(job.firstAcceptSentMs, this.#nowMs)
     const accepted = await acknowledge({ type: 'accept', result: value })
     if (accepted?.error === 'NONE') job.endConfirmedMs = Math.min(job.endConfirmedMs, this.#nowMs)

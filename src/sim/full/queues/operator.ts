@@ -45,9 +45,18 @@ export async function retryHalfway(ground: QueueContext): Promise<void> {
         return null
       },
     }
-    await retryDeadLetters({ ...service, leaders: crashing, refuseSource: () => null }, groupId, topic, null).catch(
-      service.failed,
-    )
+    await retryDeadLetters(
+      {
+        ...service,
+        leaders: crashing,
+        refuseSource: () => null,
+        discards: false,
+        diedUntilMs: Number.POSITIVE_INFINITY,
+      },
+      groupId,
+      topic,
+      null,
+    ).catch(service.failed)
   })
   ended(false)
 }

@@ -1,0 +1,179 @@
+/** Names, history, postponing, discarding, and a worker's pause and backoff, as applications use them. */
+import assert from 'node:assert/strict'
+import { afterEach, beforeEach, describe, it } from 'node:test'
+import { startBroker } from '../../src/index.ts'
+import { type Connection, connect, type Queue } from '../../src/queue.ts'
+import { eventually } from '../support/waiting.ts'
+
+const waitMs = 60_000
+const hourMs = 3_600_000
+const history = { keepResultsMs: 24 * hourMs, keepHistory: true }
+const idle = (queue: Pick<Queue<unknown>, 'idle'>) => queue.idle({ timeoutMs: waitMs })
+
+for (const way of ['in the program', 'over HTTP']) {
+  describe(way, () => {
+    let broker: Awaited<ReturnType<typeof startBroker>>
+    let connection: Connection
+    let open: Connection['queue']
+    const errors: unknown[] = []
+    const onError = (error: unknown) => void errors.push(error)
+    beforeEach(async () => {
+      errors.length = 0
+      broker = await startBroker({ http: true })
+      connection = connect(broker.http as string)
+      open = (way === 'over HTTP' ? connection : broker).queue
+    })
+    afterEach(() => connection.close().finally(() => broker.close()))
+
+    it('each name has its handler, and the history has the jobs with and without ids until their time is over', async () => {
+      const queue = await open<{ double: number; shout: string }>('named', { named: true, partitions: 1, ...history })
+      queue.work({ double: job => job.value * 2, shout: job => job.reject(job.value.toUpperCase()) })
+      const { id } = await queue.add({ name: 'double', value: 21 }, { generateId: true })
+      assert.equal(await queue.result(id), 42)
+      await queue.add({ name: 'shout', value: 'no' })
+      await queue.schedule('tick', { everyMs: hourMs }, { name: 'double', value: 2 })
+      await broker.clock.advance(hourMs)
+      await queue.unschedule('tick')
+      await idle(queue)
+      const { jobs, next } = await queue.history()
+      assert.partialDeepStrictEqual(jobs, [
+        { id: null, name: 'double', value: 2, result: 4, state: 'completed' },
+        { id: null, name: 'shout', value: 'no', lastError: 'NO', state: 'dead', attempt: 1 },
+        { id, value: 21, result: 42 },
+      ])
+      assert.ok(jobs.every(job => job.timestampMs! <= job.startedAtMs! && job.startedAtMs! <= job.endedAtMs))
+      assert.deepEqual([await queue.get(id), next], [jobs.at(-1), null])
+      for (const filter of [{ state: 'dead' }, { name: 'shout' }] as const)
+        assert.deepEqual((await queue.history(filter)).jobs, [jobs.at(-2)])
+      assert.deepEqual((await (await open('named', { group: 'other' })).history()).jobs, [])
+      await broker.clock.advance(history.keepResultsMs)
+      assert.deepEqual(await queue.history(), { jobs: [], next: null })
+      // @ts-expect-error: the value is of another name
+      await queue.add({ name: 'double', value: 'text', delayMs: hourMs })
+      // @ts-expect-error: no name
+      await assert.rejects(queue.add({ value: 1 }), { code: 'USAGE' })
+    })
+
+    it('pages of large jobs in several partitions have each job once', async () => {
+      const queue = await open<string>('large', { partitions: 3, ...history })
+      const ran: unknown[] = []
+      await queue.add(Array.from({ length: 30 }, (_, key) => ({ key: `${key}`, value: 'x'.repeat(300_000) })))
+      queue.work(job => void ran.unshift(job.key))
+      await idle(queue)
+      const pages = [await queue.history()]
+      for (const { next } of pages) if (next !== null) pages.push(await queue.history({ after: next }))
+      assert.deepEqual([pages.length > 2, pages.flatMap(page => page.jobs.map(job => job.key))], [true, ran])
+    })
+
+    it('a job with an unknown name, or none, waits undecoded for a newer worker and loses no attempt', async () => {
+      const queue = await open('deploy', { attempts: 1, partitions: 1 })
+      const older = await open('deploy', { onError, codec: { encode: String, decode: () => assert.fail('decoded') } })
+      await queue.add(['newer', 'constructor', null].map(name => ({ name, value: 0 })))
+      older.work({ known: () => {} })
+      await idle(older)
+      await older.close()
+      assert.match(errors.join(), /no handler for the name "newer".*postponed.*"constructor".*without a name/)
+      const ran: string[] = []
+      queue.work(job => ran.push(`${job.name} ${job.attempt}`))
+      await broker.clock.advance(hourMs)
+      await idle(queue)
+      assert.deepEqual(ran.sort(), ['constructor 1', 'newer 1', 'null 1'])
+    })
+
+    it('a job whose name no worker learns is dead before retention deletes it', async () => {
+      const queue = await open('typo', { retentionMs: 60_000, deadLetters: 'dlq.typo', onError })
+      await queue.add({ name: 'wlecome', value: 0 })
+      queue.work({ welcome: () => {} })
+      await idle(queue)
+      await broker.clock.advance(120_000)
+      assert.match(`${(await queue.jobs({ state: 'dead' })).jobs[0]?.lastError}`, /no handler for the name "wlecome"/)
+    })
+
+    it('a postponed job uses no attempt and runs no hook, even if its handler goes on', async () => {
+      const queue = await open('later', { attempts: 1, onError })
+      const seen: unknown[] = []
+      const hooks = { onCompleted: () => seen.push('completed'), onDead: () => seen.push('dead') }
+      queue.work(job => void (seen.push(job.attempt) < 3 && job.postpone(hourMs)), hooks)
+      await queue.add({ value: 0 })
+      await idle(queue)
+      await broker.clock.advance(3 * hourMs)
+      assert.deepEqual([seen, errors], [[1, 1, 1, 'completed'], []])
+    })
+
+    it('dead jobs are discarded by the time of their death, for one group, and their letters stay', async () => {
+      const [queue, other] = [
+        await open('dead', { deadLetters: 'dlq.dead' }),
+        await open('dead', { group: 'other', deadLetters: 'dlq.dead' }),
+      ]
+      const workers = [queue, other].map(one => one.work(job => job.reject()))
+      await queue.add([0, 0, 3, 3, 3].map((hours, value) => ({ id: `${value}`, value, delayMs: hours * hourMs })))
+      await Promise.all([queue, other].map(idle))
+      await broker.clock.advance(4 * hourMs)
+      await Promise.all(workers.map(worker => worker.stop()))
+      const counts = []
+      for (const which of [{ olderThanMs: 5 * hourMs }, { olderThanMs: 2 * hourMs }, '0', '3'])
+        counts.push(await queue.discardDead(which))
+      assert.deepEqual(
+        [counts, await queue.discardDead(), await queue.retryDead()],
+        [[0, 2, 0, 1], 2, { retried: 0, skipped: 0 }],
+      )
+      assert.partialDeepStrictEqual(await queue.info(), { dead: 0, completed: 0, ready: 0 })
+      assert.deepEqual([(await other.retryDead()).retried, (await (await open('dlq.dead')).info()).ready], [5, 10])
+    })
+
+    it('a worker that is paused while it waits, or by its handler, starts and holds no job', async () => {
+      const queue = await open('paused', { partitions: 1 })
+      const ran: number[] = []
+      const worker = queue.work(job => ran.push(job.attempt) && worker.pause(), { concurrency: 5 })
+      await idle(queue)
+      worker.pause()
+      await queue.add([1, 2, 3].map(value => ({ value })))
+      for (const left of [3, 2, 1]) {
+        await eventually(
+          waitMs,
+          'the jobs to be given back',
+          async () => worker.isPaused && (await queue.info()).ready === left,
+        )
+        assert.deepEqual(ran, Array(3 - left).fill(1))
+        if (left > 1) worker.resume()
+      }
+      await worker.stop()
+    })
+
+    it("a function chooses the backoff, and the queue's applies if its result is of no use", async () => {
+      const queue = await open<string>('backoff', { backoffMs: 600_000, partitions: 1, onError })
+      const waits: Record<string, number> = { chosen: 5 * hourMs, wrong: Number.NaN, endless: 1e12 }
+      await queue.add(['chosen', 'none', 'wrong', 'endless'].map(value => ({ value })))
+      queue.work(job => Promise.reject(job.value), { backoff: (_, error) => waits[String(error)] })
+      await idle(queue)
+      const { jobs } = await queue.jobs({ state: 'delayed' })
+      assert.deepEqual(
+        jobs.map(job => Math.round((job.untilMs! - Date.now()) / hourMs)),
+        [5, 0, 0, 0],
+      )
+      assert.match(errors.join(), /backoff must be a number.*Retention would delete/)
+    })
+
+    it('a name or time out of range gets an error that says so', async () => {
+      const queue = await open('wrong', { deadLetters: 'dlq.wrong' })
+      await queue.add({ value: 0 })
+      const job = (await queue.take({ waitMs }))[0] ?? assert.fail()
+      const calls: [() => unknown, RegExp][] = [
+        [() => queue.add({ name: 'é'.repeat(129), value: 0 }), /name of a job must be a string of 1 to 256 bytes/],
+        [() => queue.history({ name: '' }), /name of a job must be/],
+        [() => queue.work({}), /an object with such a function for each name/],
+        [() => job.postpone('5' as never), /must be a number of milliseconds/],
+        [() => job.postpone(Date.now()), /Retention would delete the job.*still locked/],
+        [() => queue.discardDead({ olderThanMs: -1 }), /at least 0/],
+        [() => queue.discardDead({ olderThanMs: undefined as never }), /must be a number/],
+        [() => queue.discardDead(undefined as never), /named by its id/],
+        [() => queue.cancel(job, { all: true }), /needs an id/],
+        [() => queue.history({ after: '0-1' }), /after must be/],
+        [() => queue.history(), /keeps no history/],
+        [() => open('wrong', { keepHistory: true }), /needs keepResultsMs/],
+      ]
+      for (const [call, message] of calls) await assert.rejects(async () => call(), message)
+      await job.accept()
+    })
+  })
+}
