@@ -1,8 +1,10 @@
 /**
  * Keeps the calls of one queue object in order where that matters, also if the program does not await them. A call
  * sees the earlier adds and changes, and a change by id does not affect the job of a later add. Calls about different
- * jobs do not wait for each other.
+ * jobs do not wait for each other. In an outage, a call shares the timeout of the add or change that it waits for.
  */
+
+import type { TidelogError } from '../base/errors.ts'
 import type { JobBatcher } from './job-batcher.ts'
 import { type AddedJob, type OutgoingRecord, textOf } from './transport.ts'
 
@@ -37,6 +39,10 @@ export class CallOrder {
     await (id === undefined ? this.#all() : this.#byId.get(id))
   }
 
+  async drained(): Promise<void> {
+    while (this.isBusy) await Promise.allSettled([this.#barrier, ...this.#others, this.#adds.drained()])
+  }
+
   /** `id` is undefined for a job that is named by its place, and so has been added. */
   async change<T>(id: string | undefined, call: () => Promise<T>): Promise<T> {
     if (this.#barrier !== null) await this.#barrier
@@ -53,7 +59,7 @@ export class CallOrder {
     this.#barrier = promise
     try {
       await earlier
-      await this.#all()
+      await Promise.allSettled(this.#others)
       await this.#adds.drained()
       return await call()
     } finally {
@@ -82,7 +88,7 @@ export class CallOrder {
     ])
     const holds = names.flatMap(name => this.#holds.get(name) ?? [])
     if (holds.length === 0) return null
-    const free = Promise.all(holds)
+    const free = Promise.allSettled(holds)
     const adding = this.#track(free.then(() => this.#adds.add(records)))
     note(this.#holds, names, free)
     return adding
@@ -94,13 +100,24 @@ export class CallOrder {
   }
 
   #all(): Promise<unknown> {
-    return Promise.allSettled([...this.#others, ...this.#adds.pending()])
+    return Promise.all([Promise.allSettled(this.#others), ended(this.#adds.pending())])
   }
 }
 
 function note(pending: Pending, names: readonly string[], call: Promise<unknown>): void {
-  const ended = Promise.allSettled([call, ...names.flatMap(name => pending.get(name) ?? [])]).then(() => {
-    for (const name of names) if (pending.get(name) === ended) pending.delete(name)
-  })
-  for (const name of names) pending.set(name, ended)
+  const all = ended([call, ...new Set(names.flatMap(name => pending.get(name) ?? []))])
+  const forget = () => {
+    for (const name of names) if (pending.get(name) === all) pending.delete(name)
+  }
+  for (const name of names) pending.set(name, all)
+  all.then(forget, forget)
+  // The program must not find its own timeout here when it repeats the call.
+  call.catch(error => isTimeout(error) && forget())
 }
+
+/** Rejects only if a call has timed out. */
+function ended(calls: readonly Promise<unknown>[]): Promise<void> {
+  return Promise.all(calls.map(call => call.catch(error => isTimeout(error) && Promise.reject(error)))).then(() => {})
+}
+
+const isTimeout = (error: TidelogError) => error.code === 'TIMED_OUT'

@@ -36,7 +36,12 @@ export class JobLookups {
     return this.#turns.run(() => retrying(this.#deps, () => this.#request(id, 0, signal)))
   }
 
-  async result(id: string, waitMs: number, given: AbortSignal | undefined, earlier: Promise<void>): Promise<unknown> {
+  async result(
+    id: string,
+    waitMs: number,
+    given: AbortSignal | undefined,
+    earlier: () => Promise<void>,
+  ): Promise<unknown> {
     given?.throwIfAborted()
     const wait = new AbortController()
     const signal = given === undefined ? wait.signal : AbortSignal.any([wait.signal, given])
@@ -44,7 +49,9 @@ export class JobLookups {
     const onAbort = () => reject(signal.reason)
     signal.addEventListener('abort', onAbort)
     this.#waits.add(wait)
-    earlier.then(() => this.#awaitEnd(id, waitMs, signal)).then(resolve, reject)
+    earlier()
+      .then(() => this.#awaitEnd(id, waitMs, signal))
+      .then(resolve, reject)
     try {
       return resultOf(id, await promise)
     } finally {

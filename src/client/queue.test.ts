@@ -441,3 +441,12 @@ describe('take', () => {
     assert.deepEqual([acknowledgements.length, job?.signal.reason.code], [0, 'LOCK_LOST'])
   })
 })
+
+it('calls that wait for others, or for their turn, share their timeout', async () => {
+  const { queue, pass } = await scripted({ timeoutMs: 1_000 })
+  const codes: string[] = []
+  const cancels = Array.from({ length: 100 }, (_, at) => queue.cancel(`${at % 50}`))
+  for (const call of [...cancels, queue.get('0'), queue.result('0')]) call.catch(error => codes.push(error.code))
+  await pass(1_500)
+  assert.deepEqual(codes, Array(102).fill('TIMED_OUT'))
+})

@@ -289,7 +289,6 @@ class OpenedQueue<T> implements Queue<T> {
   readonly #deps: QueueDeps
   readonly #codec: ValueCodec<T>
   readonly #host: OpenQueues
-  readonly #adds: JobBatcher
   readonly #order: CallOrder
   readonly #turns = new Turns()
   readonly #isNamed: boolean
@@ -319,8 +318,7 @@ class OpenedQueue<T> implements Queue<T> {
     this.#deps = deps
     this.#codec = codec
     this.#host = host
-    this.#adds = new JobBatcher(deps)
-    this.#order = new CallOrder(this.#adds)
+    this.#order = new CallOrder(new JobBatcher(deps))
     this.#isNamed = isNamed
     this.#locks = new JobLockTracker(deps)
     this.#takes = new JobFetcher(deps, this.#locks)
@@ -395,7 +393,7 @@ class OpenedQueue<T> implements Queue<T> {
     if (this.#isClosed) throw closed()
     checkOptions(options, ['waitMs', 'signal'], 'result()')
     const waitMs = options.waitMs === undefined ? Number.POSITIVE_INFINITY : durationMs('waitMs', options.waitMs)
-    return (await this.#lookups.result(jobId(id), waitMs, options.signal, this.#earlier(id))) as Result
+    return (await this.#lookups.result(jobId(id), waitMs, options.signal, () => this.#earlier(id))) as Result
   }
 
   async jobs(options: JobsOptions): Promise<JobPage<T>> {
@@ -501,8 +499,7 @@ class OpenedQueue<T> implements Queue<T> {
     await Promise.all([...this.#workers].map(worker => worker.stop()))
     this.#isClosed = true
     this.#lookups.close(closed())
-    const drained = this.#order.earlier().then(() => this.#adds.drained())
-    await Promise.all([drained, this.#locks.close(Promise.allSettled(this.#waits.values()))])
+    await Promise.all([this.#order.drained(), this.#locks.close(Promise.allSettled(this.#waits.values()))])
     this.#host.queues.delete(this)
   }
 

@@ -114,7 +114,7 @@ class Model {
 async function call(queue: Queue<number>, model: Model, prng: Prng, value: number): Promise<void> {
   const [id, all] = [prng.pick(ids), prng.chance(0.5)]
   if (prng.chance(0.5)) {
-    const rule = prng.pick([undefined, 'skip', 'replace', 'replace', 'supersede'] as const)
+    const rule = prng.pick([null, 'skip', 'replace', 'replace', 'supersede'] as const)
     const options = { ...(rule && { ifUnfinished: rule }), delayMs: prng.pick([0, 0, hourMs]) }
     model.add(id, value, options)
     await queue.add({ id, key: id, value }, options)

@@ -64,7 +64,11 @@ export class JobControls {
       serve(promoteApi, request => this.#promote(request)),
       serve(clearApi, request => this.#clear(request)),
       serve(retryApi, request => this.#retry(request)),
-      serve(listApi, request => listJobs(queues, request, clock)),
+      internalHandler(
+        listApi,
+        request => listJobs(queues, request, clock),
+        error => ({ ...leaderFailed(error), next: -1 }),
+      ),
       serve(readLetterApi, request => this.#readLetter(request)),
       serve(permitApi, request => this.#permit(request)),
     ]
