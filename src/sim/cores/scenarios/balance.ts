@@ -2,6 +2,7 @@
  * Scenarios in which rolls move load: to a node that joins, off a node that drains, and between unevenly loaded nodes.
  */
 import type { NodeId } from '../../../base/ids.ts'
+import { coolDownMs } from '../../../cluster/control/balancer.ts'
 import { loadOf } from '../../../cluster/node-load.ts'
 import type { ClusterScenario } from '../run.ts'
 import { type Stage, story } from './stage.ts'
@@ -58,7 +59,10 @@ const steady = story(
   stage => {
     const { cluster, prng } = stage
     // The plan that follows the nodes' start may come before or after the first measurement, so the load begins later.
+    const atStart = writersOf(stage)
     stage.wait(7000)
+    // The partitions that went to a late node may not move again at once.
+    if (`${writersOf(stage)}` !== `${atStart}`) stage.wait(coolDownMs)
     const hot = stage.writer
     const rates = writersOf(stage).map(writer => (writer === hot ? 6_000_000 : 0))
     const small = rates.indexOf(0)
