@@ -197,6 +197,8 @@ static void serve_line(const char *line) {
   json_error_t error;
   json_t *request = json_loads(line, JSON_DISABLE_EOF_CHECK, &error);
   json_t *answer = request == NULL ? failure("CLIENT", error.text) : answer_to(request);
+  /* librdkafka 2.0 keeps sending admin requests to a former coordinator. An application needs a new handle too. */
+  if (strcmp(text_of(json_object_get(answer, "error"), "code"), "NOT_COORDINATOR") == 0) close_admin();
   json_t *id = json_object_get(request, "id");
   json_object_set(answer, "id", id == NULL ? json_null() : id);
   json_dumpf(answer, stdout, JSON_COMPACT);

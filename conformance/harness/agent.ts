@@ -39,6 +39,31 @@ const stderrCharsMax = 2_000
 /** For whoever looks for a fault: what agents say is told at once, not only when one of them fails. */
 const isHeard = process.env['AGENT_STDERR'] === '1'
 
+/** What Kafka too responds while a coordinator moves. Some libraries leave the retry to the application. */
+const moveCodes = ['NOT_COORDINATOR', 'COORDINATOR_LOAD_IN_PROGRESS', 'COORDINATOR_NOT_AVAILABLE']
+const moveMsMax = 15_000
+const adminVerbs: readonly Verb[] = [
+  'describeGroup',
+  'listGroups',
+  'deleteGroup',
+  'committed',
+  'offsets',
+  'deleteRecords',
+]
+
+/** Repeats a call while it fails with one of `codes`, for a bounded time. */
+export async function acrossMoves<T>(call: () => Promise<T>, codes: readonly string[] = moveCodes): Promise<T> {
+  const untilMs = performance.now() + moveMsMax
+  for (;;) {
+    try {
+      return await call()
+    } catch (error) {
+      if (!(error instanceof KafkaError && codes.includes(error.code)) || performance.now() > untilMs) throw error
+      await sleep(200)
+    }
+  }
+}
+
 interface Pending {
   readonly id: number
   readonly verb: Verb
@@ -55,6 +80,8 @@ export class Agent implements AsyncDisposable {
   readonly client: string
   /** As the library says it. */
   version = ''
+  /** In a cluster, a node that one scenario has killed gets its partitions back during some later scenario. */
+  expectsMoves = false
   readonly #child: ChildProcessWithoutNullStreams
   readonly #exited: Promise<void>
   #pending: Pending | null = null
@@ -113,7 +140,12 @@ export class Agent implements AsyncDisposable {
   }
 
   /** Asks one thing; the answer before must be in. Rejects with KafkaError, Unsupported or AgentFailure. */
-  async ask<V extends Verb>(verb: V, fields: Fields<V>): Promise<Ok<V>> {
+  ask<V extends Verb>(verb: V, fields: Fields<V>): Promise<Ok<V>> {
+    const codes = this.expectsMoves && adminVerbs.includes(verb) ? [...moveCodes, 'NOT_LEADER_OR_FOLLOWER'] : []
+    return acrossMoves(() => this.#askOnce(verb, fields), codes)
+  }
+
+  async #askOnce<V extends Verb>(verb: V, fields: Fields<V>): Promise<Ok<V>> {
     if (this.#failure !== null) throw this.#failed(this.#failure)
     if (this.#pending !== null) throw new Error(`${this.client} was asked ${verb} during ${this.#pending.verb}`)
     const id = ++this.#lastId

@@ -165,8 +165,10 @@ export class Stage implements AsyncDisposable {
     this.at = 'its first step'
   }
 
-  #start(client: Client): Promise<Agent> {
-    return Agent.start(client.program, client.folder, bootstrapOf(this.run.broker))
+  async #start(client: Client): Promise<Agent> {
+    const agent = await Agent.start(client.program, client.folder, bootstrapOf(this.broker))
+    agent.expectsMoves = this.broker.isCluster === true
+    return agent
   }
 }
 

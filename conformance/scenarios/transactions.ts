@@ -1,7 +1,7 @@
 /** A transactional producer: what it commits is read, what it aborts is not, and of two with one id the older is fenced. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { transactionApis } from '../../src/wire/api-keys.ts'
-import { KafkaError, Unsupported } from '../harness/agent.ts'
+import { acrossMoves, KafkaError, Unsupported } from '../harness/agent.ts'
 import { holds, same } from '../harness/expect.ts'
 import { type Scenario, type Stage, unique } from '../harness/stage.ts'
 import { serves } from './served.ts'
@@ -10,8 +10,6 @@ import { committedValues } from './stored.ts'
 const partitions = 3
 const readMs = 10_000
 const markedMs = 10_000
-const recoverMs = 15_000
-const passing = ['NOT_COORDINATOR', 'COORDINATOR_LOAD_IN_PROGRESS', 'COORDINATOR_NOT_AVAILABLE']
 const fencedCodes = ['PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH']
 
 export const transactions: Scenario = {
@@ -52,9 +50,9 @@ export const transactions: Scenario = {
       await write('d')
       await stage.broker.restart()
       for (const part of stage.callsAcrossKill(records('e'))) {
-        await again(() => agent.ask('writeInTransaction', { topic, records: part }))
+        await acrossMoves(() => agent.ask('writeInTransaction', { topic, records: part }))
       }
-      await again(() => agent.ask('endTransaction', { commit: true }))
+      await acrossMoves(() => agent.ask('endTransaction', { commit: true }))
       await seen(stage, topic, ['a', 'c', 'd', 'e'])
     }
     const before = await committedValues(stage.broker, topic, 0)
@@ -72,20 +70,6 @@ export const transactions: Scenario = {
     await successor.ask('endTransaction', { commit: true })
     await seen(stage, topic, [...before, 'f'])
   },
-}
-
-/** Some libraries leave it to the program to ask a coordinator again that has just come back. */
-async function again(ask: () => Promise<unknown>): Promise<void> {
-  const untilMs = performance.now() + recoverMs
-  for (;;) {
-    try {
-      await ask()
-      return
-    } catch (error) {
-      if (!(error instanceof KafkaError && passing.includes(error.code)) || performance.now() > untilMs) throw error
-      await sleep(200)
-    }
-  }
 }
 
 /** Coordinators answer before the last partition knows that a transaction has ended. */
