@@ -97,6 +97,9 @@ export class NodesCluster {
       bucket: this.bucket,
       configs: { ...configs, hasStore },
       onBroken: (kind, text) => this.broken(kind, text),
+      onStart: () => {
+        for (const listener of this.startListeners) listener(nodeId)
+      },
       onEvent: event => {
         for (const listener of this.eventListeners) listener(nodeId, event)
       },
@@ -349,7 +352,6 @@ export class NodesCluster {
   start(nodeId: number): void {
     if (this.machine(nodeId).incarnation !== null) return
     this.count('starts')
-    for (const listener of this.startListeners) listener(nodeId)
     this.machine(nodeId).start()
   }
 

@@ -48,6 +48,8 @@ export interface MachineDeps {
   readonly scrub: ScrubSettings | null
   readonly settings: NodeSettings
   readonly configs: BrokerConfigs
+  /** Also called when the node starts again by itself. */
+  readonly onStart?: () => void
   readonly onEvent: (event: BrokerEvent) => void
   /** Reports an anomaly. */
   readonly onBroken: (kind: string, text: string) => void
@@ -191,7 +193,8 @@ export class Machine {
   /** Starts the node. `discard` is set when a stateless node restarts within the same process. */
   start(discard: Discard | null = null): void {
     if (this.#incarnation !== null) return
-    const { scheduler, onBroken } = this.#deps
+    const { scheduler, onBroken, onStart } = this.#deps
+    onStart?.()
     const incarnation: NodeIncarnation = {
       number: ++this.#incarnations,
       disk: new MemoryDisk(this.#diskOptions(() => !incarnation.isOver)),
