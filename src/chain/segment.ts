@@ -297,10 +297,13 @@ export const mayAckUnsynced = (segment: Segment): boolean => segment.replicas.le
  * Returns the segment that contains `offset`; the unsealed segment contains every offset from its base. Null if the
  * offset is outside the chain.
  */
-export function segmentAt(partition: Pick<Partition, 'chain'>, offset: Offset): Segment | null {
-  for (let i = partition.chain.length - 1; i >= 0; i--) {
-    const segment = partition.chain[i] as Segment
-    if (offset >= segment.base) return segment.end !== null && offset >= segment.end ? null : segment
+export function segmentAt({ chain }: Pick<Partition, 'chain'>, offset: Offset): Segment | null {
+  let low = -1
+  for (let high = chain.length; high - low > 1; ) {
+    const middle = (low + high) >>> 1
+    if ((chain[middle] as Segment).base <= offset) low = middle
+    else high = middle
   }
-  return null
+  const segment = chain[low] ?? null
+  return segment?.end != null && offset >= segment.end ? null : segment
 }

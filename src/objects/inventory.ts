@@ -3,7 +3,14 @@
  * time, and reads no records.
  */
 import { forEachConcurrently } from '../base/concurrently.ts'
-import { isDiskless, type PartitionId, partitionKey, type Segment, type UploadedRange } from '../chain/segment.ts'
+import {
+  isDiskless,
+  type PartitionId,
+  partitionKey,
+  type Segment,
+  segmentAt,
+  type UploadedRange,
+} from '../chain/segment.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { isShared } from '../cluster/uploaded-segments.ts'
 import { type ObjectEntry, type ObjectStore, pagesOf } from '../io/object-store.ts'
@@ -82,14 +89,7 @@ export async function missingRanges(
 export function segmentToRead(metadata: Metadata, { partition, range }: ReferencedRange): Segment | undefined {
   const { chain = [], logStartOffset = 0 } = metadata.partition(partition) ?? {}
   if (range.end <= logStartOffset || range.length === 0) return undefined
-  // A binary search, because all objects of a long chain may be missing, and each health report asks for them.
-  let low = 0
-  for (let high = chain.length; high - low > 1; ) {
-    const middle = (low + high) >>> 1
-    if ((chain[middle] as Segment).base <= range.base) low = middle
-    else high = middle
-  }
-  const segment = chain[low]
+  const segment = segmentAt({ chain }, range.base)
   return segment?.archive.some(({ object, base }) => object === range.object && base === range.base)
     ? segment
     : undefined
