@@ -14,6 +14,7 @@ import type { Clock } from '../../io/clock.ts'
 import type { RaftSettings } from '../../raft/events.ts'
 import { isVoter, type Membership } from '../../raft/membership.ts'
 import type { Message } from '../../raft/messages.ts'
+import { LinkHistory } from './link-history.ts'
 import { memoryMs, RecentDelays } from './recent-delays.ts'
 import { RelapseBackoff } from './relapse-backoff.ts'
 import { SymptomMonitor, sampleMs } from './symptom-monitor.ts'
@@ -55,6 +56,7 @@ export class ClusterConditions {
   sick: ReadonlySet<NodeId> = new Set()
   readonly #node: ObservedNode
   readonly #monitor = new SymptomMonitor()
+  readonly #links = new LinkHistory()
   readonly #delays = new RecentDelays()
   readonly #reports = new Map<NodeId, ConditionReport & { readonly atMs: number }>()
   readonly #quietTimes = new Map<NodeId, RelapseBackoff>()
@@ -179,7 +181,8 @@ export class ClusterConditions {
     if (!this.#node.isLeader) this.all = granted ?? this.own
     else {
       const slowdowns = Array.from(this.#reports, ([nodeId, { slowdown }]) => (this.isSick(nodeId) ? 1 : slowdown))
-      const symptoms = [...this.#reports.values()].flatMap(report => report.symptoms)
+      const reported = [...this.#reports.values()].flatMap(report => report.symptoms)
+      const symptoms = this.#links.complete(reported, this.#node.metadata.nodes.size, nowMs)
       this.all = { slowdown: Math.max(granted?.slowdown ?? 1, ...slowdowns), symptoms }
     }
   }

@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type Symptom, sickNodes } from '../../cluster/control/sickness.ts'
+import { LinkHistory } from './link-history.ts'
+
+/** Each step has the bad links of one moment, such as `13`. Returns the sick nodes of each. */
+function sickAfter(stepMs: number, ...steps: string[][]): string[] {
+  const history = new LinkHistory()
+  return steps.map((links, i) => {
+    const symptoms = links.map(([a, b]) => ({ kind: 'lag', nodeId: Number(a), peerId: Number(b) }) as Symptom)
+    return [...(sickNodes(history.complete(symptoms, 3, i * stepMs), 3) ?? [])].join()
+  })
+}
+
+test('a node whose links are bad in turns is sick while one of them is', () => {
+  assert.deepEqual(sickAfter(7000, ['31'], [], ['21'], [], ['13']), ['', '', '1', '', '1'])
+})
+
+test('the same link again, or one of more than a minute ago, proves nothing', () => {
+  assert.deepEqual(sickAfter(7000, ['31'], ['13']), ['', ''])
+  assert.deepEqual(sickAfter(61_000, ['31'], ['21']), ['', ''])
+})
+
+test('the links of a node that has recovered neither hide another one, nor blame it again', () => {
+  assert.deepEqual(sickAfter(7000, ['21', '31'], ['23'], ['13', '23']), ['1', '', '3'])
+})
