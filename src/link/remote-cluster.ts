@@ -2,9 +2,7 @@
  * The source or the target of a link, as a Kafka client sees it: brokers, connections and API versions. Every new
  * connection proves that it leads to the same cluster as the first, because an address may pass to another cluster.
  */
-
 import { InvariantViolation } from '../base/invariant.ts'
-import { offsetsTopicName } from '../cluster/commands.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import { type Api, apis } from '../wire/api-keys.ts'
 import { kafkaErrorName } from '../wire/kafka-errors.ts'
@@ -83,7 +81,7 @@ export class RemoteCluster {
     const topics = names?.map(name => ({ name })) ?? null
     const metadata = await this.ask(null, apis.metadata, { topics, allowAutoTopicCreation: false }, 12)
     this.#brokers = new Map(metadata.brokers.map(({ nodeId, host, port }) => [nodeId, { host, port }]))
-    const offsets = metadata.topics.find(({ name }) => name === offsetsTopicName)?.partitions ?? []
+    const offsets = metadata.topics.find(({ name }) => name === '__consumer_offsets')?.partitions ?? []
     if (names === null) this.lacksCoordinator = offsets.some(({ leaderId }) => !this.#brokers.has(leaderId))
     return metadata
   }
