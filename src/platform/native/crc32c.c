@@ -1,8 +1,10 @@
 /*
- * CRC-32C by carry-less multiplication, 128 bytes per step, for x86-64 processors that have VPCLMULQDQ. `fast-sums.ts`
- * loads it.
+ * CRC-32C for x86-64 processors: by carry-less multiplication if they have VPCLMULQDQ, and otherwise with SSE4.2 alone.
+ * `fast-sums.ts` loads it.
  *
  *   crc32c(bytes: Uint8Array, previous: number): number
+ *   threeWay: the same, always with SSE4.2 alone
+ *   routine: the C function of `crc32c`, for other add-ons
  *
  * A CRC is the remainder of a polynomial division. So 16 bytes can be folded forward: replaced by a value that leaves
  * the same remainder 128 bytes further on, and XORed into the bytes there. Eight such 16-byte lanes are folded in
@@ -14,27 +16,53 @@
 #include <stdint.h>
 #include <string.h>
 
+#define NARROW __attribute__((target("sse4.2")))
 #define WIDE __attribute__((target("sse4.2,pclmul,avx2,vpclmulqdq")))
 
-enum { step = 128, lanes = step / 32 };
+enum { step = 128, lanes = step / 32, stripe = 256 };
+
+typedef uint32_t routine(uint32_t sum, const uint8_t *at, size_t length);
 
 /* The constants by which the two halves of a 16-byte lane are multiplied to fold it forward by one step. */
 static uint64_t first_half, second_half;
+/* What each byte of a sum becomes when a stripe of zeros follows. */
+static uint32_t shifted[4][256];
 
-/* x^n modulo the CRC polynomial; bit 31 is x^0. */
-static uint32_t power(unsigned n) {
-  uint32_t result = 0x80000000;
-  while (n-- > 0) result = (result >> 1) ^ (result & 1 ? 0x82f63b78 : 0);
-  return result;
+/* `value` times x^n, modulo the CRC polynomial; bit 31 is x^0. */
+static uint32_t times_power(uint32_t value, unsigned n) {
+  while (n-- > 0) value = (value >> 1) ^ (value & 1 ? 0x82f63b78 : 0);
+  return value;
 }
 
-WIDE static uint32_t in_a_row(uint32_t sum, const uint8_t *at, size_t length) {
-  for (uint64_t word; length >= 8; at += 8, length -= 8) {
-    memcpy(&word, at, 8);
-    sum = (uint32_t)_mm_crc32_u64(sum, word);
-  }
+NARROW static inline uint64_t add_word(uint64_t sum, const uint8_t *at) {
+  uint64_t word;
+  memcpy(&word, at, 8);
+  return _mm_crc32_u64(sum, word);
+}
+
+NARROW static uint32_t in_a_row(uint32_t sum, const uint8_t *at, size_t length) {
+  for (; length >= 8; at += 8, length -= 8) sum = (uint32_t)add_word(sum, at);
   while (length-- > 0) sum = _mm_crc32_u8(sum, *at++);
   return sum;
+}
+
+static inline uint32_t past_stripe(uint32_t sum) {
+  return shifted[0][sum & 255] ^ shifted[1][sum >> 8 & 255] ^ shifted[2][sum >> 16 & 255] ^ shifted[3][sum >> 24];
+}
+
+/* The CRC instruction takes three cycles, but one can start in each. So three stripes are summed side by side. */
+NARROW static uint32_t three_way(uint32_t sum, const uint8_t *at, size_t length) {
+  for (; length >= 3 * stripe; at += 3 * stripe, length -= 3 * stripe) {
+    uint64_t first = sum, second = 0, third = 0;
+#pragma GCC unroll 4
+    for (int i = 0; i < stripe; i += 8) {
+      first = add_word(first, at + i);
+      second = add_word(second, at + stripe + i);
+      third = add_word(third, at + 2 * stripe + i);
+    }
+    sum = past_stripe(past_stripe((uint32_t)first) ^ (uint32_t)second) ^ (uint32_t)third;
+  }
+  return in_a_row(sum, at, length);
 }
 
 WIDE static uint32_t folded(uint32_t sum, const uint8_t *at, size_t length) {
@@ -65,13 +93,13 @@ static napi_value refuse(napi_env env, const char *why) {
 static napi_value crc32c(napi_env env, napi_callback_info info) {
   size_t count = 2, length;
   napi_value args[2], result;
-  void *bytes;
+  void *bytes, *chosen;
   uint32_t previous;
-  napi_get_cb_info(env, info, &count, args, NULL, NULL);
+  napi_get_cb_info(env, info, &count, args, NULL, &chosen);
   if (napi_get_buffer_info(env, args[0], &bytes, &length) != napi_ok ||
       napi_get_value_uint32(env, args[1], &previous) != napi_ok)
     return refuse(env, "crc32c(bytes, previous)");
-  napi_create_uint32(env, ~folded(~previous, bytes, length), &result);
+  napi_create_uint32(env, ~((routine *)chosen)(~previous, bytes, length), &result);
   return result;
 }
 
@@ -80,16 +108,24 @@ static napi_value crc32c(napi_env env, napi_callback_info info) {
  * bit-reflected values is one bit short, and by 32 because a CRC is shifted by 32 bits against its bytes.
  */
 __attribute__((constructor)) static void prepare(void) {
-  first_half = power(8 * step + 32 - 1);
-  second_half = power(8 * step - 32 - 1);
+  first_half = times_power(0x80000000, 8 * step + 32 - 1);
+  second_half = times_power(0x80000000, 8 * step - 32 - 1);
+  for (int bit = 0; bit < 32; bit++) {
+    uint32_t moved = times_power(1u << bit, 8 * stripe);
+    for (int byte = 0; byte < 256; byte++) shifted[bit / 8][byte] ^= byte >> bit % 8 & 1 ? moved : 0;
+  }
 }
 
 NAPI_MODULE_INIT() {
-  napi_value function;
+  napi_value value;
   __builtin_cpu_init();
-  if (!__builtin_cpu_supports("avx2") || !__builtin_cpu_supports("vpclmulqdq"))
-    return refuse(env, "this processor has no VPCLMULQDQ");
-  napi_create_function(env, "crc32c", NAPI_AUTO_LENGTH, crc32c, NULL, &function);
-  napi_set_named_property(env, exports, "crc32c", function);
+  if (!__builtin_cpu_supports("sse4.2")) return refuse(env, "this processor has no SSE4.2");
+  routine *best = __builtin_cpu_supports("avx2") && __builtin_cpu_supports("vpclmulqdq") ? folded : three_way;
+  napi_create_function(env, "crc32c", NAPI_AUTO_LENGTH, crc32c, best, &value);
+  napi_set_named_property(env, exports, "crc32c", value);
+  napi_create_function(env, "threeWay", NAPI_AUTO_LENGTH, crc32c, three_way, &value);
+  napi_set_named_property(env, exports, "threeWay", value);
+  napi_create_external(env, best, NULL, NULL, &value);
+  napi_set_named_property(env, exports, "routine", value);
   return exports;
 }

@@ -16,17 +16,20 @@ it('the add-on sums as the portable routine does: at any length and place, and o
   await using dir = await tempDir()
   const why: string[] = []
   if (!(await useFastSums({ cache: dir.path, tell: reason => why.push(reason) }))) {
-    assert.match(why.join(), /this processor has no VPCLMULQDQ/)
+    assert.match(why.join(), /this processor has no SSE4\.2/)
     return t.skip(why.join())
   }
-  const { crc32c } = openAddOn<{ crc32c: Crc32c }>(join(dir.path, readdirSync(dir.path)[0] as string))
+  const { crc32c, threeWay } = openAddOn<{ crc32c: Crc32c; threeWay: Crc32c }>(
+    join(dir.path, readdirSync(dir.path)[0] as string),
+  )
   const prng = new Prng(1)
   const bytes = prng.bytes(3 << 20)
-  const lengths = [...Array(1200).keys(), ...Array.from({ length: 10 }, () => prng.between(0, 2 << 20))]
+  const lengths = [...Array(2400).keys(), ...Array.from({ length: 10 }, () => prng.between(0, 2 << 20))]
   for (const length of lengths) {
     const from = prng.between(0, 100)
     const [some, previous] = [bytes.subarray(from, from + length), prng.between(0, 2 ** 32)]
-    assert.equal(crc32c(some, previous), crc32cShort(some, previous), `${length} bytes`)
+    for (const sum of [crc32c, threeWay])
+      assert.equal(sum(some, previous), crc32cShort(some, previous), `${length} bytes`)
   }
   const shared = new Uint8Array(new SharedArrayBuffer(1000)).fill(7)
   assert.equal(crc32c(shared, 0), crc32cShort(shared))

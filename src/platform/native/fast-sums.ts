@@ -11,10 +11,10 @@ import { openAddOn } from './open-add-on.ts'
 
 const pathKey = 'tidelog.crc32c'
 /**
- * The self-test covers all input lengths up to this, and so every code path of `crc32c.c`: no 128-byte step, several
+ * The self-test covers all input lengths up to this, and so every code path of `crc32c.c`: no step, several
  * steps, and each length of the remaining tail.
  */
-const trialBytesMax = 700
+const trialBytesMax = 1600
 
 /**
  * Loads the add-on, and returns whether this thread uses it from now on. Threads that start later use it if they call
@@ -33,9 +33,12 @@ export async function useFastSums(options: LoadOptions): Promise<boolean> {
   return true
 }
 
+/** Undefined unless the add-on is in use. */
+export const fastSumsPath = () => getEnvironmentData(pathKey) as string | undefined
+
 export function inheritFastSums(): void {
-  const path = getEnvironmentData(pathKey)
-  if (typeof path !== 'string') return
+  const path = fastSumsPath()
+  if (path === undefined) return
   try {
     setLongCrc32c(openAddOn<{ crc32c: Crc32c }>(path).crc32c)
   } catch {
