@@ -3,6 +3,7 @@
 import type { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import type { InvariantViolation } from '../base/invariant.ts'
+import { withinBudget } from '../base/memory-budget.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
 import type { NodeRole } from '../cluster/record-tables.ts'
 import type { CompactionSettings, ScrubSettings } from '../config/compaction-settings.ts'
@@ -123,7 +124,11 @@ export function nodeLogSettings(options: {
       pace: commitPaceSettings(options.commitIntervalMs ?? 0, options.isCpuShort),
     },
     cacheBytes: options.cacheBytes,
-    readAhead: { readBytesMin: 256 * 1024, bytesMax: Math.min(32 * mib, Math.floor(options.cacheBytes / 8)) },
+    readAhead: {
+      readBytesMin: 256 * 1024,
+      bytesMax: Math.min(32 * mib, Math.floor(options.cacheBytes / 8)),
+      sharedBytesMax: withinBudget('recentReads', Math.min(64 * mib, Math.floor(options.cacheBytes / 4))),
+    },
     flush: {
       runBytes: Math.min(4 * mib, Math.floor(options.cacheBytes / 16)),
       runBytesMax: 8 * mib,

@@ -15,7 +15,7 @@ const batchBytes = (drafts[0] as TestBatch).bytes.length
 const windowBytes = 64 * 1024
 
 /** A sealed segment that is only in its file. Each read asks for two batches. */
-async function onDisk(bytesMax = 8 * windowBytes) {
+async function onDisk(bytesMax = 8 * windowBytes, sharedBytesMax = 0) {
   const written = await TestPartition.fresh()
   for (const draft of drafts) await written.acknowledged(draft)
   await written.roll()
@@ -27,7 +27,7 @@ async function onDisk(bytesMax = 8 * windowBytes) {
     disk.reads++
     return disk.isBroken ? { error: 'EIO' } : null
   }
-  const settings = { lentBytesMin: 1, readAhead: { readBytesMin: 2 * batchBytes, bytesMax } }
+  const settings = { lentBytesMin: 1, readAhead: { readBytesMin: 2 * batchBytes, bytesMax, sharedBytesMax } }
   const restarted = await written.restart()
   const t = await TestPartition.open(restarted.disk.kill({ fault, schedule: gate.schedule }), restarted.chain, {
     settings,
@@ -147,5 +147,44 @@ describe('reading ahead', () => {
     await t.store.close()
     await rest()
     assert.deepEqual([replica.untilUnread(), t.store.readBuffers.lentBytes], [null, 0])
+  })
+})
+
+describe('consumers that read the same part of a file', () => {
+  /** Nothing is read ahead. Two consumers have read the first eight batches. */
+  async function shared(sharedBytesMax = 8 * windowBytes) {
+    const rig = await onDisk(0, sharedBytesMax)
+    rig.disk.reads = 0
+    const both = await Promise.all([rig.read(0, { batches: 8 }), rig.read(0, { batches: 8 })])
+    assert.deepEqual([both, rig.disk.reads], [[stored(0, 8), stored(0, 8)], 1])
+    return rig
+  }
+
+  it('share one read, each within its own offset, size and limit', async () => {
+    const { disk, read } = await shared()
+    assert.deepEqual(await read(3), stored(3, 5))
+    assert.deepEqual(await read(5, { batches: 8 }), stored(5, 8))
+    assert.deepEqual(await read(1, { batches: 8, limit: 4 }), stored(1, 4))
+    assert.equal(disk.reads, 1)
+  })
+
+  it('each get the error of a failed or corrupt read, which is not kept', async () => {
+    const { t, replica, disk, read } = await shared()
+    disk.isBroken = true
+    await Promise.all([8, 8].map(from => assert.rejects(read(from), { code: 'EIO' })))
+    disk.isBroken = false
+    t.disk.files.flip(replica.logPath, 9 * batchBytes + 100, 1)
+    const all = await Promise.all([8, 8, 9, 9].map(from => read(from)))
+    assert.deepEqual(all, [stored(8, 9), stored(8, 9), 'CORRUPT_MESSAGE', 'CORRUPT_MESSAGE'])
+  })
+
+  it('keep no more than the bound, and nothing once one of them is alone', async () => {
+    const { t, read, expire } = await shared(windowBytes)
+    for (let from = 8; from < 30; from += 2) await read(from)
+    const { lentBytes } = t.store.readBuffers
+    assert.ok(lentBytes > 0 && lentBytes <= windowBytes, `${lentBytes} bytes`)
+    await expire()
+    await read(30)
+    assert.equal(t.store.readBuffers.lentBytes, 0)
   })
 })

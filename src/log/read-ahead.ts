@@ -20,12 +20,15 @@ import {
   type SegmentReadRequest,
   windowBytesFor,
 } from './read.ts'
+import { type BoundedRead, RecentReads } from './recent-reads.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 
 export interface ReadAheadSettings {
   /** Shorter reads are left to the kernel's own read-ahead. */
   readonly readBytesMin: number
   readonly bytesMax: number
+  /** The memory of the reads that are kept for other consumers. */
+  readonly sharedBytesMax: number
 }
 
 export const keepMs = 2_000
@@ -39,13 +42,8 @@ interface Bookmark {
   /** The request of the consumer's previous read, which ended at this file position. */
   readonly request: SegmentReadRequest
   /** Null until the read-ahead has started. Resolves to null if it failed. */
-  reading: Promise<Read | null> | null
+  reading: Promise<BoundedRead | null> | null
   isOld: boolean
-}
-
-interface Read extends SegmentRead {
-  /** As `readFile` reports them. The last is the boundary after the records; there is none without records. */
-  readonly borders: readonly BatchBoundary[]
 }
 
 export class ReadAhead {
@@ -54,6 +52,7 @@ export class ReadAhead {
   readonly #settings: ReadAheadSettings
   readonly #deps: ReadDeps
   readonly #clock: Clock
+  readonly #recent: RecentReads
   readonly #bookmarks = new Map<string, Bookmark>()
   /**
    * Read-aheads that have not started yet, in order. Each counts as a reader of its replica and has its memory
@@ -69,6 +68,7 @@ export class ReadAhead {
     this.#settings = settings
     this.#deps = deps
     this.#clock = clock
+    this.#recent = new RecentReads(settings.sharedBytesMax)
   }
 
   /** Like `readFile`, with read-ahead. */
@@ -79,7 +79,9 @@ export class ReadAhead {
   ): Promise<SegmentRead> {
     if (request.bytesMax < this.#settings.readBytesMin) return readFile(replica, this.#deps, request, null, borders)
     const bookmark = this.#take(replica, request)
-    const read = (await this.#readyAt(bookmark, request)) ?? (await this.#readNow(replica, request, bookmark))
+    const read =
+      (await this.#readyAt(bookmark, request)) ??
+      (await this.#readShared(readFile, replica, request, bookmark?.border ?? null))
     // Do not read ahead after a batch that exceeds the requested size, because the next one would probably not fit
     // either.
     const fits = read.records.length <= Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
@@ -92,6 +94,7 @@ export class ReadAhead {
   close(): void {
     this.#isClosed = true
     this.#timer?.cancel()
+    this.#recent.clear()
     for (const key of this.#bookmarks.keys()) this.#drop(key)
   }
 
@@ -108,7 +111,7 @@ export class ReadAhead {
     return bookmark
   }
 
-  async #readyAt(bookmark: Bookmark | null, { limit }: SegmentReadRequest): Promise<Read | null> {
+  async #readyAt(bookmark: Bookmark | null, { limit }: SegmentReadRequest): Promise<BoundedRead | null> {
     if (bookmark?.reading == null) return null
     const read = await bookmark.reading
     this.#reservedBytes -= memoryOf(bookmark)
@@ -123,10 +126,18 @@ export class ReadAhead {
     return null
   }
 
-  async #readNow(replica: SegmentReplica, request: SegmentReadRequest, bookmark: Bookmark | null): Promise<Read> {
-    const borders: BatchBoundary[] = []
-    const read = await readFile(replica, this.#deps, request, bookmark?.border, borders)
-    return { ...read, borders }
+  #readShared(
+    read: typeof readChecked,
+    replica: SegmentReplica,
+    request: SegmentReadRequest,
+    border: BatchBoundary | null,
+  ): Promise<BoundedRead> {
+    return this.#recent.read(replica, request, async () => {
+      const borders: BatchBoundary[] = []
+      const found = await read(replica, this.#deps, request, border, borders)
+      this.#sweepLater()
+      return { ...found, borders }
+    })
   }
 
   #leave(replica: SegmentReplica, border: BatchBoundary, request: SegmentReadRequest, isSequential: boolean): void {
@@ -135,7 +146,7 @@ export class ReadAhead {
     if (!hasMore || this.#isClosed || this.#bookmarks.has(key) || this.#bookmarks.size >= bookmarksMax) return
     const bookmark: Bookmark = { replica, border, request, reading: null, isOld: false }
     this.#bookmarks.set(key, bookmark)
-    this.#timer ??= this.#clock.setTimer(keepMs, () => this.#sweep())
+    this.#sweepLater()
     if (!isSequential || replica.isDropped || this.#reservedBytes + memoryOf(bookmark) > this.#settings.bytesMax) return
     this.#reservedBytes += memoryOf(bookmark)
     replica.beginRead()
@@ -154,16 +165,15 @@ export class ReadAhead {
     }
   }
 
-  async #readAhead({ replica, border, request }: Bookmark): Promise<Read | null> {
+  async #readAhead({ replica, border, request }: Bookmark): Promise<BoundedRead | null> {
     const bytesMax = Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
     const next = { from: border.offset, limit: request.limit, bytesMax, minOne: false }
-    const borders: BatchBoundary[] = []
     this.#underWay++
-    const read = await readChecked(replica, this.#deps, next, border, borders).catch(() => null)
+    const read = await this.#readShared(readChecked, replica, next, border).catch(() => null)
     this.#underWay--
     replica.endRead()
     this.#beginNext()
-    return read === null ? null : { ...read, borders }
+    return read
   }
 
   #stopWaiting(bookmark: Bookmark): void {
@@ -172,12 +182,18 @@ export class ReadAhead {
     bookmark.replica.endRead()
   }
 
+  #sweepLater(): void {
+    if (!this.#isClosed) this.#timer ??= this.#clock.setTimer(keepMs, () => this.#sweep())
+  }
+
   #sweep(): void {
+    this.#recent.sweep()
     for (const [key, bookmark] of this.#bookmarks) {
       if (bookmark.isOld) this.#drop(key)
       bookmark.isOld = true
     }
-    this.#timer = this.#bookmarks.size === 0 ? null : this.#clock.setTimer(keepMs, () => this.#sweep())
+    this.#timer = null
+    if (this.#bookmarks.size > 0 || this.#recent.bytes > 0) this.#sweepLater()
   }
 
   #drop(key: string): void {

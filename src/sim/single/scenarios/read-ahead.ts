@@ -10,7 +10,11 @@ export const readAhead: Scenario = {
     tuning: {
       cacheBytes: 32_768,
       straightBytesMin: 0,
-      readAhead: { readBytesMin: 1, bytesMax: prng.pick([1, 8]) * 65_536 },
+      readAhead: {
+        readBytesMin: 1,
+        bytesMax: prng.pick([1, 8]) * 65_536,
+        sharedBytesMax: prng.pick([0, 1, 8]) * 65_536,
+      },
     },
     profile: { sendsMax: 400, recordsMax: 5, fillBytesMax: 50, steadyReadBytes: prng.pick([600, 1200]) },
     clientMix: { catchUpReaders: 4 },

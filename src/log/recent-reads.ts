@@ -1,0 +1,131 @@
+/**
+ * Keeps the last verified reads of the replicas that several consumers are reading, so that only the first of them
+ * reads and verifies the file (decision 115). Flushed bytes never change, so a result stays valid as long as its
+ * replica exists. A lone consumer's reads are not kept: its few buffers stay in the processor's cache.
+ *
+ * Limit: `bytesMax` of buffers, oldest out first. A read is also dropped by the second `sweep` after it.
+ */
+import { holdMemory } from '../base/buffer-pool.ts'
+import type { Offset, Position } from '../base/ids.ts'
+import { ropeOf } from '../base/rope.ts'
+import { readBatchHeader } from '../wire/record-batch.ts'
+import { type BatchBoundary, endOf, type SegmentRead, type SegmentReadRequest } from './read.ts'
+import type { SegmentReplica } from './segment-replica.ts'
+
+export interface BoundedRead extends SegmentRead {
+  /** As `readFile` reports them. The last is the boundary after the records; there is none without records. */
+  readonly borders: readonly BatchBoundary[]
+}
+
+interface Readers {
+  /** A read at or below the previous one comes from another consumer. */
+  lastFrom: Offset
+  /** The number of the sweep before which that was last seen. */
+  sharedAt: number
+  readonly underWay: Map<Offset, Promise<unknown>>
+  readonly kept: Set<Kept>
+}
+
+interface Kept {
+  readonly readers: Readers
+  readonly start: BatchBoundary
+  readonly end: Offset
+  readonly bytes: Buffer
+  readonly sweeps: number
+  readonly release: () => void
+}
+
+export class RecentReads {
+  /** The memory of the kept reads. */
+  bytes = 0
+  readonly #bytesMax: number
+  readonly #readers = new WeakMap<SegmentReplica, Readers>()
+  readonly #kept = new Set<Kept>()
+  #sweeps = 0
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax
+  }
+
+  /** Serves the request from a kept read if there is one, and otherwise with `load`. */
+  async read(
+    replica: SegmentReplica,
+    request: SegmentReadRequest,
+    load: () => Promise<BoundedRead>,
+  ): Promise<BoundedRead> {
+    const { from } = request
+    const readers = this.#readersOf(replica, from)
+    const earlier = readers.underWay.get(from)
+    if (earlier !== undefined) await earlier
+    // Records that are known to be lost are never served.
+    for (const kept of replica.holes.length === 0 ? readers.kept : []) {
+      const part = kept.start.offset <= from && from < kept.end ? partOf(kept, request) : null
+      if (part !== null) return part
+    }
+    const loading = load().then(read => (this.#sweeps - readers.sharedAt < 2 ? this.#keep(readers, read) : read))
+    const forget = () => readers.underWay.delete(from)
+    readers.underWay.set(from, loading.then(forget, forget))
+    return loading
+  }
+
+  sweep(): void {
+    for (const kept of this.#kept) if (kept.sweeps < this.#sweeps) this.#drop(kept)
+    this.#sweeps++
+  }
+
+  /** Reads that are in flight are not kept either. */
+  clear(): void {
+    this.sweep()
+    this.sweep()
+  }
+
+  #readersOf(replica: SegmentReplica, from: Offset): Readers {
+    let readers = this.#readers.get(replica)
+    if (readers === undefined) {
+      readers = { lastFrom: from, sharedAt: Number.NEGATIVE_INFINITY, underWay: new Map(), kept: new Set() }
+      this.#readers.set(replica, readers)
+    } else if (from <= readers.lastFrom) readers.sharedAt = this.#sweeps
+    readers.lastFrom = from
+    return readers
+  }
+
+  #keep(readers: Readers, read: BoundedRead): BoundedRead {
+    const [[bytes], start, end] = [read.records.chunks, read.borders[0], read.borders.at(-1)?.offset]
+    if (bytes === undefined || start === undefined || end === undefined) return read
+    const kept = { readers, start, end, bytes, sweeps: this.#sweeps, release: holdMemory([bytes]) }
+    this.#kept.add(kept)
+    readers.kept.add(kept)
+    this.bytes += bytes.buffer.byteLength
+    for (const oldest of this.#kept) {
+      if (this.bytes <= this.#bytesMax) break
+      this.#drop(oldest)
+    }
+    return read
+  }
+
+  #drop(kept: Kept): void {
+    this.#kept.delete(kept)
+    kept.readers.kept.delete(kept)
+    this.bytes -= kept.bytes.buffer.byteLength
+    kept.release()
+  }
+}
+
+/** A consumer that begins inside a kept read gets its rest, and then asks for the same ranges as the one before it. */
+function partOf({ bytes, start }: Kept, { from, limit, bytesMax }: SegmentReadRequest): BoundedRead | null {
+  let [first, at, firstOffset, offset] = [0, 0, start.offset, start.offset]
+  while (at < bytes.length) {
+    const header = readBatchHeader(bytes, at)
+    const end = endOf(header)
+    if (end > from && (end > limit || at + header.bytes - first > bytesMax)) break
+    at += header.bytes
+    offset = end
+    if (end <= from) [first, firstOffset] = [at, end]
+  }
+  if (first === at) return null
+  const borders = [
+    { offset: firstOffset, position: (start.position + first) as Position },
+    { offset, position: (start.position + at) as Position },
+  ]
+  return { error: 'NONE', records: ropeOf(bytes.subarray(first, at)), borders, release: holdMemory([bytes]) }
+}
