@@ -18,6 +18,7 @@ const entries = {
   'compute-worker': 'platform/compute/compute-worker',
   'compaction-worker': 'platform/compute/compaction-worker',
   'search-worker': 'platform/compute/search-worker',
+  'network-worker': 'server/net/threads/network-worker',
   'schema-worker': 'platform/compute/schema-worker',
 }
 

@@ -48,7 +48,7 @@ export async function lockDataDir({ settings, host, log, opened }: Startup): Pro
     throw error
   })
   opened.defer(() => lock.release())
-  if (!host.usesAddOns) return null
+  if (!host.ownsProcess) return null
   const addOns = new NativeAddOns(settings.broker.settings, dataDir, lock, log.child({ component: 'storage' }))
   opened.defer(() => addOns.close())
   return addOns

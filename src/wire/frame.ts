@@ -1,12 +1,12 @@
 /**
  * A frame is an int32 length followed by that many bytes. `FrameReader` copies each frame out of the chunks in which it
  * arrives. The socket's read buffer can therefore be reused at once, and a large request's memory as soon as it is
- * released. No memory is allocated based on the length that a peer declares, and a frame's memory holds no bytes of
- * another frame.
+ * released. A declared length alone allocates no memory: a peer gets at most about twice what it has sent of this frame
+ * or of an earlier one. A frame's memory holds no bytes of another frame.
  */
 import { type BufferPool, type PooledBuffer, pooledBytesMin, pooledUnder } from '../base/buffer-pool.ts'
 import { invariant } from '../base/invariant.ts'
-import { type Rope, ropeFrom } from '../base/rope.ts'
+import { copyRange, type Rope, ropeFrom } from '../base/rope.ts'
 import { ProtocolError } from './protocol-error.ts'
 import type { SentRope } from './records-in-file.ts'
 import { WireWriter } from './writer.ts'
@@ -19,12 +19,16 @@ export const frameLengthBytes = 4
  */
 const partBytesMin = 1024
 const stepBytes = 64 * 1024
+/** Clients limit their requests to this by default. */
+const advanceBytesMax = 1 << 20
 
 export interface FrameLimits {
   /** The minimum frame size, excluding the length prefix. */
   readonly bytesMin: number
   /** `socket.request.max.bytes`. */
   readonly bytesMax: number
+  /** Whether a large frame may get its buffer before its bytes. The owner must count `reservedBytes`. */
+  readonly mayReserve?: boolean
 }
 
 export interface ArrivedFrame extends Rope {
@@ -58,6 +62,8 @@ export class FrameReader {
   #parts: Buffer[] = []
   #partAt = 0
   #filled = 0
+  /** Of the frames that came in several chunks. */
+  #largestBytes = 0
 
   constructor(limits: FrameLimits, memory: BufferPool | null = null) {
     invariant(limits.bytesMin >= 0 && limits.bytesMin <= limits.bytesMax, 'the limits of frames leave room for a frame')
@@ -83,7 +89,7 @@ export class FrameReader {
    */
   room(): Buffer | null {
     const missing = this.#frameBytes - this.#filled
-    if (this.#ahead > 0 || this.#filled < stepBytes || missing < stepBytes) return null
+    if (this.#ahead > 0 || Math.max(this.#filled, this.reservedBytes) < stepBytes || missing < stepBytes) return null
     const part = this.#partWithRoom(missing)
     return part.subarray(this.#partAt, this.#partAt + missing)
   }
@@ -112,7 +118,7 @@ export class FrameReader {
     const rest = memory?.bytes.subarray(0, this.#ahead) ?? Buffer.allocUnsafeSlow(this.#ahead)
     let at = 0
     for (const chunk of this.#chunks) {
-      at += chunk.copy(rest, at, this.#at)
+      at += copyRange(chunk, rest, at, this.#at)
       this.#at = 0
     }
     this.#chunks = [rest]
@@ -158,7 +164,7 @@ export class FrameReader {
     const length = this.#frameBytes
     const pooled = length < pooledBytesMin ? undefined : this.#memory?.take(length)
     const bytes = pooled === undefined ? Buffer.allocUnsafe(length) : pooled.bytes.subarray(0, length)
-    ;(this.#chunks[0] as Buffer).copy(bytes, 0, this.#at, this.#at + length)
+    copyRange(this.#chunks[0] as Buffer, bytes, 0, this.#at, this.#at + length)
     this.#advance(length)
     this.#lengthRead = 0
     this.#frameBytes = 0
@@ -172,7 +178,7 @@ export class FrameReader {
     const part = this.#partWithRoom(missing)
     const chunk = this.#chunks[0] as Buffer
     const count = Math.min(missing, chunk.length - this.#at, part.length - this.#partAt)
-    chunk.copy(part, this.#partAt, this.#at, this.#at + count)
+    copyRange(chunk, part, this.#partAt, this.#at, this.#at + count)
     this.#partAt += count
     this.#filled += count
     this.#advance(count)
@@ -193,13 +199,23 @@ export class FrameReader {
    * chunk sizes, so that frames of equal size reuse each other's pooled buffers.
    */
   #newPart(missing: number): Buffer {
-    const step = Math.max(this.#filled, Math.min(this.#ahead, stepBytes), partBytesMin)
+    const step = Math.max(this.#filled, Math.min(this.#ahead, stepBytes), partBytesMin, this.#advanceBytes(missing))
     const bytes = missing <= this.#ahead ? missing : Math.min(missing, step)
     if (bytes >= pooledBytesMin && this.#memory !== null) return this.#memory.take(bytes).bytes
     return bytes === this.#frameBytes ? Buffer.allocUnsafe(bytes) : Buffer.allocUnsafeSlow(bytes)
   }
 
+  /**
+   * How much of a large frame gets one buffer in advance. Pooled sizes are powers of two, and the log cache copies a
+   * batch that leaves a quarter of its buffers empty. So a frame that would do that gets the next smaller size.
+   */
+  #advanceBytes(missing: number): number {
+    if (missing < stepBytes || this.#largestBytes < stepBytes || this.#limits.mayReserve !== true) return 0
+    return 2 ** Math.floor(Math.log2(Math.min(missing * 1.3, 2 * this.#largestBytes, advanceBytesMax)))
+  }
+
   #take(): ArrivedFrame {
+    this.#largestBytes = Math.max(this.#largestBytes, this.#frameBytes)
     const parts = this.#parts
     const last = parts.length - 1
     const chunks = parts.map((part, i) =>

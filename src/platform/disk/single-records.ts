@@ -21,4 +21,5 @@ export function noteSyncedWrite(bytes: number): void {
 
 export const areSingleRecordsAwaited = (): boolean => shortGroups.areAny
 
-export const bulkPieceBytes = (): number => (areSingleRecordsAwaited() ? smallPieceBytes : largePieceBytes)
+export const bulkPieceBytes = (largeBytes = largePieceBytes): number =>
+  areSingleRecordsAwaited() ? smallPieceBytes : largeBytes

@@ -3,6 +3,7 @@
  * happens at each limit.
  */
 import type { FrameLimits } from '../../wire/frame.ts'
+import type { RequestBudget } from './request-budget.ts'
 
 /**
  * The size class of a request's response. A connection may have many `small` ones pending, but only one `large`. A
@@ -66,10 +67,17 @@ export const unauthenticatedFrameBytesMax = 64 * 1024
 export class AuthDependentFrameLimits implements FrameLimits {
   readonly #client: { readonly isUnauthenticated: boolean }
   readonly #limits: ConnectionLimits
+  readonly #budget: RequestBudget
 
-  constructor(client: { readonly isUnauthenticated: boolean }, limits: ConnectionLimits) {
+  constructor(client: { readonly isUnauthenticated: boolean }, limits: ConnectionLimits, budget: RequestBudget) {
     this.#client = client
     this.#limits = limits
+    this.#budget = budget
+  }
+
+  /** Reservations leave half of the budget to bytes that have really arrived. */
+  get mayReserve(): boolean {
+    return !this.#client.isUnauthenticated && this.#budget.usedBytes < this.#budget.bytesMax / 2
   }
 
   /** A SASL token may be shorter than any request. */

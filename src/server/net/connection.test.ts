@@ -1,31 +1,39 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import * as net from 'node:net'
-import { afterEach, beforeEach, describe, it } from 'node:test'
+import { after, afterEach, before, beforeEach, describe, it } from 'node:test'
 import { pino } from 'pino'
 import { TidelogError } from '../../base/errors.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
+import { Prng } from '../../base/prng.ts'
 import { flattenRope } from '../../base/rope.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { FrameReader } from '../../wire/frame.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { FakeService, frameOf } from '../testing/fake-service.ts'
+import { openThreadedTls, type ThreadedTls } from '../testing/threaded-tls.ts'
 import { type ConnectionLimits, defaultLimits } from './connection-limits.ts'
 import { kafkaFraming } from './framing.ts'
 import { Listener } from './listener.ts'
+import { movesSockets } from './threads/network-threads.ts'
 
 const kibibyte = 1024
 const mebibyte = 1024 * kibibyte
 
+/** Null while the tests run in plaintext. */
+let threaded: ThreadedTls | null = null
+
 /** A client that collects the answers it is sent. */
 class Client {
+  readonly tcp: net.Socket
   readonly socket: net.Socket
   readonly answers: string[] = []
   readonly closed: Promise<unknown>
   readonly #frames = new FrameReader({ bytesMin: 0, bytesMax: 16 * mebibyte })
 
   constructor(port: number) {
-    this.socket = net.connect(port, '127.0.0.1')
+    this.tcp = net.connect(port, '127.0.0.1')
+    this.socket = threaded?.wrap(this.tcp) ?? this.tcp
     this.socket.on('error', () => undefined)
     this.socket.on('data', chunk => {
       this.#frames.push(chunk)
@@ -33,7 +41,10 @@ class Client {
         this.answers.push(flattenRope(frame).toString())
       }
     })
+    // A network thread closes the socket before it tells the listener.
     this.closed = new Promise(resolve => this.socket.once('close', resolve))
+      .then(() => threaded?.roundTrip())
+      .then(() => threaded?.roundTrip())
   }
 
   send(...texts: string[]): void {
@@ -48,10 +59,21 @@ class Client {
 
 /** Enough turns of the event loop for what a loopback socket was given to arrive, as a test that nothing more happens. */
 async function settle(): Promise<void> {
-  for (let turn = 0; turn < 20; turn++) await new Promise(resolve => setTimeout(resolve, 1))
+  for (let turn = 0; turn < 20; turn++)
+    await Promise.all([new Promise(resolve => setTimeout(resolve, 1)), threaded?.roundTrip()])
 }
 
-describe('a connection', () => {
+describe('a connection', connectionTests)
+
+describe('a connection through a network thread', { skip: !movesSockets() }, () => {
+  before(async () => {
+    threaded = await openThreadedTls()
+  })
+  after(() => threaded?.close())
+  connectionTests()
+})
+
+function connectionTests(): void {
   let service: FakeService
   let clock: ManualClock
   let listener: Listener
@@ -70,6 +92,7 @@ describe('a connection', () => {
       portOption: 'port',
       advertise: null,
       service,
+      tls: threaded?.handshaker ?? null,
       framing: kafkaFraming,
       limits: { ...defaultLimits, frameBytesMin: 1, ...limits },
       requestBudgetBytesMax: 64 * mebibyte,
@@ -202,6 +225,43 @@ describe('a connection', () => {
       assert.deepEqual(await client.untilAnswers(4), ['LARGE 1', 'A', 'LARGE 2', 'B'])
     })
 
+    it('gives each of many clients its own bytes, also one that reads late', async () => {
+      await open()
+      service.immediate = text => frameOf(text)
+      const prng = new Prng(1)
+      const talks = Array.from({ length: 6 }, () => ({
+        client: connect(),
+        texts: Array.from({ length: 12 }, () =>
+          prng
+            .bytes(7)
+            .toString('hex')
+            .repeat(prng.pick([1, 900, 70_000, 160_000])),
+        ),
+      }))
+      for (const { client, texts } of talks) {
+        client.socket.pause()
+        client.send(...texts)
+      }
+      for (const { client, texts } of talks) {
+        client.socket.resume()
+        assert.ok((await client.untilAnswers(texts.length)).join() === texts.join(), 'the responses differ')
+      }
+    })
+
+    it('executes what a client sent before it closed, also if the connection was paused', async () => {
+      await open({ pendingMax: { small: 1, medium: 1, large: 1, held: 1 } })
+      const client = connect()
+      client.send('a', 'b', 'c')
+      client.socket.end()
+      for (const [i, text] of ['a', 'b', 'c'].entries()) {
+        await service.untilBegun(i + 1)
+        await settle()
+        service.reply(text, null)
+      }
+      await client.closed
+      assert.deepEqual(service.begun, ['a', 'b', 'c'])
+    })
+
     it('tells requests who asks, and by which address', async () => {
       await open()
       connect().send('a')
@@ -280,7 +340,11 @@ describe('a connection', () => {
     it('for the memory of all connections: the rest go on as requests are answered', async () => {
       await open({}, { requestBudgetBytesMax: 100 * kibibyte })
       const first = connect()
-      first.send('a'.repeat(200 * kibibyte))
+      // In two parts, so that this connection is the one that may exceed the budget.
+      const request = frameOf('a'.repeat(200 * kibibyte))
+      first.socket.write(request.subarray(0, -1))
+      while (listener.requestBytes < 200 * kibibyte) await settle()
+      first.socket.write(request.subarray(-1))
       await service.untilBegun(1)
       const others = Array.from({ length: 5 }, () => connect())
       for (const [i, other] of others.entries()) other.send(`${i}${'b'.repeat(300 * kibibyte)}`)
@@ -314,7 +378,7 @@ describe('a connection', () => {
       service.immediate = () => frameOf('done')
       const stuck = connect()
       stuck.socket.write(frameOf(Buffer.alloc(mebibyte)).subarray(0, 200 * kibibyte))
-      await settle()
+      while (listener.requestBytes < 200 * kibibyte) await settle()
       const other = connect()
       other.send('x'.repeat(200 * kibibyte))
       await settle()
@@ -323,6 +387,23 @@ describe('a connection', () => {
       await stuck.closed
       await clock.run(50)
       assert.deepEqual(await other.untilAnswers(1), ['done'])
+    })
+
+    it('for memory ahead of its bytes: only after a large request, counted, and within half of the budget', async () => {
+      await open({}, { requestBudgetBytesMax: 4 * mebibyte })
+      service.immediate = () => frameOf('done')
+      const large = frameOf(Buffer.alloc(1_000_000))
+      const countedMib: number[] = []
+      for (const hasSentOne of [false, true, true, true]) {
+        const client = connect()
+        if (hasSentOne) client.socket.write(large)
+        await client.untilAnswers(hasSentOne ? 1 : 0)
+        const before = listener.requestBytes
+        client.socket.write(large.subarray(0, 5))
+        while (listener.requestBytes === before) await settle()
+        countedMib.push(Math.round(listener.requestBytes / mebibyte))
+      }
+      assert.deepEqual(countedMib, [0, 1, 2, 2])
     })
 
     it('for connections', async () => {
@@ -596,7 +677,7 @@ describe('a connection', () => {
       service.reply('large being sent', frameOf(Buffer.alloc(16 * mebibyte - 4)))
       service.reply('last')
       await settle()
-      client.socket.resetAndDestroy()
+      client.tcp.resetAndDestroy()
       while (listener.connectionCount > 0) await settle()
       service.reply('waits for its turn')
       service.reply('answered later')
@@ -686,4 +767,4 @@ describe('a connection', () => {
       assert.equal(late.socket.bytesRead, 0)
     })
   })
-})
+}

@@ -7,7 +7,6 @@
  * timeout. At a limit the broker stops reading the socket, and TCP applies backpressure to the client.
  */
 
-import type { Socket } from 'node:net'
 import { invariant } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
 import type { ResponseFrame } from '../../broker/broker.ts'
@@ -27,6 +26,7 @@ import type { Frame, Framing } from './framing.ts'
 import { ResponseOutbox } from './outbox.ts'
 import type { RequestBudget } from './request-budget.ts'
 import { answerBytesMin, type ResponseBudget } from './response-budget.ts'
+import type { ClientSocket } from './threads/thread-socket.ts'
 import { UnsentBytes } from './unsent-bytes.ts'
 
 /** Handles the requests of a connection. */
@@ -122,7 +122,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   readonly advertised: Address
   readonly remote: Address
   readonly clientHost: string
-  readonly #socket: Socket
+  readonly #socket: ClientSocket
   readonly #host: ConnectionHost<F>
   #state: 'open' | 'draining' | 'closing' | 'closed' = 'open'
   #misdeed: ClientViolation | null = null
@@ -176,7 +176,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   #frameBeganMs: number
 
   /** `identity` comes from the client's certificate, and is null without one. */
-  constructor(socket: Socket, host: ConnectionHost<F>, identity: Identity | null = null) {
+  constructor(socket: ClientSocket, host: ConnectionHost<F>, identity: Identity | null = null) {
     const { clock, advertise } = host
     this.#socket = socket
     this.#host = host
@@ -187,7 +187,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.remote = addressOf(socket.remoteAddress, socket.remotePort)
     this.clientHost = kafkaHost(this.remote.host)
     this.#untaken = new UnsentBytes(socket)
-    this.#frames = host.framing(new AuthDependentFrameLimits(this, host.limits))
+    this.#frames = host.framing(new AuthDependentFrameLimits(this, host.limits, host.budget))
     this.#outbox = new ResponseOutbox(socket, giveBack)
     this.#beganMs = clock.monotonicMs()
     this.#lastActivityMs = this.#beganMs
@@ -524,7 +524,8 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
       this.#fromFilesSinceMs = this.#host.clock.monotonicMs()
       this.#fromFiles = new SendfileResponse(this.#socket, answer, this.#host.answers, moved)
     }
-    const isSent = await (this.#fromFiles?.send() ?? sendLong(this.#socket, answer, moved))
+    const pieceBytes = 'pieceBytes' in this.#socket ? this.#socket.pieceBytes : undefined
+    const isSent = await (this.#fromFiles?.send() ?? sendLong(this.#socket, answer, moved, pieceBytes))
     this.#fromFiles = null
     this.#isSending = false
     giveBack(answer, isSent)

@@ -1,6 +1,6 @@
 /**
  * One memory budget for the requests of all connections. Bytes count from their arrival until their request has its
- * response. Nothing is reserved based on a length that a client declares.
+ * response. The memory that is reserved for the rest of a request counts too.
  *
  * At the limit, connections stop reading, and resume as requests complete. Those with a partly received request resume
  * first, then the others, each in the order in which they stopped.
