@@ -3,7 +3,9 @@
  * JSON about the time between the first and the last acknowledgement.
  *
  *   cc -O2 -o rdkafka-producer rdkafka-producer.c -lrdkafka
- *   rdkafka-producer BROKER TOPIC PARTITIONS VALUE-BYTES SECONDS [RECORDS-MAX]
+ *   rdkafka-producer BROKER TOPIC PARTITIONS VALUE-BYTES SECONDS [RECORDS-MAX [json]]
+ *
+ * With `json`, the values of a batch are different arrays of events, which compress about as real ones do.
  */
 #include <string.h>
 
@@ -29,6 +31,16 @@ static void on_delivery(rd_kafka_t *producer, const rd_kafka_message_t *message,
   if (delivered == 1) first_ms = last_ms;
 }
 
+static void write_events(char *value, int bytes) {
+  static const char *kinds[] = {"view", "click", "order", "refund"};
+  int at = 0;
+  while (bytes - at > 110)
+    at += sprintf(value + at, "%c{\"user\":%d,\"kind\":\"%s\",\"item\":\"%x\",\"cents\":%d,\"currency\":\"EUR\"}", at ? ',' : '[',
+                  rand() % 100000, kinds[rand() % 4], rand(), rand() % 10000);
+  memset(value + at, ' ', bytes - at);
+  value[bytes - 1] = ']';
+}
+
 int main(int argc, char **argv) {
   if (argc < 6) {
     fprintf(stderr, "usage: %s BROKER TOPIC PARTITIONS VALUE-BYTES SECONDS [RECORDS-MAX]\n", argv[0]);
@@ -49,8 +61,10 @@ int main(int argc, char **argv) {
   rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
   rd_kafka_t *producer = new_client(RD_KAFKA_PRODUCER, conf);
   rd_kafka_topic_t *topic = rd_kafka_topic_new(producer, argv[2], NULL);
-  char *value = malloc(bytes);
+  int values = argc > 7 ? CHUNK : 1;
+  char *value = malloc((size_t)bytes * values);
   memset(value, 'x', bytes);
+  for (int i = 0; argc > 7 && i < values; i++) write_events(value + i * bytes, bytes);
   int chunk_records = partitions < MANY_PARTITIONS ? CHUNK : CHUNK_OF_MANY;
   static rd_kafka_message_t chunk[CHUNK];
 
@@ -59,7 +73,7 @@ int main(int argc, char **argv) {
     int count = records_max >= 0 && records_max - sent < chunk_records ? (int)(records_max - sent) : chunk_records;
     for (int i = 0; i < count; i++) {
       memset(&chunk[i], 0, sizeof(chunk[i]));
-      chunk[i].payload = value;
+      chunk[i].payload = value + i % values * bytes;
       chunk[i].len = bytes;
     }
     int taken = rd_kafka_produce_batch(topic, partition, 0, chunk, count);

@@ -1,7 +1,7 @@
 /**
  * Consumers that catch up, by default and with sendfile: records that were just written, cold records, and records that others have read.
  *
- *     node bench/reads.ts [fresh] [cold] [warm] [--sendfile] [--kafka] [--against DIR] [--profile] [--rounds 5] [--scale 1] [--fetch-bytes N]
+ *     node bench/reads.ts [fresh] [cold] [beside] [warm] [groups] [--sendfile] [--kafka] [--against DIR] [--profile] [--rounds 5] [--scale 1] [--fetch-bytes N]
  *
  * All parts by default. librdkafka reads 600 MB times `--scale` from six partitions, and `fresh` also measures what producing them costs.
  * `--profile` prints a profile of this checkout's last read in each part. Needs Linux, a C compiler and librdkafka, `perf` for the kernel's
@@ -11,7 +11,7 @@ import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { root } from '../test/support/source.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
-import { measureCold, measureFresh, measureWarm } from './loads/bulk.ts'
+import { measureBeside, measureCold, measureFresh, measureGroups, measureWarm } from './loads/bulk.ts'
 import { type Checkout, deployKafka, deployTidelog } from './loads/deployments.ts'
 import { profiledNodeOptions } from './loads/profile.ts'
 import { printMachine } from './machine.ts'
@@ -43,7 +43,13 @@ process.chdir(stack.use(await tempDir()).path)
 const deployments = await Promise.all(checkouts.map(async one => stack.use(await deployTidelog(one, 1))))
 if (values.sendfile) await deployments[1]?.tidelogs[0]?.logs(/by sendfile/)
 if (values.kafka) deployments.push(stack.use(await deployKafka(1)))
-for (const [name, measure] of Object.entries({ cold: measureCold, warm: measureWarm, fresh: measureFresh })) {
+for (const [name, measure] of Object.entries({
+  cold: measureCold,
+  beside: measureBeside,
+  warm: measureWarm,
+  groups: measureGroups,
+  fresh: measureFresh,
+})) {
   if (positionals.length > 0 && !positionals.includes(name)) continue
   const figures = new Figures()
   await measure(deployments, {
@@ -55,6 +61,6 @@ for (const [name, measure] of Object.entries({ cold: measureCold, warm: measureW
   })
   console.log(`\n${figures}\n`)
   for (const ours of [columns.tidelog, columns.sendfile]) {
-    for (const other of [columns.against, columns.kafka]) figures.printRatios(/CPU|MB\/s/, ours, other)
+    for (const other of [columns.against, columns.kafka]) figures.printRatios(/CPU|median|MB\/s/, ours, other)
   }
 }

@@ -4,14 +4,24 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { TestAuthority, tlsFlags } from '../../test/support/certificates.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
-import { watchIdle } from '../machine.ts'
+import { steadyPort } from '../../test/support/tidelog.ts'
+import { median, watchIdle } from '../machine.ts'
+import { buildPaced, produceBeside } from '../pace.ts'
 import { diskReadBytes } from '../process.ts'
 import { buildClient, type Client } from '../rdkafka.ts'
 import { forgetFiles } from '../systems/throughput.ts'
-import { Figures } from '../table/figures.ts'
-import { addressOf, type Checkout, createTopic, type Deployment, deleteTopic, deployTidelog } from './deployments.ts'
+import { columns, Figures } from '../table/figures.ts'
+import {
+  addressOf,
+  type Checkout,
+  createTopic,
+  type Deployment,
+  deleteTopic,
+  deployKafka,
+  deployTidelog,
+} from './deployments.ts'
 import { expectAllConsumed } from './load.ts'
-import { startCounts, usedCpuMs } from './meter.ts'
+import { eventLoopCpuMs, startCounts, usedCpuMs } from './meter.ts'
 import { printProfile, startProfile } from './profile.ts'
 import { idleName, takeTurns } from './turns.ts'
 
@@ -29,19 +39,23 @@ export interface Bulk {
 const rowsOf = (name: string) => ({
   name,
   cpu: `${name}: CPU ms per MB`,
+  main: `${name}: main thread, CPU ms per MB`,
   rate: `${name}: MB/s`,
   idle: `${name}: ${idleName}`,
 })
-const bothRows = (how: string) => ({ produce: rowsOf(`produce, ${how}`), consume: rowsOf(`consume, ${how}`) })
 
 export const bulkRows = {
   large: rowsOf('large batches, 3 nodes'),
   cold: rowsOf('cold reads'),
+  beside: rowsOf('cold reads beside single records'),
   warm: rowsOf('reads that others made before'),
   fresh: rowsOf('reads of what was just written'),
   written: rowsOf('large batches, 1 node'),
-  clear: bothRows('plaintext'),
-  tls: bothRows('TLS'),
+  groups: rowsOf('five groups that catch up'),
+  lz4: rowsOf('lz4 batches of JSON'),
+  zstd: rowsOf('zstd batches of JSON'),
+  writtenByTls: rowsOf('large batches through TLS'),
+  readByTls: rowsOf('reads through TLS'),
 } as const
 
 const partitions = 6
@@ -71,7 +85,7 @@ export async function measureLarge(deployments: readonly Deployment[], bulk: Bul
   const ways = deployments.map(deployment => ({ deployment, address: addressOf(deployment) }))
   const records = recordsIn(turnMegabytes * bulk.scale)
   for (const { deployment } of ways) await createTopic(deployment, 'large', partitions)
-  await inTurns(ways, bulk, settleMs, () => bulkRows.large, {
+  await inTurns(ways, bulk, settleMs, bulkRows.large, {
     move: way => clients.produce(way, 'large', records),
     // What Kafka has not synced must not burden the next turn.
     before: () => run('sync'),
@@ -85,11 +99,11 @@ export async function measureLarge(deployments: readonly Deployment[], bulk: Bul
 /** Each turn produces to a new topic, and reads it once. The log cache has the last third. */
 export async function measureFresh(deployments: readonly Deployment[], bulk: Bulk): Promise<void> {
   await using clients = await BulkClients.build()
-  const ways = consumersOf(deployments, bulk)
+  const ways = waysTo(deployments, bulk)
   const records = recordsIn(3 * turnMegabytes * bulk.scale)
   const quiet = new Map<Deployment, Promise<void>>()
   // The topics stay, because freeing their space would burden the following turns.
-  await inTurns(ways, bulk, 0, () => bulkRows.fresh, {
+  await inTurns(ways, bulk, 0, bulkRows.fresh, {
     move: (way, round) =>
       clients
         .consume(way, `fresh-${round}`, records)
@@ -112,18 +126,46 @@ export async function measureFresh(deployments: readonly Deployment[], bulk: Bul
 
 /** Neither the log cache nor the page cache has the records. */
 export const measureCold = (deployments: readonly Deployment[], bulk: Bulk) => measureOld('cold', deployments, bulk)
+/** The same, while a producer sends 1,000 single records a second. */
+export const measureBeside = (deployments: readonly Deployment[], bulk: Bulk) => measureOld('beside', deployments, bulk)
 /** The log cache lacks the records, and two consumers have read them before. */
 export const measureWarm = (deployments: readonly Deployment[], bulk: Bulk) => measureOld('warm', deployments, bulk)
+/** Five consumers start together. The log cache lacks the records. */
+export const measureGroups = (deployments: readonly Deployment[], bulk: Bulk) => measureOld('groups', deployments, bulk)
 
-const consumersOf = (deployments: readonly Deployment[], { settings = {} }: Bulk): Way[] =>
+const waysTo = (deployments: readonly Deployment[], { settings = {} }: Bulk): Way[] =>
   deployments.map(deployment => ({ deployment, address: addressOf(deployment), settings }))
 
-async function measureOld(kind: 'cold' | 'warm', deployments: readonly Deployment[], bulk: Bulk): Promise<void> {
+async function measureOld(
+  kind: 'cold' | 'beside' | 'warm' | 'groups',
+  deployments: readonly Deployment[],
+  bulk: Bulk,
+): Promise<void> {
   await using clients = await BulkClients.build()
-  const ways = consumersOf(deployments, bulk)
+  const ways = waysTo(deployments, bulk)
   const records = recordsIn(3 * turnMegabytes * bulk.scale)
-  // The second topic pushes the first out of the log cache.
-  const topics = { [kind]: records, [`after-${kind}`]: records / 2 }
+  const isCold = kind === 'cold' || kind === 'beside'
+  // tidelog reads a range in another way the second time, so each cold turn has a topic of its own.
+  const topicOf = (round: number) => (isCold ? `${kind}-${round}` : kind)
+  const old = Array.from({ length: bulk.rounds + 1 }, (_, round) => [topicOf(round), records] as const)
+  // The last topic pushes the others out of the log cache.
+  const topics = { ...Object.fromEntries(old), [`after-${kind}`]: records / 2 }
+  await using paced = kind === 'beside' ? await buildPaced() : null
+  const oneGroup = async (way: Way, round: number) => {
+    const reading = clients.consume(way, topicOf(round), records)
+    if (paced === null) return reading
+    const { nodes, column } = way.deployment
+    const produce = (seconds: number) =>
+      paced.produce({ rate: 1000, seconds }, nodes[0]?.port ?? 0, `after-${kind}`, 100)
+    const { samples, result } = await produceBeside(produce, reading)
+    if (round > 0)
+      bulk.figures.note(`${bulkRows.beside.name}: median ms`, column, median(samples.map(one => one.tookMs)))
+    return result
+  }
+  const fiveGroups = async (way: Way) => {
+    const all = await Promise.all(Array.from({ length: 5 }, () => clients.consume(way, kind, records)))
+    return { records: 5 * records, ms: Math.max(...all.map(({ ms }) => ms)) }
+  }
   for (const way of ways) {
     for (const [topic, count] of Object.entries(topics)) {
       await createTopic(way.deployment, topic, partitions)
@@ -131,39 +173,65 @@ async function measureOld(kind: 'cold' | 'warm', deployments: readonly Deploymen
     }
   }
   await sleep(settleMs)
-  await inTurns(ways, bulk, 0, () => bulkRows[kind], {
-    move: way => clients.consume(way, kind, records),
+  await inTurns(ways, bulk, 0, bulkRows[kind], {
+    move: (way, round) => (kind === 'groups' ? fiveGroups(way) : oneGroup(way, round)),
     before: async (way, round) => {
-      if (kind === 'cold') for (const { dataDir } of way.deployment.nodes) forgetFiles(dataDir)
+      if (isCold) for (const { dataDir } of way.deployment.nodes) forgetFiles(dataDir)
       else if (round === 0) await clients.consume(way, kind, records)
     },
   })
   for (const { deployment } of ways) for (const topic of Object.keys(topics)) await deleteTopic(deployment, topic)
 }
 
-/** Each checkout has two equal brokers: one is used in plaintext, and the other with TLS 1.3, SCRAM and ACL checks. */
-export async function measureTls(checkouts: readonly Checkout[], bulk: Bulk): Promise<void> {
+/** The figures are for a MB of JSON, before its compression. */
+export async function measureCodecs(deployments: readonly Deployment[], bulk: Bulk): Promise<void> {
+  await using clients = await BulkClients.build()
+  const records = recordsIn(turnMegabytes * bulk.scale)
+  for (const codec of ['lz4', 'zstd'] as const) {
+    const ways = waysTo(deployments, { ...bulk, settings: { 'compression.type': codec } })
+    for (const { deployment } of ways) await createTopic(deployment, codec, partitions)
+    await inTurns(ways, bulk, settleMs, bulkRows[codec], { move: way => clients.produce(way, codec, records, 'json') })
+    for (const way of ways) {
+      await clients.consume(way, codec, records * (bulk.rounds + 1))
+      await deleteTopic(way.deployment, codec)
+    }
+  }
+}
+
+/** TLS 1.3. The first checkout runs without network threads, and with one. */
+export async function measureTls(checkouts: readonly Checkout[], hasKafka: boolean, bulk: Bulk): Promise<void> {
   await using stack = new AsyncDisposableStack()
   const clients = stack.use(await BulkClients.build())
   const authority = await TestAuthority.make(stack.use(await tempDir()).path)
+  const { certificate, key } = authority.issue('node')
   const flags = tlsFlags(await authority.files('node'))
+  const settings = { 'security.protocol': 'ssl', 'ssl.ca.location': authority.caFile }
+  const [ours, ...others] = checkouts as [Checkout, ...Checkout[]]
+  const withThreads = (count: string) => ({ ...ours, set: { ...ours.set, 'tidelog.network.threads': count } })
   const ways: Way[] = []
-  for (const checkout of checkouts) {
-    const deploy = async () =>
-      stack.use(await deployTidelog({ ...checkout, flags, set: { ...checkout.set, ...bothListeners }, env }, 1))
-    const [clear, secure] = [await deploy(), await deploy()]
-    const address = `127.0.0.1:${secure.tidelogs[0]?.portOf('SECURE')}`
-    const settings = { ...login, 'ssl.ca.location': authority.caFile }
-    ways.push({ deployment: clear, address: addressOf(clear) }, { deployment: secure, address, settings })
+  for (const checkout of [{ ...withThreads('1'), column: columns.threads }, withThreads('0'), ...others]) {
+    const deployment = stack.use(
+      await deployTidelog({ ...checkout, flags, set: { ...checkout.set, ...bothListeners } }, 1),
+    )
+    ways.push({ deployment, address: `127.0.0.1:${deployment.tidelogs[0]?.portOf('SECURE')}`, settings })
   }
-  const rows = ({ settings }: Way) => (settings === undefined ? bulkRows.clear : bulkRows.tls)
+  if (hasKafka) {
+    const securePort = await steadyPort()
+    const configs = {
+      'ssl.keystore.type': 'PEM',
+      'ssl.keystore.certificate.chain': certificate.replaceAll('\n', ' '),
+      'ssl.keystore.key': key.replaceAll('\n', ' '),
+    }
+    const deployment = stack.use(await deployKafka(1, { securePort, configs }))
+    ways.push({ deployment, address: `127.0.0.1:${securePort}`, settings })
+  }
   const records = recordsIn(turnMegabytes * bulk.scale)
   // Two turns fill the log cache, which is dearer than using its memory again.
   for (const way of ways) {
     for (const topic of ['old', 'new']) await createTopic(way.deployment, topic, partitions)
     await clients.produce(way, 'old', records)
   }
-  await inTurns(ways, bulk, settleMs, way => rows(way).produce, { move: way => clients.produce(way, 'old', records) })
+  await inTurns(ways, bulk, settleMs, bulkRows.writtenByTls, { move: way => clients.produce(way, 'old', records) })
   for (const way of ways) {
     await clients.consume(way, 'old', records * (bulk.rounds + 2))
     await clients.produce(way, 'new', records)
@@ -174,20 +242,12 @@ export async function measureTls(checkouts: readonly Checkout[], bulk: Bulk): Pr
     const [first, second] = [await clients.consume(way, 'new', records), await clients.consume(way, 'new', records)]
     return { records: 2 * records, ms: first.ms + second.ms }
   }
-  await inTurns(ways, bulk, 0, way => rows(way).consume, { move: twice })
+  await inTurns(ways, bulk, 0, bulkRows.readByTls, { move: twice })
 }
 
-const env = { TIDELOG_FIRST_USER: 'admin:open sesame' }
 const bothListeners = {
   listeners: 'CLEAR://127.0.0.1:0,SECURE://127.0.0.1:0',
-  'listener.security.protocol.map': 'CLEAR:PLAINTEXT,SECURE:SASL_SSL',
-  'super.users': 'User:ANONYMOUS',
-}
-const login = {
-  'security.protocol': 'sasl_ssl',
-  'sasl.mechanisms': 'SCRAM-SHA-256',
-  'sasl.username': 'admin',
-  'sasl.password': 'open sesame',
+  'listener.security.protocol.map': 'CLEAR:PLAINTEXT,SECURE:SSL',
 }
 
 /** The producer sends thousands. */
@@ -198,7 +258,7 @@ function inTurns(
   ways: readonly Way[],
   { rounds, figures, isProfiled = false }: Bulk,
   settleMs: number,
-  rows: (way: Way) => ReturnType<typeof rowsOf>,
+  rows: ReturnType<typeof rowsOf>,
   {
     move,
     before,
@@ -212,18 +272,21 @@ function inTurns(
     const stopProfile = isProfiled && way === ways[0] && round === rounds ? await startProfile(pids) : null
     const stopCounts = await startCounts(deployment)
     const [beforeMs, beforeBytes, idleSince] = [usedCpuMs(deployment), readBytes(), watchIdle()]
+    const mainBeforeMs = eventLoopCpuMs(deployment)
     const { records, ms } = await move(way, round)
     const idleShare = idleSince()
     const cpuMs = usedCpuMs(deployment) - beforeMs
+    const mainMs = eventLoopCpuMs(deployment) - mainBeforeMs
     const counts = (await stopCounts()).set('MB from the disk', (readBytes() - beforeBytes) / 1e6)
     if (stopProfile !== null) await printProfile(await stopProfile())
     const megabytes = (records * valueBytes) / 1e6
     const into = round === 0 ? new Figures() : figures
-    into.note(rows(way).idle, deployment.column, idleShare * 100)
-    into.note(rows(way).rate, deployment.column, (megabytes / ms) * 1000)
+    into.note(rows.idle, deployment.column, idleShare * 100)
+    into.note(rows.rate, deployment.column, (megabytes / ms) * 1000)
+    if (mainMs > 0) into.note(rows.main, deployment.column, mainMs / megabytes)
     for (const [name, count] of counts)
-      into.note(`${rows(way).name}: ${name} per GB`, deployment.column, (count / megabytes) * 1000)
-    return lateMs => into.note(rows(way).cpu, deployment.column, (cpuMs + lateMs) / megabytes)
+      into.note(`${rows.name}: ${name} per GB`, deployment.column, (count / megabytes) * 1000)
+    return lateMs => into.note(rows.cpu, deployment.column, (cpuMs + lateMs) / megabytes)
   })
 }
 
@@ -244,8 +307,15 @@ class BulkClients implements AsyncDisposable {
     return new BulkClients(producer, consumer)
   }
 
-  async produce(way: Way, topic: string, records: number): Promise<Moved> {
-    const moved = await this.#run(this.#producer, way, [topic, partitions, valueBytes, clientSecondsMax, records])
+  async produce(way: Way, topic: string, records: number, ...values: 'json'[]): Promise<Moved> {
+    const moved = await this.#run(this.#producer, way, [
+      topic,
+      partitions,
+      valueBytes,
+      clientSecondsMax,
+      records,
+      ...values,
+    ])
     if (moved.records !== records)
       throw new Error(`${way.deployment.column} took ${moved.records} of ${records} records`)
     return moved

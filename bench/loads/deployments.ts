@@ -1,7 +1,7 @@
 /** The systems that a load is measured on: one node or three, of a checkout of tidelog or of Apache Kafka, on loopback and in temporary folders. */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { type ApacheKafka, asReleased, startApacheKafka } from '../../conformance/apache-kafka/start.ts'
+import { type ApacheKafka, asReleased, type Outfit, startApacheKafka } from '../../conformance/apache-kafka/start.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { Machines } from '../../test/support/machines.ts'
@@ -54,15 +54,18 @@ export async function deployTidelog(checkout: Checkout, count: number): Promise<
   return { column, nodes, tidelogs: nodes, [Symbol.asyncDispose]: () => started.disposeAsync() }
 }
 
-/** The first node is also the controller. */
-export async function deployKafka(count: number): Promise<Deployment> {
+/** The first node is also the controller. A single node can have a second listener, `SECURE`. */
+export async function deployKafka(
+  count: number,
+  secure: Pick<Partial<Outfit>, 'configs' | 'securePort'> = {},
+): Promise<Deployment> {
   await using stack = new AsyncDisposableStack()
   const replicas = {
     'default.replication.factor': String(count),
     'offsets.topic.replication.factor': String(count),
     'min.insync.replicas': String(Math.min(count, 2)),
   }
-  const outfit = { ...asReleased, configs: { ...asReleased.configs, ...replicas } }
+  const outfit = { ...asReleased, ...secure, configs: { ...asReleased.configs, ...replicas, ...secure.configs } }
   const start = async (joins: Parameters<typeof startApacheKafka>[1]) =>
     stack.adopt(await startApacheKafka(outfit, joins), kill)
   const first = await start(null)

@@ -1,8 +1,16 @@
 /** The parts of the table, in the order in which they run. Parts that follow each other share their brokers, which start and warm up once. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Bulk, measureCold, measureFresh, measureLarge, measureTls } from '../loads/bulk.ts'
+import {
+  type Bulk,
+  measureCodecs,
+  measureCold,
+  measureFresh,
+  measureGroups,
+  measureLarge,
+  measureTls,
+} from '../loads/bulk.ts'
 import type { Checkout, Deployment } from '../loads/deployments.ts'
-import { javaGroup, javaProducer } from '../loads/java.ts'
+import { javaGroup, javaProducer, javaProducerAt } from '../loads/java.ts'
 import { singleRecords } from '../loads/kafkajs.ts'
 import type { Load } from '../loads/load.ts'
 import { fetchOver } from '../loads/sessions.ts'
@@ -32,6 +40,8 @@ export interface Part {
 /** The first load also warms up the code that all loads share. */
 const ordinary = {
   java: (run: PartRun) => measureLoad(javaProducer, run, { warmSeconds: 25, turnSeconds: 4 }),
+  /** At the full rate, three nodes saturate two cores, and the slower system gets fewer and larger requests. */
+  slowJava: (run: PartRun) => measureLoad(javaProducerAt(2000), run, { warmSeconds: 25, turnSeconds: 4 }),
   kafkajs: (run: PartRun) => measureLoad(singleRecords, run, { warmSeconds: 12, turnSeconds: 3 }),
   group: (run: PartRun) => measureLoad(javaGroup, run, { warmSeconds: 8, turnSeconds: 2 }),
 }
@@ -40,16 +50,18 @@ export const parts: readonly Part[] = [
   { name: 'java', nodes: 1, seconds: 140, measure: ordinary.java },
   { name: 'kafkajs', nodes: 1, seconds: 90, measure: ordinary.kafkajs },
   { name: 'large', nodes: 1, seconds: 100, measure: run => measureFresh(run.deployments, run) },
-  { name: 'cold', nodes: 1, seconds: 45, measure: run => measureCold(run.deployments, run) },
+  { name: 'cold', nodes: 1, seconds: 90, measure: run => measureCold(run.deployments, run) },
+  { name: 'catch-up', nodes: 1, seconds: 80, measure: run => measureGroups(run.deployments, run) },
+  { name: 'codecs', nodes: 1, seconds: 90, measure: run => measureCodecs(run.deployments, run) },
   { name: 'group', nodes: 1, seconds: 70, measure: ordinary.group },
   { name: 'fetch', nodes: 1, seconds: 60, measure: measureFetches },
-  { name: 'java-3', nodes: 3, seconds: 160, measure: ordinary.java },
+  { name: 'java-3', nodes: 3, seconds: 160, measure: ordinary.slowJava },
   { name: 'kafkajs-3', nodes: 3, seconds: 95, measure: ordinary.kafkajs },
   { name: 'large-3', nodes: 3, seconds: 70, measure: run => measureLarge(run.deployments, run) },
   { name: 'group-3', nodes: 3, seconds: 90, measure: ordinary.group },
   { name: 'start', nodes: 0, seconds: 80, measure: measureStarts },
   { name: 'jobs', nodes: 0, seconds: 100, measure: measureJobs },
-  { name: 'tls', nodes: 0, seconds: 75, measure: run => measureTls(run.checkouts, run) },
+  { name: 'tls', nodes: 0, seconds: 110, measure: run => measureTls(run.checkouts, run.hasKafka, run) },
   { name: 'diskless', nodes: 0, seconds: 110, measure: measureDiskless },
   { name: 'queues', nodes: 0, seconds: 80, measure: measureQueues },
 ]

@@ -22,13 +22,13 @@ const kafkaRows = [
   ...[1, 3].map(nodes => cpuRow(javaGroup, nodes)),
   ...[10, 1000].map(partitions => cpuRow(fetchOver(partitions), 1)),
   ...bulk.flatMap(({ rate, cpu }) => [rate, cpu]),
+  ...[bulkRows.groups, bulkRows.lz4, bulkRows.zstd].map(({ cpu }) => cpu),
   programRows.shareMany,
   programRows.shareOne,
 ]
 const bullMqRows = Object.values(jobSteps).flatMap(step => Object.values(jobRows(step)))
-const tlsRows = (['produce', 'consume'] as const).map(
-  way => [way, bulkRows.tls[way].cpu, bulkRows.clear[way].cpu] as const,
-)
+const byTls = [bulkRows.writtenByTls, bulkRows.readByTls]
+const tlsColumns = [tidelog, columns.threads, kafka]
 
 const headlines: readonly (readonly [row: string, name: string, peer: Column])[] = [
   [footprint.start, 'start, until the first record is stored: s', kafka],
@@ -54,17 +54,16 @@ export function report(results: Results): Record<string, string> {
     ])
     return tableOf(['', tidelog, peer, 'ratio'], lines.filter(isMeasured))
   }
-  const tls = tlsRows.map(([way, ...rows]) => [
-    `${way}: CPU ms per MB`,
-    ...rows.map(row => shown(figures.median([row, tidelog]))),
-  ])
+  const tls = byTls
+    .flatMap(({ cpu, main }) => [cpu, main])
+    .map(row => [row, ...tlsColumns.map(column => shown(figures.median([row, column])))])
   const runs = [...Map.groupBy(results, ([, { measured }]) => measured.replace(/; load before: [\d.]+/, ''))].map(
     ([measured, parts]) => `- ${parts.map(([name]) => `\`${name}\``).join(', ')}: ${measured}`,
   )
   return {
     table: tableBeside(kafka, kafkaRows),
     jobs: tableBeside(bullMq, bullMqRows),
-    tls: tableOf(['', 'TLS', 'plaintext'], tls.filter(isMeasured)),
+    tls: tableOf(['', ...tlsColumns], tls.filter(isMeasured)),
     runs: runs.join('\n'),
   }
 }

@@ -53,6 +53,8 @@ export interface Outfit {
   readonly java: readonly string[]
   /** Instead of the newest. */
   readonly release?: '3.6'
+  /** Of a second listener, `SECURE`, with TLS. The configs must name its certificate. */
+  readonly securePort?: number
 }
 
 const smallAndQuick = [...QUICK_START, '-Xms128m', '-Xmx320m']
@@ -74,7 +76,7 @@ export const asReleased: Outfit = {
 
 /** Starts a node and resolves when it answers. With `joins` it is another broker of a cluster that is there. */
 export async function startApacheKafka(
-  { configs = {}, java = smallAndQuick, release }: Partial<Outfit> = {},
+  { configs = {}, java = smallAndQuick, release, securePort }: Partial<Outfit> = {},
   joins: { readonly cluster: KafkaCluster; readonly nodeId: number } | null = null,
 ): Promise<ApacheKafka> {
   const folder = import.meta.dirname
@@ -90,7 +92,7 @@ export async function startApacheKafka(
   if (release !== undefined) own['controller.quorum.voters'] = `1@${HOST}:${cluster.controllerPort}`
   await writeFile(
     propertiesFile,
-    properties({ ...serverConfigs(port, cluster.controllerPort, dataDir), ...own, ...configs }),
+    properties({ ...serverConfigs(port, cluster.controllerPort, dataDir, securePort), ...own, ...configs }),
   )
 
   let node = await Node.start(java, classes, propertiesFile, cluster.id).catch(async error => {
@@ -174,14 +176,20 @@ class Node {
   }
 }
 
-function serverConfigs(port: number, controllerPort: number, dataDir: string): Record<string, string> {
+function serverConfigs(
+  port: number,
+  controllerPort: number,
+  dataDir: string,
+  securePort?: number,
+): Record<string, string> {
+  const secure = securePort === undefined ? '' : `,SECURE://${HOST}:${securePort}`
   return {
     'process.roles': 'broker,controller',
     'node.id': '1',
-    listeners: `PLAINTEXT://${HOST}:${port},CONTROLLER://${HOST}:${controllerPort}`,
-    'advertised.listeners': `PLAINTEXT://${HOST}:${port}`,
+    listeners: `PLAINTEXT://${HOST}:${port}${secure},CONTROLLER://${HOST}:${controllerPort}`,
+    'advertised.listeners': `PLAINTEXT://${HOST}:${port}${secure}`,
     'controller.listener.names': 'CONTROLLER',
-    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT',
+    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECURE:SSL',
     'controller.quorum.bootstrap.servers': `${HOST}:${controllerPort}`,
     'log.dirs': dataDir,
     'group.initial.rebalance.delay.ms': '0',
