@@ -9,6 +9,6 @@ const compiler = compilerFor(arch).command
 
 const sources = readdirSync(new URL('../src/platform/native', import.meta.url)).filter(file => file.endsWith('.c'))
 for (const name of sources.map(file => file.slice(0, -'.c'.length))) {
-  // The checksum uses instructions of x86-64, and the reads need it.
-  if (!['crc32c', 'read-batches'].includes(name) || arch === 'x64') await prebuild(name, folder, arch, compiler)
+  // The checksum uses instructions of x86-64.
+  if (name !== 'crc32c' || arch === 'x64') await prebuild(name, folder, arch, compiler)
 }

@@ -145,14 +145,11 @@ async function measureOld(
   const ways = waysTo(deployments, bulk)
   const records = recordsIn(3 * turnMegabytes * bulk.scale)
   const isCold = kind === 'cold' || kind === 'beside'
-  // tidelog reads a range in another way the second time, so each cold turn has a topic of its own.
-  const topicOf = (round: number) => (isCold ? `${kind}-${round}` : kind)
-  const old = Array.from({ length: bulk.rounds + 1 }, (_, round) => [topicOf(round), records] as const)
-  // The last topic pushes the others out of the log cache.
-  const topics = { ...Object.fromEntries(old), [`after-${kind}`]: records / 2 }
+  // The second topic pushes the first out of the log cache.
+  const topics = { [kind]: records, [`after-${kind}`]: records / 2 }
   await using paced = kind === 'beside' ? await buildPaced() : null
   const oneGroup = async (way: Way, round: number) => {
-    const reading = clients.consume(way, topicOf(round), records)
+    const reading = clients.consume(way, kind, records)
     if (paced === null) return reading
     const { nodes, column } = way.deployment
     const produce = (seconds: number) =>

@@ -50,7 +50,7 @@ export const parts: readonly Part[] = [
   { name: 'java', nodes: 1, seconds: 140, measure: ordinary.java },
   { name: 'kafkajs', nodes: 1, seconds: 90, measure: ordinary.kafkajs },
   { name: 'large', nodes: 1, seconds: 100, measure: run => measureFresh(run.deployments, run) },
-  { name: 'cold', nodes: 1, seconds: 90, measure: run => measureCold(run.deployments, run) },
+  { name: 'cold', nodes: 1, seconds: 45, measure: run => measureCold(run.deployments, run) },
   { name: 'catch-up', nodes: 1, seconds: 80, measure: run => measureGroups(run.deployments, run) },
   { name: 'codecs', nodes: 1, seconds: 90, measure: run => measureCodecs(run.deployments, run) },
   { name: 'group', nodes: 1, seconds: 70, measure: ordinary.group },

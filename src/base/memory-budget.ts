@@ -14,7 +14,7 @@ const mib = 1 << 20
  */
 export const memoryShares = {
   logCache: { share: 16, holders: 1 },
-  /** Derived from the log cache's size. */
+  /** Derived from the log cache's size. Reads that are kept for other consumers get what that leaves. */
   readAhead: { share: 2, holders: 1 },
   requests: { share: 8, holders: 1 },
   /** Derived from the size of the request budget. */
@@ -31,9 +31,7 @@ export const memoryShares = {
   /** Idle buffers that each pool keeps for reuse. */
   idle: { share: 0.5, holders: 6 },
   /** Blocks of segment files that are read bypassing the page cache. */
-  coldBlocks: { share: 0.75, holders: 1 },
-  /** Reads of segment files that are kept for other consumers. */
-  recentReads: { share: 1, holders: 1 },
+  coldBlocks: { share: 1.75, holders: 1 },
   /** Index pages of sealed segments. */
   indexPages: { share: 0.25, holders: 1 },
   /** Records held in memory for queues, for cursors of the text protocol, and for requests relayed to other nodes. */

@@ -108,6 +108,7 @@ export function nodeLogSettings(options: {
   /** If given, a commit waits only during a shortage of CPU time or of syncs. */
   readonly isCpuShort?: (() => boolean) | undefined
 }): LogStoreSettings {
+  const aheadBytes = Math.min(32 * mib, Math.floor(options.cacheBytes / 8))
   const fileBytes = Math.min(32 * mib, Math.max(4 * mib, Math.floor(options.journalBytes / 8 / 4096) * 4096))
   return {
     journal: {
@@ -126,8 +127,8 @@ export function nodeLogSettings(options: {
     cacheBytes: options.cacheBytes,
     readAhead: {
       readBytesMin: 256 * 1024,
-      bytesMax: Math.min(32 * mib, Math.floor(options.cacheBytes / 8)),
-      sharedBytesMax: withinBudget('recentReads', Math.min(64 * mib, Math.floor(options.cacheBytes / 4))),
+      bytesMax: aheadBytes,
+      sharedBytesMax: Math.max(withinBudget('readAhead', 3 * aheadBytes) - aheadBytes, 0),
     },
     flush: {
       runBytes: Math.min(4 * mib, Math.floor(options.cacheBytes / 16)),

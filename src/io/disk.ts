@@ -47,17 +47,9 @@ export interface DiskSpace {
  */
 export type OpenMode = 'read' | 'write' | 'create'
 
-export interface BatchesRead {
-  readonly count: number
-  /** The batches within this many bytes match their checksums. The caller must verify the others. */
-  readonly verifiedBytes: number
-}
-
 export interface DiskFile {
   /** Reads up to `target.length` bytes; resolves to the count, short only at the end of the file. */
   read(target: Buffer, position: number): Promise<number>
-  /** Like `read`, from the start of a record batch. It may verify batches in another thread. */
-  readBatches?(target: Buffer, position: number): Promise<BatchesRead>
   /**
    * Like `read`, for a sequential pass over a long file that will not be read again soon. Bypasses the page cache if
    * the system can, which requires a page-aligned target, position and length. Absent if there is no page cache.

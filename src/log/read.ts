@@ -8,7 +8,6 @@
 import type { BufferPool } from '../base/buffer-pool.ts'
 import type { Offset, Position } from '../base/ids.ts'
 import { emptyRope, type Rope, ropeFrom, ropeOf } from '../base/rope.ts'
-import type { DiskFile } from '../io/disk.ts'
 import { type BatchHeader, batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import { RecordsInFile } from '../wire/records-in-file.ts'
 import type { FileDescriptorCache } from './descriptors.ts'
@@ -172,13 +171,12 @@ export async function readChecked(
   let read: FileRead = corrupt
   try {
     read = await deps.descriptors.use(replica.logPath, 'read', async file => {
-      const source = new BatchSource(file)
-      const window = new BufferedFileReader(source, end, windowBytes, buffer.bytes, larger)
+      const window = new BufferedFileReader(file, end, windowBytes, buffer.bytes, larger)
       const sound = new BatchContinuityCheck(replica, point.offset)
       const first = await seek(window, point.position, end, sound, header => endOf(header) > request.from)
       if (first === null || first.header.baseOffset > request.from) return corrupt
       const continuity = new BatchContinuityCheck(replica, first.header.baseOffset)
-      return collect(window, source, first, end, { ...request, limit }, continuity, borders)
+      return collect(window, first, end, { ...request, limit }, continuity, borders)
     })
   } finally {
     if (read.records.length === 0) release()
@@ -186,29 +184,9 @@ export async function readChecked(
   return read.records.length === 0 ? read : { ...read, release }
 }
 
-/** A segment file that is read only from batch boundaries on. */
-class BatchSource {
-  /** The file position up to which the disk has verified the checksums of the last read. */
-  verifiedEnd = 0
-  readonly #file: DiskFile
-
-  constructor(file: DiskFile) {
-    this.#file = file
-  }
-
-  read(target: Buffer, position: number): Promise<number> {
-    const reading = this.#file.readBatches?.(target, position).then(({ count, verifiedBytes }) => {
-      this.verifiedEnd = position + verifiedBytes
-      return count
-    })
-    return reading ?? this.#file.read(target, position)
-  }
-}
-
 /** Collects whole, verified batches from `first` on, within one window of the file. */
 async function collect(
   window: BufferedFileReader,
-  source: BatchSource,
   first: BatchInFile,
   end: Position,
   request: SegmentReadRequest,
@@ -226,7 +204,7 @@ async function collect(
   // If the file is shorter than expected, serve the batches that it still has.
   const bytes = loaded ?? (await window.load(first.position, window.loadedFrom(first.position)))
   if (bytes === null) return corrupt
-  const checked = checkedPrefix(bytes, request.limit, sound, first.position, source.verifiedEnd, borders)
+  const checked = checkedPrefix(bytes, request.limit, sound, first.position, borders)
   if (checked === 0) return corrupt
   return { error: 'NONE', records: ropeOf(bytes.subarray(0, checked)), position: first.position }
 }
@@ -240,7 +218,6 @@ function checkedPrefix(
   limit: Offset,
   sound: BatchContinuityCheck,
   position: Position,
-  verifiedEnd: number,
   borders: BatchBoundary[],
 ): number {
   let at = 0
@@ -250,8 +227,7 @@ function checkedPrefix(
     const header = readBatchHeader(bytes, at)
     if (header.bytes < batchHeaderBytes || at + header.bytes > bytes.length) break
     if (!sound.takes(header) || endOf(header) > limit) break
-    const isVerified = position + at + header.bytes <= verifiedEnd
-    if (!isVerified && !batchCrcMatches(ropeOf(bytes.subarray(at, at + header.bytes)), header)) break
+    if (!batchCrcMatches(ropeOf(bytes.subarray(at, at + header.bytes)), header)) break
     if (at - noted >= borderBytes) {
       borders.push({ offset: header.baseOffset, position: (position + at) as Position })
       noted = at

@@ -24,7 +24,7 @@ export function watchedDisk(disk: Disk, data: HangDetector, journal: HangDetecto
 }
 
 function watchedFile(file: DiskFile, detector: HangDetector, isOfJournal: boolean): DiskFile {
-  const [readBatches, scan, lend] = [file.readBatches?.bind(file), file.scan?.bind(file), file.lend?.bind(file)]
+  const [scan, lend] = [file.scan?.bind(file), file.lend?.bind(file)]
   return {
     read: (target, position) => detector.watch(file.read(target, position)),
     write: (chunks, position) => detector.watch(file.write(chunks, position)),
@@ -37,7 +37,6 @@ function watchedFile(file: DiskFile, detector: HangDetector, isOfJournal: boolea
     truncate: size => detector.watch(file.truncate(size)),
     size: () => detector.watch(file.size()),
     close: () => detector.watch(file.close()),
-    ...(readBatches && { readBatches: (target, position) => detector.watch(readBatches(target, position)) }),
     ...(scan && { scan: (target, position) => detector.watch(scan(target, position)) }),
     ...(lend && { lend }),
   }

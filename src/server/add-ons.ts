@@ -2,8 +2,8 @@
  * Loads the native C add-ons (`platform/native/add-on.ts`) for a broker that runs in its own process. Each is used as
  * soon as it is found to work on this machine. Until then, or if it does not work, the broker runs without it. The
  * add-ons are io_uring for files (`tidelog.io.uring`), time slices (`tidelog.time.slices`), checksums
- * (`tidelog.checksums.add.on`), huge pages (`tidelog.huge.pages`), verified reads, which need those two, and
- * sendfile for fetches (`tidelog.fetch.sendfile`).
+ * (`tidelog.checksums.add.on`), huge pages (`tidelog.huge.pages`), and sendfile for fetches
+ * (`tidelog.fetch.sendfile`).
  *
  * When all have been tried, one log line says which are in use, and why the others are not. An add-on that the operator
  * explicitly enabled also gets its own log line at once.
@@ -30,7 +30,7 @@ type Settings = Pick<
 >
 
 /** The add-ons, in the order in which the summary log line lists them. */
-const names = ['io_uring', 'time slices', 'checksums', 'huge pages', 'verified reads', 'sendfile'] as const
+const names = ['io_uring', 'time slices', 'checksums', 'huge pages', 'sendfile'] as const
 type Name = (typeof names)[number]
 
 export class NativeAddOns {
@@ -58,9 +58,7 @@ export class NativeAddOns {
     if (settings.ioRing === 'off') this.#unused.set('io_uring', 'tidelog.io.uring=off')
     if (!settings.asksForSlices) this.#unused.set('time slices', 'tidelog.time.slices=false')
     if (!settings.sumsByAddOn) this.#unused.set('checksums', 'tidelog.checksums.add.on=false')
-    if (!settings.asksForHugePages) {
-      for (const name of ['huge pages', 'verified reads'] as const) this.#unused.set(name, 'tidelog.huge.pages=false')
-    }
+    if (!settings.asksForHugePages) this.#unused.set('huge pages', 'tidelog.huge.pages=false')
     if (!settings.fetchSendsFiles) this.#unused.set('sendfile', 'tidelog.fetch.sendfile=false')
   }
 
@@ -99,9 +97,6 @@ export class NativeAddOns {
     }
     if (this.#settings.asksForHugePages && !signal.aborted) {
       await this.#use('huge pages', async () => (await import('../platform/native/huge-pages.ts')).useHugePages)
-    }
-    if (this.#settings.asksForHugePages && !signal.aborted) {
-      await this.#use('verified reads', async () => (await import('../platform/native/read-batches.ts')).useBatchReads)
     }
   }
 

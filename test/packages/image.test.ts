@@ -9,7 +9,6 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { useFastSums } from '../../src/platform/native/fast-sums.ts'
 import { useHugePages } from '../../src/platform/native/huge-pages.ts'
-import { useBatchReads } from '../../src/platform/native/read-batches.ts'
 import { withoutRing } from '../support/both-ways.ts'
 import { mustRun, type Outcome, run } from '../support/commands.ts'
 import { imageEnvironment, imageHealthcheck } from '../support/dockerfile.ts'
@@ -22,7 +21,6 @@ const sandbox = await run({ cwd: root }, 'bwrap', '--ro-bind', '/', '/', '--unsh
 /** It depends on the processor. */
 const hasHugePages = await useHugePages({ tell: () => undefined })
 const hasFastSums = await useFastSums({ tell: () => undefined })
-const hasBatchReads = await useBatchReads({ tell: () => undefined })
 const skip = sandbox?.status === 0 ? skipWithout('cc') : 'bubblewrap cannot make a sandbox here'
 
 describe('the container image', { skip }, () => {
@@ -99,7 +97,6 @@ describe('the container image', { skip }, () => {
       'sendfile',
       ...(withoutRing ? [] : ['io_uring']),
       ...(hasHugePages ? ['huge pages'] : []),
-      ...(hasBatchReads ? ['verified reads'] : []),
       ...(hasFastSums ? ['checksums'] : []),
     ]
     assert.deepEqual(used.toSorted(), expected.toSorted(), output)

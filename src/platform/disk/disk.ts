@@ -4,9 +4,8 @@ import * as fs from 'node:fs'
 import { join, resolve as resolvePath } from 'node:path'
 import { systemCode } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
-import type { BatchesRead, Disk, DiskFile, DiskSpace, LentFile, OpenMode } from '../../io/disk.ts'
+import type { Disk, DiskFile, DiskSpace, LentFile, OpenMode } from '../../io/disk.ts'
 import { topicsFolder } from '../../log/paths.ts'
-import { BatchReader, readsBatches } from './batch-reads.ts'
 import { bulkBytesMin, takesBulk, wholeBlocks, writeBulk } from './bulk-writes.ts'
 import { readDirect } from './direct-reads.ts'
 import { isAligned, openDirect, writeDirect } from './direct-writes.ts'
@@ -150,7 +149,6 @@ class FileSystemFile implements DiskFile {
   #takesBulk: Promise<boolean> | null = null
   readonly #calls: () => FileCalls
   readonly #cold: DirectReadAhead
-  readonly #batches = new BatchReader()
   readonly #readers: RecentActivity
   readonly #waiters: RecentActivity
   readonly #lent: SendfileReservations | null
@@ -181,18 +179,6 @@ class FileSystemFile implements DiskFile {
       return count
     }
     return readAll(this.#calls(), fd, target, position, this.#waiters)
-  }
-
-  async readBatches(target: Buffer, position: number): Promise<BatchesRead> {
-    if (readsBatches(target)) {
-      this.#readers.note()
-      this.#takesBulk ??= takesBulk(this.#openDescriptor())
-      const mayBypass = await this.#takesBulk
-      const pieceBytes = this.#waiters.areAny ? readPieceBytes : target.length
-      const read = await this.#batches.read(this.#openDescriptor(), target, position, pieceBytes, mayBypass)
-      if (read.count === target.length) return read
-    }
-    return { count: await this.read(target, position), verifiedBytes: 0 }
   }
 
   async scan(target: Buffer, position: number): Promise<number> {

@@ -4,7 +4,6 @@
  *
  *   crc32c(bytes: Uint8Array, previous: number): number
  *   threeWay: the same, always with SSE4.2 alone
- *   routine: the C function of `crc32c`, for other add-ons
  *
  * A CRC is the remainder of a polynomial division. So 16 bytes can be folded forward: replaced by a value that leaves
  * the same remainder 128 bytes further on, and XORed into the bytes there. Eight such 16-byte lanes are folded in
@@ -125,7 +124,5 @@ NAPI_MODULE_INIT() {
   napi_set_named_property(env, exports, "crc32c", value);
   napi_create_function(env, "threeWay", NAPI_AUTO_LENGTH, crc32c, three_way, &value);
   napi_set_named_property(env, exports, "threeWay", value);
-  napi_create_external(env, best, NULL, NULL, &value);
-  napi_set_named_property(env, exports, "routine", value);
   return exports;
 }

@@ -33,12 +33,9 @@ export async function useFastSums(options: LoadOptions): Promise<boolean> {
   return true
 }
 
-/** Undefined unless the add-on is in use. */
-export const fastSumsPath = () => getEnvironmentData(pathKey) as string | undefined
-
 export function inheritFastSums(): void {
-  const path = fastSumsPath()
-  if (path === undefined) return
+  const path = getEnvironmentData(pathKey)
+  if (typeof path !== 'string') return
   try {
     setLongCrc32c(openAddOn<{ crc32c: Crc32c }>(path).crc32c)
   } catch {
