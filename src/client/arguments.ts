@@ -15,13 +15,18 @@ export function checkOptions(options: unknown, known: readonly string[], owner: 
 export function wholeNumber(name: string, value: number, min: number, max = Number.MAX_SAFE_INTEGER): number {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return value
   const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`
-  throw usageError(`${name} must be a whole number ${range}, not ${typeof value === 'number' ? value : typeof value}.`)
+  throw usageError(`${name} must be a whole number ${range}, not ${shown(value)}.`)
 }
 
 /** Programs compute times, with jitter or from a deadline. So a fraction is rounded up, and a time below zero is 0. */
 export function durationMs(name: string, value: number, min = 0): number {
   if (Number.isFinite(value)) return wholeNumber(name, Math.max(Math.ceil(value), 0), min)
-  throw usageError(`${name} must be a number of milliseconds, not ${typeof value === 'number' ? value : typeof value}.`)
+  throw usageError(`${name} must be a number of milliseconds, not ${shown(value)}.`)
+}
+
+function shown(value: unknown): string {
+  if (typeof value === 'number' || value === null) return String(value)
+  return typeof value === 'object' ? Object.prototype.toString.call(value).slice('[object '.length, -1) : typeof value
 }
 
 export function nameOf(what: string, name: unknown): string {
@@ -46,7 +51,7 @@ export const jobName = (name: unknown): string => shortText('name', name, nameBy
 
 function shortText(what: string, text: unknown, bytesMax: number): string {
   if (typeof text === 'string' && text !== '' && text.isWellFormed() && Buffer.byteLength(text) <= bytesMax) return text
-  throw usageError(`The ${what} of a job must be a string of 1 to ${bytesMax} bytes.`)
+  throw usageError(`The ${what} of a job must be a string of 1 to ${bytesMax} bytes of valid UTF-8.`)
 }
 
 export function flag(name: string, value: unknown = false): boolean {

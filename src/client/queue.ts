@@ -398,6 +398,7 @@ class OpenedQueue<T> implements Queue<T> {
 
   async jobs(options: JobsOptions): Promise<JobPage<T>> {
     checkOptions(options, ['state', 'max', 'after'], 'jobs()')
+    if (String(options.state) === 'completed') throw usageError('history() lists the completed jobs.')
     const state = oneOf('state', options.state, [...unfinishedStates, 'dead'] as const)
     const body = { topic: this.topic, state, ...pageIn(options) }
     await this.#earlier()
@@ -430,6 +431,8 @@ class OpenedQueue<T> implements Queue<T> {
       const olderThanMs = durationMs('olderThanMs', which.olderThanMs)
       return this.#earlier().then(() => discard({ olderThanMs }))
     }
+    if (given.length > 0 && typeof which !== 'string' && which?.offset === undefined)
+      throw usageError('discardDead() takes an id, a job with its partition and offset, { olderThanMs } or nothing.')
     return given.length === 0 ? this.#earlier().then(() => discard({})) : this.#change(which, job => discard({ job }))
   }
 
@@ -559,7 +562,7 @@ class OpenedQueue<T> implements Queue<T> {
     const { id = options.id, ifUnfinished = options.ifUnfinished } = job
     if (ifUnfinished !== undefined) {
       oneOf('ifUnfinished', ifUnfinished, ['skip', 'replace', 'supersede'])
-      if (id === undefined) throw usageError('A job with ifUnfinished needs an id.')
+      if (id === undefined) throw usageError('A job with ifUnfinished needs an id of your own.')
     }
     const { priority, attempts, backoffMs } = jobOptionsIn(job, options)
     const { key, value, headers } = this.#contentOf(job, withTraceHeaders(job.headers))

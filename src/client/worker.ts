@@ -345,7 +345,7 @@ export class RunningWorker<T> implements Worker {
     if (failure === null || !this.#backoff || job.hasOutcome) return undefined
     try {
       const waitMs = job.isLastAttempt ? undefined : this.#backoff.call(undefined, job, failure.error)
-      return waitMs === undefined ? undefined : durationMs('The result of backoff', waitMs)
+      return waitMs == null ? undefined : durationMs('The result of backoff', waitMs)
     } catch (fault) {
       return void this.#report(fault, job)
     }

@@ -512,10 +512,15 @@ export class SharePartitionQueue {
     const { state, unwritten } = this.#records
     const { assigned: finished } = state.retryChange(offsets)
     for (const { from, to } of finished) unwritten.note(from, to)
-    const count = Math.min(finished.length, state.totals.dead)
+    this.forgetDead(Math.min(finished.length, state.totals.dead))
+    return finished.map(({ from }) => from)
+  }
+
+  forgetDead(count: number): number {
     this.#records.count('dead', -count)
     this.#records.count('skipped', count)
-    return finished.map(({ from }) => from)
+    this.touch()
+    return count
   }
 
   /**

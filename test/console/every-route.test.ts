@@ -43,7 +43,7 @@ const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt =
   'PATCH /api/v1/topics/{name}/configs': { changes: [{ name: 'retention.ms', from: null, to: '86400000' }] },
   'POST /api/v1/groups/{name}/reset': { moves: [{ topic, topicId, partition: 0, from: 1, to: 2 }] },
   'POST /api/v1/topics/{name}/trim': { partitions: [{ partition: 0, before: 1 }] },
-  'POST /api/v1/groups/{name}/setup': { topic: queue, attempts: 7 },
+  'POST /api/v1/groups/{name}/setup': { topic: queue, attempts: 7, keepResultsMs: 60_000, keepHistory: true },
   'POST /api/v1/groups/{name}/info': { topic: queue },
   'POST /api/v1/groups/{name}/take': { topic: queue, waitMs: 10_000 },
   'POST /api/v1/groups/{name}/acknowledge': { topic: queue, acknowledgements: [{ receipt, type: 'accept' }] },
@@ -212,9 +212,7 @@ describe('every route', () => {
     const nearly = { topic: 'secre-topic', group: 'secre-group', queue: 'secre-queue' }
     const assertNothingShown = async (requests: readonly Request[]) => {
       for (const request of requests.filter(({ key }) => !/openapi|session/.test(key))) {
-        // A refused retry names the dead-letter topic of the user's own queue, for the ACL that is missing.
-        const hidden = request.key.endsWith('/retry') ? /secret/ : /secret|dlq\.jobs/
-        assert.doesNotMatch((await send(ada, request)).text, hidden, `${request.method} ${request.url}`)
+        assert.doesNotMatch((await send(ada, request)).text, /secret|dlq\.jobs/, `${request.method} ${request.url}`)
       }
     }
     await assertNothingShown([own, mixed, { ...own, group: 'joined' }, nearly].flatMap(requestsFor))

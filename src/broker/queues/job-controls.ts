@@ -14,6 +14,7 @@ import type { LoadedQueues } from './loaded-queues.ts'
 import {
   cancelApi,
   clearApi,
+  forgetDeadApi,
   itemsMax,
   jobControls,
   jobOptions,
@@ -64,6 +65,7 @@ export class JobControls {
       serve(promoteApi, request => this.#promote(request)),
       serve(clearApi, request => this.#clear(request)),
       serve(retryApi, request => this.#retry(request)),
+      serve(forgetDeadApi, request => this.#forgetDead(request)),
       internalHandler(
         listApi,
         request => listJobs(queues, request, clock),
@@ -95,6 +97,12 @@ export class JobControls {
 
   #clear(request: Request<typeof clearApi>) {
     return this.#change(request, [], queue => cancelWaiting(queue, request, this.#clock))
+  }
+
+  #forgetDead({ dead, ...id }: Request<typeof forgetDeadApi>) {
+    return this.#change(id, [], ({ core }) => ({
+      forgotten: core.summary(0).dead === dead ? core.forgetDead(dead) : 0,
+    }))
   }
 
   /** Reads up to the offsets, applies the change, and responds when that is durable. */

@@ -189,6 +189,14 @@ export const retryApi = nodeApi(
   { ...outcome, retried: int32 },
 )
 
+/** Counts all dead jobs as cancelled, if they are still so many. */
+export const forgetDeadApi = nodeApi(
+  20_149,
+  'ForgetDeadJobs',
+  { ...queues, partition: int32, dead: int64 },
+  { ...outcome, forgotten: int64 },
+)
+
 /** Reads a record for a queue that delivers a job from its dead letter. `batch` has that job alone, or is null if the letter is gone. */
 export const readLetterApi = nodeApi(
   20_089,

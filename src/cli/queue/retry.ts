@@ -77,5 +77,5 @@ export async function discardDead(
 const noDeadJob = (id: string, job: NamedJob) =>
   new CliError(
     exitCodes.notFound,
-    `queue ${id} has no dead job ${jobText(job)}; 'tidelog queue jobs --state dead' lists them`,
+    `queue ${id} has no dead job ${jobText(job)}; 'tidelog queue jobs ${id} ${job.topic} --state dead' lists them`,
   )

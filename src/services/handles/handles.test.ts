@@ -349,6 +349,20 @@ it('a postponed job keeps its time, its attempts and its key through a crash', a
   assert.partialDeepStrictEqual(await q.take({ waitMs: 5000 }), [{ offset: 0, deliveryCount: 1 }])
 })
 
+it('discarding all dead jobs also covers those whose letters are gone', async () => {
+  await using q = await open({ deadLetters: 'dlq.former' })
+  for (const id of ['a', 'b']) {
+    await q.put(job(id))
+    await q.run({ type: 'reject' })
+    await q.clock.run(100)
+    ok(await q.until(q.queues().setup(groupId, { topic, deadLetters: 'dlq.jobs' })))
+  }
+  const discard = async (which = {}) => ok(await q.until(q.queues().discard(groupId, which))).discarded
+  assert.deepEqual([await discard({ olderThanMs: hourMs }), await discard(), await discard()], [0, 2, 0])
+  await q.crash()
+  assert.partialDeepStrictEqual(await q.counts(), { dead: 0, completed: 0 })
+})
+
 it('generated ids take no room in the window, also when a new leader reads them', async () => {
   await using q = await open({}, { set: { 'tidelog.ids.max': '2' } })
   assert.deepEqual(await q.put(...numbered(5).map(id => job(id, id, { ifUnfinished: 'add' }))), Array(5).fill(true))

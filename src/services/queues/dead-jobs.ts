@@ -5,16 +5,16 @@
 
 import type { Offset } from '../../base/ids.ts'
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
-import { type JobAddress, type JobPlace, placeIn, type Retried } from '../../broker/queues/api.ts'
+import { type DescribedQueue, type JobAddress, type JobPlace, placeIn, type Retried } from '../../broker/queues/api.ts'
 import { addressOf, causeOf, type LetterAddress, outdatedAmong } from '../../broker/queues/dead-letters.ts'
 import { excerptOf } from '../../broker/queues/excerpts.ts'
 import { isUnfinished, type JobHandle } from '../../broker/queues/found-job.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
-import { jobControls, jobHistory } from '../../broker/queues/messages.ts'
+import { forgetDeadApi, jobControls, jobHistory } from '../../broker/queues/messages.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import { groupConfigOf } from '../../engine/api/group-configs.ts'
-import { type Done, failure } from '../../engine/api/refusals.ts'
+import { type Done, failureIn, type Refused } from '../../engine/api/refusals.ts'
 import type { BodyOf } from '../../wire/queue-operations.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { idIn } from '../dedup/marks.ts'
@@ -29,6 +29,7 @@ import { isLetterOf, type OneLetter, retryDeadLetters } from './retry.ts'
 interface Caller {
   readonly gateway: Gateway
   readonly queues: {
+    describe(groupId: string): Promise<Done<DescribedQueue>>
     retriedAmong(
       groupId: string,
       letterTopic: string,
@@ -104,15 +105,7 @@ export async function deadJobs(
 async function unretriedRanges(context: RequestContext, groupId: string) {
   const refusal = refusalOf(context, accessRules.describeGroups, groupId)
   if (refusal !== null) return refusal
-  const name = groupConfigOf(context.deps, groupId).share.deadLetters?.topic
-  if (name === undefined) {
-    const message = `The group ${groupId} has no errors.deadletterqueue.topic.name, so its dead jobs are only counted.`
-    return { error: 'INVALID_CONFIG', message } as const
-  }
-  const hidden = refusalOf(context, topicRules.describe, name)
-  if (hidden !== null)
-    return { ...hidden, message: "Not authorised for the queue's dead-letter topic; that needs READ on it." }
-  const found = topicFor(context, topicRules.read, { name })
+  const found = letterTopicOf(context, groupId)
   if (found.error !== 'NONE') return found
   const { topic } = found
   const { queueStore, storage } = context.deps
@@ -141,7 +134,19 @@ async function unretriedRanges(context: RequestContext, groupId: string) {
     mayBeRetriedTo: retried.get(partition)?.frontier ?? 0,
     end,
   }))
-  return { ...done, deadLetterTopic: name, topicId: topic.id, ranges, isDead }
+  return { ...done, deadLetterTopic: topic.name, topicId: topic.id, ranges, isDead }
+}
+
+function letterTopicOf(context: RequestContext, groupId: string) {
+  const name = groupConfigOf(context.deps, groupId).share.deadLetters?.topic
+  if (name === undefined) {
+    const message = `The group ${groupId} has no errors.deadletterqueue.topic.name (the option deadLetters), so its dead jobs are only counted.`
+    return { error: 'INVALID_CONFIG', message } as const
+  }
+  const hidden = refusalOf(context, topicRules.describe, name)
+  if (hidden !== null)
+    return { ...hidden, message: "Not authorised for the queue's dead-letter topic; that needs READ on it." }
+  return topicFor(context, topicRules.read, { name })
 }
 
 function jobOf(letter: KafkaRecord, letterPartition: number, { topic, partition, offset }: LetterAddress): DeadJob {
@@ -170,7 +175,7 @@ export async function handleDeadJobs(
   { discards = false, olderThanMs = 0, ...asked }: BodyOf<'retry'> & { discards?: boolean; olderThanMs?: number },
 ): Promise<Done<Retried>> {
   const { gateway } = caller
-  const { storage, clock, configOf } = gateway.queueDeps
+  const { storage, clock } = gateway.queueDeps
   const refuseSource = (source: string) => gateway.refusal(topicRules.read, source)
   const job = asked.job === undefined && !('letter' in asked) ? null : namedJob(asked.job)
   if (job !== null && 'error' in job) return job
@@ -188,13 +193,37 @@ export async function handleDeadJobs(
   await storage.catchUp()
   const one = job && (await findLetter(context, caller, groupId, job, asked.letter))
   if (one !== null && 'error' in one) return one
-  const name = configOf(groupId).deadLetters?.topic
-  if (name === undefined)
-    return failure('INVALID_CONFIG', `The group ${groupId} has no errors.deadletterqueue.topic.name.`)
-  const found = await gateway.authorized(topicRules.read, name)
+  const found = letterTopicOf(context, groupId)
   if (found.error !== 'NONE') return found
   const diedUntilMs = olderThanMs > 0 ? clock.nowMs() - olderThanMs : Number.POSITIVE_INFINITY
-  return retryDeadLetters({ ...gateway.queueDeps, refuseSource, discards, diedUntilMs }, groupId, found.topic, one)
+  const deps = { ...gateway.queueDeps, refuseSource, discards, diedUntilMs }
+  const handled = await retryDeadLetters(deps, groupId, found.topic, one)
+  const discardsAll = discards && one === null && olderThanMs === 0
+  return discardsAll && handled.error === 'NONE' ? forgetLetterless(context, caller, groupId, handled) : handled
+}
+
+/** The jobs that count as dead while no letter is left have lost theirs, as to retention. They would count for ever. */
+async function forgetLetterless(
+  context: RequestContext,
+  caller: Caller,
+  groupId: string,
+  { retried, skipped }: Retried,
+): Promise<Done<Retried>> {
+  const { gateway, queues } = caller
+  const described = await queues.describe(groupId)
+  if (described.error !== 'NONE')
+    return described.error === 'GROUP_ID_NOT_FOUND' ? { ...done, retried, skipped } : described
+  const left = await deadJobs(context, caller, groupId, { limit: 1, resumeAt: null })
+  if (left.error !== 'NONE') return left
+  for (const { topic, partition, counts } of left.jobs.length === 0 && left.next === null ? described.partitions : []) {
+    const found = gateway.readable(topic)
+    if (found.error !== 'NONE' || !counts?.dead) continue
+    const request = { groupId, topicId: found.topic.id, partition, dead: counts.dead }
+    const response = await gateway.queueDeps.leaders.change(forgetDeadApi, request)
+    if (response?.errorCode !== 0) return failureIn(response) as Refused
+    retried += response.forgotten
+  }
+  return { ...done, retried, skipped }
 }
 
 /** Finds the letter of a job, or of the last with an id to die, in the index of the group that retries letters. */

@@ -653,7 +653,7 @@ function resultOf(error: KafkaErrorName, lockMs: number, notStored: string | nul
   if (error === 'POLICY_VIOLATION')
     return failure(
       error,
-      `Retention would delete the job before the delay ends. The job is still locked. ${delayAdvice}`,
+      `Retention would delete the job before the delay ends. The job is still locked, unless its handler has ended. ${delayAdvice}`,
     )
   if (error === 'NOT_LEADER_OR_FOLLOWER') return failure(error, 'The partition has no leader at the moment; try again.')
   return failure(error, 'The acknowledgement was not stored in time; it may still be.')
