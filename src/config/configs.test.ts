@@ -79,6 +79,7 @@ test("a topic without overrides has Kafka's defaults", () => {
     localRetentionBytes: -2,
     idWindowMs: 3_600_000,
     keepResultsMs: 0,
+    keepsHistory: false,
     acceptsResults: false,
     keptFor: [],
     allowsDelays: false,

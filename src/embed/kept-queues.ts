@@ -1,6 +1,6 @@
 /**
- * Lets open queues outlive a reset, in this process and over HTTP. A queue is set up again as
- * it was opened: at once if a worker is waiting, and otherwise at its next call, so that unused queues leave no trace.
+ * Lets open queues outlive a reset, in this process and over HTTP. A queue is set up again as it was opened: at once if
+ * a worker is waiting, and otherwise at its next call, so that unused queues leave no trace.
  */
 import type { Storage } from '../engine/api/storage.ts'
 import { sleep } from '../io/clock.ts'
