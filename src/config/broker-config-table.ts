@@ -354,6 +354,13 @@ const otherConfigs = [
     doc: "How long at most a starting node leaves its partitions to others, and is not ready, while DNS does not give one of the node's own addresses for its advertised host. That host must be a full name.",
   },
   {
+    name: 'tidelog.stop.wait.ms',
+    type: 'int',
+    default: '0',
+    min: 0,
+    doc: 'How long a node serves on after a stop signal while another node is down or catching up, unless all are stopping. Allow a minute more before a kill. Shards do not wait.',
+  },
+  {
     name: 'tidelog.cluster.write.once',
     type: 'boolean',
     default: 'true',

@@ -63,6 +63,7 @@ export interface BrokerSettings {
   readonly leadersGoBack: boolean
   readonly absenceMs: number
   readonly dnsWaitMs: number
+  readonly stopWaitMs: number
   readonly clusterTimeoutMs: { readonly min: number; readonly max: number }
   readonly compaction: CompactionSettings
   readonly scrub: ScrubSettings
@@ -400,6 +401,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
         idleMs: number('log.cleaner.backoff.ms'),
         mapBytesMax: number('log.cleaner.dedupe.buffer.size'),
       },
+      stopWaitMs: number('tidelog.stop.wait.ms'),
       absenceMs: number('tidelog.cluster.absence.ms'),
       clusterTimeoutMs: { min: number('tidelog.cluster.timeout.ms'), max: number('tidelog.cluster.timeout.max.ms') },
       dnsWaitMs: number('tidelog.dns.wait.ms'),

@@ -61,8 +61,8 @@ export class ClusterFormation {
   }
 
   /**
-   * Records that a member of an existing cluster has connected to this node, addressed this node by its id and proved
-   * the cluster secret.
+   * Records that a member of an existing cluster has proved the cluster secret, and has either addressed this node by its
+   * id or responded at `--peer-service`.
    */
   called(from: NodeId, clusterId: TopicId): void {
     this.#calls.set(clusterId, from)
@@ -75,9 +75,9 @@ export class ClusterFormation {
 
   /**
    * Decides whether to found a cluster, join one or wait. Called when each query of the round has been answered or has
-   * failed.
+   * failed. `doubt` says why a cluster may exist beyond the members.
    */
-  outcome(): FormationOutcome {
+  outcome(doubt: string | null = null): FormationOutcome {
     const found = this.#clusters()
     const [first, second] = found
     if (first !== undefined && second !== undefined) {
@@ -95,6 +95,7 @@ export class ClusterFormation {
         return wait(`${lists}: give all nodes the same --peers`)
       }
     }
+    if (doubt !== null) return wait(doubt)
     const founder = this.#members[0] as NodeId
     return founder === this.#nodeId ? { do: 'found' } : wait(`node ${founder} is about to form the cluster`)
   }

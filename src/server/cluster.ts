@@ -30,6 +30,7 @@ import { admitJoiners, askForCluster, askToJoin } from './peers/joining.ts'
 import { StatelessPeerDiscovery } from './peers/neighbors.ts'
 import { type PeerDeps, PeerNetwork } from './peers/network.ts'
 import { secretOf } from './peers/secret.ts'
+import { surveyService } from './peers/service-survey.ts'
 import type { PeerIdentity } from './peers/types.ts'
 import { foundersOf, ownAddress } from './settings/cluster-settings.ts'
 
@@ -231,8 +232,10 @@ const listenMs = { local: 1_500, remote: 5_000 }
 async function firstIdentity(peers: PeerNetwork, options: ClusterOptions): Promise<NodeIdentity | null> {
   const { settings, disk, clock, random, log, onWait, signal } = options
   const isLocal = settings.nodes.every(({ address }) => isLoopback(address.host))
+  const { service } = settings
   const found = await findCluster(peers, {
     clock,
+    survey: service && (() => surveyService(peers, service)),
     listenMs: settings.isOneMachine === true ? 0 : isLocal ? listenMs.local : listenMs.remote,
     signal,
     onWait(until) {

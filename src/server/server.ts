@@ -8,6 +8,7 @@ import { TidelogError } from '../base/errors.ts'
 import { ResourceStack } from '../base/resource-stack.ts'
 import { troubleNotes } from '../broker/queues/trouble.ts'
 import type { Engine } from '../engine/engine.ts'
+import { waitToStop } from '../engine/health/stop-wait.ts'
 import type { Disk } from '../io/disk.ts'
 import { nodeClock, whileAlive } from '../platform/clock.ts'
 import { addressText, isLoopback } from '../platform/sockets/address.ts'
@@ -208,6 +209,11 @@ export class Server implements AsyncDisposable {
     const { listeners, compute } = this.#deps
     this.#closing ??= Promise.all([listeners.abandon(), compute.close()]).then(() => {})
     return this.#closing
+  }
+
+  /** Serves on while another node is away, for at most `waitMs`. */
+  waitToStop(waitMs: number, log: Logger): Promise<void> {
+    return waitToStop(this.engine, nodeClock, waitMs, message => log.warn({ component: 'cluster' }, message))
   }
 
   /** Shuts down gracefully. Requests in flight get at most ten seconds, and then everything is synced. */

@@ -93,6 +93,9 @@ export async function start(
         keepCompiled()
         await Promise.race([stopped, discarded.promise])
         if (!over.signal.aborted) {
+          // The parent of a shard would kill it meanwhile.
+          const waitMs = shard === null ? settings.broker.settings.stopWaitMs : 0
+          await Promise.race([server.waitToStop(waitMs, log), discarded.promise])
           log.info({ component: 'server', signal: await stopped }, 'stopping: finishing in-flight requests')
           await server.close()
           log.info({ component: 'server' }, 'stopped')

@@ -73,6 +73,7 @@ export interface ClusterNote {
     | 'NODE_SLOW'
     | 'NODE_NOT_LEADING'
     | 'DRAINING'
+    | 'NODE_STOPPING'
     | 'ONE_REPLICA'
     | 'MIN_INSYNC_ONE'
     | 'QUORUM_IN_ONE_RACK'

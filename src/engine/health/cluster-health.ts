@@ -215,6 +215,14 @@ export class ClusterHealth implements Health {
     return { corruption: this.#corruptionWith(replicas), nodeProblems, nodeNotes }
   }
 
+  /** The other nodes that have been told to stop. */
+  async stoppingNodes(): Promise<NodeId[]> {
+    const [node, ask] = [this.#deps.node(), this.#deps.others()?.ask]
+    const responses = ask && (await askNodeHealth(node, ask))
+    const waits = (nodeId: NodeId) => responses?.get(nodeId)?.notes.some(({ code }) => code === 'NODE_STOPPING')
+    return node.others.filter(nodeId => node.isLeaving(nodeId) || waits(nodeId))
+  }
+
   #corruptionWith(ofOthers: ReplicasByNode): CorruptionReport {
     const node = this.#deps.node()
     const own = this.#deps.storage.integrity.corruptReplicas()

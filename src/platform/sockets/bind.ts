@@ -40,6 +40,8 @@ export async function bind<S extends Server>(options: BindOptions<S>): Promise<S
   const { host, port } = options
   for (let attempt = 1; ; attempt++) {
     try {
+      // `::` stands for all addresses of both families, also where the kernel has only IPv4.
+      if (host === '::') return [(await listenIfPresent(options)) ?? (await listen({ ...options, host: '0.0.0.0' }))]
       return host.toLowerCase() === 'localhost' ? await bindLoopback(options) : [await listen(options)]
     } catch (error) {
       if (port !== 0 || !isAddressInUse(error) || attempt === portAttemptsMax) throw error

@@ -8,6 +8,7 @@ import { type Clock, sleep } from '../../io/clock.ts'
 import { ClusterFormation, type FormationOutcome } from '../../node/formation.ts'
 import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import type { PeerNetwork } from './network.ts'
+import type { ServiceSurvey } from './service-survey.ts'
 
 /**
  * The pause between two rounds of polling the other nodes. After a slow round, the pause is as long as that round took,
@@ -28,6 +29,8 @@ export interface FoundingOptions {
    * connect first.
    */
   readonly listenMs?: number
+  /** Asks the nodes that `--peers` may not name. All must be empty before this node creates a cluster. */
+  readonly survey?: (() => Promise<ServiceSurvey>) | undefined
   /** Called whenever the reason for waiting changes, with a description for the operator. */
   readonly onWait: (until: string) => void
   readonly signal?: AbortSignal
@@ -43,7 +46,7 @@ export interface FoundingOptions {
  */
 export async function findCluster(
   peers: PeerNetwork,
-  { clock, listenMs = 0, onWait, signal }: FoundingOptions,
+  { clock, listenMs = 0, survey, onWait, signal }: FoundingOptions,
 ): Promise<{ readonly do: 'found' } | { readonly do: 'join'; readonly clusterId: TopicId } | null> {
   const { nodeId, members } = peers.facts
   const formation = new ClusterFormation(nodeId, members)
@@ -66,9 +69,15 @@ export async function findCluster(
       else if (answer !== null) formation.heard(address.nodeId, answer)
     })
     await Promise.race([Promise.all(round), peers.whenRefused, stopped])
+    const mayFound = survey !== undefined && formation.outcome().do === 'found'
+    const { nodes = [], doubt = null } = (mayFound && (await Promise.race([survey(), stopped]))) || {}
     if (isStopped()) break
+    for (const node of nodes) {
+      if (node.stateless != null) stateless.push(node)
+      else if (node.clusterId !== null) formation.called(node.nodeId, node.clusterId)
+    }
     const tookMs = clock.monotonicMs() - beganMs
-    const outcome = besideStateless(formation.outcome(), stateless)
+    const outcome = besideStateless(formation.outcome(doubt), stateless)
     const isUnconfirmed: boolean = outcome.do === 'found' && tookMs > momentMsMax && !wereAllEmpty
     wereAllEmpty = outcome.do === 'found'
     if (isUnconfirmed) continue
@@ -83,7 +92,8 @@ export async function findCluster(
     }
     if (outcome.until !== said) onWait(outcome.until)
     said = outcome.until
-    await sleep(clock, Math.min(Math.max(tookMs, restMsMin), restMsMax))
+    const restMs = doubt === null ? Math.min(Math.max(tookMs, restMsMin), restMsMax) : restMsMax
+    if (!isStopped()) await sleep(clock, restMs)
   }
   return null
 }

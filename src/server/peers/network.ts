@@ -49,7 +49,13 @@ import { PeerRoutes } from './routes.ts'
 import { PeerSession, sessionChannels } from './session.ts'
 import { defaultTiming, type PeerSettings, type PeerTiming } from './settings.ts'
 import type { PeerStream } from './stream.ts'
-import { type PeerTransport, plainTransport, type ReadBufferSource, tlsHandshakeByte } from './transport.ts'
+import {
+  type DialledAddress,
+  type PeerTransport,
+  plainTransport,
+  type ReadBufferSource,
+  tlsHandshakeByte,
+} from './transport.ts'
 import type { Joiner, PeerCallHandler, PeerIdentity, PeerListener, PeerStatus } from './types.ts'
 
 export type { PeerAddress }
@@ -248,7 +254,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
    * Runs one handshake with the node at an address. If it succeeds, the caller must close the stream. Never rejects.
    */
   greetAt(
-    address: Address,
+    address: DialledAddress,
     channel: PeerChannel,
     wanted = anyNode,
     timeoutMs = this.#timing.greetingMsMax,

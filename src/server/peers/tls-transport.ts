@@ -14,7 +14,13 @@ import type { RateLimitedLog } from '../logging/log.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
 import { handshakeMsMax, TlsHandshaker } from '../tls/handshake.ts'
 import { peersFirst } from '../tls/peer-priority.ts'
-import { type PeerTransport, plainTransport, type ReadBufferSource, tlsHandshakeByte } from './transport.ts'
+import {
+  type DialledAddress,
+  type PeerTransport,
+  plainTransport,
+  type ReadBufferSource,
+  tlsHandshakeByte,
+} from './transport.ts'
 
 /** The limit on connections in their TLS handshake. At the limit, the oldest is closed. */
 const greetingMax = 64
@@ -44,7 +50,7 @@ export class TlsTransport implements PeerTransport {
     this.#handshaker = new TlsHandshaker(options.credentials, options.log, 'required', 'peers')
   }
 
-  connect(address: Address, room: ReadBufferSource): Socket {
+  connect(address: DialledAddress, room: ReadBufferSource): Socket {
     const { takesBoth, credentials } = this.#options
     const where = addressText(address)
     const isSecure = !takesBoth || this.#secure.has(where)
@@ -125,9 +131,11 @@ export class TlsTransport implements PeerTransport {
     this.#options.log.warn('no node', { client }, 'rejected a connection: its certificate names no host of --peers')
   }
 
-  #connectInside({ host, port }: Address, { options }: TlsCredentials): Socket {
+  #connectInside({ host, port, isOfAnyNode }: DialledAddress, { options }: TlsCredentials): Socket {
     const { connect } = process.getBuiltinModule('node:tls')
-    return connect({ ...options, host, port }).setNoDelay(true)
+    // The CA must still have signed the certificate, and the secret then proves that the other side is a node.
+    const anyName = isOfAnyNode === true && this.#options.hasSecret && { checkServerIdentity: () => undefined }
+    return connect({ ...options, ...anyName, host, port }).setNoDelay(true)
   }
 }
 

@@ -9,8 +9,13 @@ import { connectWithSharedReads, withSharedReads } from '../../platform/sockets/
 /** Called before each read. Returns the buffer to read into, or null if any buffer will do. */
 export type ReadBufferSource = () => Buffer | null
 
+export interface DialledAddress extends Address {
+  /** The host is an IP address of an unknown node, which its certificate need not name. */
+  readonly isOfAnyNode?: boolean
+}
+
 export interface PeerTransport {
-  connect(address: Address, room: ReadBufferSource): Socket
+  connect(address: DialledAddress, room: ReadBufferSource): Socket
   /**
    * Checks an accepted, paused connection. Calls `go` if it may proceed, and closes it otherwise. If omitted, every
    * connection proceeds at once.

@@ -28,6 +28,8 @@ export interface ClusterSettings {
   readonly nodes: readonly PeerNode[]
   /** The addresses of `--join`. If they are set, this node never creates a new cluster. */
   readonly join?: readonly Address[]
+  /** A name that resolves to all nodes, with their inter-node port. */
+  readonly service?: Address
   /** Where this node listens for the others. */
   readonly listen: Address
   /** The secret shared by all nodes. If null, any process that reaches the peer port is accepted. */

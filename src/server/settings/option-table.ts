@@ -32,7 +32,7 @@ export const optionTable = [
     name: 'host',
     value: 'HOST',
     default: 'localhost',
-    help: 'the address to listen on; localhost is both 127.0.0.1 and ::1',
+    help: 'the address to listen on; localhost is both 127.0.0.1 and ::1, and :: is every IPv4 and IPv6 address',
   },
   {
     name: 'advertise',
@@ -136,6 +136,12 @@ export const optionTable = [
     value: 'HOST:PORT',
     default: null,
     help: "the address at which other nodes reach this one (default: its address in --peers; else --peer-host, the host of --advertise, --host or the machine's name, with --peer-port)",
+  },
+  {
+    name: 'peer-service',
+    value: 'HOST:PORT',
+    default: null,
+    help: 'a DNS name that resolves to all nodes, with their inter-node port; this node founds a cluster only when all of them respond and are empty',
   },
   {
     name: 'cluster-secret-file',

@@ -192,6 +192,7 @@ function interpret(
   const cluster = readCluster({ peers: find('peers'), join: find('join') }, given, findings)
   const oldSecret = read('old-cluster-secret-file', path => parseSecret(path, readFile))
   if (oldSecret && !find('cluster-secret-file')) errors.push('--old-cluster-secret-file needs --cluster-secret-file.')
+  const service = read('peer-service', parsePeerAdvertised)
   const shards = read('shards', parseShards)
   if (cluster !== null && cluster.join === undefined && (shards ?? 1) > 1)
     errors.push(`--shards are all nodes of their cluster, and ${otherNodesBy(find)}; leave out one of them.`)
@@ -203,10 +204,10 @@ function interpret(
     dataDir: read('data-dir', parsePath),
     ...(find('journal-dir') && { journalDir: read('journal-dir', parsePath) }),
     nodeId: nodeId === undefined ? null : { nodeId, isRequired: cluster !== null || !find('node-id')?.isKafkas },
-    cluster,
     ...(given.secret && { secretFile: find('cluster-secret-file')?.text }),
     ...(oldSecret && { oldSecret }),
     ...(find('machine') && { machine: read('machine', parseMachine) }),
+    cluster: cluster && service ? { ...cluster, service } : cluster,
     shards,
     host,
     advertise: kafka.advertise,

@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict'
+import { afterEach, beforeEach, describe, it } from 'node:test'
+import { nodeClock } from '../../platform/clock.ts'
+import { findCluster } from './founding.ts'
+import { type ResolveService, surveyService } from './service-survey.ts'
+import { clusterId, TestCluster } from './testing/peers.ts'
+
+describe('an empty node that is alone in --peers', { timeout: 60_000 }, () => {
+  const own = { host: 'own', isOwn: true }
+  const both = async () => [own, { host: '127.0.0.1', isOwn: false }]
+  let founders: TestCluster
+  let later: TestCluster
+  beforeEach(async () => {
+    founders = await TestCluster.of(1)
+    later = await TestCluster.of(2)
+  })
+  afterEach(() => Promise.all([founders.close(), later.close()]))
+
+  /** Its decision, or else what it waits for. */
+  async function outcomeWith(resolve: ResolveService) {
+    const { peers } = await founders.listen(1)
+    const service = { host: 'nodes', port: later.peersOf(1)[0]?.port ?? 0 }
+    const waiting = new AbortController()
+    const outcome = await findCluster(peers, {
+      clock: nodeClock,
+      survey: () => surveyService(peers, service, resolve),
+      onWait: until => waiting.abort(until),
+      signal: waiting.signal,
+    })
+    return outcome ?? waiting.signal.reason
+  }
+
+  it('joins the cluster of a node behind --peer-service', async () => {
+    await later.start(2)
+    assert.deepEqual(await outcomeWith(both), { do: 'join', clusterId })
+  })
+
+  it('founds a cluster if there is no other node', async () => {
+    assert.deepEqual(await outcomeWith(async () => [own]), { do: 'found' })
+  })
+
+  it('founds a cluster if the others are empty', async () => {
+    await later.listen(2)
+    assert.deepEqual(await outcomeWith(both), { do: 'found' })
+  })
+
+  it('waits for a silent node', async () => {
+    assert.match(await outcomeWith(both), /^127\.0\.0\.1:\d+ \(--peer-service\) must respond/)
+  })
+
+  it('waits for a node with another secret', async () => {
+    await later.start(2, { secret: 'another secret, of enough bytes' })
+    assert.match(await outcomeWith(both), /secret/)
+  })
+
+  it('waits while DNS fails', async () => {
+    assert.match(await outcomeWith(() => Promise.reject(new Error('ENOTFOUND'))), /must resolve to this node too/)
+  })
+
+  it('waits while the answer of DNS is older than the node', async () => {
+    await later.listen(2)
+    assert.match(await outcomeWith(async () => (await both()).slice(1)), /must resolve to this node too/)
+  })
+})
