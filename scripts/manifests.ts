@@ -5,6 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { parse } from 'yaml'
 
 const deploy = join(import.meta.dirname, '../deploy')
 export const chart = join(deploy, 'helm/tidelog')
@@ -30,4 +31,14 @@ export function manifests(): Map<string, string> {
   )
 }
 
-if (import.meta.main) for (const [path, text] of manifests()) writeFileSync(path, text)
+/** A chart can read only its own files, so it has copies of these. */
+function chartCopies(): Map<string, string> {
+  return new Map(
+    Object.entries({ alerts: 'prometheus/alerts.yaml', dashboard: 'grafana/tidelog.json' }).map(([name, source]) => [
+      join(chart, `files/${name}.json`),
+      `${JSON.stringify(parse(readFileSync(join(deploy, source), 'utf8')))}\n`,
+    ]),
+  )
+}
+
+if (import.meta.main) for (const [path, text] of [...chartCopies(), ...manifests()]) writeFileSync(path, text)

@@ -101,7 +101,7 @@ describe('files for running a broker', () => {
           advertise?.port,
         ]),
         [
-          ['SASL_SSL', '0.0.0.0', 9092, 'tidelog-1.tidelog-nodes.orders.svc.cluster.local', 9092],
+          ['SASL_SSL', '::', 9092, 'tidelog-1.tidelog-nodes.orders.svc.cluster.local', 9092],
           ['SASL_SSL', 'localhost', 9094, 'localhost', 9094],
         ],
       )
@@ -134,8 +134,10 @@ describe('files for running a broker', () => {
     const selector = { matchLabels: { app: 'tidelog' } }
     const fixed = { serviceName: 'tidelog-nodes', podManagementPolicy: 'Parallel', selector }
     const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '100Gi' } } }
+    // Kubernetes has filled these in for earlier releases.
+    const defaults = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', spec: { ...claim, volumeMode: 'Filesystem' } }
     const ofFile = {
-      'tidelog.yaml': { ...fixed, volumeClaimTemplates: [{ metadata: { name: 'data' }, spec: claim }] },
+      'tidelog.yaml': { ...fixed, volumeClaimTemplates: [{ metadata: { name: 'data' }, ...defaults }] },
       'stateless.yaml': fixed,
     }
     for (const [file, expected] of Object.entries(ofFile)) {

@@ -65,8 +65,8 @@ spec:
       labels:
         app: tidelog
     spec:
-      # On SIGTERM the node hands its partitions to the others, so it needs no preStop hook.
-      terminationGracePeriodSeconds: 60
+      # On SIGTERM the node waits while another is away (TIDELOG_STOP_WAIT_MS), and then has a minute to hand its partitions over.
+      terminationGracePeriodSeconds: 360
       # The variables for a service named tidelog would look like settings (TIDELOG_PORT).
       enableServiceLinks: false
       securityContext:
@@ -79,11 +79,12 @@ spec:
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: { app: "tidelog" }
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app: tidelog
+              topologyKey: kubernetes.io/hostname
+            weight: 100
       containers:
         - name: tidelog
           image: "tidelog"
@@ -91,13 +92,13 @@ spec:
             # The pod's number.
             - name: TIDELOG_NODE_ID
               valueFrom:
-                fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" }
+                fieldRef: { apiVersion: v1, fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" }
             - name: POD_NAME
               valueFrom:
-                fieldRef: { fieldPath: metadata.name }
+                fieldRef: { apiVersion: v1, fieldPath: metadata.name }
             - name: POD_NAMESPACE
               valueFrom:
-                fieldRef: { fieldPath: metadata.namespace }
+                fieldRef: { apiVersion: v1, fieldPath: metadata.namespace }
             # If your cluster has another domain, change it here and in the certificate.
             - name: SERVICE_DOMAIN
               value: $(POD_NAMESPACE).svc.cluster.local
@@ -128,6 +129,23 @@ spec:
               value: tidelog,tidelog.$(POD_NAMESPACE),tidelog.$(POD_NAMESPACE).svc,tidelog.$(SERVICE_DOMAIN)
             - name: TIDELOG_METRICS_PORT
               value: "9404"
+            - name: TIDELOG_MACHINE
+              valueFrom:
+                fieldRef: { apiVersion: v1, fieldPath: spec.nodeName }
+            - name: TIDELOG_STOP_WAIT_MS
+              value: "300000"
+            - name: TIDELOG_BROKERS
+              value: "$(POD_NAME).tidelog-nodes.$(SERVICE_DOMAIN):9092"
+            - name: TIDELOG_CLIENT_TLS_CA
+              value: "$(TIDELOG_TLS_CA)"
+            - name: TIDELOG_CLIENT_USER_FILE
+              value: "$(TIDELOG_FIRST_USER_FILE)"
+            - name: TIDELOG_DNS_WAIT_MS
+              value: "60000"
+            - name: TIDELOG_HOST
+              value: "::"
+            - name: TIDELOG_PEER_SERVICE
+              value: "tidelog-nodes.$(SERVICE_DOMAIN):9093"
           ports:
             - { name: kafka, containerPort: 9092 }
             - { name: peers, containerPort: 9093 }
@@ -152,6 +170,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           # Cache sizes follow the memory limit.
           resources:
             limits:
@@ -171,10 +190,13 @@ spec:
         - name: secrets
           secret: { secretName: "tidelog" }
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
+        volumeMode: Filesystem
         resources:
           requests: { storage: 100Gi }
 ---
@@ -192,9 +214,9 @@ spec:
         - podSelector:
             matchLabels: { app: "tidelog" }
     - ports:
-        - { port: 9092 }
-        - { port: 8080 }
-        - { port: 9404 }
+        - { port: 9092, protocol: TCP }
+        - { port: 8080, protocol: TCP }
+        - { port: 9404, protocol: TCP }
 ---
 # With one node away at a time, a record with three replicas still has two.
 apiVersion: policy/v1

@@ -1,4 +1,4 @@
-/** The Helm chart: what it renders and refuses, and its pods as processes in a private network, installed as docs/kubernetes.md says. */
+/** The Helm chart: what it renders and refuses, and its pods as processes in a private network, beside cert-manager, a load balancer and Prometheus. */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -102,6 +102,41 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
     assert.deepEqual([await fixedIds('openShift=auto'), await fixedIds('openShift=false', ...detected)], [5, 5])
   })
 
+  it('generates no Secret without a cluster, and renders the same each time', async () => {
+    const [first, second] = [
+      await render(...set('replicas=3'), '--no-hooks=false'),
+      await render(...set('replicas=3'), '--no-hooks=false'),
+    ]
+    assert.equal(first.objectOf('Secret'), undefined)
+    assert.equal(first.text, second.text)
+  })
+
+  it('adds its own term to the affinity, and leaves out a variable that the values set', async () => {
+    const required = 'requiredDuringSchedulingIgnoredDuringExecution'
+    const values = `affinity.podAntiAffinity.${required}[0].topologyKey=rack,env[0].name=TIDELOG_HOST,env[0].value=0.0.0.0`
+    const { text, objectOf } = await render(...set(`onePodPerMachine=true,${values}`))
+    assert.deepEqual(objectOf('StatefulSet').spec.template.spec.affinity.podAntiAffinity[required], [
+      { topologyKey: 'rack' },
+      { topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels: { app: 'tidelog' } } },
+    ])
+    assert.equal(text.match(/TIDELOG_HOST/g)?.length, 1)
+  })
+
+  it('has the alert rules and the dashboard of deploy/, and an Ingress whose host the nodes accept', async () => {
+    const { text, objectOf } = await render(
+      ...set('alerts.enabled=true,dashboard.enabled=true,ingress.host=console.example'),
+    )
+    const source = (path: string) => parse(readFileSync(join(root, 'deploy', path), 'utf8'))
+    assert.deepEqual(objectOf('PrometheusRule').spec, source('prometheus/alerts.yaml'), 'run scripts/manifests.ts')
+    assert.deepEqual(
+      JSON.parse(objectOf('ConfigMap').data['tidelog.json']),
+      source('grafana/tidelog.json'),
+      'run scripts/manifests.ts',
+    )
+    assert.deepEqual(objectOf('Ingress').spec.tls, [{ hosts: ['console.example'] }])
+    assert.match(text, /TIDELOG_HTTP_NAMES\n.*,console.example$/m)
+  })
+
   it('restarts no pod when a cluster is upgraded to more pods', async () => {
     const [three, five] = [await render(...set(everything)), await render(...set(`${everything},replicas=5`))]
     assert.equal(five.text.replace('replicas: 5', 'replicas: 3'), three.text)
@@ -154,12 +189,9 @@ describe('pods of the Helm chart', { skip: withoutPrivateNetworks() || skipWitho
   after(() => built[Symbol.asyncDispose]())
 
   async function install(network: Network, values: string, zones: readonly string[] = []) {
-    const { namespace, secrets } = await createSecrets(network, typedUnder('Install the chart', 'kubectl'))
-    const [helm, install, release, path = '', ...options] =
-      typedUnder('Install the chart', 'helm')[0]?.command.split(/[\s\\]+/) ?? []
-    assert.deepEqual([helm, install, release, join(root, path)], ['helm', 'install', 'tidelog', chart])
-    const renderWith = (values: string) => render(...options, '--set', values)
-    const { manifest, objectOf } = await renderWith(values)
+    const { namespace, secrets } = await createSecrets(network, typedUnder('Argo CD and helm template', 'kubectl'))
+    const options = ['--namespace', namespace, ...set('tls.issuerRef.name=private-ca')]
+    const { manifest, objectOf } = await render(...options, '--set', values)
     const [issuer, volume, files] = [network.folder('issuer'), network.folder('tls'), network.folder('client')]
     const renew = () => issue(issuer, volume, objectOf('Certificate').spec)
     await renew()
@@ -176,7 +208,7 @@ describe('pods of the Helm chart', { skip: withoutPrivateNetworks() || skipWitho
     const type = (line: string, input = '') =>
       mustRunOn(host, { uid: 1000, env, mounts }, `cd /client && ${line}`, input)
     const login = { user, password, tls: { ca: readFileSync(join(volume, 'ca.crt'), 'utf8') } }
-    return { kubernetes, secrets, objectOf, renderWith, renew, files, host, type, login }
+    return { kubernetes, secrets, objectOf, renew, files, host, type, login }
   }
 
   describe('with zones, one address and a PodMonitor, on OpenShift', () => {
@@ -215,7 +247,8 @@ describe('pods of the Helm chart', { skip: withoutPrivateNetworks() || skipWitho
       const { kubernetes, secrets, objectOf, files, host, type, login } = release
       const [heading, password] = ['Scrape with the Prometheus operator', 'spring-tide\n']
       writeFileSync(join(files, 'password'), password)
-      for (const { command } of typedUnder(heading, 'tidelog')) await type(command)
+      const inPod = typedUnder(heading, 'kubectl').flatMap(({ command }) => command.split(' -- ')[1] ?? [])
+      for (const command of inPod) await type(command)
       const created = await createSecrets(network, typedUnder(heading, 'kubectl'), { password })
       const all = new Map([...secrets, ...created.secrets])
       const awaitValues = await startPrometheus(network, kubernetes, all, objectOf('PodMonitor').spec)
@@ -227,11 +260,11 @@ describe('pods of the Helm chart', { skip: withoutPrivateNetworks() || skipWitho
     })
 
     it('take a renewed certificate without a restart, and a new pod joins with it', async () => {
-      const { kubernetes, renderWith, renew, type } = release
+      const { kubernetes, renew, type } = release
       await renew()
       const reloads = () => kubernetes.logs.match(/the certificate was reloaded/g)?.length
       await eventually(waitMsMax, 'a reload at each node', () => reloads() === 3)
-      await kubernetes.upgrade((await renderWith(`${values},replicas=4`)).manifest)
+      await kubernetes.scale(4)
       assert.match(await type('tidelog cluster health --wait 1m'), /^healthy +4 nodes/)
       assert.equal(reloads(), 3)
     })
@@ -243,17 +276,5 @@ describe('pods of the Helm chart', { skip: withoutPrivateNetworks() || skipWitho
       install(network, 'replicas=1,zones.enabled=true'),
       /ended with 78: This pod has no label topology/,
     )
-  })
-
-  it('run as one node, which grows into a cluster with its records', async () => {
-    await using network = await Network.create()
-    const { kubernetes, renderWith, type } = await install(network, 'replicas=1')
-    await type('tidelog produce tides --create', 'high water\n')
-    assert.equal(await type('tidelog consume tides --group harbour -n 1 2>/dev/null'), 'high water\n')
-    assert.match(await type('tidelog cluster health --wait 1m'), /^healthy +1 node/)
-    await kubernetes.upgrade((await renderWith('replicas=3')).manifest)
-    await type('tidelog topic config tides --replication-factor 3')
-    assert.match(await type('tidelog cluster health --wait 1m'), /^healthy +3 nodes/)
-    assert.equal(await type('tidelog consume tides 2>/dev/null'), 'high water\n')
   })
 })

@@ -11,7 +11,6 @@ import { followInstructions } from './deploy/instructions.ts'
 import { Kubernetes } from './deploy/kubernetes.ts'
 import { Network, withoutPrivateNetworks } from './deploy/network.ts'
 import { installed, mustRunOn, readOnly } from './deploy/sandbox.ts'
-import { commandsOf } from './page.ts'
 
 async function deploy(cleanups: AsyncDisposableStack) {
   const packageDir = cleanups.use(await builtPackage()).path
@@ -113,28 +112,5 @@ describe('the Kubernetes manifest', { skip: withoutPrivateNetworks() || skipWith
     test.diagnostic(`${await client.call('stopProgram', 'checkout')} records acknowledged`)
     await client.call('readAgain', config)
     assert.match(await type('tidelog cluster health --wait 1m'), /^healthy +3 nodes/)
-  })
-
-  it('scales up, down after a drain, and up again, by the commands of docs/kubernetes.md', async () => {
-    const { kubernetes, service, login, client, type } = deployed
-    const config = { ...login, brokers: [`${service}:9092`] }
-    const commands = commandsOf('docs/kubernetes.md').filter(({ heading }) => heading === 'Scale on Kubernetes')
-    const sizes: string[] = []
-    await type('tidelog topic create orders --partitions 6 --if-not-exists')
-    await client.call('startProgram', 'scaling', config)
-    for (const { command } of [...commands, ...commands.slice(0, 1)]) {
-      const replicas = /^kubectl -n streaming scale statefulset tidelog --replicas=(\d+)$/.exec(command)?.[1]
-      const claim = /^kubectl -n streaming delete pvc (\S+)$/.exec(command)?.[1]
-      if (replicas !== undefined) await kubernetes.scale(Number(replicas))
-      else if (claim !== undefined) kubernetes.deleteClaim(claim)
-      else await type(command)
-      if (replicas !== '4' && claim === undefined) continue
-      sizes.push(/^healthy +(\d+) nodes/.exec(await type('tidelog cluster health --wait 1m'))?.[1] ?? '')
-      await client.call('awaitProgress', 'scaling')
-    }
-    assert.deepEqual(sizes, ['4', '3', '4'])
-    assert.match((await client.call('brokers', config)).at(-1) ?? '', /^tidelog-3\./)
-    await client.call('stopProgram', 'scaling')
-    await client.call('readAgain', config)
   })
 })

@@ -97,6 +97,7 @@ export function environmentOf(
     "metadata.labels['apps.kubernetes.io/pod-index']": String(ordinal),
     "metadata.labels['topology.kubernetes.io/zone']": zone,
     'metadata.name': `${metadata.name}-${ordinal}`,
+    'spec.nodeName': `machine-${ordinal}`,
     'metadata.namespace': namespace,
   }
   const environment: Record<string, string> = {}

@@ -9,8 +9,32 @@ imagePullSecrets: []
 name: ""
 
 # 1, or 3 and more. The first three pods found the cluster, and further ones join it.
-# Drain a node before you lower this, and never lower a cluster below 3. One node can grow into a cluster.
+# Drain a node before you lower this. One node can grow into a cluster, but a cluster keeps at least 3.
 replicas: 3
+
+# A pod remains Pending instead of sharing a machine with another. Draining a machine then needs a spare one, or leaves a pod down.
+onePodPerMachine: false
+
+# How long a pod that is told to stop serves on while another is away. Its grace period is a minute longer.
+stopWaitSeconds: 300
+
+# Each turns a check off. Set it for one upgrade only.
+allow:
+  scaleDownWithoutDrain: false
+  upgradeWithPodDown: false
+
+# What `tidelog apply` creates or changes after each install and upgrade (docs/apply.md).
+apply:
+  # As in [{ name: orders, partitions: 12, configs: { retention.ms: 604800000 } }]
+  topics: []
+  # As in [{ name: shop, passwordFile: /etc/tidelog/users/shop }]
+  users: []
+  acls: []
+  quotas: []
+  # A Secret of yours with passwords. Its keys appear in /etc/tidelog/users.
+  secret: ""
+  # The risky changes that it may make, as in [more-partitions].
+  allow: []
 
 # Keeps everything in `store`, so the pods need no persistent volumes (docs/diskless.md). It cannot change later.
 stateless: false
@@ -21,16 +45,17 @@ stateless: false
 #   credentials=container      EKS Pod Identity, with `serviceAccountName`
 store: ""
 
-# Kubernetes refuses a change to these in a StatefulSet with volumes. To get more space, enlarge each claim.
+# Kubernetes refuses a change to these in a StatefulSet with volumes. See "Grow a volume" in docs/kubernetes.md.
 volume:
   # The default is 100Gi, or 10Gi of ephemeral storage for a stateless node's cache.
   size: ""
   storageClass: ""
 
-# A Secret that you create; the default is NAME. The chart generates no password, so no upgrade can replace one.
+# A Secret that you create. Without this value the Secret is NAME, which Helm generates if it is missing, except with
+# credentials=file in `store`. No upgrade or uninstall changes it.
 #   cluster-secret                      at least 16 random characters that the nodes share
 #   first-user                          NAME:PASSWORD of the super user
-#   authority.pem, node.pem, node.key   the CA, certificate and key, unless `tls` names another source
+#   authority.pem, node.pem, node.key   optional: the CA, certificate and key
 secret: ""
 
 # The nodes reload a renewed certificate without a restart. They present it to each other too, so it must allow client authentication.
@@ -41,6 +66,9 @@ tls:
   issuerRef: {}
   # Or a Secret of yours with tls.crt, tls.key and ca.crt.
   secret: ""
+  # Without any certificate, Helm generates NAME-generated-ca for ten years, and NAME-generated-tls for two. An upgrade renews the
+  # latter if it is a month old, needs other names, or this number has changed.
+  renewal: 0
 
 # Makes each pod's zone its rack, and spreads the pods evenly over the zones. A pod that does not learn its zone refuses to start.
 # A volume stays in its zone: if existing volumes are spread unevenly, a pod remains Pending.
@@ -63,6 +91,27 @@ oneAddress:
   type: LoadBalancer
   annotations: {}
   loadBalancerSourceRanges: []
+
+# An Ingress for the console and the HTTP API. Its controller must use HTTPS towards the pods. The chart tells ingress-nginx so;
+# other controllers need an annotation of theirs on the Ingress or the Service.
+ingress:
+  host: ""
+  className: ""
+  # The certificate for `host`. The default is the controller's.
+  tlsSecret: ""
+  annotations: {}
+  serviceAnnotations: {}
+
+# The alert rules as a PrometheusRule, with the labels that your Prometheus selects rules by. They cover all clusters that it
+# scrapes, so enable them in one release only.
+alerts:
+  enabled: false
+  labels: {}
+
+# The dashboard as a ConfigMap for Grafana's sidecar. The default labels are { grafana_dashboard: "1" }.
+dashboard:
+  enabled: false
+  labels: {}
 
 # For the Prometheus operator.
 podMonitor:
@@ -104,3 +153,17 @@ podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
 tolerations: []
+# As in a pod. The chart adds its own term, which keeps the pods apart.
+affinity: {}
+# As in a pod and its container. The data volume is named `data`.
+initContainers: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# The pods of `apply`, `helm test` and the check before a scale-down. A sidecar that never exits keeps them from finishing.
+jobs:
+  podAnnotations: {}
+  # As in { sidecar.istio.io/inject: "false" }
+  podLabels: {}
+  # The default is 50m of CPU and 256Mi of memory.
+  resources: {}

@@ -7,6 +7,7 @@ function tellToStop({ cluster, time }: TimedCluster, nodeId: number, waitMs = 60
   const stop = { said: [] as string[], isDue: false }
   waitToStop(cluster.node(nodeId).engine, time, waitMs, message => stop.said.push(message)).then(() => {
     stop.isDue = true
+    return cluster.node(nodeId).engine.handOver()
   })
   return stop
 }
@@ -54,13 +55,13 @@ describe('a node that is told to stop', () => {
     await all.until('both stop', () => stops.every(({ isDue }) => isDue), 2000)
   })
 
-  it('lets only one of two go', async () => {
-    await using all = await timedCluster(3)
-    const stops = [2, 3].map(nodeId => tellToStop(all, nodeId, 8000))
-    await all.wait(5000)
-    assert.deepEqual(
-      stops.map(({ isDue }) => isDue),
-      [false, true],
-    )
-  })
+  for (const nodeIds of [[2, 3], [3, 2]]) {
+    it(`goes alone if nodes ${nodeIds.join(' and ')} are told at once`, async () => {
+      await using all = await timedCluster(3)
+      await all.create(3)
+      const stops = nodeIds.map(nodeId => tellToStop(all, nodeId))
+      await all.wait(5000)
+      assert.equal(stops.filter(({ isDue }) => isDue).length, 1)
+    })
+  }
 })

@@ -5,7 +5,7 @@ import { objectsOf, parseManifest } from '../../support/manifest.ts'
 import { root } from '../../support/source.ts'
 
 /** Later options override these. */
-export const templateWords = ['template', 'tidelog', chart, '--kube-version', '1.35.0']
+export const templateWords = ['template', 'tidelog', chart, '--kube-version', '1.35.0', '--no-hooks']
 
 export async function render(...options: string[]) {
   const text = await mustRun({ cwd: root }, 'helm', ...templateWords, ...options)

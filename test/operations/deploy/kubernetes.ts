@@ -5,7 +5,6 @@
  * Probes run more often than their `periodSeconds`. That is the harder case: a rollout goes on as soon as a probe allows it.
  */
 import assert from 'node:assert/strict'
-import { isDeepStrictEqual } from 'node:util'
 import { imageArguments, imageEntrypoint } from '../../support/dockerfile.ts'
 import { type Container, environmentOf, type Manifest, type Probe } from '../../support/manifest.ts'
 import { eventually } from '../../support/waiting.ts'
@@ -36,7 +35,7 @@ interface Pod {
 }
 
 export class Kubernetes {
-  #options: KubernetesOptions
+  readonly #options: KubernetesOptions
   /** Of every pod that there ever was. */
   readonly #ordinals: number[]
   readonly #kubelet: Agent
@@ -84,28 +83,18 @@ export class Kubernetes {
   }
 
   /** `kubectl rollout restart`: from the highest ordinal down, each pod when the one before is ready. */
-  async rolloutRestart(ordinals = [...this.#pods.keys()]): Promise<void> {
-    for (const ordinal of ordinals.toSorted((a, b) => b - a)) {
+  async rolloutRestart(): Promise<void> {
+    for (const ordinal of this.#ordinals.toSorted((a, b) => b - a)) {
       await this.#delete(ordinal)
       await this.#create(ordinal)
       await this.#awaitReady(ordinal)
     }
   }
 
-  /** `helm upgrade`: new pods come first, and have the new template. If that has changed, the old pods are then replaced. */
-  async upgrade(manifest: Manifest): Promise<void> {
-    const [before, { replicas, template }] = [this.#options.manifest.statefulSet.spec, manifest.statefulSet.spec]
-    const old = [...this.#pods.keys()].filter(ordinal => ordinal < replicas)
-    this.#options = { ...this.#options, manifest }
-    await this.scale(replicas)
-    if (!isDeepStrictEqual(template, before.template)) await this.rolloutRestart(old)
-  }
-
-  /** `kubectl scale`, until all pods are ready. Pods go from the highest ordinal down, and their volumes stay. */
+  /** Adds pods, and waits until they are ready. */
   async scale(replicas: number): Promise<void> {
-    while (this.#pods.size > replicas) await this.#delete(this.#pods.size - 1)
     const added = [...Array(replicas).keys()].slice(this.#pods.size)
-    this.#ordinals.push(...added.filter(ordinal => !this.#ordinals.includes(ordinal)))
+    this.#ordinals.push(...added)
     for (const ordinal of added) await this.#create(ordinal)
     for (const ordinal of added) await this.#awaitReady(ordinal)
   }
@@ -149,11 +138,6 @@ export class Kubernetes {
     }
   }
 
-  /** `kubectl delete pvc`. */
-  deleteClaim(name: string): void {
-    assert.ok(this.#volumeClaims.delete(name), `there is no claim ${name}`)
-  }
-
   async #delete(ordinal: number): Promise<void> {
     const { network, manifest } = this.#options
     const { terminationGracePeriodSeconds = 30 } = manifest.statefulSet.spec.template.spec
@@ -175,7 +159,12 @@ export class Kubernetes {
     const { runAsUser } = spec.template.spec.securityContext
     const confinement = inImage(packageDir, {
       ...(runAsUser === undefined ? assignedUser : { uid: runAsUser }),
-      env: environmentOf(manifest, namespace, ordinal, zones?.[ordinal]),
+      // This network has hosts files, and no DNS server to wait for.
+      env: {
+        ...environmentOf(manifest, namespace, ordinal, zones?.[ordinal]),
+        TIDELOG_DNS_WAIT_MS: '0',
+        RESOLV_MULTI: 'on',
+      },
       mounts: volumeMounts.flatMap(({ name, mountPath }) => this.#mount(name, host.name, mountPath)),
     })
     const words = [...(command ?? imageEntrypoint), ...(args ?? (command === undefined ? imageArguments : []))]

@@ -44,7 +44,7 @@
 {{- end }}
 {{- end }}
 {{- range $key, $value := .config }}
-{{- if or (has $key (list "listeners" "advertised.listeners" "listener.security.protocol.map" "node.id" "broker.id" "controller.quorum.voters")) (and (eq $key "broker.rack") $.Values.zones.enabled) }}
+{{- if or (has $key (list "listeners" "advertised.listeners" "listener.security.protocol.map" "node.id" "broker.id" "controller.quorum.voters" "tidelog.stop.wait.ms")) (and (eq $key "broker.rack") $.Values.zones.enabled) }}
 {{- fail (printf "config cannot set %s, because the chart does" $key) }}
 {{- end }}
 {{- if and (kindIs "float64" $value) (ge (float64 $value) 9007199254740992.0) }}

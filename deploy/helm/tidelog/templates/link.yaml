@@ -16,13 +16,7 @@ spec:
     spec:
       {{- include "tidelog.podFields" . }}
       enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        {{- if include "tidelog.hasFixedUser" . }}
-        runAsUser: 1000
-        runAsGroup: 1000
-        {{- end }}
-        seccompProfile: { type: RuntimeDefault }
+      {{- include "tidelog.podSecurity" . | nindent 6 }}
       containers:
         # It has no probes: the brokers report a link that has stopped copying.
         - name: link

@@ -28,9 +28,9 @@ spec:
         - podSelector:
             matchLabels: {{ $labels }}
     - ports:
-        - { port: 9092 }
+        - { port: 9092, protocol: TCP }
         {{- if .Values.oneAddress.host }}
-        - { port: 9095 }
+        - { port: 9095, protocol: TCP }
         {{- end }}
-        - { port: 8080 }
-        - { port: 9404 }
+        - { port: 8080, protocol: TCP }
+        - { port: 9404, protocol: TCP }

@@ -5,6 +5,9 @@ kind: Service
 metadata:
   name: {{ quote $name }}
   labels: {{ $labels }}
+  {{- with (.Values.ingress).serviceAnnotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   selector: {{ $labels }}
   ports:
@@ -35,7 +38,9 @@ kind: Service
 metadata:
   name: {{ $name }}-external
   labels: {{ $labels }}
-  annotations: {{ toJson .annotations }}
+  {{- with .annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   type: {{ .type }}
   {{- with .loadBalancerSourceRanges }}

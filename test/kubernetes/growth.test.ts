@@ -1,0 +1,41 @@
+/** A release that begins with one pod, in a cluster that has only IPv6. */
+import assert from 'node:assert/strict'
+import { after, before, describe, it } from 'node:test'
+import { image, linesUnder, Operator, rolledOut, skip, tidelog, upgrade } from './operator.ts'
+
+describe('one pod with IPv6', { skip }, () => {
+  const operator = new Operator()
+  const type = operator.type.bind(operator)
+  before(() => operator.start('--ipv6'))
+  after(() => operator.stop())
+
+  it('starts with a user’s Secret, which stays as it is, and a generated certificate', async () => {
+    await type('kubectl create namespace streaming', ...linesUnder('Argo CD and helm template'))
+    const secret = await type('kubectl get secret tidelog -o yaml')
+    const notes = await type(`helm install tidelog deploy/helm/tidelog --set image=${image},replicas=1 --wait`)
+    await type(/kubectl .*>ca.crt/.exec(notes)?.[0] ?? '', `${tidelog} topic create orders --partitions 6`)
+    await operator.assertWhole(1)
+    assert.equal(await type('kubectl get secret tidelog -o yaml'), secret)
+  })
+
+  it('grows, loses its volume while DNS has its old address, and founds no second cluster', async () => {
+    await type(
+      'kubectl scale statefulset tidelog --replicas=3',
+      rolledOut,
+      `${tidelog} topic config orders --replication-factor 3`,
+    )
+    await operator.assertWhole()
+    const cache = 'getent ahosts tidelog-0.tidelog-nodes.streaming.svc.cluster.local && echo 30000 >dns-cache-ms'
+    await type(cache, 'kubectl delete pvc/data-tidelog-0 pod/tidelog-0')
+    await operator.until(`kubectl logs tidelog-0 | grep -E 'founding a cluster|joining the cluster'`)
+    await type('echo 0 >dns-cache-ms', rolledOut)
+    await operator.assertWhole()
+  })
+
+  it('goes back to Helm after kubectl scale', async () => {
+    await operator.isRefused(upgrade, /set replicas=3/)
+    await operator.writeDuring(type(`${upgrade} --set replicas=3 --wait`, rolledOut))
+    await type(`${upgrade} --set replicas=4 --force-conflicts --wait`)
+    await operator.assertWhole(4)
+  })
+})
