@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Command } from 'commander'
+import { parse } from 'yaml'
 import { takeClientConfig } from '../src/cli/client/client-config.ts'
 import { verbs } from '../src/cli/verbs.ts'
 import { newestFeatureLevel } from '../src/cluster/commands.ts'
@@ -103,8 +104,11 @@ describe('the manual names only what exists', () => {
       '--entity-type',
       '--verify',
       '--omit',
+      '--no-hooks',
+      '--force-conflicts',
     ])
-    const isOtherProgram = (code: string) => /^(?:npm|docker|kubectl|sudo|kafka-[a-z-]+) |^NODE_OPTIONS=/.test(code)
+    const isOtherProgram = (code: string) =>
+      /^(?:npm|docker|kubectl|helm|sudo|kafka-[a-z-]+) |^NODE_OPTIONS=/.test(code)
     // Kafka's own command lines are translated before they are parsed.
     const isKafkaSyntax = (code: string) => code.includes(' --bootstrap-server ')
     const exists = (flag: string, code: string) =>
@@ -114,8 +118,12 @@ describe('the manual names only what exists', () => {
 
   it('configs', () => {
     const ofBroker = new Set(brokerConfigNames())
+    const ofChart = Object.entries<object>(parse(textOf('deploy/helm/tidelog/values.yaml'))).flatMap(([name, value]) =>
+      Object.keys(value).map(key => `${name}.${key}`),
+    )
     /** Client configs, and names that only look like configs. */
     const others = new Set([
+      ...ofChart,
       'application.id',
       'auto.offset.reset',
       'batch.size',

@@ -175,13 +175,14 @@ async function findOthers(
 async function askContacts(
   contacts: readonly Address[],
   ask: (contact: Address) => Promise<ContactResponse>,
-  { clock, log, onWait, signal }: ClusterOptions,
+  { clock, log, onWait, signal, dnsWaitMs }: ClusterOptions,
 ): Promise<Admitted | null> {
   const stopped = new Promise<ContactResponse>(resolve =>
     signal.addEventListener('abort', () => resolve({ is: 'silent', why: 'this node is stopping' }), { once: true }),
   )
   const admitted = await untilAdmitted({
     clock,
+    dnsWaitMs,
     contacts: contacts.map(contact => () => Promise.race([ask(contact), stopped])),
     isStopped: () => signal.aborted,
     onWait(until) {

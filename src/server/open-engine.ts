@@ -45,6 +45,7 @@ export async function openCluster(
     signal,
     stateless,
     checkAdmission,
+    dnsWaitMs: settings.broker.settings.dnsWaitMs,
     acceptDataLoss: settings.acceptDataLoss,
   }
   if (settings.cluster === null) await stateless?.enterAlone()

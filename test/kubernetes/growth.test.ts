@@ -35,7 +35,15 @@ describe('one pod with IPv6', { skip }, () => {
   it('goes back to Helm after kubectl scale', async () => {
     await operator.isRefused(upgrade, /set replicas=3/)
     await operator.writeDuring(type(`${upgrade} --set replicas=3 --wait`, rolledOut))
-    await type(`${upgrade} --set replicas=4 --force-conflicts --wait`)
+  })
+
+  it('adds a pod without a crash while DNS remembers that its name does not exist', async () => {
+    await type('! getent ahosts tidelog-3.tidelog-nodes.streaming.svc.cluster.local && echo 600000 >dns-cache-ms')
+    await type(`${upgrade} --set replicas=4 --force-conflicts`)
+    await operator.untilLogged('cannot reach it', 3)
+    // Without tidelog.dns.wait.ms, a node gives up after three seconds.
+    await type('sleep 6; echo 0 >dns-cache-ms', rolledOut)
+    assert.equal(await type('kubectl get pod tidelog-3 -o jsonpath={..restartCount}'), '0')
     await operator.assertWhole(4)
   })
 })

@@ -66,6 +66,13 @@ describe('a release with generated Secrets', { skip }, () => {
     assert.equal(await operator.pods(), before)
   })
 
+  it('grows its volumes without a restart', async () => {
+    const before = await operator.pods()
+    await type(...linesUnder('Grow a volume'), rolledOut)
+    assert.equal(await type('kubectl get pvc,statefulset -o jsonpath={..requests.storage}'), '200Gi 200Gi 200Gi 200Gi')
+    assert.equal(await operator.pods(), before)
+  })
+
   it('says that two pods share a machine after a drain', async () => {
     const machine = await type('kubectl get pod tidelog-1 -o jsonpath={.spec.nodeName}')
     await type(`kubectl drain --delete-emptydir-data ${machine}`, 'kubectl wait pod/tidelog-1 --for=create --for=condition=Ready --timeout=2m')
@@ -124,13 +131,6 @@ describe('a release with generated Secrets', { skip }, () => {
     assert.deepEqual([nodes[2].up, nodes[2].leads], [true, 0])
     await type('echo 0 >dns-cache-ms', rolledOut)
     await operator.until(`${tidelog} cluster info | grep -E '^ +2 +up +\\w+ +[1-9]'`)
-  })
-
-  it('grows its volumes without a restart', async () => {
-    const before = await operator.pods()
-    await type(...linesUnder('Grow a volume'), rolledOut)
-    assert.equal(await type('kubectl get pvc,statefulset -o jsonpath={..requests.storage}'), '200Gi 200Gi 200Gi 200Gi')
-    assert.equal(await operator.pods(), before)
   })
 
   it('lets a pod rejoin whose old volume has come back', async () => {

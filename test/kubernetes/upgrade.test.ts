@@ -21,7 +21,7 @@ describe('a release with its own Secret', { skip: skip || isHistoryMissing(relea
     mkdirSync(join(old, 'dist'), { recursive: true })
     programOf(released, old)
     await type(
-      `git -C '${root}' archive ${released} deploy/helm scripts | tar -xC ${old}`,
+      `git -C '${root}' archive ${released} bin deploy/helm scripts | tar -xC ${old}`,
       `cd ${old} && node scripts/bundle.mjs`,
     )
   })

@@ -28,6 +28,8 @@ export interface JoinOptions {
   /** Called with the reason why the join is waiting, whenever that reason changes. */
   readonly onWait: (until: string) => void
   readonly isStopped: () => boolean
+  /** How long a DNS cache may hide this node from the cluster. */
+  readonly dnsWaitMs?: number | undefined
 }
 
 const restMsMin = 50
@@ -50,7 +52,8 @@ export async function joiningDiskId(disk: Disk, random: Random): Promise<DiskId>
  * Repeats the join request until the cluster admits this node. Returns null if the node is stopped first. Rejects with
  * `CONFIG` if the cluster refuses the node.
  */
-export async function untilAdmitted({ clock, contacts, onWait, isStopped }: JoinOptions): Promise<Admitted | null> {
+export async function untilAdmitted(options: JoinOptions): Promise<Admitted | null> {
+  const { clock, contacts, onWait, isStopped, dnsWaitMs = 0 } = options
   let said = ''
   let unreachableSinceMs: number | null = null
   for (let restMs = restMsMin; !isStopped(); restMs = nextBackoffMs(restMs, restMsMax)) {
@@ -67,7 +70,7 @@ export async function untilAdmitted({ clock, contacts, onWait, isStopped }: Join
     const decisive = first('wait') ?? first('unreachable') ?? first('refused')
     const nowMs = clock.monotonicMs()
     unreachableSinceMs = decisive?.is === 'unreachable' ? (unreachableSinceMs ?? nowMs) : null
-    if (decisive?.is === 'refused' || nowMs - (unreachableSinceMs ?? nowMs) >= unreachableMsMax) {
+    if (decisive?.is === 'refused' || nowMs - (unreachableSinceMs ?? nowMs) >= unreachableMsMax + dnsWaitMs) {
       throw new TidelogError('CONFIG', `this node cannot join the cluster: ${decisive?.why}`)
     }
     const until = decisive?.why ?? responses.map(({ why }) => why).join('; ')

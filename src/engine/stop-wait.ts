@@ -2,11 +2,11 @@
  * Delays a graceful shutdown while another node is away (`tidelog.stop.wait.ms`), because a supervisor that stops nodes in
  * a fixed order does not check the others. The wait is a health note, from which other nodes learn of it too.
  */
-import type { NodeId } from '../../base/ids.ts'
-import { type Clock, sleep } from '../../io/clock.ts'
-import { type ClusterNote, nodesText } from '../api/cluster-findings.ts'
-import type { Engine } from '../engine.ts'
-import { viewCluster } from './cluster-view.ts'
+import type { NodeId } from '../base/ids.ts'
+import { type Clock, sleep } from '../io/clock.ts'
+import { type ClusterNote, nodesText } from './api/cluster-findings.ts'
+import type { Engine } from './engine.ts'
+import { viewCluster } from './health/cluster-view.ts'
 
 const checkMs = 500
 

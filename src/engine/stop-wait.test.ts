@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { type TimedCluster, timedCluster } from '../../broker/testing/timed-cluster.ts'
+import { type TimedCluster, timedCluster } from '../broker/testing/timed-cluster.ts'
 import { waitToStop } from './stop-wait.ts'
 
 function tellToStop({ cluster, time }: TimedCluster, nodeId: number, waitMs = 600_000) {
@@ -55,7 +55,10 @@ describe('a node that is told to stop', () => {
     await all.until('both stop', () => stops.every(({ isDue }) => isDue), 2000)
   })
 
-  for (const nodeIds of [[2, 3], [3, 2]]) {
+  for (const nodeIds of [
+    [2, 3],
+    [3, 2],
+  ]) {
     it(`goes alone if nodes ${nodeIds.join(' and ')} are told at once`, async () => {
       await using all = await timedCluster(3)
       await all.create(3)
