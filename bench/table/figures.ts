@@ -54,7 +54,7 @@ export class Figures {
   /** The ratio as the pages show it. Empty where a cell was not measured. */
   compared(cell: Cell, other: Cell): string {
     const ratio = this.ratio(cell, other)
-    return ratio === null ? '' : this.isLevel(cell, other) ? 'level' : `${inDigits(ratio)} ×`
+    return ratio === null ? '' : `${inDigits(ratio)} ×${this.isLevel(cell, other) ? ', within the noise' : ''}`
   }
 
   /** For each matching row that has both columns. */

@@ -1,5 +1,5 @@
 /** Kafka's own message schemas and error codes, which `npm run kafka-messages` unpacks from its released jars. */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 
 const folder = new URL('../../../conformance/.cache/kafka-messages/', import.meta.url)
 const { TEST_KAFKA_MESSAGES } = process.env
@@ -15,6 +15,15 @@ export function kafkaMessage<Schema>(jar: Jar, name: string): Schema | null {
   if (!existsSync(new URL(jar, folder))) throw new Error(`${jar} is not unpacked: npm run kafka-messages`)
   const file = new URL(`${jar}/common/message/${name}.json`, folder)
   return existsSync(file) ? JSON.parse(readFileSync(file, 'utf8').replace(/^\s*\/\/.*$/gm, '')) : null
+}
+
+/** The APIs that a Kafka broker serves, with their keys. */
+export function kafkaBrokerApis(): { readonly name: string; readonly key: number }[] {
+  return readdirSync(new URL('clients-4.3.1/common/message', folder)).flatMap(file => {
+    const [, name] = /^(\w+)Request\.json$/.exec(file) ?? []
+    const request = name && kafkaMessage<{ apiKey: number; listeners?: string[] }>('clients-4.3.1', `${name}Request`)
+    return request && request.listeners?.includes('broker') ? { name, key: request.apiKey } : []
+  })
 }
 
 export function kafkaErrorCodes(): Record<string, number> {
