@@ -48,6 +48,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
   kubernetes: ['test/kubernetes/*.test.ts'],
   degraded: ['test/degraded/*.test.ts'],
   packages: ['test/packages/*.test.ts'],
+  image: ['test/image/*.test.ts'],
   windows: ['test/windows/*.test.ts'],
   kills: ['test/kills/*.test.ts'],
   'power-cuts': ['test/power-cuts/*.test.ts'],

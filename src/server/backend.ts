@@ -171,6 +171,7 @@ async function openNode(options: BackendOptions): Promise<OpenedNode> {
   }
   const node = new BrokerNode(await recover(forNode, options, log), forNode)
   node.engine.health.addNotes(() => cluster?.peers.complaints?.notes ?? [])
+  node.engine.health.addProblems(() => cluster?.peers.complaints?.problems ?? [])
   return { node, faults }
 }
 

@@ -3,6 +3,7 @@
  * earlier ones until it restarts (decision 119).
  */
 import { readFile, stat } from 'node:fs/promises'
+import { decodeText, splitLines, unreadable } from '../base/text-file.ts'
 import { nodeClock } from '../platform/clock.ts'
 import type { Secret } from '../wire/peer-handshake.ts'
 import { secretOf } from './peers/secret.ts'
@@ -21,16 +22,22 @@ export async function followSecret({ settings, log, opened }: Startup): Promise<
   const values = oldSecret === undefined ? [cluster.secret] : [oldSecret, cluster.secret]
   if (oldSecret !== undefined)
     log.warn(about, 'the old cluster secret is accepted while --old-cluster-secret-file is set')
+  let current = cluster.secret
   let complaint = ''
   const check = async () => {
     try {
       // A second read of a pipe could block for ever.
       if (!(await stat(path)).isFile()) return
-      const value = secretIn(await readFile(path))
+      const file = await readFile(path)
+      const value = secretIn(file)
       if (value === null) throw new Error(`it has fewer than ${secretBytesMin} characters`)
       complaint = ''
-      if (values.at(-1)?.equals(value)) return
-      if (values.push(value) > valuesMax) values.shift()
+      // The bytes count too, because they are the secret for release 0.5.0.
+      for (const form of [value, plainFormOf(file) ?? value]) {
+        if (!values.some(known => known.equals(form)) && values.push(form) > valuesMax) values.shift()
+      }
+      if (current.equals(value)) return
+      current = value
       log.info(about, 'read a new cluster secret; this node also accepts the old one until it restarts')
     } catch (error) {
       const { message } = error as Error
@@ -51,4 +58,10 @@ export async function followSecret({ settings, log, opened }: Startup): Promise<
     timer.cancel()
   })
   return secretOf(values)
+}
+
+/** The secret as it would be in UTF-8 with Unix line ends. Null if the file is not text. */
+function plainFormOf(file: Buffer): Buffer | null {
+  const text = decodeText(file)
+  return text.includes(unreadable) ? null : secretIn(Buffer.from(splitLines(text).join('\n')))
 }

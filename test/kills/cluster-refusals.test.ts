@@ -97,7 +97,7 @@ describe('a cluster refuses', () => {
       refusalOf(3, join(dir.path, 'no-secret'), []),
       refusalOf(3, alone.dataDir),
     ])
-    assert.match(secret, /^tidelog: node \d at .* has another cluster secret: start all nodes with the same /)
+    assert.match(secret, /^tidelog: node \d at .* has another cluster secret: write the same one /)
     assert.match(none, /only one has a cluster secret: start both with the same --cluster-secret-file$/)
     assert.match(
       elsewhere,

@@ -96,6 +96,19 @@ test('the first user needs its flag, and the command continues as that user', as
   assert.equal(await broker.as(admin).text(['apply', file]), '')
 })
 
+test('the first user of a tenant needs the flag too, and can apply the tenant’s file', async () => {
+  await using broker = await started(secured)
+  await broker.as(admin).text(['tenant', 'add', 'acme'])
+  const users = 'users: [{ name: acme/boss, passwordEnv: OTHER }, { name: acme/app, passwordEnv: OTHER }]'
+  assert.match(await refusal(broker.as(admin), users), /acme\/boss: the super user of tenant acme.*\n.* 1 problem/)
+  await apply(broker.as(admin), users, '--allow', 'first-user')
+  const text = `${users}
+topics: [{ name: acme.t, replicationFactor: 1 }]
+acls: [{ user: acme/app, operations: read, topic: acme.t }]`
+  assert.match(await apply(broker.as('acme/boss:other-pass'), text, '--allow', 'less-access'), /^\+ topic .*\n\+ acl /)
+  assert.equal(await apply(broker.as('acme/boss:other-pass'), text), '')
+})
+
 test('a password that a listener cannot compare is no difference', async () => {
   await using broker = await started({
     ...secured,
@@ -111,7 +124,7 @@ test('a password that a listener cannot compare is no difference', async () => {
 test('two runs at once wait for the broker, and outlast its crash', async () => {
   await using dir = await tempDir()
   const options = { dataDir: dir.path, port: await steadyPort() }
-  const text = JSON.stringify({ topics: Array.from({ length: 200 }, (_, at) => ({ name: `t${at}`, partitions: 2 })) })
+  const text = JSON.stringify({ topics: Array.from({ length: 400 }, (_, at) => ({ name: `t${at}`, partitions: 2 })) })
   const runs = [1, 2].map(() => cliAt(options).start(['apply', '-', '--wait', '2m']))
   for (const { child } of runs) child.stdin.end(text)
   await eventually(waitMs, 'waiting runs', () => runs.every(({ stderr }) => stderr.includes('waiting: ')))

@@ -6,8 +6,9 @@ import { test } from 'node:test'
 import { TestAuthority, tlsFlags } from '../support/certificates.ts'
 import { Cli } from '../support/cli.ts'
 import { tempDir } from '../support/temp-dir.ts'
-import { addFlags, cliAt, healthy, numbers, refusalOf, site } from '../support/three-founders.ts'
+import { addFlags, cliAt, healthy, numbers, refusalOf, site, waitMs } from '../support/three-founders.ts'
 import { Tidelog } from '../support/tidelog.ts'
+import { eventually } from '../support/waiting.ts'
 
 const newSecret = 'another secret, wrapped\nas openssl rand -base64 does\n'
 
@@ -48,6 +49,24 @@ test('the cluster secret rotates by two rolling restarts where files cannot chan
   assert.doesNotMatch(all.cluster.nodes.map(({ said }) => said).join(), /another cluster secret/)
 })
 
+test('health names a node whose file was forgotten, and a file from Windows repairs it', async () => {
+  await using all = await site()
+  const [file, own] = [join(all.path, 'secret'), join(all.path, 'own')]
+  await copyFile(file, own)
+  addFlags(all.third, '--cluster-secret-file', own)
+  await all.third.restart()
+  await writeFile(file, newSecret)
+  await all.second.process.logs(/read a new cluster secret/)
+  await all.first.process.stop()
+  const restarted = all.first.spawn()
+  const isNamed = async () => /another cluster secret/.test((await cliAt(all.second).run(['cluster', 'health'])).stdout)
+  await eventually(waitMs, 'the cause in the report of a third node', isNamed)
+  assert.match((await cliAt(all.third).run(['cluster', 'health'])).stdout, /metadata survives the loss of: 0 nodes/)
+  await writeFile(own, `\ufeff${newSecret.replaceAll('\n', '\r\n')}`, 'utf16le')
+  await restarted.ready()
+  await healthy(all.first)
+})
+
 test('commands log in with the mounted files, and a changed first password is explained', async () => {
   await using dir = await tempDir()
   const authority = await TestAuthority.make(dir.path)
@@ -64,6 +83,8 @@ test('commands log in with the mounted files, and a changed first password is ex
   for (const more of withoutLogin)
     assert.match((await cliOf(first, more).run(['topic', 'ls'])).stderr, /authentication/)
   assert.match((await cliOf(first, { TIDELOG_CLIENT_TLS_CA: otherCa }).run(['topic', 'ls'])).stderr, /not trusted/)
+  const misplaced = await cliOf(first, { TIDELOG_CLIENT_USER_FILE: 'admin:hunter2' }).run(['topic', 'ls'])
+  assert.match(misplaced.stderr, /^(?!.*hunter2).*cannot be read/)
   await first.stop()
 
   await writeFile(file, 'admin:second-pass')

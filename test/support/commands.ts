@@ -14,6 +14,7 @@ export interface Place {
   /** The Node that comes first on the path: for scripts, and for commands that are scripts. */
   readonly node?: string
   readonly env?: Readonly<Record<string, string>>
+  readonly timeoutMs?: number
 }
 
 const commandMsMax = 300_000
@@ -33,7 +34,7 @@ export function run(place: Place, command: string, ...args: string[]): Promise<O
   const child = spawn(command, args, {
     cwd: place.cwd,
     env: environment(place),
-    timeout: commandMsMax,
+    timeout: place.timeoutMs ?? commandMsMax,
     shell: process.platform === 'win32',
     stdio: ['ignore', 'pipe', 'pipe'],
   })

@@ -8,7 +8,16 @@ const { basename, dirname, resolve } = require('node:path')
 const { isMainThread } = require('node:worker_threads')
 
 /** By folder; with the rest of its suite it is less than `.ci/run` gives that. Package managers take minutes on a slow machine. */
-const minutesMax = { packages: 9, operations: 8, kubernetes: 14, degraded: 14, producers: 14, windows: 14, store: 1 }
+const minutesMax = {
+  image: 19,
+  packages: 9,
+  operations: 8,
+  kubernetes: 14,
+  degraded: 14,
+  producers: 14,
+  windows: 14,
+  store: 1,
+}
 const minutesMaxElsewhere = 4
 const limitMsOf = file =>
   Number(process.env.TEST_FILE_MS_MAX ?? (minutesMax[basename(dirname(file))] ?? minutesMaxElsewhere) * 60_000)

@@ -41,7 +41,7 @@ export class Field {
     else if (error !== undefined)
       problems.push({ line: lines.linePos(error.pos[0]).line, message: explanations[error.code] ?? error.message })
     else if (document.contents === null) problems.push({ line: 1, message: 'the file is empty' })
-    const value = problems.length > 0 ? null : textsOf(document, problems)
+    const value = problems.length > 0 ? null : textsOf(document, { lines, problems })
     return new Field('the file', 1, value, document.contents, { lines, problems })
   }
 
@@ -110,9 +110,9 @@ export class Field {
     for (const [name, field] of found) {
       if (keys.includes(name as Key) || name.startsWith('x-')) continue
       const near = nearestName(name, keys)
-      field.wrong(
-        `unknown key ${name}; ${near === null ? `the keys here are ${keys.join(', ')}` : `did you mean ${near}?`}`,
-      )
+      const hint = near === null ? `the keys here are ${keys.join(', ')}` : `did you mean ${near}?`
+      const [key] = name.split(':')
+      field.wrong(key === name ? `unknown key ${name}; ${hint}` : `a space must follow the colon after ${key}`)
     }
     return Object.fromEntries(keys.map(key => [key, found.get(key) ?? this.#child(key, undefined)])) as Record<
       Key,
@@ -133,13 +133,20 @@ const explanations: Readonly<Record<string, string>> = {
   TAG_RESOLVE_FAILED: 'a value that begins with ! needs quotes',
 }
 
-function textsOf(document: Document, problems: Problem[]): unknown {
+function textsOf(document: Document, { lines, problems }: Source): unknown {
+  const anchors = new Set<string | undefined>()
   visit(document, {
-    Scalar(_, node) {
+    Alias(_, { source, range }) {
+      const message = 'there is no such anchor; a value that begins with * needs quotes'
+      if (!anchors.has(source)) problems.push({ line: lines.linePos(range?.[0] ?? 0).line, message })
+    },
+    Value(_, node) {
+      anchors.add(node.anchor)
       // The merge key is a symbol.
-      if (node.value !== null && typeof node.value !== 'symbol') node.value = node.source
+      if (isScalar(node) && node.value !== null && typeof node.value !== 'symbol') node.value = node.source
     },
   })
+  if (problems.length > 0) return null
   try {
     return document.toJS({ mapAsMap: true, maxAliasCount: aliasesMax })
   } catch (error) {

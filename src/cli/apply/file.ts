@@ -1,11 +1,13 @@
 /** Reads the file of `tidelog apply`, and finds the mistakes that need no cluster to be seen. */
 import { resolve } from 'node:path'
+import { exitCodes } from '../../base/errors.ts'
 import { checkTopicConfigs, topicDefinition } from '../../config/configs.ts'
 import { collisionKey, newTopicNameProblem } from '../../config/topic-names.ts'
 import { type Acl, everywhere } from '../../security/acl.ts'
 import { aclsOf, operationOf, writtenOperations } from '../../security/acl-spec.ts'
 import { type QuotaEntity, quotaKeys, textOfEntity } from '../../security/quota.ts'
 import { namedIn } from '../acl/change.ts'
+import { failureOf } from '../terminal/failure.ts'
 import { readPassword } from '../terminal/password.ts'
 import { Field } from './field.ts'
 import type { Problem } from './plan.ts'
@@ -92,6 +94,7 @@ function configOf(field: Field): Setting<string> {
   return settingOf(field, value)
 }
 
+/** No message quotes a path or the name of a variable, because a template may have put the password in its place. */
 async function userOf(entry: Field, folder: string, environment: NodeJS.ProcessEnv): Promise<WantedUser> {
   const { passwordFile, passwordEnv, ...keys } = entry.keys('name', 'passwordFile', 'passwordEnv')
   const name = userNameOf(keys.name)
@@ -100,13 +103,13 @@ async function userOf(entry: Field, folder: string, environment: NodeJS.ProcessE
   else if (passwordEnv.isGiven) {
     // A Secret that was made with `echo` ends in a line break, also as a variable.
     password = (environment[passwordEnv.text()] ?? '').replace(/[\r\n]+$/, '')
-    // The name is not quoted, because a template may have put the password in its place.
     if (password === '') passwordEnv.wrong('the variable that passwordEnv names is not set, or empty')
   } else {
     try {
       password = await readPassword(name, resolve(folder, passwordFile.text()))
     } catch (error) {
-      passwordFile.wrong((error as Error).message)
+      const { exitCode, message } = failureOf(error)
+      passwordFile.wrong(exitCode === exitCodes.notFound ? 'the file that passwordFile names cannot be read' : message)
     }
   }
   return { line: entry.line, name, password }

@@ -26,6 +26,7 @@ interface ApplyFlags extends BrokerFlags, OutputFlags {
 }
 
 const againMs = 1_000
+const togetherMax = 20
 
 export async function applyFile(path: string, flags: ApplyFlags): Promise<void> {
   const { brokers, dryRun = false, wait = 0 } = flags
@@ -102,20 +103,29 @@ function refuse(place: string, problems: readonly Problem[]): void {
 }
 
 async function runSteps(brokers: string, steps: readonly Step[], done: Change[]): Promise<void> {
-  let next = 0
+  const runSome = async (cluster: ClusterConnection, some: readonly Step[]) => {
+    const runs = some.map(async step => {
+      await step.run(cluster)
+      done.push(...step.changes)
+      left.delete(step)
+    })
+    for (const run of await Promise.allSettled(runs)) if (run.status === 'rejected') throw run.reason
+  }
+  // With diskless topics, each change waits for an upload of the metadata, which simultaneous ones share.
+  const newTopics = steps.filter(({ changes: [change] }) => change?.kind === 'topic' && change.action === 'create')
+  const left = new Set([...newTopics, ...steps])
   try {
-    while (next < steps.length) {
+    while (left.size > 0) {
       await withCluster(brokers, async cluster => {
-        for (const step of steps.slice(next)) {
-          await step.run(cluster)
-          done.push(...step.changes)
-          next++
+        while (newTopics.length > 0) await runSome(cluster, newTopics.splice(0, togetherMax))
+        for (const step of left) {
+          await runSome(cluster, [step])
           if (step.endsConnection) break
         }
       })
     }
   } catch (error) {
-    const { line, kind, name } = steps[next]?.changes[0] ?? {}
+    const { line, kind, name } = [...left][0]?.changes[0] ?? {}
     const { exitCode, message } = classified(error, `${kind} ${name}`)
     throw new CliError(
       exitCode,

@@ -1,9 +1,11 @@
 /** Plans the users of `tidelog apply`. No request returns credentials, so a password is compared by logging in with it. */
 import type { SASLOptions } from '@platformatic/kafka'
+import { prefixOfUser } from '../../security/tenants.ts'
 import { openBroker } from '../client/broker-connection.ts'
 import { kafkaSecurity, logInAs } from '../client/client-config.ts'
 import type { ClusterConnection } from '../client/connection.ts'
 import { loginRefusal, unreachable } from '../client/unreachable.ts'
+import { readTenants } from '../tenant/show.ts'
 import { kafkaErrorName } from '../terminal/failure.ts'
 import { note } from '../terminal/output.ts'
 import { givePassword, usersOf } from '../user/change.ts'
@@ -19,6 +21,9 @@ export async function planUsers(
   mayChangePasswords: boolean,
 ): Promise<void> {
   const existing = new Map((await usersOf(cluster)).map(({ name, mechanisms }) => [name, mechanisms]))
+  const tenants = wanted.some(({ name }) => prefixOfUser(name) !== '') ? await readTenants(cluster.name, null) : []
+  const emptyTenants = new Set(tenants.map(({ name }) => name))
+  for (const name of existing.keys()) emptyTenants.delete(prefixOfUser(name))
   for (const user of wanted) {
     const { line, name, password } = user
     const mechanisms = existing.get(name)
@@ -31,7 +36,10 @@ export async function planUsers(
     }
     const add = (action: Change['action'], detail: string, needs: Change['needs']) =>
       plan.steps.push({ changes: [{ line, action, kind: 'user', name, detail, needs }], endsConnection, run })
-    if (isFirst) add('create', 'a super user; all clients must then authenticate', 'first-user')
+    if (isFirst)
+      add('create', 'a super user, so list an administrator first; all clients must then log in', 'first-user')
+    else if (emptyTenants.delete(prefixOfUser(name)))
+      add('create', `the super user of tenant ${prefixOfUser(name)}`, 'first-user')
     else if (mechanisms === undefined) add('create', '', null)
     else {
       const isSame = await logsIn(cluster, sasl)

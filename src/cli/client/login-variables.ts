@@ -2,6 +2,7 @@
  * The login of a command without a client properties file. A container has a user and a CA certificate as mounted
  * files, and nothing there could write their contents into such a file.
  */
+import { existsSync } from 'node:fs'
 import { exitCodes } from '../../base/errors.ts'
 import { decodeText } from '../../base/text-file.ts'
 import { readFirstUser } from '../../server/settings/first-user.ts'
@@ -15,6 +16,9 @@ export function securityOfVariables(environment: NodeJS.ProcessEnv) {
     const text = environment[place]
     return text ? { name, text, place } : undefined
   })
+  // The value is not quoted, because it may be the login itself.
+  if (!inline && file && !existsSync(file.text))
+    throw new CliError(exitCodes.notFound, `the file that ${file.place} names cannot be read`)
   const errors: string[] = []
   const user = readFirstUser(inline, file, readBytes, errors, 'the user')
   if (errors.length > 0) throw new CliError(exitCodes.usage, errors.join(' '))

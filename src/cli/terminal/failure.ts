@@ -59,7 +59,8 @@ export function failureOf(error: unknown, doing = ''): CliError {
   const network = all.find(isOfNetwork)
   if (network !== undefined) {
     const why = all.map(systemCode).find(code => code !== null) ?? network.message
-    const todo = closedLoginAdvice() ?? 'if it requires authentication, add --client-config FILE'
+    const todo =
+      closedLoginAdvice() ?? 'if it requires authentication, add --client-config FILE or set TIDELOG_CLIENT_USER'
     return new CliError(
       exitCodes.unreachable,
       `${before}the connection to the broker was lost (${why}); try again; ${todo}`,

@@ -35,14 +35,19 @@ type Disk = Pick<Replica, 'nodeId' | 'diskId'>
 type Running = (disks: readonly Disk[]) => NodeId[]
 
 export async function survivalOf(
-  node: Pick<Node, 'metadata' | 'raft' | 'leader' | 'isLive' | 'ports'>,
+  node: Pick<Node, 'metadata' | 'raft' | 'leader' | 'isLive' | 'ports' | 'peer' | 'connectedPeers'>,
 ): Promise<Survival> {
   const { metadata } = node
   const isRunning = ({ nodeId, diskId }: Disk) => node.isLive(nodeId) && metadata.nodes.get(nodeId)?.diskId === diskId
   const running: Running = disks => disks.filter(isRunning).map(({ nodeId }) => nodeId)
   const ofRecords = await runSteps(node.ports.clock, exposuresOfRecords(metadata, running))
   const { membership } = node.raft
-  const voters = node.leader === null ? [] : running(membership.filter(({ role }) => role === 'voter'))
+  // A voter that reaches only the controller cannot elect the next one.
+  const reached = new Set([node.peer, ...node.connectedPeers].map(({ nodeId }) => nodeId))
+  const voters =
+    node.leader === null
+      ? []
+      : running(membership.filter(({ role, nodeId }) => role === 'voter' && reached.has(nodeId)))
   return {
     metadata: toleranceOf(metadata, [{ nodeIds: voters, fatal: voters.length - majorityOf(membership) + 1 }]),
     records: ofRecords.length === 0 ? null : toleranceOf(metadata, ofRecords),

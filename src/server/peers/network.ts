@@ -661,6 +661,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
       return
     }
     if (kind !== 'no answer') this.#refusals.note(nodeId, kind, sentence)
+    if (kind === 'wrong secret') this.complaints.noteOtherSecret(nodeId, `node ${this.#facts.nodeId}: ${sentence}`)
     if (!this.#isClosed) this.complaints.say(nodeId, kind, sentence)
   }
 

@@ -1,12 +1,12 @@
 /** Logs each reason for refusing a peer only once, because a refused peer retries every second. */
 import { type NodeId, topicIdText } from '../../base/ids.ts'
-import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
+import type { ClusterNote, NodeProblem } from '../../engine/api/cluster-findings.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import { type Logger, RateLimitedLog } from '../logging/log.ts'
 import type { HandshakeResult } from './handshake.ts'
 
-/** After a node of another cluster has connected, the health report mentions it for this long. */
+/** The health report mentions a node of another cluster, or with another secret, for this long. */
 const foreignMs = 15_000
 
 export class PeerRefusalLog {
@@ -17,6 +17,7 @@ export class PeerRefusalLog {
   readonly #clock: Clock
   /** The most recent connection from a node of another cluster, as a message for the health report. */
   #foreign: { readonly message: string; readonly atMs: number } | null = null
+  #otherSecret: { readonly nodeId: NodeId; readonly message: string; readonly atMs: number } | null = null
 
   constructor(log: Logger, clock: Clock, isKnown: (nodeId: NodeId) => boolean) {
     this.#log = new RateLimitedLog(log, clock)
@@ -28,6 +29,17 @@ export class PeerRefusalLog {
   get notes(): readonly ClusterNote[] {
     if (this.#foreign === null || this.#clock.monotonicMs() - this.#foreign.atMs > foreignMs) return []
     return [{ code: 'FOREIGN_CLUSTER', message: this.#foreign.message }]
+  }
+
+  /** Lets the report of every node name the cause, also of one that has both secrets. */
+  get problems(): readonly NodeProblem[] {
+    if (this.#otherSecret === null || this.#clock.monotonicMs() - this.#otherSecret.atMs > foreignMs) return []
+    return [{ code: 'NODE_UNREACHABLE', message: this.#otherSecret.message, places: [], total: 0 }]
+  }
+
+  /** Only for nodes that this one has dialled, because any caller can claim an id. */
+  noteOtherSecret(nodeId: NodeId, message: string): void {
+    this.#otherSecret = { nodeId, message, atMs: this.#clock.monotonicMs() }
   }
 
   /** Called at the end of each incoming handshake. Remembers the connecting node if it belongs to another cluster. */
@@ -51,5 +63,6 @@ export class PeerRefusalLog {
   /** Called when the node's connection works, so that its next problem is logged again. */
   forget(nodeId: NodeId): void {
     this.#said.delete(nodeId)
+    if (this.#otherSecret?.nodeId === nodeId) this.#otherSecret = null
   }
 }

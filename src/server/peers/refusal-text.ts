@@ -38,7 +38,7 @@ export function refusalText({ why, self, peer, where, versions, dialer }: Refuse
     case 'no secret':
       return `of this node and ${other} only one has a cluster secret: start both with the same --cluster-secret-file`
     case 'wrong secret':
-      return `${other} has another cluster secret: start all nodes with the same --cluster-secret-file`
+      return `${other} has another cluster secret: write the same one to the --cluster-secret-file of all nodes, which needs no restart after release 0.5.0`
     case 'lost disk': {
       const how = 'was removed or replaced, or `tidelog cluster recover` gave up its disk'
       if (peer?.diskId != null && self.lostDisks.includes(peer.diskId))
