@@ -37,6 +37,20 @@ export function aclsOf(rule: AclSpec): Acl[] {
   )
 }
 
+export interface ResourceLists {
+  readonly topic?: readonly string[]
+  readonly group?: readonly string[]
+  readonly transactionalId?: readonly string[]
+  readonly cluster?: boolean
+}
+
+/** One entry for each resource. */
+export function namedIn(lists: ResourceLists): NamedResources[] {
+  const kinds = ['topic', 'group', 'transactionalId'] as const
+  const named = kinds.flatMap(kind => (lists[kind] ?? []).map(name => ({ [kind]: name })))
+  return lists.cluster === true ? [...named, { cluster: true }] : named
+}
+
 export function resourcesOf({ topic, group, transactionalId, cluster = false }: NamedResources) {
   const named = [
     [resourceTypes.TOPIC, topic],

@@ -16,8 +16,9 @@ import {
 } from '../../security/acl.ts'
 import {
   aclsOf,
-  type NamedResources,
+  namedIn,
   operationOf,
+  type ResourceLists,
   resourcesOf,
   written,
   writtenOperations,
@@ -28,12 +29,7 @@ import { attempt, CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, note, show, tableOf } from '../terminal/output.ts'
 
-interface ResourceFlags extends BrokerFlags {
-  readonly topic?: readonly string[]
-  readonly group?: readonly string[]
-  readonly transactionalId?: readonly string[]
-  readonly cluster?: boolean
-}
+interface ResourceFlags extends BrokerFlags, ResourceLists {}
 
 interface FilterFlags extends ResourceFlags, OutputFlags {
   readonly user?: readonly string[]
@@ -78,13 +74,6 @@ export async function removeAcls(flags: FilterFlags & { readonly yes?: boolean }
     await attempt('remove ACLs', () => cluster.call('DeleteAcls', null, found.map(asSent)))
     note(`removed ${what}`)
   })
-}
-
-/** One entry for each resource. */
-export function namedIn(flags: Partial<ResourceFlags>): NamedResources[] {
-  const kinds = ['topic', 'group', 'transactionalId'] as const
-  const named = kinds.flatMap(kind => (flags[kind] ?? []).map(name => ({ [kind]: name })))
-  return flags.cluster === true ? [...named, { cluster: true }] : named
 }
 
 const distinct = (acls: readonly Acl[]) => [...new Map(acls.map(acl => [textOfAcl(acl), acl])).values()]
