@@ -33,7 +33,7 @@ describe('one pod with IPv6', { skip }, () => {
   })
 
   it('goes back to Helm after kubectl scale', async () => {
-    await operator.isRefused(upgrade, /set replicas=3/)
+    await operator.isRefused(upgrade, /needs its first three pods/)
     await operator.writeDuring(type(`${upgrade} --set replicas=3 --wait`, rolledOut))
   })
 

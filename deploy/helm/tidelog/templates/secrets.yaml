@@ -23,7 +23,7 @@ data:
 {{- $namespace := .Release.Namespace }}
 {{- if include "tidelog.generatesSecret" . }}
 {{- if or (lookup "apps/v1" "StatefulSet" $namespace $name) (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-0" $name)) }}
-{{- fail (printf "the Secret %s is missing, but its cluster or the claim data-%s-0 exists, and a new password would not open it: create the Secret again with the former first-user and cluster-secret, or install under another name" $name $name) }}
+{{- fail (printf "the Secret %s is missing, but its cluster or the claim data-%s-0 exists, and a new password would not open it: create the Secret again with the former first-user and cluster-secret, which running pods have in /etc/tidelog/secrets, or install under another name" $name $name) }}
 {{- end }}
 {{- $data := dict "cluster-secret" (randAlphaNum 48) "first-user" (printf "admin:%s" (randAlphaNum 32)) }}
 {{- include "tidelog.generatedSecret" (dict "name" $name "data" $data) }}

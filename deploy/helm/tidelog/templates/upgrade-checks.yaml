@@ -8,11 +8,11 @@
 {{- if not (.Values.allow).scaleDownWithoutDrain }}
 {{- $override := "allow.scaleDownWithoutDrain=true skips this check, and can make records unreadable" }}
 {{- if lt $replicas (min $running 3) }}
-{{- fail (printf "replicas cannot go from %d to %d, because a cluster needs its first three pods: set replicas=%d. For one node, install a second release and copy the topics with a link. %s" $running $replicas (max $running 3) $override) }}
+{{- fail (printf "replicas cannot go from %d to %d, because a cluster needs its first three pods: keep replicas at 3 or more. For one node, install a second release and copy the topics with a link. %s" $running $replicas $override) }}
 {{- end }}
 {{- $claim := printf "data-%s-%d" $name $replicas }}
 {{- if and (eq $running 0) (lookup "v1" "PersistentVolumeClaim" $namespace $claim) }}
-{{- fail (printf "the claim %s belongs to a node that replicas=%d leaves out: start with as many pods as before, and then scale down. %s" $claim $replicas $override) }}
+{{- fail (printf "the claim %s belongs to a node that replicas=%d leaves out: start with a pod for each claim, and then scale down. Delete a claim only if you have drained and removed its node. %s" $claim $replicas $override) }}
 {{- end }}
 {{- end }}
 
