@@ -83,8 +83,14 @@ function onSecure(socket: TLSSocket): void {
   if (client === undefined) return void socket.destroy()
   const { id } = client
   const { servername, authorized, authorizationError } = socket
-  const certificates = { own: socket.getX509Certificate(), peer: socket.getPeerX509Certificate() }
-  channel.send(['secure', id, { servername, authorized, authorizationError, ...certificates }])
+  try {
+    const certificates = { own: socket.getX509Certificate(), peer: socket.getPeerX509Certificate() }
+    channel.send(['secure', id, { servername, authorized, authorizationError, ...certificates }])
+  } catch (error) {
+    // A client's certificate must not end the thread, and with it the broker.
+    channel.send(['failed', id, undefined, (error as Error).message])
+    return void socket.destroy()
+  }
   client.socket = socket
   shareReadsOfTls(socket, () => roomOf(client))
   socket.on('error', () => undefined)
