@@ -136,7 +136,7 @@ describe('pitfalls', () => {
       assert.deepEqual([error, baseOffset], ['NONE', sequence])
     }
     const older = await here.produce('p20', 0, sent(producerId, 1))
-    assert.deepEqual([older.error, older.baseOffset], ['NONE', -1])
+    assert.deepEqual([older.error, older.baseOffset], ['OUT_OF_ORDER_SEQUENCE_NUMBER', -1])
     assert.equal((await here.produce('p20', 0, sent(producerId, 9))).error, 'OUT_OF_ORDER_SEQUENCE_NUMBER')
     assert.deepEqual(
       valuesOf(await here.readAll('p20', 0)),
