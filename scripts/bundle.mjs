@@ -18,7 +18,6 @@ const entries = {
   'compute-worker': 'platform/compute/compute-worker',
   'compaction-worker': 'platform/compute/compaction-worker',
   'search-worker': 'platform/compute/search-worker',
-  'network-worker': 'server/net/threads/network-worker',
   'schema-worker': 'platform/compute/schema-worker',
 }
 

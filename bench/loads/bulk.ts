@@ -10,7 +10,7 @@ import { buildPaced, produceBeside } from '../pace.ts'
 import { diskReadBytes } from '../process.ts'
 import { buildClient, type Client } from '../rdkafka.ts'
 import { forgetFiles } from '../systems/throughput.ts'
-import { columns, Figures } from '../table/figures.ts'
+import { Figures } from '../table/figures.ts'
 import {
   addressOf,
   type Checkout,
@@ -195,7 +195,7 @@ export async function measureCodecs(deployments: readonly Deployment[], bulk: Bu
   }
 }
 
-/** TLS 1.3. The first checkout runs without network threads, and with one. */
+/** TLS 1.3. */
 export async function measureTls(checkouts: readonly Checkout[], hasKafka: boolean, bulk: Bulk): Promise<void> {
   await using stack = new AsyncDisposableStack()
   const clients = stack.use(await BulkClients.build())
@@ -203,10 +203,8 @@ export async function measureTls(checkouts: readonly Checkout[], hasKafka: boole
   const { certificate, key } = authority.issue('node')
   const flags = tlsFlags(await authority.files('node'))
   const settings = { 'security.protocol': 'ssl', 'ssl.ca.location': authority.caFile }
-  const [ours, ...others] = checkouts as [Checkout, ...Checkout[]]
-  const withThreads = (count: string) => ({ ...ours, set: { ...ours.set, 'tidelog.network.threads': count } })
   const ways: Way[] = []
-  for (const checkout of [{ ...withThreads('1'), column: columns.threads }, withThreads('0'), ...others]) {
+  for (const checkout of checkouts) {
     const deployment = stack.use(
       await deployTidelog({ ...checkout, flags, set: { ...checkout.set, ...bothListeners } }, 1),
     )

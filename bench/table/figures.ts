@@ -6,7 +6,6 @@ export const columns = {
   tidelog: 'tidelog',
   fromLibrdkafka: 'tidelog, from librdkafka',
   sendfile: 'tidelog with sendfile',
-  threads: 'tidelog with network threads',
   replicated: 'tidelog with replicated topics',
   release: 'last release',
   against: 'the other checkout',

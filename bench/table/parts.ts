@@ -61,7 +61,7 @@ export const parts: readonly Part[] = [
   { name: 'group-3', nodes: 3, seconds: 90, measure: ordinary.group },
   { name: 'start', nodes: 0, seconds: 80, measure: measureStarts },
   { name: 'jobs', nodes: 0, seconds: 100, measure: measureJobs },
-  { name: 'tls', nodes: 0, seconds: 110, measure: run => measureTls(run.checkouts, run.hasKafka, run) },
+  { name: 'tls', nodes: 0, seconds: 120, measure: run => measureTls(run.checkouts, run.hasKafka, run) },
   { name: 'diskless', nodes: 0, seconds: 110, measure: measureDiskless },
   { name: 'queues', nodes: 0, seconds: 80, measure: measureQueues },
 ]

@@ -28,7 +28,7 @@ const kafkaRows = [
 ]
 const bullMqRows = Object.values(jobSteps).flatMap(step => Object.values(jobRows(step)))
 const byTls = [bulkRows.writtenByTls, bulkRows.readByTls]
-const tlsColumns = [tidelog, columns.threads, kafka]
+const tlsColumns = [tidelog, kafka]
 
 const headlines: readonly (readonly [row: string, name: string, peer: Column])[] = [
   [footprint.start, 'start, until the first record is stored: s', kafka],

@@ -108,15 +108,3 @@ export function crc32cOfRope(rope: Rope, from: number, to: number, previous = 0)
   }
   return crc
 }
-
-/**
- * Like `source.copy`, for a range that fits. If either side is shared between threads, `copy` accesses it atomically,
- * which takes ten times as long as the memcpy of `fill`.
- */
-export function copyRange(source: Buffer, target: Buffer, at: number, from = 0, to = source.length): number {
-  const isSlow =
-    to - from > 256 && (source.buffer instanceof SharedArrayBuffer || target.buffer instanceof SharedArrayBuffer)
-  if (!isSlow) return source.copy(target, at, from, to)
-  target.fill(source.subarray(from, to), at, at + to - from)
-  return to - from
-}

@@ -404,14 +404,6 @@ const otherConfigs = [
     doc: 'The number of job ids that a node remembers for the partitions that it leads, at up to 52 bytes each. Jobs with further ids are refused. The same limit applies to its unfinished jobs that were added with `ifUnfinished`, and to the results of one topic, at up to 32 bytes each.',
   },
   {
-    name: 'tidelog.network.threads',
-    type: 'int',
-    default: '-1',
-    min: -1,
-    max: 64,
-    doc: 'The number of threads that run TLS for Kafka clients; with 0, the main thread does. -1 means half the cores, up to four, but none with fewer than four cores, a memory limit below 1 GiB, shards or an embedded broker. Needs Node.js 24.21 or 26.7.',
-  },
-  {
     name: 'tidelog.io.uring',
     type: 'string',
     default: 'auto',

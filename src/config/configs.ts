@@ -53,8 +53,6 @@ export interface BrokerSettings {
   readonly sumsByAddOn: boolean
   readonly asksForSlices: boolean
   readonly asksForHugePages: boolean
-  /** -1 to choose by the machine. */
-  readonly networkThreads: number
   readonly ioRing: 'auto' | 'on' | 'off'
   readonly fetchSessionsMax: number
   readonly idsMax: number
@@ -386,7 +384,6 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       sumsByAddOn: flag('tidelog.checksums.add.on'),
       asksForHugePages: flag('tidelog.huge.pages'),
       asksForSlices: flag('tidelog.time.slices'),
-      networkThreads: number('tidelog.network.threads'),
       ioRing: text('tidelog.io.uring') as BrokerSettings['ioRing'],
       idsMax: number('tidelog.ids.max'),
       fetchSessionsMax: number('max.incremental.fetch.session.cache.slots'),

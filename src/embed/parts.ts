@@ -96,7 +96,7 @@ export async function openParts(
       peersUseSockets: false,
       // No native add-ons: an embedded broker may be closed while clients read, and must not run a C compiler to
       // build them.
-      ownsProcess: false,
+      usesAddOns: false,
       hostsWorkers: member === undefined && dir !== null,
       sizes,
       interceptQueueCall: action => faults.meetQueueCall(action),

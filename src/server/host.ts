@@ -21,8 +21,8 @@ export interface Host {
   /** The clock for the engine and the broker. Listeners always use the machine's clock. */
   readonly clock: Clock
   readonly sizes: LogStoreSettings
-  /** Only a broker with a process of its own loads add-ons in C, and has network threads by default. */
-  readonly ownsProcess: boolean
+  /** Whether the add-ons in C may be compiled and loaded. */
+  readonly usesAddOns: boolean
   /** Whether a job can crash this process, and be delivered again after a restart. */
   readonly hostsWorkers?: boolean
   /**
@@ -59,7 +59,7 @@ export function processHost(
       // An interval that the operator has set applies without a shortage too.
       isCpuShort: broker.given.has('tidelog.commit.interval.ms') ? undefined : new CpuShortage().isShort,
     }),
-    ownsProcess: true,
+    usesAddOns: true,
     service: kafkaService,
     pass: work => work(),
     enterCluster,

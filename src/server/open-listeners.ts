@@ -2,9 +2,7 @@
  * The startup phases that open the client ports. HTTP opens first, so that it can report progress. Kafka and the text
  * protocol open last.
  */
-import { availableParallelism } from 'node:os'
 import { asError } from '../base/errors.ts'
-import { memoryLimit } from '../base/memory-budget.ts'
 import { isFatal } from '../engine/api/faults.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { type Address, addressText } from '../platform/sockets/address.ts'
@@ -25,7 +23,6 @@ import { KafkaListeners } from './kafka/listeners.ts'
 import { type Logger, RateLimitedLog } from './logging/log.ts'
 import { defaultLimits } from './net/connection-limits.ts'
 import { LongPolls } from './net/long-polls.ts'
-import { defaultThreadCount, movesSockets, NetworkThreads } from './net/threads/network-threads.ts'
 import type { NodeTls } from './open-tls.ts'
 import { ownAddress } from './settings/cluster-settings.ts'
 import type { ListenerPort, Settings } from './settings/types.ts'
@@ -120,7 +117,6 @@ export async function openListeners(startup: Startup, deps: ListenerDeps): Promi
     settings,
     authenticator,
     credentialsOf: tls.credentialsOf,
-    threads: networkThreads(startup),
     holdMs: address => broker().holdMs(address),
     admit: connection => broker().tenantTraffic.admit(connection, connection),
     currentQuotas: () => broker().connectionQuotas,
@@ -160,22 +156,6 @@ export async function openListeners(startup: Startup, deps: ListenerDeps): Promi
   const abandon = () =>
     Promise.all([kafka.close(0), text?.abandon(), http?.close(), metrics?.close(), loopDelay?.close()])
   return { endpoints: listeners, kafka, text, http, metrics, admit, abandon }
-}
-
-function networkThreads({ settings, host, log, onFatal, opened }: Startup): NetworkThreads | null {
-  if ((settings.listeners ?? [settings]).every(({ tls }) => tls === null)) return null
-  const asked = settings.broker.settings.networkThreads
-  const byDefault = host.ownsProcess ? defaultThreadCount(availableParallelism(), memoryLimit()) : 0
-  const count = asked < 0 ? byDefault : asked
-  if (count === 0) return null
-  if (!movesSockets()) {
-    log[asked < 0 ? 'info' : 'warn']('TLS runs on the main thread: network threads need Node.js 24.21 or 26.7')
-    return null
-  }
-  log.info(`network threads for TLS: ${count}`)
-  const threads = new NetworkThreads(count, onFatal)
-  opened.defer(() => threads.close())
-  return threads
 }
 
 function openText(startup: Startup, deps: ListenerDeps, port: number, opensLater: boolean): Promise<TextServer> {

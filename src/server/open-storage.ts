@@ -48,7 +48,7 @@ export async function lockDataDir({ settings, host, log, opened }: Startup): Pro
     throw error
   })
   opened.defer(() => lock.release())
-  if (!host.ownsProcess) return null
+  if (!host.usesAddOns) return null
   const addOns = new NativeAddOns(settings.broker.settings, dataDir, lock, log.child({ component: 'storage' }))
   opened.defer(() => addOns.close())
   return addOns

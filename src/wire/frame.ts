@@ -6,7 +6,7 @@
  */
 import { type BufferPool, type PooledBuffer, pooledBytesMin, pooledUnder } from '../base/buffer-pool.ts'
 import { invariant } from '../base/invariant.ts'
-import { copyRange, type Rope, ropeFrom } from '../base/rope.ts'
+import { type Rope, ropeFrom } from '../base/rope.ts'
 import { ProtocolError } from './protocol-error.ts'
 import type { SentRope } from './records-in-file.ts'
 import { WireWriter } from './writer.ts'
@@ -118,7 +118,7 @@ export class FrameReader {
     const rest = memory?.bytes.subarray(0, this.#ahead) ?? Buffer.allocUnsafeSlow(this.#ahead)
     let at = 0
     for (const chunk of this.#chunks) {
-      at += copyRange(chunk, rest, at, this.#at)
+      at += chunk.copy(rest, at, this.#at)
       this.#at = 0
     }
     this.#chunks = [rest]
@@ -164,7 +164,7 @@ export class FrameReader {
     const length = this.#frameBytes
     const pooled = length < pooledBytesMin ? undefined : this.#memory?.take(length)
     const bytes = pooled === undefined ? Buffer.allocUnsafe(length) : pooled.bytes.subarray(0, length)
-    copyRange(this.#chunks[0] as Buffer, bytes, 0, this.#at, this.#at + length)
+    ;(this.#chunks[0] as Buffer).copy(bytes, 0, this.#at, this.#at + length)
     this.#advance(length)
     this.#lengthRead = 0
     this.#frameBytes = 0
@@ -178,7 +178,7 @@ export class FrameReader {
     const part = this.#partWithRoom(missing)
     const chunk = this.#chunks[0] as Buffer
     const count = Math.min(missing, chunk.length - this.#at, part.length - this.#partAt)
-    copyRange(chunk, part, this.#partAt, this.#at, this.#at + count)
+    chunk.copy(part, this.#partAt, this.#at, this.#at + count)
     this.#partAt += count
     this.#filled += count
     this.#advance(count)

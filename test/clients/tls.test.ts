@@ -72,29 +72,6 @@ describe('TLS', () => {
     assert.equal(code, 0, stderr)
   })
 
-  it('stops with a message when a network thread dies, and keeps its records', { skip: withoutKcat }, async () => {
-    await using data = await tempDir()
-    // The thread dies when a client asks for this name.
-    const fault = `import { Server } from 'node:tls'
-      const { emit } = Server.prototype
-      Server.prototype.emit = function (...all) {
-        if (all[1]?.servername === 'fault.test') throw new Error('a planted fault')
-        return emit.apply(this, all)
-      }`
-    const env = { NODE_OPTIONS: `--import=data:text/javascript;base64,${btoa(fault)}` }
-    const options = { dataDir: data.path, flags: tlsFlags(node), set: { 'tidelog.network.threads': 2 } }
-    await using first = await Tidelog.start({ ...options, env })
-    assert.equal((await kcat(first.address, [...overTls(), '-P', '-t', 'kept'], { input: 'x\n' })).code, 0)
-    await closedAfter(
-      tls.connect({ host: '127.0.0.1', port: first.port, servername: 'fault.test', rejectUnauthorized: false }),
-    )
-    assert.equal((await first.ended()).code, 1)
-    assert.match(first.logged('fatal').join(), /a network thread has died \(a planted fault\)\. Start the broker again/)
-    await using second = await Tidelog.start(options)
-    assert.equal((await kcat(second.address, [...overTls(), '-C', '-t', 'kept', '-e'])).stdout, 'x\n')
-    assert.deepEqual(await second.stop(), { code: 0, signal: null })
-  })
-
   it('is set up with the names that Kafka has for it, keys as text among them', { skip: withoutKcat }, async () => {
     const { certificate, key } = authority.issue('other')
     await using tidelog = await start([], {

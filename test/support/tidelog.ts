@@ -243,9 +243,10 @@ export async function runTidelog(
 }
 
 function flagsOf({ dataDir, port = 0, flags = [], set = {}, ...doors }: TidelogOptions): string[] {
-  const settings = Object.entries({ ...wayToFiles(doors), ...networkThreads(doors), ...set }).flatMap(
-    ([name, value]) => ['--set', `${name}=${value}`],
-  )
+  const settings = Object.entries({ ...wayToFiles(doors), ...set }).flatMap(([name, value]) => [
+    '--set',
+    `${name}=${value}`,
+  ])
   const { textPort = 'off', httpPort = 'off' } = doors
   const text = textPort === null ? [] : ['--text-port', String(textPort)]
   const http = httpPort === null ? [] : ['--http-port', String(httpPort)]
@@ -260,11 +261,6 @@ function wayToFiles({ program: other }: Pick<TidelogOptions, 'program'>): Tidelo
   if (!way || other !== undefined) return {}
   // Each way follows each, and itself.
   return { 'tidelog.io.uring': way === 'turns' ? (starts++ % 4 < 2 ? 'on' : 'off') : way }
-}
-
-function networkThreads({ program: other }: Pick<TidelogOptions, 'program'>): TidelogOptions['set'] {
-  const { TEST_NETWORK_THREADS: count } = process.env
-  return !count || other !== undefined ? {} : { 'tidelog.network.threads': count }
 }
 
 /** The test run's own environment, without settings that somebody has made for a tidelog of theirs. */

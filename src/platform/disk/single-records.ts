@@ -21,5 +21,4 @@ export function noteSyncedWrite(bytes: number): void {
 
 export const areSingleRecordsAwaited = (): boolean => shortGroups.areAny
 
-export const bulkPieceBytes = (largeBytes = largePieceBytes): number =>
-  areSingleRecordsAwaited() ? smallPieceBytes : largeBytes
+export const bulkPieceBytes = (): number => (areSingleRecordsAwaited() ? smallPieceBytes : largePieceBytes)

@@ -24,15 +24,10 @@ export const isLong = ({ length }: Rope): boolean => length > smallPieceBytes &&
  * Resolves to whether the kernel accepted the whole payload. Calls `moved` after each accepted piece. The caller must
  * not write to the socket meanwhile.
  */
-export async function sendLong(
-  socket: Writable,
-  answer: Rope,
-  moved: () => void,
-  largeBytes?: number,
-): Promise<boolean> {
+export async function sendLong(socket: Writable, answer: Rope, moved: () => void): Promise<boolean> {
   try {
     for (let at = 0; at < answer.length; ) {
-      const { chunks, length } = sliceRope(answer, at, Math.min(at + bulkPieceBytes(largeBytes), answer.length))
+      const { chunks, length } = sliceRope(answer, at, Math.min(at + bulkPieceBytes(), answer.length))
       at += length
       // Only start the write inside `turns.run`, and await it outside: the client may be slow to read.
       const { taken } = await turns.run(() => ({ taken: written(socket, chunks) }))

@@ -17,7 +17,6 @@ import type { Service } from '../net/connection.ts'
 import { type ConnectionLimits, defaultLimits } from '../net/connection-limits.ts'
 import { kafkaFraming } from '../net/framing.ts'
 import { Listener, type SharedLimits } from '../net/listener.ts'
-import type { NetworkThreads } from '../net/threads/network-threads.ts'
 import { isSaslProtocol, type KafkaListener, listenerText, usesTls } from '../settings/kafka-listeners.ts'
 import type { TlsSettings } from '../settings/tls-settings.ts'
 import type { Settings } from '../settings/types.ts'
@@ -35,8 +34,6 @@ export interface KafkaListenersOptions {
   readonly authenticator: Authenticator
   /** Loads a listener's certificate files. Listeners with the same TLS settings share the result. */
   readonly credentialsOf: (tls: TlsSettings) => Promise<TlsCredentials>
-  /** Null if TLS runs on the main thread. */
-  readonly threads: NetworkThreads | null
   /** Returns how long a new connection from this address is throttled. See `ListenerOptions.holdMs`. */
   readonly holdMs: (address: string) => number
   /** See `KafkaSaslServiceOptions.admit`. */
@@ -215,7 +212,6 @@ async function openListener(
     settings,
     authenticator,
     credentialsOf,
-    threads,
     holdMs,
     admit,
     currentQuotas,
@@ -245,13 +241,7 @@ async function openListener(
     tls:
       tls === null
         ? null
-        : new TlsHandshaker(
-            await credentialsOf(tls),
-            new RateLimitedLog(log, nodeClock),
-            clientAuth,
-            audience,
-            threads,
-          ),
+        : new TlsHandshaker(await credentialsOf(tls), new RateLimitedLog(log, nodeClock), clientAuth, audience),
     host,
     port,
     portOption: 'port',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import * as net from 'node:net'
-import { after, afterEach, before, beforeEach, describe, it } from 'node:test'
+import { afterEach, beforeEach, describe, it } from 'node:test'
 import { pino } from 'pino'
 import { TidelogError } from '../../base/errors.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
@@ -11,29 +11,22 @@ import { ManualClock } from '../../sim/testing/clock.ts'
 import { FrameReader } from '../../wire/frame.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { FakeService, frameOf } from '../testing/fake-service.ts'
-import { openThreadedTls, type ThreadedTls } from '../testing/threaded-tls.ts'
 import { type ConnectionLimits, defaultLimits } from './connection-limits.ts'
 import { kafkaFraming } from './framing.ts'
 import { Listener } from './listener.ts'
-import { movesSockets } from './threads/network-threads.ts'
 
 const kibibyte = 1024
 const mebibyte = 1024 * kibibyte
 
-/** Null while the tests run in plaintext. */
-let threaded: ThreadedTls | null = null
-
 /** A client that collects the answers it is sent. */
 class Client {
-  readonly tcp: net.Socket
   readonly socket: net.Socket
   readonly answers: string[] = []
   readonly closed: Promise<unknown>
   readonly #frames = new FrameReader({ bytesMin: 0, bytesMax: 16 * mebibyte })
 
   constructor(port: number) {
-    this.tcp = net.connect(port, '127.0.0.1')
-    this.socket = threaded?.wrap(this.tcp) ?? this.tcp
+    this.socket = net.connect(port, '127.0.0.1')
     this.socket.on('error', () => undefined)
     this.socket.on('data', chunk => {
       this.#frames.push(chunk)
@@ -41,10 +34,7 @@ class Client {
         this.answers.push(flattenRope(frame).toString())
       }
     })
-    // A network thread closes the socket before it tells the listener.
     this.closed = new Promise(resolve => this.socket.once('close', resolve))
-      .then(() => threaded?.roundTrip())
-      .then(() => threaded?.roundTrip())
   }
 
   send(...texts: string[]): void {
@@ -59,21 +49,10 @@ class Client {
 
 /** Enough turns of the event loop for what a loopback socket was given to arrive, as a test that nothing more happens. */
 async function settle(): Promise<void> {
-  for (let turn = 0; turn < 20; turn++)
-    await Promise.all([new Promise(resolve => setTimeout(resolve, 1)), threaded?.roundTrip()])
+  for (let turn = 0; turn < 20; turn++) await new Promise(resolve => setTimeout(resolve, 1))
 }
 
-describe('a connection', connectionTests)
-
-describe('a connection through a network thread', { skip: !movesSockets() }, () => {
-  before(async () => {
-    threaded = await openThreadedTls()
-  })
-  after(() => threaded?.close())
-  connectionTests()
-})
-
-function connectionTests(): void {
+describe('a connection', () => {
   let service: FakeService
   let clock: ManualClock
   let listener: Listener
@@ -92,7 +71,6 @@ function connectionTests(): void {
       portOption: 'port',
       advertise: null,
       service,
-      tls: threaded?.handshaker ?? null,
       framing: kafkaFraming,
       limits: { ...defaultLimits, frameBytesMin: 1, ...limits },
       requestBudgetBytesMax: 64 * mebibyte,
@@ -340,11 +318,7 @@ function connectionTests(): void {
     it('for the memory of all connections: the rest go on as requests are answered', async () => {
       await open({}, { requestBudgetBytesMax: 100 * kibibyte })
       const first = connect()
-      // In two parts, so that this connection is the one that may exceed the budget.
-      const request = frameOf('a'.repeat(200 * kibibyte))
-      first.socket.write(request.subarray(0, -1))
-      while (listener.requestBytes < 200 * kibibyte) await settle()
-      first.socket.write(request.subarray(-1))
+      first.send('a'.repeat(200 * kibibyte))
       await service.untilBegun(1)
       const others = Array.from({ length: 5 }, () => connect())
       for (const [i, other] of others.entries()) other.send(`${i}${'b'.repeat(300 * kibibyte)}`)
@@ -378,7 +352,7 @@ function connectionTests(): void {
       service.immediate = () => frameOf('done')
       const stuck = connect()
       stuck.socket.write(frameOf(Buffer.alloc(mebibyte)).subarray(0, 200 * kibibyte))
-      while (listener.requestBytes < 200 * kibibyte) await settle()
+      await settle()
       const other = connect()
       other.send('x'.repeat(200 * kibibyte))
       await settle()
@@ -677,7 +651,7 @@ function connectionTests(): void {
       service.reply('large being sent', frameOf(Buffer.alloc(16 * mebibyte - 4)))
       service.reply('last')
       await settle()
-      client.tcp.resetAndDestroy()
+      client.socket.resetAndDestroy()
       while (listener.connectionCount > 0) await settle()
       service.reply('waits for its turn')
       service.reply('answered later')
@@ -767,4 +741,4 @@ function connectionTests(): void {
       assert.equal(late.socket.bytesRead, 0)
     })
   })
-}
+})

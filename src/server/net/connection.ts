@@ -7,6 +7,7 @@
  * timeout. At a limit the broker stops reading the socket, and TCP applies backpressure to the client.
  */
 
+import type { Socket } from 'node:net'
 import { invariant } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
 import type { ResponseFrame } from '../../broker/broker.ts'
@@ -26,7 +27,6 @@ import type { Frame, Framing } from './framing.ts'
 import { ResponseOutbox } from './outbox.ts'
 import type { RequestBudget } from './request-budget.ts'
 import { answerBytesMin, type ResponseBudget } from './response-budget.ts'
-import type { ClientSocket } from './threads/thread-socket.ts'
 import { UnsentBytes } from './unsent-bytes.ts'
 
 /** Handles the requests of a connection. */
@@ -122,7 +122,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   readonly advertised: Address
   readonly remote: Address
   readonly clientHost: string
-  readonly #socket: ClientSocket
+  readonly #socket: Socket
   readonly #host: ConnectionHost<F>
   #state: 'open' | 'draining' | 'closing' | 'closed' = 'open'
   #misdeed: ClientViolation | null = null
@@ -176,7 +176,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   #frameBeganMs: number
 
   /** `identity` comes from the client's certificate, and is null without one. */
-  constructor(socket: ClientSocket, host: ConnectionHost<F>, identity: Identity | null = null) {
+  constructor(socket: Socket, host: ConnectionHost<F>, identity: Identity | null = null) {
     const { clock, advertise } = host
     this.#socket = socket
     this.#host = host
@@ -524,8 +524,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
       this.#fromFilesSinceMs = this.#host.clock.monotonicMs()
       this.#fromFiles = new SendfileResponse(this.#socket, answer, this.#host.answers, moved)
     }
-    const pieceBytes = 'pieceBytes' in this.#socket ? this.#socket.pieceBytes : undefined
-    const isSent = await (this.#fromFiles?.send() ?? sendLong(this.#socket, answer, moved, pieceBytes))
+    const isSent = await (this.#fromFiles?.send() ?? sendLong(this.#socket, answer, moved))
     this.#fromFiles = null
     this.#isSending = false
     giveBack(answer, isSent)

@@ -11,12 +11,11 @@
  * memory is freed as soon as the response is sent or the client disconnects, because the garbage collector would take a
  * minute longer.
  */
-
+import type { Socket } from 'node:net'
 import { freeMemory } from '../../base/buffer-pool.ts'
 import type { ResponseMemory } from '../../broker/records/fetch-read.ts'
 import { written } from '../../platform/sockets/large-writes.ts'
 import type { RecordsInFile, SentRope } from '../../wire/records-in-file.ts'
-import type { ClientSocket } from './threads/thread-socket.ts'
 
 /**
  * The bytes that are written through Node's stream each time sendfile fills the socket buffer, to wait until the client
@@ -35,7 +34,7 @@ const nothing = Buffer.alloc(0)
  * Returns the socket's file descriptor, which is invalid once the socket closes because its number is reused. Node does
  * not document this field, so the result is null if it is missing.
  */
-export function descriptorOf(socket: ClientSocket): number | null {
+export function descriptorOf(socket: Socket): number | null {
   const { fd } = (socket as unknown as { readonly _handle: { readonly fd?: unknown } | null })._handle ?? {}
   return typeof fd === 'number' && fd >= 0 && !socket.destroyed ? fd : null
 }
@@ -44,7 +43,7 @@ export function descriptorOf(socket: ClientSocket): number | null {
 type Rest = Pick<RecordsInFile['place'], 'file' | 'position' | 'length' | 'failed'>
 
 export class SendfileResponse {
-  readonly #socket: ClientSocket
+  readonly #socket: Socket
   readonly #memory: Pick<ResponseMemory, 'charge' | 'release'>
   readonly #moved: () => void
   /** The parts of the response that have not been passed to Node's stream or to sendfile yet, in order. */
@@ -60,7 +59,7 @@ export class SendfileResponse {
 
   /** `moved` is called whenever the client has read some data. */
   constructor(
-    socket: ClientSocket,
+    socket: Socket,
     { chunks, inFiles = [] }: SentRope,
     memory: Pick<ResponseMemory, 'charge' | 'release'>,
     moved: () => void,

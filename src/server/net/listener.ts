@@ -26,7 +26,6 @@ import { disconnectGracefully } from './parting.ts'
 import { RequestBudget } from './request-budget.ts'
 import { ResponseBudget } from './response-budget.ts'
 import { ConnectionTimeoutChecker } from './sweeper.ts'
-import { type ClientSocket, ThreadSocket } from './threads/thread-socket.ts'
 import { type UnauthenticatedConnection, UnauthenticatedConnections } from './unauthenticated.ts'
 
 /** The most throttled connections that are held open for one address. Further ones are closed at once. */
@@ -117,7 +116,7 @@ export class Listener<F extends Frame = Rope> {
   /** Maps each connection to its remote address, which a closed socket no longer reports. */
   readonly #connections = new Map<Connection<F>, string>()
   /** Sockets that are in their TLS handshake, or are throttled and wait to be closed. */
-  readonly #greeting = new Set<ClientSocket>()
+  readonly #greeting = new Set<net.Socket>()
   readonly #counts: ConnectionCounts
   readonly #unauthenticated: UnauthenticatedConnections
   readonly #arrivals: ConnectionRate
@@ -268,7 +267,7 @@ export class Listener<F extends Frame = Rope> {
 
   async #listen(port: number): Promise<void> {
     const allowHalfOpen = this.#options.answersAfterEnd ?? false
-    const pauseOnConnect = this.#options.tls?.hasThreads ?? this.#sharesReads
+    const pauseOnConnect = this.#sharesReads && !this.#options.tls
     const blockList = new AcceptFilter(address => this.#turnsAway(address))
     const server = () =>
       net.createServer({ ...socketOptions, allowHalfOpen, pauseOnConnect, blockList }, socket => this.#accept(socket))
@@ -313,7 +312,7 @@ export class Listener<F extends Frame = Rope> {
     const address = plainHost(accepted.remoteAddress)
     this.#counts.enter(address)
     if (this.#holdMs > 0) this.#hold(accepted, address, this.#holdMs)
-    else if (this.#options.tls) this.#greet(this.#options.tls.adopt(accepted), address, this.#options.tls)
+    else if (this.#options.tls) this.#greet(accepted, address, this.#options.tls)
     else this.#open(accepted, address, null)
   }
 
@@ -331,7 +330,7 @@ export class Listener<F extends Frame = Rope> {
     this.#log.warn('too many', { client: address }, turnedAway(beyondQuota))
   }
 
-  #greet(accepted: ClientSocket, address: string, tls: TlsHandshaker): void {
+  #greet(accepted: net.Socket, address: string, tls: TlsHandshaker): void {
     const pending = this.#receiveSocket(accepted, address)
     tls.enter(accepted, entered => {
       this.#greeting.delete(accepted)
@@ -341,14 +340,13 @@ export class Listener<F extends Frame = Rope> {
     })
   }
 
-  #open(accepted: ClientSocket, address: string, identity: Identity | null): void {
+  #open(accepted: net.Socket, address: string, identity: Identity | null): void {
     let connection: Connection<F> | null = null
     const allowHalfOpen = this.#host.answersAfterEnd
     const room = () => connection?.room() ?? null
-    let socket = accepted
-    if (accepted instanceof ThreadSocket) accepted.room = room
-    else if (this.#sharesReads && this.#options.tls) shareReadsOfTls(accepted, room)
-    else if (this.#sharesReads) socket = withSharedReads(accepted, { allowHalfOpen, room })
+    const isInClear = !this.#options.tls
+    const socket = this.#sharesReads && isInClear ? withSharedReads(accepted, { allowHalfOpen, room }) : accepted
+    if (this.#sharesReads && !isInClear) shareReadsOfTls(socket, room)
     connection = new Connection(socket, this.#host, identity)
     this.#connections.set(connection, address)
     if (connection.isUnauthenticated) this.#receive(connection, address)
@@ -356,7 +354,7 @@ export class Listener<F extends Frame = Rope> {
   }
 
   /** Counts a socket that has no `Connection` yet as unauthenticated. */
-  #receiveSocket(accepted: ClientSocket, address: string): UnauthenticatedConnection {
+  #receiveSocket(accepted: net.Socket, address: string): UnauthenticatedConnection {
     const pending: UnauthenticatedConnection = { isUnauthenticated: true, destroy: () => accepted.destroy() }
     this.#greeting.add(accepted)
     this.#receive(pending, address)

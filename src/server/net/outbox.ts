@@ -7,9 +7,9 @@
  * stream, which keeps the order and reports errors.
  */
 import { writeSync, writevSync } from 'node:fs'
+import type { Socket } from 'node:net'
 import { nextTick } from '../../platform/real-time.ts'
 import { descriptorOf } from './file-responses.ts'
-import type { ClientSocket } from './threads/thread-socket.ts'
 
 export interface Outgoing {
   readonly chunks: readonly Buffer[]
@@ -31,7 +31,7 @@ function flushDue(): void {
 }
 
 export class ResponseOutbox<T extends Outgoing> {
-  readonly #socket: ClientSocket
+  readonly #socket: Socket
   readonly #done: (response: T, isSent: boolean) => void
   /**
    * The socket's file descriptor, which stays the same until the socket is destroyed. Null if all writes must go
@@ -42,7 +42,7 @@ export class ResponseOutbox<T extends Outgoing> {
   #heldBytes = 0
 
   /** `done` is called once for each response, when the kernel has accepted its bytes or the write has failed. */
-  constructor(socket: ClientSocket, done: (response: T, isSent: boolean) => void) {
+  constructor(socket: Socket, done: (response: T, isSent: boolean) => void) {
     this.#socket = socket
     this.#done = done
     const isPlain = !('encrypted' in socket) && process.platform === 'linux' && process.versions['bun'] === undefined

@@ -2,15 +2,24 @@
  * Tracks the bytes written to a socket that the kernel has not accepted yet, and how long that count has been
  * unchanged.
  */
-import { queuedBytes } from '../../platform/sockets/write-queue.ts'
-import type { ClientSocket } from './threads/thread-socket.ts'
+import type { Socket } from 'node:net'
+
+/**
+ * Returns the length of the socket's write queue from an undocumented field, which Node itself checks before it reports
+ * a socket as idle. Returns 0 if the field is missing.
+ */
+function queuedBytes(socket: Socket): number {
+  const { writeQueueSize } =
+    (socket as unknown as { readonly _handle: { readonly writeQueueSize?: unknown } | null })._handle ?? {}
+  return typeof writeQueueSize === 'number' ? writeQueueSize : 0
+}
 
 export class UnsentBytes {
-  readonly #socket: ClientSocket
+  readonly #socket: Socket
   #bytes = 0
   #sinceMs = 0
 
-  constructor(socket: ClientSocket) {
+  constructor(socket: Socket) {
     this.#socket = socket
   }
 

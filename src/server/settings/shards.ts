@@ -144,8 +144,6 @@ function brokerOfShard({ broker, disks, cluster }: Settings, shards: number): Br
   }
   const parsed = parseBrokerConfigs([
     ...Object.entries(disks === undefined && cluster === null ? oneCopy : {}),
-    // The shards already use the cores.
-    ['tidelog.network.threads', '0'],
     ...broker.given,
     ...Object.entries(parts).map(([name, bytes]) => [name, String(partOf(bytes, shards))] as const),
   ])

@@ -7,7 +7,6 @@ import type { X509Certificate } from 'node:crypto'
 import { isIP, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { isLoopback, plainHost } from '../../platform/sockets/address.ts'
-import type { ThreadSocket } from '../net/threads/thread-socket.ts'
 
 /**
  * Without TLS, returns the IP address that the client connected to. With TLS, returns a host name if the listener is
@@ -15,7 +14,7 @@ import type { ThreadSocket } from '../net/threads/thread-socket.ts'
  * requested (SNI), or else the listener's, and must be in the certificate. Other names in the certificate are never
  * advertised, because the client may be unable to resolve them.
  */
-export function advertisedHost(socket: Socket | TLSSocket | ThreadSocket, listenerHost: string): string {
+export function advertisedHost(socket: Socket | TLSSocket, listenerHost: string): string {
   const address = plainHost(socket.localAddress ?? 'unknown')
   const certificate = 'encrypted' in socket ? socket.getX509Certificate() : undefined
   if (certificate === undefined) return address

@@ -2,7 +2,6 @@
 import type { TLSSocket } from 'node:tls'
 import type { NameMapping } from '../../security/certificate-names.ts'
 import type { Identity } from '../../security/principal.ts'
-import type { ThreadSocket } from '../net/threads/thread-socket.ts'
 import type { ClientAuth } from '../settings/tls-settings.ts'
 import { subjectOf } from './subject.ts'
 
@@ -17,7 +16,7 @@ export const withoutCertificate: CertificateVerdict = { refusal: null, identity:
 
 /** `nameOf` is null if the certificate only admits the client and does not determine its principal. Never throws. */
 export function judgeCertificate(
-  socket: TLSSocket | ThreadSocket,
+  socket: TLSSocket,
   clientAuth: ClientAuth,
   nameOf: NameMapping | null,
 ): CertificateVerdict {

@@ -8,8 +8,6 @@ import { systemCode } from '../../base/errors.ts'
 import { addressText, plainHost } from '../../platform/sockets/address.ts'
 import type { Identity } from '../../security/principal.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
-import type { NetworkThreads } from '../net/threads/network-threads.ts'
-import { type ClientSocket, ThreadSocket } from '../net/threads/thread-socket.ts'
 import type { ClientAuth } from '../settings/tls-settings.ts'
 import { judgeCertificate } from './client-certificate.ts'
 import type { TlsCredentials } from './credentials.ts'
@@ -19,8 +17,8 @@ import { peersFirst } from './peer-priority.ts'
 export const handshakeMsMax = 5_000
 const peerHandshakeMsMax = 20_000
 
-export interface TlsConnection<Accepted = ClientSocket> {
-  readonly socket: TLSSocket | Extract<Accepted, ThreadSocket>
+export interface TlsConnection {
+  readonly socket: TLSSocket
   /** Null if no certificate identifies the client. */
   readonly identity: Identity | null
 }
@@ -32,11 +30,7 @@ export interface TlsConnection<Accepted = ClientSocket> {
  */
 export type TlsAudience = 'clients' | 'SASL clients' | 'peers'
 
-let lastId = 0
-
 export class TlsHandshaker {
-  readonly #id = ++lastId
-  readonly #threads: NetworkThreads | null
   readonly #credentials: TlsCredentials
   readonly #clientAuth: ClientAuth
   readonly #log: RateLimitedLog
@@ -50,9 +44,7 @@ export class TlsHandshaker {
     log: RateLimitedLog,
     clientAuth = credentials.settings.clientAuth,
     audience: TlsAudience = 'clients',
-    threads: NetworkThreads | null = null,
   ) {
-    this.#threads = threads
     this.#audience = audience
     const msMax = audience === 'peers' ? peerHandshakeMsMax : handshakeMsMax
     this.#credentials = credentials
@@ -69,48 +61,20 @@ export class TlsHandshaker {
       if (why !== null) this.#log.warn(kind, { client }, `rejected a connection: ${why}`)
     })
     credentials.keepFresh(this.#server)
-    // With the same ticket keys, a client can resume its session in any thread.
-    const setSecureContext = () =>
-      threads?.configure(this.#id, {
-        ...serverOptions(credentials, clientAuth),
-        ticketKeys: this.#server.getTicketKeys(),
-      })
-    credentials.keepFresh({ setSecureContext })
-    setSecureContext()
-  }
-
-  /** If true, sockets must be accepted paused. */
-  get hasThreads(): boolean {
-    return this.#threads !== null
-  }
-
-  /** Returns the socket to use in place of an accepted one. */
-  adopt(accepted: Socket): ClientSocket {
-    return this.#threads?.adopt(accepted) ?? accepted
   }
 
   /** `done` is called once. It gets null if the handshake failed, in which case the connection is closed. */
-  enter<Accepted extends ClientSocket>(
-    accepted: Accepted,
-    done: (entered: TlsConnection<Accepted> | null) => void,
-  ): void {
+  enter(accepted: Socket, done: (entered: TlsConnection | null) => void): void {
     const client = clientOf(accepted)
-    this.#greeting.set(client, done as (entered: TlsConnection | null) => void)
+    this.#greeting.set(client, done)
     accepted.once('close', () => this.#settle(client, null))
-    const begin = () => void (accepted.destroyed || this.#begin(accepted))
+    const begin = () => void (accepted.destroyed || this.#server.emit('connection', accepted))
     if (this.#audience === 'peers') begin()
     // Add an error handler, because nothing else listens to the socket while it is queued.
     else accepted.on('error', () => {}).once('close', peersFirst.client(begin))
   }
 
-  #begin(accepted: ClientSocket): void {
-    if (!(accepted instanceof ThreadSocket)) return void this.#server.emit('connection', accepted)
-    accepted.once('secure', () => this.#onSecure(accepted))
-    accepted.once('handshakeError', error => this.#server.emit('tlsClientError', error, accepted))
-    accepted.startHandshake(this.#id)
-  }
-
-  #onSecure(socket: TLSSocket | ThreadSocket): void {
+  #onSecure(socket: TLSSocket): void {
     const client = clientOf(socket)
     const nameOf = this.#audience === 'clients' ? this.#credentials.settings.nameOf : null
     const { refusal, identity } = judgeCertificate(socket, this.#clientAuth, nameOf)
@@ -179,6 +143,6 @@ export function handshakeFault(
   return { kind: 'handshake', why: `the TLS handshake failed (${code || error.message})` }
 }
 
-function clientOf({ remoteAddress = 'unknown', remotePort = 0 }: ClientSocket): string {
+function clientOf({ remoteAddress = 'unknown', remotePort = 0 }: Socket): string {
   return addressText({ host: plainHost(remoteAddress), port: remotePort })
 }
