@@ -18,7 +18,7 @@ const leavesOf = (command: Command, words: string[] = []): [string[], Command][]
 /** Two different values that the option accepts. */
 function samplesOf({ argChoices = [], parseArg, long }: Option): string[] {
   const forms = ['N', 'Ns', 'aN=b', 'N,1', 'N,1,1', 't/0/N'].flatMap(form => ['1', '2'].map(n => form.replace('N', n)))
-  const accepted = [...argChoices, ...forms, 'committed', 'uncommitted'].filter(text => {
+  const accepted = [...argChoices, ...forms, 'committed', 'uncommitted', 'first-user', 'less-access'].filter(text => {
     try {
       parseArg?.(text, undefined)
       return true
