@@ -79,12 +79,12 @@ spec:
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-          - podAffinityTerm:
-              labelSelector:
-                matchLabels:
-                  app: tidelog
-              topologyKey: kubernetes.io/hostname
-            weight: 100
+            - podAffinityTerm:
+                labelSelector:
+                  matchLabels:
+                    app: tidelog
+                topologyKey: kubernetes.io/hostname
+              weight: 100
       containers:
         - name: tidelog
           image: "tidelog"

@@ -19,7 +19,8 @@ export async function followSecret({ settings, log, opened }: Startup): Promise<
   const { cluster, secretFile: path, oldSecret } = settings
   if (cluster?.secret == null || cluster.isOneMachine || path === undefined) return undefined
   const about = { component: 'peers' }
-  const values = oldSecret === undefined ? [cluster.secret] : [oldSecret, plainFormOf(oldSecret) ?? oldSecret, cluster.secret]
+  const values =
+    oldSecret === undefined ? [cluster.secret] : [oldSecret, plainFormOf(oldSecret) ?? oldSecret, cluster.secret]
   if (oldSecret !== undefined)
     log.warn(about, 'the old cluster secret is accepted while --old-cluster-secret-file is set')
   let current = cluster.secret

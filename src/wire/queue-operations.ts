@@ -63,10 +63,13 @@ export const bytes: Schema<JsonBytes> = named(
   'A string for valid UTF-8, base64 for other bytes, or null.',
 )
 
+/** `Buffer`, in a form that the console can import without Node's types. */
+type NodeBuffer = typeof globalThis extends { Buffer: { isBuffer(value: unknown): value is infer B } } ? B : never
+
 const header = tuple(string(), bytes)
-export const givenBytes = bytes as Schema as Schema<Buffer | null>
+export const givenBytes = bytes as Schema as Schema<NodeBuffer | null>
 export const givenHeaders = nullable(either(map(bytes), array(header))) as Schema as Schema<
-  readonly (readonly [string, Buffer | null])[]
+  readonly (readonly [string, NodeBuffer | null])[]
 >
 /** A client may have cut it within a character, which must not fail the acknowledgement. */
 export const givenError = omissible(string('Why the job failed. It is cut to 2,048 bytes.'))

@@ -75,7 +75,10 @@ describe('a release with generated Secrets', { skip }, () => {
 
   it('says that two pods share a machine after a drain', async () => {
     const machine = await type('kubectl get pod tidelog-1 -o jsonpath={.spec.nodeName}')
-    await type(`kubectl drain --delete-emptydir-data ${machine}`, 'kubectl wait pod/tidelog-1 --for=create --for=condition=Ready --timeout=2m')
+    await type(
+      `kubectl drain --delete-emptydir-data ${machine}`,
+      'kubectl wait pod/tidelog-1 --for=create --for=condition=Ready --timeout=2m',
+    )
     await type(rolledOut, `kubectl uncordon ${machine}`)
     assert.match(await type(`${tidelog} cluster health --wait 2m`), /metadata survives the loss of: 1 node, 0 machines/)
   })
@@ -136,7 +139,8 @@ describe('a release with generated Secrets', { skip }, () => {
   it('lets a pod rejoin whose old volume has come back', async () => {
     const volume = `volumes/${await type('kubectl get pvc data-tidelog-1 -o jsonpath={.spec.volumeName}')}`
     const machine = await type('kubectl get pod tidelog-1 -o jsonpath={.spec.nodeName}')
-    const whileDown = (line: string) => type(`kubectl drain --delete-emptydir-data ${machine}`, line, `kubectl uncordon ${machine}`)
+    const whileDown = (line: string) =>
+      type(`kubectl drain --delete-emptydir-data ${machine}`, line, `kubectl uncordon ${machine}`)
     await whileDown(`mv ${volume} old && mkdir ${volume}`)
     await type(rolledOut)
     await operator.assertWhole()

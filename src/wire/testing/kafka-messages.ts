@@ -20,9 +20,9 @@ export function kafkaMessage<Schema>(jar: Jar, name: string): Schema | null {
 /** The APIs that a Kafka broker serves, with their keys. */
 export function kafkaBrokerApis(): { readonly name: string; readonly key: number }[] {
   return readdirSync(new URL('clients-4.3.1/common/message', folder)).flatMap(file => {
-    const [, name] = /^(\w+)Request\.json$/.exec(file) ?? []
-    const request = name && kafkaMessage<{ apiKey: number; listeners?: string[] }>('clients-4.3.1', `${name}Request`)
-    return request && request.listeners?.includes('broker') ? { name, key: request.apiKey } : []
+    const [, name = ''] = /^(\w+)Request\.json$/.exec(file) ?? []
+    const request = kafkaMessage<{ apiKey: number; listeners?: string[] }>('clients-4.3.1', `${name}Request`)
+    return request?.listeners?.includes('broker') ? { name, key: request.apiKey } : []
   })
 }
 
