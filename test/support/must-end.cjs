@@ -15,6 +15,8 @@ const minutesMax = {
   kubernetes: 14,
   degraded: 14,
   producers: 14,
+  schemas: 14,
+  site: 9,
   windows: 14,
   store: 1,
 }
