@@ -53,6 +53,7 @@ export class RecentReads {
     request: SegmentReadRequest,
     load: () => Promise<BoundedRead>,
   ): Promise<BoundedRead> {
+    if (this.#bytesMax === 0) return load()
     const { from } = request
     const readers = this.#readersOf(replica, from)
     const earlier = readers.underWay.get(from)
