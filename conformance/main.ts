@@ -46,7 +46,7 @@ function readWords(): { folders: readonly string[]; flags: Flags } {
     .option('--stateless', 'against three stateless nodes, which lose their directories; one client of each language')
     .option('--one-address', 'against three nodes behind a load balancer; every scenario but those of share groups')
     .option('--out <file>', 'write the table there, too')
-    .option('--readme', 'write the results into conformance/RESULTS.md and docs/clients.md')
+    .option('--readme', 'write the results into conformance/RESULTS.md')
     .option(
       '--within <minutes>',
       'leave out languages that no longer fit; those that run everywhere always do',
@@ -97,9 +97,8 @@ async function main(): Promise<number> {
   process.stdout.write(`\n${table}`)
   if (flags.out !== undefined) writeFileSync(flags.out, table)
   if (flags.readme) {
-    const pages = { 'conformance/RESULTS.md': table, 'docs/clients.md': markdownOf(results, { isBrief: true }) }
-    for (const [page, text] of Object.entries(pages))
-      writeFileSync(join(root, page), withTable(readFileSync(join(root, page), 'utf8'), text))
+    const page = join(root, 'conformance/RESULTS.md')
+    writeFileSync(page, withTable(readFileSync(page, 'utf8'), table))
   }
   const differences = differencesOf(results)
   for (const difference of differences) say(`\nDIFFERS: ${difference}`)

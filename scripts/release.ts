@@ -106,6 +106,7 @@ function packArchive(arch: string): void {
     'package-lock.json',
     'scripts/runtime/package.json',
     'bin/tidelog',
+    'CHANGELOG.md',
     'docs',
     'deploy',
   ])

@@ -47,13 +47,14 @@ const isAmong = (options: readonly Option[]) => (option: Option) =>
     isDeepStrictEqual([flags, description, defaultValue], [option.flags, option.description, option.defaultValue]),
   )
 
-/** `before` is the command above it in the page. Options that two subcommands share are explained in the first. */
-function helpOf(command: Command, before: Command | undefined): string {
+/** `earlier` has the commands above it in the page. Options that two commands share are explained in the first. */
+function helpOf(command: Command, earlier: readonly (readonly [string, Command])[]): string {
   const common = command.options.filter(isAmong(commonOptions))
   const own = command.options.filter(option => !option.hidden && !common.includes(option))
-  const isSibling = before?.parent === command.parent && command.parent?.parent !== null
-  const shared = isSibling ? own.filter(isAmong(before.options)) : []
-  const repeated = shared.length > 1 ? shared : []
+  const [closest] = earlier
+    .map(([words, { options }]) => ({ words, shared: own.filter(isAmong(options)) }))
+    .sort((a, b) => b.shared.length - a.shared.length)
+  const repeated = closest !== undefined && closest.shared.length > 1 ? closest.shared : []
   const named = (title: string, options: readonly Option[]) =>
     options.length === 0 ? '' : `\n${title}: ${options.map(({ short, long }) => short ?? long).join(', ')}\n`
   command.configureHelp({
@@ -61,7 +62,7 @@ function helpOf(command: Command, before: Command | undefined): string {
     visibleOptions: () => own.filter(option => !repeated.includes(option)),
     formatHelp: (_, helper) =>
       Help.prototype.formatHelp.call(helper, command, helper) +
-      named('Options as above', repeated) +
+      named(`As for ${closest?.words.replace('tidelog ', '')}`, repeated) +
       named('Common options', common),
   })
   let text = ''
@@ -71,7 +72,7 @@ function helpOf(command: Command, before: Command | undefined): string {
     },
   })
   command.outputHelp()
-  return text.trimEnd()
+  return text.replace(/ \[options\]|^Options:\n/gm, '').trimEnd()
 }
 
 /** The block of a command's help: it is told by its first line. */
@@ -82,7 +83,7 @@ describe('docs/cli.md', () => {
     let docs = readFileSync(path, 'utf8')
     const inOrder = [...(await commands())].sort(([a], [b]) => docs.search(blockOf(a)) - docs.search(blockOf(b)))
     for (const [index, [words, command]] of inOrder.entries()) {
-      const block = `\`\`\`text\n${helpOf(command, inOrder[index - 1]?.[1])}\n\`\`\``
+      const block = `\`\`\`text\n${helpOf(command, inOrder.slice(0, index))}\n\`\`\``
       assert.match(docs, blockOf(words), `docs/cli.md has no help of ${words}; put an empty one there: Usage: ${words}`)
       if (isRewriting) docs = docs.replace(blockOf(words), () => block)
       else assert.equal(blockOf(words).exec(docs)?.[0], block, 'REWRITE=1 puts it there anew')

@@ -120,13 +120,6 @@ describe('the table', () => {
     assert.ok(text.includes('| client | c | d |\n|---|---|---|\n| two 2 | ✓ | – |\n\n'), text)
   })
 
-  it('leaves the legends and the other programs out of the brief form', () => {
-    const all = results({ a: pass, b: pass })
-    const [full, brief] = [markdownOf(all), markdownOf(all, { isBrief: true })]
-    for (const part of ['<details>', '| tool 2 |']) assert.ok(full.includes(part) && !brief.includes(part), part)
-    assert.ok(brief.includes('| one 1 | ✓ | ✓ |'), brief)
-  })
-
   it('counts differences as such, known ones not', () => {
     const known: Outcome = { kind: 'known', what: 'x is 1, not 2.', why: 'Because.' }
     assert.deepEqual(differencesOf(results({ a: pass, b: known })), [])

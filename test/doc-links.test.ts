@@ -32,7 +32,7 @@ function broken(page: string): string[] {
 }
 
 it('the pages link to what is there', () => {
-  const pages = ['README.md', ...filesIn('docs'), ...filesIn('conformance')].filter(
+  const pages = ['README.md', 'CHANGELOG.md', ...filesIn('docs'), ...filesIn('conformance')].filter(
     path => path.endsWith('.md') && !path.includes('/.cache/'),
   )
   assert.ok(pages.length > 30, `${pages.length} pages`)

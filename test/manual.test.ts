@@ -43,7 +43,9 @@ function codeOf(page: string): string[] {
 
 /** The names that `pattern` finds in the pages' code and that do not exist, each with its page. */
 function unknownNames(pattern: RegExp, exists: (name: string, code: string) => boolean): string[] {
-  const pages = ['README.md', ...manual].filter(page => !unchecked.includes(page))
+  const pages = ['README.md', 'docs/upgrading/earlier-releases.md', ...filesIn('docs/http'), ...manual].filter(
+    page => !unchecked.includes(page),
+  )
   const found = pages.flatMap(page =>
     codeOf(page).flatMap(code => [...code.matchAll(pattern)].map(([name]) => ({ page, code, name }))),
   )
@@ -77,6 +79,11 @@ describe('a search of the manual', () => {
       assert.match(index.find(line => line.startsWith('|') && line.includes(`](${page})`)) ?? '', word)
     })
   }
+
+  it('has at most 76,000 words to go through', () => {
+    const words = manual.flatMap(page => textOf(page).match(/\S+/g)).length
+    assert.ok(words <= 76_000, `${words} words`)
+  })
 
   it('finds every page in the index', () => {
     const index = textOf('docs/README.md')

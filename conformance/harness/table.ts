@@ -42,20 +42,19 @@ export interface LeftOut {
   readonly isFailure?: true
 }
 
-/** With `isBrief`, for the manual: only the clients, without the legends of the columns and the other programs. */
-export function markdownOf(results: Results, { isBrief = false } = {}): string {
+export function markdownOf(results: Results): string {
   const notes = new Notes()
   const common = results.columns.filter(({ needs }) => needs === undefined)
   const newer = results.columns.filter(({ needs }) => needs !== undefined)
   const speakers = results.rows.filter(({ outcomes }) => newer.some(({ name }) => outcomes.has(name)))
   const clients = (title: string, rows: readonly Row[], columns: Results['columns']) => {
     if (rows.length === 0 || columns.length === 0) return []
-    return [title, clientTable(rows, columns, notes), isBrief ? '' : legendOf(columns)]
+    return [title, clientTable(rows, columns, notes), legendOf(columns)]
   }
   const parts = [
     ...clients(`Against ${results.broker}:`, results.rows, common),
     ...clients('The new group protocols, with the clients that speak them:', speakers, newer),
-    isBrief ? '' : extraTable(results.extras, notes),
+    extraTable(results.extras, notes),
     '✓ means passed, and – means that the client lacks the feature. The notes list skipped steps and known differences:',
     notes.list(),
     leftOutLine(results.leftOut),

@@ -75,12 +75,14 @@ describe('containers', { skip: withoutPrivateNetworks() }, () => {
     assert.match(await mustRunOn(network.gateway, shell(), line, 'one order\n'), /^one order$/m)
   })
 
-  it('the docker run in the Dockerfile serves the Docker host', async () => {
-    const { command } = commandsOf('Dockerfile').find(each => each.command.startsWith('docker run')) ?? assert.fail()
-    await using network = await Network.create()
-    const docker = await Docker.up(network, built.path, { tidelog: serviceOfRun(command) })
-    const line = 'tidelog produce tides --create && tidelog consume tides'
-    assert.match(await mustRunOn(network.gateway, shell(), line, 'high water\n'), /^high water$/m)
-    await docker.stop()
-  })
+  for (const [file, port] of Object.entries({ Dockerfile: 9092, 'docs/operations.md': 29092 })) {
+    it(`the docker run in ${file} serves the Docker host at port ${port}`, async () => {
+      const { command } = commandsOf(file).find(each => each.command.includes(`:${port}:9092`)) ?? assert.fail()
+      await using network = await Network.create()
+      const docker = await Docker.up(network, built.path, { tidelog: serviceOfRun(command) })
+      const line = `export TIDELOG_BROKERS=localhost:${port}; tidelog produce tides --create && tidelog consume tides`
+      assert.match(await mustRunOn(network.gateway, shell(), line, 'high water\n'), /^high water$/m)
+      await docker.stop()
+    })
+  }
 })

@@ -36,7 +36,8 @@ export function servicesOf(file: string, variables: Environment = {}): Readonly<
 
 /** The service that a `docker run` command amounts to. */
 export function serviceOfRun(command: string): ComposeService {
-  const [, options = ''] = /^docker run (?:--rm )?((?:-[ep] \S+ )*)tidelog$/.exec(command) ?? assert.fail(command)
+  const [, options = ''] =
+    /^docker run (?:-d )?(?:--rm )?(?:--name \S+ )?((?:-[ep] \S+ )*)tidelog$/.exec(command) ?? assert.fail(command)
   const values = (flag: string) => [...options.matchAll(new RegExp(`${flag} (\\S+)`, 'g'))].map(([, text = '']) => text)
   return { ports: values('-p'), environment: Object.fromEntries(values('-e').map(each => each.split('='))) }
 }
