@@ -43,6 +43,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
   store: ['test/store/*.test.ts'],
   clients: ['test/clients/*.test.ts'],
   console: ['test/console/*.test.ts'],
+  site: ['test/site/*.test.ts'],
   upgrades: ['test/operations/*upgrade*.test.ts'],
   operations: ['test/operations/*.test.ts'],
   kubernetes: ['test/kubernetes/*.test.ts'],

@@ -1,6 +1,7 @@
 /**
  * The API for embedding tidelog in a program: a broker that Kafka clients connect to, or only the log. See
  * docs/embedding.md.
+ * @module tidelog
  */
 // For TypeScript programs that do not include Node's types themselves.
 /// <reference types="node" preserve="true" />

@@ -1,6 +1,7 @@
 /**
  * The client for the queues of a remote broker or cluster, over HTTP. It loads none of the broker's code. See
  * docs/queues.md.
+ * @module tidelog/queue
  */
 // Pulls in Node's types, for TypeScript programs that do not include them.
 /// <reference types="node" preserve="true" />

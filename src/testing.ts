@@ -1,4 +1,7 @@
-/** For tests of programs that use Kafka: a whole cluster in the test's own process. See docs/embedding.md. */
+/**
+ * For tests of programs that use Kafka: a whole cluster in the test's own process. See docs/embedding.md.
+ * @module tidelog/testing
+ */
 // Provides Node's types to TypeScript programs that do not include them.
 /// <reference types="node" preserve="true" />
 import './embed/check-node.ts'
