@@ -35,6 +35,8 @@ export default defineConfig({
     attrs: { disable: true },
     anchor: { slugify: heading => slug(heading) },
     config: ({ renderer }) => {
+      // Indented examples scroll like the others.
+      renderer.rules.code_block = renderer.rules.fence
       const render = renderer.render.bind(renderer)
       renderer.render = (...given) => `<div v-pre>${render(...given)}</div>`
     },

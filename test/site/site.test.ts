@@ -63,7 +63,7 @@ it("has every page of the manual in its navigation, and each fits a phone's widt
   const paths = await page.evaluate<string[]>('[...document.querySelectorAll(".VPSidebar a")].map(a => a.pathname)')
   for (const file of globSync('docs/[a-z]*.md', { cwd: root }).filter(file => !file.includes('README')))
     assert.ok(paths.includes(`/${file.replace('.md', '.html')}`), file)
-  for (const path of ['/', ...paths]) {
+  for (const path of ['/', '/api/tidelog/queue/functions/connect.html', ...paths]) {
     assert.equal((await page.goto(urlOf(path).href))?.status(), 200, path)
     assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 360, path)
     await shoot(page, `phone${path.replaceAll('/', '-')}`)
