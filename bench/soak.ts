@@ -1,0 +1,84 @@
+/**
+ * Whether memory, descriptors, threads and disk use of three real nodes level off in an hour of churn.
+ *
+ *     node bench/soak.ts [--minutes N]
+ *
+ * The simulated year cannot see native memory, descriptors or timers. The nodes use TLS and an S3 server (versitygw). Their caches
+ * are small and everything expires within minutes, so whatever has a bound reaches it in the first third. Exits with 1 if something
+ * grows from the second third to the last, a client's call fails, or an acknowledged record or job is missing. Linux.
+ */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
+import { TestAuthority, tlsFlags } from '../test/support/certificates.ts'
+import { Machines } from '../test/support/machines.ts'
+import { S3Server, s3Environment } from '../test/support/s3-server.ts'
+import { tempDir } from '../test/support/temp-dir.ts'
+import { printMachine } from './machine.ts'
+import { openChurn, retentionMs } from './soak/churn.ts'
+import { levelsOf, type Sample, sample } from './soak/levels.ts'
+
+const { values } = parseArgs({ options: { minutes: { type: 'string', default: '60' } } })
+const durationMs = Number(values.minutes) * 60_000
+assert.ok(durationMs >= retentionMs, `--minutes is at least ${retentionMs / 60_000}`)
+process.env['KAFKAJS_NO_PARTITIONER_WARNING'] = '1'
+printMachine()
+
+await using dir = await tempDir()
+const storeDir = join(dir.path, 's3')
+await using s3 = await S3Server.start(storeDir)
+const authority = await TestAuthority.make(dir.path)
+await using cluster = await Machines.start({
+  dir: dir.path,
+  canBeCut: false,
+  flags: [...tlsFlags(await authority.files('node'), authority), '--store', s3.storeUrl()],
+  env: s3Environment,
+  set: {
+    'log.retention.ms': retentionMs,
+    'log.roll.ms': 20_000,
+    'log.retention.check.interval.ms': 5000,
+    'log.segment.delete.delay.ms': 5000,
+    'offsets.retention.minutes': 1,
+    'offsets.retention.check.interval.ms': 10_000,
+    'offsets.topic.num.partitions': 3,
+    'transaction.state.log.num.partitions': 3,
+    'transactional.id.expiration.ms': 60_000,
+    'producer.id.expiration.ms': 60_000,
+    'tidelog.journal.bytes': 32 << 20,
+    'tidelog.log.cache.bytes': 16 << 20,
+    'tidelog.block.cache.bytes': 16 << 20,
+  },
+})
+
+const samples: Sample[] = []
+const failures: string[] = []
+const endMs = performance.now() + durationMs
+
+async function repeat(name: string, everyMs: number, step: (round: number) => Promise<unknown>): Promise<void> {
+  let round = 0
+  while (performance.now() < endMs && failures.length < 100) {
+    const done = step(round++).catch(error => {
+      failures.push(`${name}, round ${round}: ${error}`)
+      console.error(new Date().toISOString(), failures.at(-1))
+    })
+    await Promise.all([done, sleep(everyMs)])
+  }
+  console.log(`${name}: ${round} rounds`)
+}
+
+await using churn = await openChurn(cluster, authority.certificate)
+await Promise.all([
+  ...Object.entries(churn.steps).map(([name, [everyMs, step]]) => repeat(name, everyMs, step)),
+  repeat('samples', 5000, async round => {
+    samples.push(await sample(cluster, authority.certificate, join(storeDir, 'data')))
+    if (round % 24 === 0) console.log(JSON.stringify(samples.at(-1)))
+  }),
+])
+const levels = levelsOf(samples)
+console.table(levels)
+for (const [name, { grows }] of Object.entries(levels)) if (grows) failures.push(`${name} grows`)
+await churn.finish().then(console.log, error => failures.push(String(error)))
+for (const { nodeId, said } of cluster.nodes)
+  for (const line of said.match(/^.*"level":"(?:warn|error|fatal)".*$/gm)?.slice(-20) ?? []) console.log(nodeId, line)
+assert.deepEqual(failures, [])
