@@ -129,7 +129,8 @@ export class ClusterConditions {
     const { nodeId, incarnation } = from
     const [last, atMs] = [this.#heartbeats.get(nodeId), this.#nowMs]
     this.#heartbeats.set(nodeId, { incarnation, term, atMs })
-    if (last?.incarnation === incarnation && last.term === term && !this.isSick(nodeId))
+    // A stalled controller responds in the next term. Across more terms, both may have been followers.
+    if (last?.incarnation === incarnation && term - last.term <= 1 && !this.isSick(nodeId))
       this.#noteDelay(atMs - last.atMs - this.#heartbeatMs)
   }
 
