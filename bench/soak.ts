@@ -17,7 +17,8 @@ import { S3Server, s3Environment } from '../test/support/s3-server.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { printMachine } from './machine.ts'
 import { openChurn, retentionMs } from './soak/churn.ts'
-import { levelsOf, type Sample, sample } from './soak/levels.ts'
+import { levelsOf, type Sample, sample, sampleHeaps } from './soak/levels.ts'
+import { insideEnv, Looks } from './table/look-inside.ts'
 
 const { values } = parseArgs({ options: { minutes: { type: 'string', default: '60' } } })
 const durationMs = Number(values.minutes) * 60_000
@@ -33,7 +34,7 @@ await using cluster = await Machines.start({
   dir: dir.path,
   canBeCut: false,
   flags: [...tlsFlags(await authority.files('node'), authority), '--store', s3.storeUrl()],
-  env: s3Environment,
+  env: { ...s3Environment, ...insideEnv },
   set: {
     'log.retention.ms': retentionMs,
     'log.roll.ms': 20_000,
@@ -52,10 +53,12 @@ await using cluster = await Machines.start({
 })
 
 const samples: Sample[] = []
+const heaps: Sample[] = []
+const looks = cluster.nodes.map(node => new Looks(node.process))
 const failures: string[] = []
-const endMs = performance.now() + durationMs
 
 async function repeat(name: string, everyMs: number, step: (round: number) => Promise<unknown>): Promise<void> {
+  const endMs = performance.now() + durationMs
   let round = 0
   while (performance.now() < endMs && failures.length < 100) {
     const done = step(round++).catch(error => {
@@ -70,12 +73,13 @@ async function repeat(name: string, everyMs: number, step: (round: number) => Pr
 await using churn = await openChurn(cluster, authority.certificate)
 await Promise.all([
   ...Object.entries(churn.steps).map(([name, [everyMs, step]]) => repeat(name, everyMs, step)),
-  repeat('samples', 5000, async round => {
-    samples.push(await sample(cluster, authority.certificate, join(storeDir, 'data')))
-    if (round % 24 === 0) console.log(JSON.stringify(samples.at(-1)))
+  repeat('samples', 5000, async () => samples.push(await sample(cluster, join(storeDir, 'data')))),
+  repeat('heaps', durationMs / 9 + 10, async () => {
+    heaps.push(await sampleHeaps(looks))
+    console.log(JSON.stringify({ ...samples.at(-1), ...heaps.at(-1) }))
   }),
 ])
-const levels = levelsOf(samples)
+const levels = { ...levelsOf(samples), ...levelsOf(heaps) }
 console.table(levels)
 for (const [name, { grows }] of Object.entries(levels)) if (grows) failures.push(`${name} grows`)
 await churn.finish().then(console.log, error => failures.push(String(error)))

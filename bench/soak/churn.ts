@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
+import { get } from 'node:https'
 import { connect as connectTcp } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { connect as connectTls } from 'node:tls'
 import kafkajs, { type Producer } from 'kafkajs'
 import { connect } from '../../src/queue.ts'
@@ -145,6 +147,11 @@ export async function openChurn(cluster: Machines, ca: string) {
     secure.on('error', () => {}).write(Buffer.of(0, 0, 4, 0, 0), () => secure.destroy())
   }
 
+  async function scrapes(round: number): Promise<void> {
+    const [response] = await once(get(`${urls[round % 3]}/metrics`, { ca, agent: false }), 'response')
+    assert.match(await text(response), /^tidelog_build_info/m)
+  }
+
   return {
     /** Each with the time between its rounds. */
     steps: {
@@ -154,6 +161,7 @@ export async function openChurn(cluster: Machines, ca: string) {
       topics: [5000, shortTopics],
       jobs: [1000, jobs],
       connections: [200, connections],
+      scrapes: [5000, scrapes],
     } as const,
     async finish(): Promise<string> {
       await readBack(unread)
