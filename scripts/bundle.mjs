@@ -35,6 +35,18 @@ const unindented = {
   },
 }
 
+/** The minifier always renames private members, which stack traces show too. So it sees `#name` as an ordinary identifier. */
+const privateNamesKept = {
+  name: 'private-names-kept',
+  renderChunk: code => code.replace(/(?<=[.\s*(!])#(?=[a-z])/g, '__private__'),
+  generateBundle(_options, files) {
+    for (const file of Object.values(files)) file.code &&= file.code.replaceAll('__private__', '#')
+  },
+}
+
+/** Stack traces and profiles show these names. */
+const keepNames = { function: true, class: true }
+
 const root = fileURLToPath(new URL('..', import.meta.url))
 
 /** `bundled`: the packages that become part of the output. */
@@ -50,7 +62,7 @@ function bundle({ names, format, ending, bundled = [] }) {
       !isResolved && /^[^./]/.test(name) && !name.startsWith('@oxc-project/runtime/') && !bundled.includes(name),
     logLevel: 'warn',
     experimental: { attachDebugInfo: 'none' },
-    plugins: [inLatin1, unindented],
+    plugins: [inLatin1, unindented, format === 'esm' && privateNamesKept],
     output: {
       dir: 'dist',
       format,
@@ -59,14 +71,12 @@ function bundle({ names, format, ending, bundled = [] }) {
       dynamicImportInCjs: false,
       keepNames: true,
       comments: false,
-      // Only test runners load this second copy of the broker. Its functions keep their names for stack traces.
-      ...(format === 'cjs' && {
-        minify: {
-          mangle: { toplevel: true, keepNames: { function: true, class: true } },
-          compress: { keepNames: { function: true, class: true } },
-          codegen: { removeWhitespace: false },
-        },
-      }),
+      // Local variables get short names. The second copy of the broker, which only test runners load, is compressed too.
+      minify: {
+        mangle: { toplevel: format === 'cjs', keepNames },
+        compress: format === 'cjs' && { keepNames },
+        codegen: { removeWhitespace: false },
+      },
     },
   })
 }
