@@ -286,6 +286,12 @@ export class Node implements NodeView {
   /** The factor on the time for which a peer's connection may be silent. */
   readonly slowdownFor = this.conditions.slowdownFor
 
+  get slowdownMin(): number {
+    return this.settings.slowdown?.min ?? 1
+  }
+
+  readonly noteSilence = this.conditions.noteSilence
+
   noteStoreReach(reachesStore: boolean): void {
     this.#leases.reachesStore = reachesStore
   }

@@ -33,3 +33,9 @@ test('nothing moves if most nodes are slow', () => {
   assert.equal(sickOf(3, 'cpu 1', 'lag 1 3', 'lag 2 3'), null)
   assert.equal(sickOf(3, 'disk 1', 'disk 2', 'lag 3 2'), null)
 })
+
+test("silences are the link's, unless one of its ends stalls", () => {
+  assert.deepEqual(sickOf(3, 'silences 1 3', 'silences 3 2'), [3])
+  assert.deepEqual(sickOf(3, 'silences 1 3', 'silences 2 3', 'cpu 3'), [])
+  assert.deepEqual(sickOf(3, 'silences 3 1', 'silences 3 2', 'cpu 3'), [])
+})

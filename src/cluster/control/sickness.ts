@@ -9,9 +9,10 @@ export interface Symptom {
   /**
    * Of `nodeId` itself: its process stalls (`cpu`), its writes are slow (`disk`), a default lease keeps ending
    * before it is renewed (`lease`), or its name does not lead to it yet (`dns`). Of `peerId`, which may be the same
-   * node: it keeps lagging behind another replica (`lag`), or its connection keeps breaking (`breaks`).
+   * node: it keeps lagging behind another replica (`lag`), or its connection keeps breaking (`breaks`), or would
+   * with the base timeout (`silences`).
    */
-  readonly kind: 'cpu' | 'disk' | 'lease' | 'dns' | 'lag' | 'breaks'
+  readonly kind: 'cpu' | 'disk' | 'lease' | 'dns' | 'lag' | 'breaks' | 'silences'
   readonly nodeId: NodeId
   readonly peerId: NodeId
 }
@@ -19,12 +20,15 @@ export interface Symptom {
 export const nodesWith = (symptoms: readonly Symptom[], ...kinds: Symptom['kind'][]): Set<NodeId> =>
   new Set(symptoms.filter(({ kind }) => kinds.includes(kind)).map(({ nodeId }) => nodeId))
 
-/** For each node, the peers to which it has a bad link. A lag that a slow disk explains is not the link's. */
+/** For each node, the peers to which it has a bad link. A slow disk explains a lag, and a stall explains a silence. */
 export function badLinks(symptoms: readonly Symptom[]): Map<NodeId, Set<NodeId>> {
   const slowDisks = nodesWith(symptoms, 'disk')
+  const stalling = nodesWith(symptoms, 'cpu')
   const links = new Map<NodeId, Set<NodeId>>()
   for (const { kind, nodeId, peerId } of symptoms) {
-    if (kind !== 'breaks' && (kind !== 'lag' || slowDisks.has(peerId) || peerId === nodeId)) continue
+    const lags = kind === 'lag' && peerId !== nodeId && !slowDisks.has(peerId)
+    const isSilent = kind === 'silences' && !stalling.has(nodeId) && !stalling.has(peerId)
+    if (kind !== 'breaks' && !lags && !isSilent) continue
     links.set(nodeId, (links.get(nodeId) ?? new Set<NodeId>()).add(peerId))
     links.set(peerId, (links.get(peerId) ?? new Set<NodeId>()).add(nodeId))
   }

@@ -32,5 +32,6 @@ function slowdownAfter(follower: Peer, term: number): number {
 describe('the silence of a former controller', () => {
   it('lengthens the timeouts if it was only slow', () => assert.equal(slowdownAfter(peer(2), 2), 8))
   it('does not count if it has restarted', () => assert.equal(slowdownAfter(peer(2, 2), 2), 1))
+  it('does not count for a message of an earlier term', () => assert.equal(slowdownAfter(peer(2), 0), 1))
   it('does not count if a third node may have led meanwhile', () => assert.equal(slowdownAfter(peer(2), 3), 1))
 })

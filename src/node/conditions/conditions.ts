@@ -130,7 +130,7 @@ export class ClusterConditions {
     const [last, atMs] = [this.#heartbeats.get(nodeId), this.#nowMs]
     this.#heartbeats.set(nodeId, { incarnation, term, atMs })
     // A stalled controller responds in the next term. Across more terms, both may have been followers.
-    if (last?.incarnation === incarnation && term - last.term <= 1 && !this.isSick(nodeId))
+    if (last?.incarnation === incarnation && (term === last.term || term === last.term + 1) && !this.isSick(nodeId))
       this.#noteDelay(atMs - last.atMs - this.#heartbeatMs)
   }
 
@@ -143,6 +143,8 @@ export class ClusterConditions {
   noteBreak(nodeId: NodeId): void {
     this.#monitor.noteBreak(nodeId, this.#nowMs)
   }
+
+  readonly noteSilence = (nodeId: NodeId): void => this.#monitor.noteBreak(nodeId, this.#nowMs, 'silences')
 
   /** `ageMs` is how long this node's previous lease had to last until the next one took effect. */
   noteLease(ageMs: number): void {

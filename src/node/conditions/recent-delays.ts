@@ -11,6 +11,11 @@ export class RecentDelays {
     else this.#delays.push({ endedMs: nowMs, lengthMs })
   }
 
+  /** Whether a delay of at least `lengthMs` has ended after `sinceMs`. */
+  has(lengthMs: number, sinceMs: number): boolean {
+    return this.#delays.some(delay => delay.lengthMs >= lengthMs && delay.endedMs > sinceMs)
+  }
+
   /** Their lengths, the longest first. */
   lengths(nowMs: number): number[] {
     this.#delays = this.#delays.filter(({ endedMs }) => Math.abs(nowMs - endedMs) < memoryMs)

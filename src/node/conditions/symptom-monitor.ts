@@ -12,8 +12,10 @@ export const sampleMs = 500
 const score = { slow: 6, max: 10 }
 /** A replica that takes this much between two samples is saturated, not sick. One of them is always the slowest. */
 const saturatedBytes = 8 << 20
-/** A second broken connection within `againMs` is a symptom for `lastsMs`. */
+/** A second break or silence of a connection within `againMs` is a symptom for `lastsMs`. */
 const breaks = { againMs: 60_000, lastsMs: 10_000 }
+/** Peers close the connections of a node that stalls for this long, and it notices that within the same time. */
+const breakingStallMs = 1000
 /** The stalls of a minute are a symptom if they add up to this, without the longest. */
 const stalledMsMin = 1500
 const lateLeasesMin = 3
@@ -23,17 +25,24 @@ const ofPeersMax = 8
 /** A node's replicas, or this node's own disk or process. */
 type Subject = NodeId | 'disk' | 'cpu'
 
+interface Break {
+  readonly kind: 'breaks' | 'silences'
+  readonly atMs: number
+}
+
 export class SymptomMonitor {
   readonly stalls = new RecentDelays()
   readonly lateLeases = new RecentDelays()
   readonly #scores = new Map<Subject, number>()
-  readonly #breaks = new Map<NodeId, { readonly atMs: number; readonly isAgain: boolean }>()
+  readonly #breaks = new Map<NodeId, Break & { readonly isAgain: boolean }>()
+  /** Those since the last sample. A node can notice a break before it has measured the stall that caused it. */
+  readonly #newBreaks = new Map<NodeId, Break>()
   /** At the last sample: the end of each segment's quickest replica, and the durable bytes of all its replicas. */
   #segments = new Map<SegmentId, { readonly end: number; readonly bytes: readonly number[] }>()
   #lastWrite = 0
 
-  noteBreak(peerId: NodeId, nowMs: number): void {
-    this.#breaks.set(peerId, { atMs: nowMs, isAgain: this.#breaks.has(peerId) })
+  noteBreak(peerId: NodeId, atMs: number, kind: Break['kind'] = 'breaks'): void {
+    this.#newBreaks.set(peerId, { kind, atMs })
   }
 
   /** Call it every `sampleMs`. `isStarved` means that this process has stalled for much of the time since the last call. */
@@ -53,9 +62,14 @@ export class SymptomMonitor {
       else this.#scores.set(peerId, next)
       if (next >= score.slow) ofPeers.push(typeof peerId === 'string' ? own(peerId) : { kind: 'lag', nodeId, peerId })
     }
-    for (const [peerId, { atMs, isAgain }] of this.#breaks) {
+    for (const [peerId, one] of this.#newBreaks) {
+      if (!this.stalls.has(breakingStallMs, one.atMs - breakingStallMs))
+        this.#breaks.set(peerId, { ...one, isAgain: this.#breaks.has(peerId) })
+    }
+    this.#newBreaks.clear()
+    for (const [peerId, { kind, atMs, isAgain }] of this.#breaks) {
       if (nowMs - atMs >= breaks.againMs) this.#breaks.delete(peerId)
-      else if (isAgain && nowMs - atMs < breaks.lastsMs) ofPeers.push({ kind: 'breaks', nodeId, peerId })
+      else if (isAgain && nowMs - atMs < breaks.lastsMs) ofPeers.push({ kind, nodeId, peerId })
     }
     // Each node begins with the ids that follow its own, so that the limit puts no blame on low ids.
     const distance = ({ peerId }: Symptom) => (peerId - nodeId) >>> 0

@@ -129,6 +129,22 @@ describe('nodes over sockets', () => {
     await a.heard('leaving from 2')
   })
 
+  it('report a silence that only a longer timeout has outlasted', async () => {
+    const timing = { aliveMs: 20, silentMsMax: 200 }
+    const [a, wire] = [await cluster.start(1, { timing }), await cluster.wireTo(1)]
+    const b = await cluster.start(2, { timing })
+    for (const node of [a, b]) node.slowdownFor = () => 300
+    await Promise.all([a.heard('up 2'), b.heard('up 1')])
+    wire.pause()
+    // A session asks for the factor once the base timeout has passed.
+    a.slowdownFor = () => {
+      wire.resume()
+      return 300
+    }
+    await a.heard('silent 2')
+    assert.deepEqual(a.events, ['up 2', 'silent 2'])
+  })
+
   it('stay connected while they are idle, and notice a cable that is cut then', async () => {
     const timing = { aliveMs: 20, idleMs: 100, silentMsMax: 1000 }
     const [a, wire] = [await cluster.start(1, { timing }), await cluster.wireTo(1)]

@@ -591,6 +591,8 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
       clock,
       timing: this.#timing,
       slowdown: () => listener.slowdownFor?.(nodeId),
+      slowdownMin: listener.slowdownMin,
+      onSilence: () => listener.noteSilence?.(nodeId),
       handleCall: this.#answerCall,
       onMessage: (from, message) => listener.receive(from, message),
       onAddresses: nodes => {

@@ -53,6 +53,9 @@ export interface SessionHost {
   readonly timing: PeerKeepAlive
   /** The current factor on `timing.silentMsMax`. */
   readonly slowdown?: () => number | undefined
+  readonly slowdownMin?: number | undefined
+  /** Called after a silence that would have ended the session with the lowest factor. */
+  readonly onSilence?: () => void
   readonly handleCall: (from: Peer, frame: ArrivedFrame) => ReturnType<CallHandler>
   readonly onUp: () => void
   readonly onMessage: (from: Peer, message: PeerMessage) => void
@@ -69,6 +72,7 @@ export class PeerSession {
   readonly #connections = new Map<SessionChannel, Connection>()
   #calls: PeerCalls | null = null
   #state: 'opening' | 'up' | 'over' = 'opening'
+  #wasSilent = false
   /** When another process first connected with this peer's node id. Null if none has. */
   #rivalSinceMs: number | null = null
 
@@ -165,6 +169,10 @@ export class PeerSession {
     }
     // Defer the check, so that bytes that arrived while this process was stalled are read first.
     if (this.#silenceMs(nowMs) !== null) setImmediate(() => this.#endSilent())
+    else if (this.#wasSilent && this.isUp) {
+      this.#wasSilent = false
+      this.#host.onSilence?.()
+    }
   }
 
   close(why: string): void {
@@ -220,16 +228,18 @@ export class PeerSession {
   }
 
   /** Returns the timeout that the peer's silence has exceeded on any connection, or null. */
-  #silenceMs(nowMs: number): number | null {
+  #silenceMs(nowMs: number, slowdown = this.#host.slowdownMin): number | null {
     for (const { stream, keepAlive } of this.isUp ? this.#connections.values() : []) {
-      const limitMs = keepAlive.passedLimitMs(stream, nowMs, this.#host.slowdown?.())
+      const limitMs = keepAlive.passedLimitMs(stream, nowMs, slowdown)
       if (limitMs !== null) return limitMs
     }
     return null
   }
 
   #endSilent(): void {
-    const silenceMs = this.#silenceMs(this.#host.clock.monotonicMs())
+    const nowMs = this.#host.clock.monotonicMs()
+    this.#wasSilent ||= this.#silenceMs(nowMs) !== null
+    const silenceMs = this.#silenceMs(nowMs, this.#host.slowdown?.())
     if (silenceMs !== null) this.close(`it was silent for ${silenceMs} ms`)
   }
 }

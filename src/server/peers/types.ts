@@ -23,6 +23,9 @@ export interface PeerListener {
   losePeer(nodeId: NodeId): void
   /** The factor on the time for which this peer may be silent. Defaults to 1. */
   slowdownFor?(nodeId: NodeId): number
+  readonly slowdownMin?: number
+  /** Called after a silence of this peer that would have ended the session with the lowest factor. */
+  noteSilence?(nodeId: NodeId): void
   /**
    * Delivers a message from another node. The memory of its batches is reused after this call returns, unless the
    * receiver pins it (`StoredBatch`).

@@ -40,6 +40,7 @@ export class TestNode implements PeerListener {
   readonly logged: string[]
   onMessage: (from: Peer, message: PeerMessage) => void = () => {}
   onCall: (from: Peer, frame: ArrivedFrame) => Promise<SentRope | null> = async () => null
+  slowdownFor = () => 1
   readonly #wakes = new Set<() => void>()
 
   constructor(peers: PeerNetwork, logged: string[]) {
@@ -53,6 +54,10 @@ export class TestNode implements PeerListener {
 
   losePeer(nodeId: NodeId): void {
     this.#note(`down ${nodeId}`)
+  }
+
+  noteSilence(nodeId: NodeId): void {
+    this.#note(`silent ${nodeId}`)
   }
 
   receive(from: Peer, message: PeerMessage): void {

@@ -134,6 +134,31 @@ function thinLink(stage: Stage, nodeId: NodeId): () => void {
   return () => cluster.network.healAll()
 }
 
+/** Each link of a node waits for retransmissions now and then, but never for so long that its connection ends. */
+function lostPackets({ cluster, prng, allNodes }: Stage, nodeId: NodeId): () => void {
+  let isLossy = true
+  for (const peerId of allNodes.filter(one => one !== nodeId)) {
+    let held: (() => void)[] | null = null
+    const hold = () => {
+      if (!isLossy) return
+      held = []
+      cluster.timeline.after(1600, null, () => {
+        for (const deliver of held ?? []) deliver()
+        held = null
+        cluster.live.find(({ host }) => host.nodeId === peerId)?.node.noteSilence(nodeId)
+        cluster.timeline.after(prng.between(4000, 6000), null, hold)
+      })
+    }
+    cluster.network.interceptors.push(
+      (from, to, _message, deliver) => from === nodeId && to === peerId && held?.push(deliver) !== undefined,
+    )
+    cluster.timeline.after(prng.between(0, 2000), null, hold)
+  }
+  return () => {
+    isLossy = false
+  }
+}
+
 function slowDisk(stage: Stage, nodeId: NodeId): () => void {
   slowDown(stage, nodeId, 1500)
   return () => {
@@ -199,5 +224,9 @@ const relapses = story(
 
 export const degradedStories = [
   ...[allStall, slowProcessors, allDisksSlow, relapses],
-  ...[sickNode('one-thin-link', thinLink), sickNode('one-sick-disk', slowDisk)],
+  ...[
+    sickNode('one-thin-link', thinLink),
+    sickNode('one-loses-packets', lostPackets),
+    sickNode('one-sick-disk', slowDisk),
+  ],
 ]
