@@ -56,21 +56,25 @@ const samples: Sample[] = []
 const heaps: Sample[] = []
 const looks = cluster.nodes.map(node => new Looks(node.process))
 const failures: string[] = []
+/** Ends the pauses too, because unread records would expire during a long one. */
+const ending = new AbortController()
+const { signal } = ending
 
 async function repeat(name: string, everyMs: number, step: (round: number) => Promise<unknown>): Promise<void> {
-  const endMs = performance.now() + durationMs
   let round = 0
-  while (performance.now() < endMs && failures.length < 100) {
+  while (!signal.aborted) {
     const done = step(round++).catch(error => {
       failures.push(`${name}, round ${round}: ${error}`)
       console.error(new Date().toISOString(), failures.at(-1))
+      if (failures.length >= 100) ending.abort()
     })
-    await Promise.all([done, sleep(everyMs)])
+    await Promise.all([done, sleep(everyMs, null, { signal }).catch(() => {})])
   }
   console.log(`${name}: ${round} rounds`)
 }
 
 await using churn = await openChurn(cluster, authority.certificate)
+setTimeout(() => ending.abort(), durationMs).unref()
 await Promise.all([
   ...Object.entries(churn.steps).map(([name, [everyMs, step]]) => repeat(name, everyMs, step)),
   repeat('samples', 5000, async () => samples.push(await sample(cluster, join(storeDir, 'data')))),

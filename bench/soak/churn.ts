@@ -83,7 +83,9 @@ export async function openChurn(cluster: Machines, ca: string) {
     onError: (error, job) => job === undefined && console.error(error),
   })
   const unfinished = new Set<string | null>()
-  const ended = ({ id }: { readonly id: string | null }) => void (unfinished.delete(id) && counts.jobs++)
+  const ended = ({ id }: { readonly id: string | null }) => {
+    if (unfinished.delete(id)) counts.jobs++
+  }
   // Job 0 of each round dies, and job 1 is retried.
   queue.work(({ value, attempt }) => (value + attempt > 2 ? value : Promise.reject(new Error('on purpose'))), {
     concurrency: 10,
@@ -123,8 +125,7 @@ export async function openChurn(cluster: Machines, ca: string) {
     assert.equal((await short.take({ max: 1, waitMs })).length, 1)
     await short.close()
     // By then it has a sealed segment, and objects in the store.
-    await using remover = await connected(kafka().admin())
-    if (round >= 8) await remover.deleteTopics({ topics: [`topic-${round - 8}`] })
+    if (round >= 8) await admin.deleteTopics({ topics: [`topic-${round - 8}`] })
   }
 
   async function jobs(round: number): Promise<void> {
