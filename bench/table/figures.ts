@@ -60,7 +60,7 @@ export class Figures {
   printRatios(rows: RegExp, column: Column, other: Column): void {
     for (const row of this.#rows.keys()) {
       const ratio = rows.test(row) ? this.ratio([row, column], [row, other]) : null
-      const level = this.isLevel([row, column], [row, other]) ? ', level' : ''
+      const level = this.isLevel([row, column], [row, other]) ? ', within the noise' : ''
       if (ratio !== null) console.log(`${row}: ${column} has ${inDigits(ratio)} × ${other}${level}`)
     }
   }
