@@ -57,7 +57,16 @@ export async function openChurn(cluster: Machines, ca: string) {
     await consumer.connect()
     await using _ = { [Symbol.asyncDispose]: () => leave(consumer) }
     await consumer.subscribe({ topics: [...new Set(records.map(({ topic }) => topic))] })
-    const running = consumer.run({
+    // The last seek of a partition counts.
+    const places = records
+      .toSorted((a, b) => b.offset - a.offset)
+      .map(({ topic, partition, offset }) => ({ topic, partition, offset: String(offset) }))
+    consumer.on(consumer.events.GROUP_JOIN, () => {
+      for (const place of places) consumer.seek(place)
+    })
+    await consumer.run({
+      // Otherwise kafkajs seeks by committing, and its fetcher for another node can overwrite the result with the log end.
+      autoCommit: false,
       eachBatch: async ({ batch }) => {
         for (const { key, value, offset } of batch.messages) {
           if (`${key}`.startsWith('aborted')) aborted++
@@ -66,14 +75,11 @@ export async function openChurn(cluster: Machines, ca: string) {
         }
       },
     })
-    // The last seek of a partition counts.
-    for (const { topic, partition, offset } of records.toSorted((a, b) => b.offset - a.offset))
-      consumer.seek({ topic, partition, offset: String(offset) })
-    await running
     await eventually(waitMs, 'records', () => missing.size === 0).catch(() =>
       assert.fail(`${missing.size} records are missing, such as ${JSON.stringify(missing.values().next().value)}`),
     )
     assert.equal(aborted, 0, 'records of aborted transactions')
+    await consumer.commitOffsets(places.slice(0, 1))
     counts.records += records.length
   }
 
