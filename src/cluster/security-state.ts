@@ -5,6 +5,8 @@
  *
  * A tenant's first user is a super user only inside the tenant, and so never counts as the cluster's.
  */
+
+import { ownCopy } from '../base/own-copy.ts'
 import { type Acl, textOfAcl } from '../security/acl.ts'
 import { AclIndex } from '../security/acl-index.ts'
 import { type QuotaEntity, type QuotaEntityType, type Quotas, textOfEntity } from '../security/quota.ts'
@@ -260,10 +262,10 @@ export class SecurityState {
 
 /** Copies the buffers, because decoded ones may be views that keep a large buffer alive. */
 const copyOf = ({ salt, iterations, storedKey, serverKey }: ScramCredential): ScramCredential => ({
-  salt: Buffer.from(salt),
+  salt: ownCopy(salt),
   iterations,
-  storedKey: Buffer.from(storedKey),
-  serverKey: Buffer.from(serverKey),
+  storedKey: ownCopy(storedKey),
+  serverKey: ownCopy(serverKey),
 })
 
 function textOfUser(name: string, { isSuper, credentials }: User): string {

@@ -158,3 +158,13 @@ describe('what is durable', () => {
     assert.equal(log.durable, 9)
   })
 })
+
+it('an entry keeps no more memory alive than its own data', () => {
+  const log = restoredLog(0 as LogIndex, 0 as Term, [])
+  const data = Buffer.alloc(65_536, 7).subarray(100, 300)
+  append(log, { index: 1 as LogIndex, term: 1 as Term, type: entryTypes.command, data })
+  assert.deepEqual(
+    log.entries.map(entry => [entry.data, entry.data.buffer.byteLength]),
+    [[data, 200]],
+  )
+})

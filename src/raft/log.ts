@@ -11,6 +11,7 @@
  */
 import type { LogIndex, Term } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
+import { ownCopy } from '../base/own-copy.ts'
 import type { Write } from './events.ts'
 import type { RaftEntry } from './storage.ts'
 
@@ -122,7 +123,8 @@ export function truncate(log: Log, from: LogIndex): void {
 export function append(log: Log, entry: RaftEntry): void {
   invariant(entry.index === lastIndex(log) + 1, 'entries are appended one behind the other')
   invariant(entry.term >= lastTerm(log), 'terms do not fall along a log')
-  log.entries.push(entry)
+  const { data } = entry
+  log.entries.push(data.length === data.buffer.byteLength ? entry : { ...entry, data: ownCopy(data) })
 }
 
 /** Records that `write` persists the log up to its current end. */

@@ -3,6 +3,7 @@
  * write the job's bytes again.
  */
 import type { TopicId } from '../../base/ids.ts'
+import { ownCopy } from '../../base/own-copy.ts'
 import type { KeyAndValue, UnknownRecord } from '../../coordinator/state/state-record.ts'
 import {
   array,
@@ -102,9 +103,7 @@ export const encodeDefinition = (definition: Definition) => encodeRecord(definit
 
 /** The result has its own memory, so it keeps no request or batch alive. */
 export function decodeDefinition(bytes: Buffer): Definition {
-  const copy = Buffer.allocUnsafeSlow(bytes.length)
-  bytes.copy(copy)
-  return decodeRecord(definitionTable, copy)
+  return decodeRecord(definitionTable, ownCopy(bytes))
 }
 
 export function timingOf({ cron, timeZone, everyMs }: Omit<Definition, 'job'>): StoredTiming {

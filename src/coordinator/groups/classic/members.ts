@@ -4,6 +4,7 @@
  * members.
  */
 import { invariant } from '../../../base/invariant.ts'
+import { ownCopy } from '../../../base/own-copy.ts'
 import type { MemberRemovalReason } from '../../../engine/api/events.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { StoredGroup } from '../model/group-record.ts'
@@ -37,7 +38,7 @@ export function memberOf(join: JoinRequest, memberId: string): Member {
 function ownProtocols(protocols: readonly GroupProtocol[]): GroupProtocol[] {
   const byName = new Map<string, GroupProtocol>()
   for (const { name, metadata } of protocols)
-    if (!byName.has(name)) byName.set(name, { name, metadata: Buffer.from(metadata) })
+    if (!byName.has(name)) byName.set(name, { name, metadata: ownCopy(metadata) })
   return [...byName.values()]
 }
 

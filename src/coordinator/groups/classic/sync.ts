@@ -3,6 +3,7 @@
  * is stable, gets its assignment at once.
  */
 import { unreachable } from '../../../base/invariant.ts'
+import { ownCopy } from '../../../base/own-copy.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { SyncRequest } from '../model/requests.ts'
 import type { RequestNumber } from './events.ts'
@@ -64,7 +65,7 @@ function assign(context: StepContext, asked: SyncRequest): void {
     giveUpGeneration(context, 'UNKNOWN_SERVER_ERROR')
     return
   }
-  const assignments = new Map(Array.from(given, ([memberId, bytes]) => [memberId, Buffer.from(bytes)]))
+  const assignments = new Map(Array.from(given, ([memberId, bytes]) => [memberId, ownCopy(bytes)]))
   group.assigning = true
   const assignmentOf = (member: Member) => assignments.get(member.memberId) ?? noAssignment
   const value = storedGroup(group, assignmentOf)

@@ -5,6 +5,7 @@
  * piece.
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
+import { ownCopy } from '../../../base/own-copy.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import { ProtocolError } from '../../../wire/protocol-error.ts'
 import { WireReader } from '../../../wire/reader.ts'
@@ -71,7 +72,7 @@ export function queueKey(groupId: string, { topicId, partition }: QueueId): Buff
   to.string(groupId, false)
   to.uuid(topicId)
   to.int32(partition)
-  return Buffer.from(flattenRope(to.finish()))
+  return ownCopy(flattenRope(to.finish()))
 }
 
 /** Null if the key is malformed. */

@@ -6,6 +6,7 @@
  * therefore begins with a snapshot, which makes the log agree with memory again.
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
+import { ownCopy } from '../../../base/own-copy.ts'
 import { decodeChange, decoded, encodeHead } from '../../../queues/encoding.ts'
 import { withRestart } from '../../../queues/restarts.ts'
 import { QueueState } from '../../../queues/state.ts'
@@ -476,7 +477,7 @@ function applyEntry(slot: Slot, { type, ownerEpoch, leaderEpoch, round, payload 
   if (type !== 'change') {
     if (ownerEpoch !== durable.ownerEpoch || (round !== durable.round && type !== 'revived')) return false
     // Copied, because the payload may be a view of a much larger read.
-    durable.notes = { ...noNotes, ...durable.notes, [type]: Buffer.from(payload) }
+    durable.notes = { ...noNotes, ...durable.notes, [type]: ownCopy(payload) }
     return true
   }
   if (ownerEpoch !== durable.ownerEpoch || round <= durable.round) return false
