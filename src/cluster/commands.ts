@@ -129,6 +129,8 @@ export const jobOptions = 14
 export const jobHistory = 15
 /** The feature level for giving up records whose objects the store no longer has. */
 const lostObjects = 15
+/** The feature level for choosing among restored replicas that are all incomplete. */
+const longestReplicas = 15
 /** The config that a topic has if it is or was linked (`config/topic-link.ts`). */
 export const linkStateConfig = 'tidelog.link.state'
 export const offsetsTopicName = '__consumer_offsets'
@@ -572,6 +574,17 @@ export const commandTables = {
   configureSubject: row(123, 'ConfigureSubject', registryCommands.configureSubject, 0, schemaRegistry),
   /** Sets the length of new leases (`node-changes.ts`). */
   setLeaseLength: row(124, 'SetLeaseLength', { version: int64, newMs: int32 }, 0, longLeases),
+  /**
+   * Like `shortenReplica` for all replicas at once. Of a segment that ends at `sealedEnd`, the nodes in `short` have no more
+   * than `replica` has.
+   */
+  keepLongestReplica: row(
+    125,
+    'KeepLongestReplica',
+    { ...partition, segment: segmentId, sealedEnd: offset, short: array(nodeId), replica, end: offset, bytes: int64 },
+    0,
+    longestReplicas,
+  ),
 } as const
 
 type Tables = typeof commandTables

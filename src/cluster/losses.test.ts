@@ -99,6 +99,20 @@ describe('forceFeatureLevel', () => {
   })
 })
 
+describe('keepLongestReplica', () => {
+  it('is refused while another replica may be complete, and when it is repeated', () => {
+    const c = new Loss()
+    c.apply({ do: 'forceFeatureLevel', level: 15, passedOver: [1, 2, 3].map(node) })
+    const longest = { topicId: c.id.topicId, partition: 0, ...c.remnant(0, 6), replica: c.replica(3) }
+    const keep = (...short: number[]) =>
+      c.refusalOf({ do: 'keepLongestReplica', ...longest, sealedEnd: 10 as Offset, short: short.map(node) })
+    assert.match(keep(1), /complete elsewhere/)
+    assert.equal(keep(1, 2), '')
+    assert.match(keep(1, 2, 3), /has changed/)
+    assert.deepEqual(c.chain.slice(0, 2), ['0-6 sealed, forced recovery, on 3', '6-10 sealed, given up, on none'])
+  })
+})
+
 describe('shortenReplica', () => {
   it('gives records up only with the last complete replica', () => {
     const c = new Loss()

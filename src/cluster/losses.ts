@@ -129,6 +129,25 @@ export function shortenReplica(
 }
 
 /**
+ * Keeps what the longest restored replica has of a sealed segment, whether or not that replica is listed as complete.
+ * The outcome is 1 if records are given up.
+ */
+export function keepLongestReplica(
+  metadata: Metadata,
+  partition: Partition,
+  { segment: id, sealedEnd, short, replica, end, bytes }: CommandOf<'keepLongestReplica'>,
+): Changed | Refused {
+  const at = partition.chain.findIndex(segment => segment.id === id)
+  const segment = partition.chain[at]
+  if (segment?.state !== 'sealed' || segment.end !== sealedEnd || !isReplica(segment, replica))
+    return refused('STALE', 'the segment has changed, or is gone')
+  const without = { ...segment, complete: (segment.complete ?? []).filter(other => !short.includes(other)) }
+  if (!isLost(without, metadata)) return refused('STALE', 'the segment is complete elsewhere')
+  const parts = whatIsLeft(without, { segment: id, end, bytes, nodes: [replica.nodeId] }, () => takeSegmentId(metadata))
+  return changed({ ...partition, chain: partition.chain.toSpliced(at, 1, ...parts) }, Number(end < sealedEnd))
+}
+
+/**
  * Restores a segment from a data directory that has rejoined the cluster. Records that the partition has now are never
  * replaced: this only fills a gap of lost offsets, or ends an open segment that has no replica left.
  */

@@ -39,7 +39,14 @@ import { beginGeneration, hasBegunSince, setStore } from './generations.ts'
 import { StoredGroupConfigs } from './group-configs.ts'
 import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'
 import { DisklessJournalRegistry } from './journals.ts'
-import { giveUpObjects, recoverCluster, recoverPartition, shortenReplica, takeBack } from './losses.ts'
+import {
+  giveUpObjects,
+  keepLongestReplica,
+  recoverCluster,
+  recoverPartition,
+  shortenReplica,
+  takeBack,
+} from './losses.ts'
 import {
   defaultLeaseLength,
   registerNode,
@@ -500,6 +507,8 @@ export class Metadata {
         return this.#change(command, partition => giveUpObjects(partition, command))
       case 'shortenReplica':
         return this.#change(command, partition => shortenReplica(this, partition, command))
+      case 'keepLongestReplica':
+        return this.#change(command, partition => keepLongestReplica(this, partition, command))
       case 'takeBack':
         return this.#change(command, partition => takeBack(this, partition, command))
       case 'forgetObjects':

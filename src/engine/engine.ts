@@ -498,6 +498,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   get #lossDeps() {
     return {
       node: () => this.node,
+      others: () => this.others,
       replicas: () => this.#replicas.restored(true),
       warn: (message: string) => this.#hooks.onRecovery?.(message),
     }

@@ -252,6 +252,10 @@ export function commandFor(metadata: Metadata, step: Step): Command {
         end: ((any?.base ?? 0) + off + 1) as Offset,
         bytes: amount,
       }
+    case 'keepLongestReplica': {
+      const ends = { sealedEnd: (any?.end ?? 0) as Offset, end: ((any?.base ?? 0) + off + 1) as Offset }
+      return { do: what, ...ref, segment: old, ...ends, short: [...(any?.complete ?? [])], replica: one, bytes: amount }
+    }
     case 'forgetObjects':
       return { do: what, keys: [...metadata.condemned.keys()].slice(0, amount % 4) }
     case 'setStore':

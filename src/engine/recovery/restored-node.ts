@@ -2,12 +2,15 @@
  * Handles a node that was restored from a backup, in a cluster whose metadata may come from an older or newer backup of
  * another node. It corrects the metadata about this node's replicas, and logs which records are missing.
  */
+import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { RestoredSegment } from '../../chain/events.ts'
 import {
   isReplica,
   leaderEpochsPerGeneration,
   type PartitionId,
   partitionKey,
+  type Replica,
+  type Segment,
   uploadedEnd,
 } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
@@ -15,11 +18,14 @@ import type { Metadata } from '../../cluster/metadata.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type Clock, sleep, type Timer } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
+import { type Survey, surveyApi } from '../api/recovery-requests.ts'
+import type { RemoteReplicas } from '../api/storage.ts'
 import { untilDecided } from '../api/until-decided.ts'
 
 export interface RestoredReplicaReconcilerDeps {
   readonly clock: Clock
-  readonly node: () => Pick<Node, 'metadata' | 'peer'>
+  readonly node: () => Pick<Node, 'metadata' | 'peer' | 'connectedPeers'>
+  readonly others: () => RemoteReplicas | null
   /** All replicas that are currently on this disk. */
   readonly replicas: () => readonly RestoredSegment[]
   readonly propose: (command: Command) => Promise<Outcome>
@@ -34,14 +40,20 @@ interface BackedUp {
   readonly end: number
 }
 
-interface Correction {
-  readonly command: Command
-  /** A description of the offsets that are lost if this was the last complete replica. */
-  readonly loss: string | null
+/** A sealed segment that has this node among its replicas, and what this disk has of it. */
+interface Sealed {
+  readonly id: PartitionId
+  readonly segment: Segment
+  readonly held: RestoredSegment | undefined
 }
+
+type Length = Pick<Survey['replicas'][number], 'end' | 'bytes'>
+/** The replicas of each node that runs. Null if it has not responded. */
+type Lengths = Map<NodeId, ReadonlyMap<SegmentId, Length | 'corrupt'> | null>
 
 const checkMs = 1000
 const othersMs = 1000
+const survey = { msMax: 10_000, attemptsMax: 3 }
 const proposalsMax = 64
 /** The maximum number of items named in one log line. */
 const namedMax = 50
@@ -68,45 +80,27 @@ export class RestoredReplicaReconciler {
   }
 
   /**
-   * Corrects the metadata once the new generation has begun. Returns false if a node of an earlier release prevents
-   * that; the next start tries again.
+   * Corrects the metadata once the new generation has begun. Returns false if a node that is silent, or of an earlier
+   * release, prevents that; the next start tries again.
    */
   async reconcile(): Promise<boolean> {
     const { clock, warn } = this.#deps
     this.#check()
     const lost: string[] = []
-    const isShort = ({ command }: Correction) => command.do === 'shortenReplica'
-    const first = this.#corrections()
-    let isDone = await this.#record(
-      first.filter(one => !isShort(one)),
-      lost,
-    )
-    if (first.some(isShort)) {
+    let isDone = await this.#forEach(this.#sealed(), one => this.#addIfWhole(one))
+    if (this.#sealed().some(isShort)) {
       // Give other nodes time to record their complete replicas, from which this node may then get the records that it
       // lacks.
       await sleep(clock, othersMs)
-      isDone = await this.#record(this.#corrections(), lost)
+      const short = new Set(this.#sealed().flatMap(one => (isShort(one) ? one.segment.id : [])))
+      const lengths = await this.#survey([...short])
+      isDone = await this.#forEach(this.#sealed(), one =>
+        isShort(one) && short.has(one.segment.id) ? this.#shorten(one, lengths, lost) : this.#addIfWhole(one),
+      )
     }
     if (lost.length > 0) warn(`missing, as the backups of their replicas are older than they are: ${listOf(lost)}`)
     if (!isDone)
       warn('replicas of this backup are incomplete, which cannot be recorded yet; restart this node once all run')
-    return isDone
-  }
-
-  /**
-   * Proposes the corrections of the replica metadata, and adds the offset ranges that are lost as a result to `lost`.
-   */
-  async #record(corrections: readonly Correction[], lost: string[]): Promise<boolean> {
-    const { clock, propose } = this.#deps
-    let isDone = true
-    for (let from = 0; from < corrections.length; from += proposalsMax) {
-      const some = corrections.slice(from, from + proposalsMax).map(async ({ command, loss }) => {
-        const outcome = await untilDecided(clock, () => propose(command))
-        if (outcome.ok && loss !== null && outcome.value > 0) lost.push(loss)
-        if (!outcome.ok && outcome.error === 'FEATURE') isDone = false
-      })
-      await Promise.all(some)
-    }
     return isDone
   }
 
@@ -115,28 +109,72 @@ export class RestoredReplicaReconciler {
     this.#pending = []
   }
 
-  /**
-   * Builds the metadata commands for sealed segments whose replica on this disk is shorter than the metadata says, or
-   * is complete but not listed as complete.
-   */
-  #corrections(): Correction[] {
-    const { metadata, peer: replica } = this.#deps.node()
+  #sealed(): Sealed[] {
+    const { metadata, peer } = this.#deps.node()
     const held = new Map(this.#deps.replicas().map(one => [one.segment, one]))
-    return metadata.allPartitions().flatMap(id =>
-      (metadata.partition(id)?.chain ?? []).flatMap((segment): Correction[] => {
-        if (segment.state !== 'sealed' || segment.end === null || !isReplica(segment, replica)) return []
-        const { end = segment.base, bytes = 0, standing } = held.get(segment.id) ?? {}
-        const about = { topicId: id.topicId, partition: id.index, segment: segment.id, replica }
-        if (segment.complete?.includes(replica.nodeId) !== true) {
-          const isWhole = standing === 'clean' && held.get(segment.id)?.sealedEnd === segment.end
-          return isWhole ? [{ command: { do: 'addReplica', ...about }, loss: null }] : []
-        }
-        if (end >= segment.end) return []
-        const name = `${metadata.topics.get(id.topicId)?.name}-${id.index}`
-        const loss = `offsets ${Math.max(end, uploadedEnd(segment))} to ${segment.end - 1} of ${name}`
-        return [{ command: { do: 'shortenReplica', ...about, end, bytes }, loss }]
-      }),
-    )
+    return metadata
+      .allPartitions()
+      .flatMap(id =>
+        (metadata.partition(id)?.chain ?? [])
+          .filter(segment => segment.state === 'sealed' && isReplica(segment, peer))
+          .map(segment => ({ id, segment, held: held.get(segment.id) })),
+      )
+  }
+
+  async #forEach(all: readonly Sealed[], correct: (one: Sealed) => Promise<boolean>): Promise<boolean> {
+    let isDone = true
+    for (let from = 0; from < all.length; from += proposalsMax) {
+      if ((await Promise.all(all.slice(from, from + proposalsMax).map(correct))).includes(false)) isDone = false
+    }
+    return isDone
+  }
+
+  async #addIfWhole(sealed: Sealed): Promise<boolean> {
+    const [{ segment, held }, { peer }] = [sealed, this.#deps.node()]
+    if (!segment.complete?.includes(peer.nodeId) && held?.standing === 'clean' && held.sealedEnd === segment.end)
+      await this.#propose({ do: 'addReplica', ...addressOf(sealed), replica: peer })
+    return true
+  }
+
+  async #survey(segments: SegmentId[]): Promise<Lengths> {
+    const { clock, node, others } = this.#deps
+    const request = { segments, unknownFrom: Number.MAX_SAFE_INTEGER }
+    const lengths: Lengths = new Map()
+    const asking = node().connectedPeers.map(async ({ nodeId }) => {
+      for (let attempt = 0; attempt < survey.attemptsMax && !lengths.get(nodeId); attempt++) {
+        if (attempt > 0) await sleep(clock, othersMs)
+        const response = await others()?.ask?.(nodeId, surveyApi, request, survey.msMax)
+        lengths.set(nodeId, response ? lengthsIn(response) : null)
+      }
+    })
+    await Promise.all(asking)
+    return lengths
+  }
+
+  /** Records that this node's replica is short, and adds the offsets that are lost as a result to `lost`. */
+  async #shorten(sealed: Sealed, lengths: Lengths, lost: string[]): Promise<boolean> {
+    const [{ id, segment, held }, { metadata, peer }] = [sealed, this.#deps.node()]
+    const isListed = segment.complete?.includes(peer.nodeId) === true
+    if (segment.replicas.some(({ nodeId }) => lengths.get(nodeId) === null)) return !isListed
+    const own = { replica: peer, end: held?.end ?? segment.base, bytes: held?.bytes ?? 0 }
+    const longest = longestOf(segment, metadata, own, lengths)
+    const commands = [
+      ...(longest === null ? [] : [{ do: 'keepLongestReplica', ...longest } as const]),
+      ...(isListed ? [{ do: 'shortenReplica', ...own } as const] : []),
+    ]
+    for (const command of commands) {
+      const outcome = await this.#propose({ ...command, ...addressOf(sealed) })
+      if (!outcome.ok && outcome.error !== 'FEATURE') continue
+      const name = `${metadata.topics.get(id.topicId)?.name}-${id.index}`
+      if (outcome.ok && outcome.value > 0)
+        lost.push(`offsets ${Math.max(command.end, uploadedEnd(segment))} to ${segment.end! - 1} of ${name}`)
+      return outcome.ok
+    }
+    return true
+  }
+
+  #propose(command: Command): Promise<Outcome> {
+    return untilDecided(this.#deps.clock, () => this.#deps.propose(command))
   }
 
   /**
@@ -164,6 +202,41 @@ export class RestoredReplicaReconciler {
     }
     if (this.#pending.length > 0) this.#timer = this.#deps.clock.setTimer(checkMs, () => this.#check())
   }
+}
+
+const isShort = ({ segment, held }: Sealed) => (held?.end ?? segment.base) < segment.end!
+const addressOf = ({ id, segment }: Sealed) => ({ topicId: id.topicId, partition: id.index, segment: segment.id })
+
+/**
+ * With `shortenReplica` alone, a segment keeps what the node that reports last has. This returns the longest replica if
+ * that could be less. Null also while a replica that is listed as complete may really be.
+ */
+function longestOf(
+  segment: Segment,
+  { nodes }: Metadata,
+  own: Length & { readonly replica: Replica },
+  lengths: Lengths,
+) {
+  const known: (typeof own)[] = []
+  const isListed = ({ nodeId }: Replica) => segment.complete?.includes(nodeId) === true
+  for (const replica of segment.replicas.filter(({ nodeId, diskId }) => nodes.get(nodeId)?.diskId === diskId)) {
+    const held = lengths.get(replica.nodeId)
+    const length = held && (held.get(segment.id) ?? { end: segment.base, bytes: 0 })
+    if (replica.nodeId === own.replica.nodeId) known.push(own)
+    else if (length && length !== 'corrupt') known.push({ replica, end: length.end, bytes: length.bytes })
+    else if (isListed(replica)) return null
+  }
+  const [longest = own] = known.sort((a, b) => b.end - a.end)
+  const [listed, sealedEnd] = [known.filter(({ replica }) => isListed(replica)), segment.end!]
+  const savesRecords = listed.some(({ end }) => Math.max(end, uploadedEnd(segment)) < longest.end)
+  if (!savesRecords || listed.some(({ end }) => end >= sealedEnd)) return null
+  return { ...longest, sealedEnd, short: listed.map(({ replica }) => replica.nodeId) }
+}
+
+function lengthsIn({ replicas, corrupt }: Survey) {
+  const lengths = new Map<SegmentId, Length | 'corrupt'>(replicas.map(one => [one.segment, one]))
+  for (const segment of corrupt) lengths.set(segment, 'corrupt')
+  return lengths
 }
 
 export function listOf(items: readonly string[]): string {

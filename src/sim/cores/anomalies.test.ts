@@ -93,6 +93,18 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
         .read(0, log(1, [b]), 2)
     },
   ],
+  [
+    'hole',
+    'a read skips a record that was written after a loss',
+    story => {
+      const [a, b] = [story.batch(), story.batch()]
+      story
+        .destroyed({ to: 9, belowLeaderEpoch: 1 })
+        .ok(a, 0)
+        .ok(b, 1)
+        .read(0, log(1, [b]), 2)
+    },
+  ],
   ['hole', 'a read gives nothing below the watermark', story => story.ok(story.batch(), 0).read(0, [], 1)],
   [
     'inconsistent offsets',

@@ -199,7 +199,7 @@ export class LogOracle {
   #checkRange({ node, from, recordsMax, isFinal }: ReadBaseline, { records, highWatermark }: ReadMarks): void {
     let next = from
     for (const record of records) {
-      if (record.offset !== next) {
+      if (record.offset !== next && !this.#isDestroyed(next, record.offset)) {
         this.#report('hole', `node ${node} gives ${record.offset} where ${next} comes next`)
       }
       next = record.offset + 1
@@ -209,9 +209,17 @@ export class LogOracle {
     if (next > highWatermark && records.length > 0) {
       this.#report('read above the high watermark', `node ${node} gives ${next - 1}; its watermark is ${highWatermark}`)
     }
-    if (records.length === 0 && recordsMax > 0 && from < highWatermark) {
+    if (records.length === 0 && recordsMax > 0 && from < highWatermark && !this.#isDestroyed(from, from + 1)) {
       this.#report('hole', `node ${node} gives nothing at ${from}; its watermark is ${highWatermark}`)
     }
+  }
+
+  /** Whether a read may skip these offsets: their records were destroyed, and no client has seen any there since. */
+  #isDestroyed(from: number, to: number): boolean {
+    const leaderEpoch = this.leaderEpochs[from - 1] ?? -1
+    for (let offset = from; offset < to; offset++)
+      if (this.serials[offset] !== undefined || !this.isExcused(offset, leaderEpoch)) return false
+    return from < to
   }
 
   #checkRecord({ offset, serial, leaderEpoch }: ReadRecord, node: number): void {

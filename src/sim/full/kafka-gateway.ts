@@ -3,6 +3,7 @@
  * whole nodes. A client may address a node that does not lead the partition; it then continues at the leader that this
  * node names.
  */
+
 import type { NodeId, Offset } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import { flattenRope, ropeOf, sliceRope } from '../../base/rope.ts'
@@ -16,6 +17,7 @@ import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../wire/messages/list-offsets.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
+import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import type {
   ClientGateway,
   ProduceRequest,
@@ -190,6 +192,8 @@ export class KafkaGateway implements ClientGateway {
   }
 
   #recordsOf(bytes: Buffer, from: number, recordsMax: number): readonly ReadRecord[] {
+    // A batch without records covers lost offsets at the end of the log. The oracle judges whether they may be lost.
+    if (bytes.length === batchHeaderBytes) return []
     const batches = readBatches(bytes, plainly)
     if (typeof batches === 'string') {
       this.#cluster.broken('damaged answer', batches)

@@ -9,7 +9,7 @@ import { padded } from '../single/scenarios/backup.ts'
 import { startLimitMs } from './cluster.ts'
 import { type NodesRun, topicName } from './run.ts'
 
-type Backup = ReadonlyMap<string, Buffer>
+export type Backup = ReadonlyMap<string, Buffer>
 
 /** Time for the markers of the last transactions to be written. */
 const settleMs = 500
@@ -40,7 +40,12 @@ export async function restoreFromBackups(run: NodesRun, between?: () => Promise<
 }
 
 /** `safe` has, for each partition of the main topic, the offset below which every backup has the records. */
-async function restoreAll(run: NodesRun, backups: ReadonlyMap<number, Backup>, safe: readonly number[]): Promise<void> {
+export async function restoreAll(
+  run: NodesRun,
+  backups: ReadonlyMap<number, Backup>,
+  safe: readonly number[],
+  late?: number,
+): Promise<void> {
   const { prng, scheduler } = run
   for (const nodeId of run.nodeIds) run.kill(nodeId)
   // Lets the last responses arrive.
@@ -53,9 +58,9 @@ async function restoreAll(run: NodesRun, backups: ReadonlyMap<number, Backup>, s
   run.forgetMetadata()
   run.count('clusters restored')
   for (const [nodeId, backup] of backups) await run.machine(nodeId).restore(backup)
-  const order = run.shuffledNodeIds()
+  const order = run.shuffledNodeIds().toSorted((a, b) => Number(a === late) - Number(b === late))
   for (const nodeId of order) {
-    if (nodeId === order.at(-1) && prng.chance(0.4)) await startLate(run)
+    if (nodeId === late || (nodeId === order.at(-1) && prng.chance(0.4))) await startLate(run)
     run.start(nodeId)
     await run.pass(prng.pick([1, 1500]) * prng.float())
   }
