@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../base/ids.ts'
-import { elastic } from '../cluster/commands.ts'
+import { elastic } from '../cluster/feature-levels.ts'
 import { timedCluster } from './testing/timed-cluster.ts'
 
 test('the segments of a node that is down are copied after tidelog.cluster.absence.ms', async () => {

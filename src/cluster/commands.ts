@@ -8,7 +8,6 @@
  * command that it does not know.
  */
 
-import { TidelogError } from '../base/errors.ts'
 import type { TopicId } from '../base/ids.ts'
 import {
   array,
@@ -36,6 +35,33 @@ import {
 } from '../wire/messages/schema.ts'
 import { decodeRecord, encodeRecord, onDisk } from '../wire/on-disk.ts'
 import {
+  assignedReplicas,
+  compaction,
+  diskless,
+  dynamicConfigs,
+  elastic,
+  firstFeatureLevel,
+  generations,
+  growingTopics,
+  jobHistory,
+  jobOptions,
+  jobs,
+  links,
+  longestReplicas,
+  longLeases,
+  lostObjects,
+  merges,
+  namedReplicas,
+  queues,
+  rejoins,
+  repairs,
+  schemaGuids,
+  schemaRegistry,
+  security,
+  tieredStorage,
+  untiering,
+} from './feature-levels.ts'
+import {
   acl,
   assignments,
   diskId,
@@ -57,97 +83,12 @@ import {
 } from './record-tables.ts'
 import { registryCommands } from './schemas/tables.ts'
 
-/** The initial feature level. A command needs only this level unless its entry in `commandTables` names another. */
-export const firstFeatureLevel = 1
-/** The feature level for adding partitions to existing topics. */
-const growingTopics = 2
-/**
- * The feature level for replicating segments that were sealed before tidelog had clusters, and for replicas on
- * explicitly named nodes.
- */
-export const namedReplicas = 3
-/** The feature level for replica assignments, which tie partitions to specific nodes. */
-const assignedReplicas = 4
-/** The feature level for tiered storage: segments in an object store, and objects that await deletion. */
-export const tieredStorage = 5
-/**
- * The feature level for compacted segments with their own ids, and for transactions. Earlier releases cannot
- * distinguish a transaction marker from a record.
- */
-export const compaction = 6
-/** The feature level for users, ACLs and quotas. */
-export const security = 7
-/** The feature level for cluster generations, which continue from an older state without reusing a leader epoch. */
-const generations = 8
-/** The feature level for disabling tiered storage on a topic that still has uploaded segments. */
-export const untiering = 9
-/** The feature level for accepting the loss of segments, and for recovering a cluster that has lost its majority. */
-export const repairs = 10
-/** The feature level for dynamic broker configs. They came in the same release as `repairs`. */
-export const dynamicConfigs = 10
-/** The feature level for adding, draining and removing nodes. This came in the same release as `repairs`. */
-export const elastic = 10
-/**
- * The feature level for diskless topics, whose writes are acknowledged once the object store has them, and for keeping
- * the metadata log in the object store.
- */
-export const diskless = 11
-/**
- * The feature level for group configs, and for the records of consumer, share and streams groups, which earlier
- * releases would drop.
- */
-export const queues = 12
-/**
- * A node that supports this feature level accepts requests that other nodes forward (`broker/relay/`). The cluster need
- * not have finalized the level.
- */
-export const forwarding = 13
-/** The feature level for restoring lost segments from a data directory that rejoins the cluster. */
-export const rejoins = 13
-/**
- * The feature level at which draining may leave fewer nodes than an internal topic has replicas. The controller then
- * lowers that topic's replication factor.
- */
-export const shrinking = 13
-/** The feature level for what queues store and send beyond the release that introduced them. */
-export const jobs = 13
-/** The feature level for linked topics. Earlier releases would let producers write to them. */
-export const links = 13
-/** The feature level for the schema registry. */
-export const schemaRegistry = 13
-/** The feature level for merging the segments of tiered topics, and those that compaction has emptied. */
-export const merges = 14
-/** The feature level for copied batches with timestamps beyond 2^53. Earlier releases could not seal their segments. */
-export const hugeTimestamps = 14
-/** The feature level for leases that are longer than earlier releases wait. */
-export const longLeases = 15
-/** The feature level for the GUIDs of imported schemas, which earlier releases would drop. */
-export const schemaGuids = 14
-/** The feature level for the options of single jobs, such as priorities, which earlier releases would ignore. */
-export const jobOptions = 14
-/** The feature level for the history of jobs, superseded jobs and generated ids, which earlier releases would misread. */
-export const jobHistory = 15
-/** The feature level for giving up records whose objects the store no longer has. */
-const lostObjects = 15
-/** The feature level for choosing among restored replicas that are all incomplete. */
-const longestReplicas = 15
 /** The config that a topic has if it is or was linked (`config/topic-link.ts`). */
 export const linkStateConfig = 'tidelog.link.state'
 export const offsetsTopicName = '__consumer_offsets'
 /** No transaction can begin before this topic exists. */
 export const transactionTopicName = '__transaction_state'
 export const schedulesTopicName = '__queue_schedules'
-/** The highest feature level of which this release knows every command. */
-export const newestFeatureLevel = longLeases
-
-/** The error for metadata that a newer release wrote. `what` is the start of the message. */
-export function tooNew(what: string): TidelogError {
-  const known = `this program knows feature levels up to ${newestFeatureLevel}`
-  return new TidelogError(
-    'FORMAT',
-    `${what}, and ${known}: go on with the newer program, or restore a backup of the time before it into another directory (in a cluster, on all nodes), which loses the records written since`,
-  )
-}
 
 const envelope = message({
   name: 'Command',

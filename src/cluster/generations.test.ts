@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { PartitionId } from '../chain/segment.ts'
-import { newestFeatureLevel } from './commands.ts'
+import { newestFeatureLevel } from './feature-levels.ts'
 import { beginGenerationCommand } from './generations.ts'
 import type { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'

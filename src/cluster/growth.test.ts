@@ -13,10 +13,11 @@ import type { Partition, PartitionId, ReplicationConfig } from '../chain/segment
 import { MemoryStore } from '../chain/testing/memory-store.ts'
 import { decodeWhole } from '../log/whole-file.ts'
 import { fromChain } from '../node/proposals.ts'
-import { type Command, namedReplicas, newestFeatureLevel } from './commands.ts'
+import type { Command } from './commands.ts'
 import { control, createController, defaultControllerSettings } from './control/controller.ts'
 import { createGrantor, defaultLivenessSettings, grantorStep } from './control/liveness.ts'
 import { placeNext } from './control/placement.ts'
+import { namedReplicas, newestFeatureLevel } from './feature-levels.ts'
 import { decodeMetadata, fromFile, metadataFile } from './snapshot.ts'
 import { oneNodeFile } from './testing/one-node.ts'
 

@@ -22,8 +22,9 @@ import {
   uploadedEnd,
 } from '../chain/segment.ts'
 import { type ChangeContext, type Changed, givenUp, isLost, withSegment } from './chain-changes.ts'
-import { type CommandOf, rejoins, repairs } from './commands.ts'
+import type { CommandOf } from './commands.ts'
 import { whyNotSameIncarnation } from './eligibility.ts'
+import { rejoins, repairs } from './feature-levels.ts'
 import { beginGeneration } from './generations.ts'
 import type { Metadata } from './metadata.ts'
 import { type Outcome, type Refused, refused } from './outcome.ts'

@@ -33,8 +33,9 @@ import {
   type RegisteredNode,
   resumeAfterRestart,
 } from './chain-changes.ts'
-import { type Command, decodeCommand, firstFeatureLevel, levelOf, tooNew } from './commands.ts'
+import { type Command, decodeCommand, levelOf } from './commands.ts'
 import { setNodeState } from './departures.ts'
+import { firstFeatureLevel, tooNew } from './feature-levels.ts'
 import { beginGeneration, hasBegunSince, setStore } from './generations.ts'
 import { StoredGroupConfigs } from './group-configs.ts'
 import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'

@@ -4,8 +4,9 @@
  */
 import type { NodeId, TopicId } from '../base/ids.ts'
 import { isDiskless, isReplica, type Partition, type Segment } from '../chain/segment.ts'
-import { type CommandOf, firstFeatureLevel, newestFeatureLevel, tooNew } from './commands.ts'
+import type { CommandOf } from './commands.ts'
 import { dropReplicas } from './departures.ts'
+import { firstFeatureLevel, newestFeatureLevel, tooNew } from './feature-levels.ts'
 import { holdingsOf, neededCount } from './holdings.ts'
 import type { Metadata, Node } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
-import { tieredStorage } from './commands.ts'
+import { tieredStorage } from './feature-levels.ts'
 import { redundancyOf, sealSettlesMs } from './redundancy.ts'
 import { node, TestCluster } from './testing/cluster.ts'
 

@@ -42,7 +42,7 @@ import {
 import { encodeRecord, onDisk } from '../wire/on-disk.ts'
 import { WireReader } from '../wire/reader.ts'
 import { wantedOf } from './assignment.ts'
-import { newestFeatureLevel, security, tieredStorage, tooNew } from './commands.ts'
+import { newestFeatureLevel, security, tieredStorage, tooNew } from './feature-levels.ts'
 import type { JournalState } from './journals.ts'
 import { Metadata, type NodeState, type Topic } from './metadata.ts'
 import { defaultLeaseLength } from './node-changes.ts'

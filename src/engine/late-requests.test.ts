@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorIn } from '../broker/testing/test-broker.ts'
 import { type TimedCluster, timedCluster } from '../broker/testing/timed-cluster.ts'
-import { security } from '../cluster/commands.ts'
+import { security } from '../cluster/feature-levels.ts'
 import { rememberedOutcomesMax } from '../cluster/metadata.ts'
 import { apis } from '../wire/api-keys.ts'
 

@@ -5,7 +5,8 @@
 
 import type { NodeId, TopicId } from '../base/ids.ts'
 import { type PartitionId, unsealed } from '../chain/segment.ts'
-import { type Command, elastic } from '../cluster/commands.ts'
+import type { Command } from '../cluster/commands.ts'
+import { elastic } from '../cluster/feature-levels.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import type { Clock } from '../io/clock.ts'
 import { placeNextSegment } from '../node/next-segment.ts'

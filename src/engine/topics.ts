@@ -2,8 +2,8 @@
 
 import type { NodeId, TopicId } from '../base/ids.ts'
 import type { ReplicationConfig } from '../chain/segment.ts'
-import { untiering } from '../cluster/commands.ts'
 import { type PlacementView, placeTopic } from '../cluster/control/placement.ts'
+import { untiering } from '../cluster/feature-levels.ts'
 import { randomId } from '../cluster/identity.ts'
 import type { Topic } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'

@@ -9,7 +9,6 @@
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
-import { longLeases } from '../cluster/commands.ts'
 import type { Space } from '../cluster/control/disk-relief.ts'
 import type { FreeSpace } from '../cluster/control/free-space.ts'
 import {
@@ -25,6 +24,7 @@ import {
 } from '../cluster/control/liveness.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
 import { nodesWith } from '../cluster/control/sickness.ts'
+import { longLeases } from '../cluster/feature-levels.ts'
 import { noDisk } from '../cluster/peer-records.ts'
 import type { ClusterConditions } from './conditions/conditions.ts'
 import { RelapseBackoff } from './conditions/relapse-backoff.ts'

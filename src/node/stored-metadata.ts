@@ -8,7 +8,8 @@
  */
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
-import { type Command, diskless } from '../cluster/commands.ts'
+import type { Command } from '../cluster/commands.ts'
+import { diskless } from '../cluster/feature-levels.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { done, type Outcome } from '../cluster/outcome.ts'
 import type { Timer } from '../io/clock.ts'

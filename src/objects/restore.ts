@@ -20,7 +20,7 @@ import {
   uploadedEnd,
   writtenAs,
 } from '../chain/segment.ts'
-import { tieredStorage } from '../cluster/commands.ts'
+import { tieredStorage } from '../cluster/feature-levels.ts'
 import { leaderEpochInGeneration, leastLeaderEpoch, skippedBetween } from '../cluster/generations.ts'
 import { Metadata, type Topic } from '../cluster/metadata.ts'
 import { folderOfObjects, forgottenObjects, hasObjects } from '../cluster/uploaded-segments.ts'

@@ -5,7 +5,7 @@
  */
 
 import type { NodeId } from '../base/ids.ts'
-import { firstFeatureLevel, newestFeatureLevel } from '../cluster/commands.ts'
+import { firstFeatureLevel, newestFeatureLevel } from '../cluster/feature-levels.ts'
 import {
   goesOn,
   isRejoining,

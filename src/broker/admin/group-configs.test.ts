@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { DiskId, NodeId } from '../../base/ids.ts'
-import { diskless, queues } from '../../cluster/commands.ts'
+import { diskless, queues } from '../../cluster/feature-levels.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import { newGroups } from '../../engine/api/features.ts'
 import { configuredGroupsMax } from '../../engine/api/group-config-store.ts'

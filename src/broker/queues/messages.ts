@@ -3,7 +3,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
-import { jobHistory as jobHistoryLevel, jobOptions as jobOptionsLevel, jobs } from '../../cluster/commands.ts'
+import { jobHistory as jobHistoryLevel, jobOptions as jobOptionsLevel, jobs } from '../../cluster/feature-levels.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'
 import { outcome } from '../../engine/api/refusals.ts'

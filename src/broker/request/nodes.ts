@@ -3,8 +3,8 @@
  * to. A shared listener shows a single broker.
  */
 import type { NodeId } from '../../base/ids.ts'
-import { forwarding } from '../../cluster/commands.ts'
 import { hasBrokerRole } from '../../cluster/eligibility.ts'
+import { forwarding } from '../../cluster/feature-levels.ts'
 import { hostSeen } from '../../cluster/metadata.ts'
 import { addressFor, type SharedListener, sharedBrokerId, sharedListener } from '../../cluster/shared-address.ts'
 import type { ClusterNode, PartitionStore, Storage } from '../../engine/api/storage.ts'

@@ -16,8 +16,8 @@ import {
   majorityOf,
   membershipEntryOf,
 } from '../../raft/membership.ts'
-import { elastic } from '../commands.ts'
 import { mayStore, mayVote } from '../eligibility.ts'
+import { elastic } from '../feature-levels.ts'
 import { type Metadata, machineOf, type Node } from '../metadata.ts'
 import { noDisk } from '../peer-records.ts'
 

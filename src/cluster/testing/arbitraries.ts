@@ -4,7 +4,8 @@ import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../../base/ids.
 import fc from '../../base/testing/fast-check.ts'
 import { ackQuorumOf, type Placement, type Replica, type ReplicationConfig } from '../../chain/segment.ts'
 import { draftsOf } from '../../wire/testing/arbitraries.ts'
-import { type Command, type CommandName, commandTables, newestFeatureLevel } from '../commands.ts'
+import { type Command, type CommandName, commandTables } from '../commands.ts'
+import { newestFeatureLevel } from '../feature-levels.ts'
 import type { Metadata } from '../metadata.ts'
 
 const plain = { noNullPrototype: true }

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import type { DiskId, NodeId, Offset, TopicId } from '../../base/ids.ts'
 import type { Partition, PartitionId, ReplicationConfig, Segment } from '../../chain/segment.ts'
-import { type Command, newestFeatureLevel } from '../commands.ts'
+import type { Command } from '../commands.ts'
 import { placeTopic } from '../control/placement.ts'
+import { newestFeatureLevel } from '../feature-levels.ts'
 import { Metadata } from '../metadata.ts'
 
 export const id = (number: number) => number.toString(16).padStart(32, '0') as TopicId

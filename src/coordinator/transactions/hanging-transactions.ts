@@ -8,7 +8,8 @@
  * committed if its coordinator still records a commit, and aborted otherwise.
  */
 import type { NodeId } from '../../base/ids.ts'
-import { forwarding, transactionTopicName } from '../../cluster/commands.ts'
+import { transactionTopicName } from '../../cluster/commands.ts'
+import { forwarding } from '../../cluster/feature-levels.ts'
 import { isLinked } from '../../config/topic-link.ts'
 import type { NodeProblem } from '../../engine/api/cluster-findings.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'

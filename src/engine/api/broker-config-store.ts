@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { clusterWide, noBrokerConfigs, type StoredBrokerConfigs } from '../../cluster/broker-configs.ts'
-import { dynamicConfigs } from '../../cluster/commands.ts'
+import { dynamicConfigs } from '../../cluster/feature-levels.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type DynamicConfigs, noDynamicConfigs } from '../../config/configs.ts'
 import type { MetadataStore } from './metadata-store.ts'

@@ -24,7 +24,8 @@ import {
   type Segment,
   writesToCache,
 } from '../../chain/segment.ts'
-import { type Command, type CommandOf, diskless } from '../../cluster/commands.ts'
+import type { Command, CommandOf } from '../../cluster/commands.ts'
+import { diskless } from '../../cluster/feature-levels.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type CompactionSettings, compactionSettings } from '../../config/compaction-settings.ts'
 import type { Pending } from '../../io/calendar.ts'

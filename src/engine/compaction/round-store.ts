@@ -5,7 +5,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { SegmentId } from '../../base/ids.ts'
 import type { Partition, PartitionId } from '../../chain/segment.ts'
-import { diskless } from '../../cluster/commands.ts'
+import { diskless } from '../../cluster/feature-levels.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
 import type { RoundStore } from '../../log/compaction/round.ts'
 import { raiseLevel } from '../api/propose-at-level.ts'

@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from '../../base/ids.ts'
-import { repairs } from '../../cluster/commands.ts'
+import { repairs } from '../../cluster/feature-levels.ts'
 import { segmentId } from '../../cluster/record-tables.ts'
 import type { Node } from '../../node/node.ts'
 import {

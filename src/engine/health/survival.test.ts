@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type TimedCluster, timedCluster } from '../../broker/testing/timed-cluster.ts'
-import { elastic } from '../../cluster/commands.ts'
+import { elastic } from '../../cluster/feature-levels.ts'
 import { survivalOf } from './survival.ts'
 
 /** Nodes, machines and racks: of the metadata, and of the records. */

@@ -3,7 +3,7 @@
  * assigned.
  */
 import type { DiskId, NodeId, TopicId } from '../../base/ids.ts'
-import { elastic } from '../../cluster/commands.ts'
+import { elastic } from '../../cluster/feature-levels.ts'
 import { whyNoId } from '../../cluster/peer-records.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { Node } from '../../node/node.ts'

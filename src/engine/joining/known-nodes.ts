@@ -5,8 +5,8 @@
  */
 import { isDiskFull } from '../../base/errors.ts'
 import type { DiskId, NodeId } from '../../base/ids.ts'
-import { elastic } from '../../cluster/commands.ts'
 import { hasLeft } from '../../cluster/departures.ts'
+import { elastic } from '../../cluster/feature-levels.ts'
 import type { NodeIdentity } from '../../cluster/identity.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { noDisk } from '../../cluster/peer-records.ts'

@@ -5,8 +5,8 @@
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { isReplica } from '../../chain/segment.ts'
-import { elastic } from '../../cluster/commands.ts'
 import { mayWrite } from '../../cluster/eligibility.ts'
+import { elastic } from '../../cluster/feature-levels.ts'
 import type { Node } from '../../node/node.ts'
 import type { PartitionState } from './state.ts'
 

@@ -16,7 +16,7 @@ import {
   writesToCache,
 } from '../../chain/segment.ts'
 import { isLost } from '../../cluster/chain-changes.ts'
-import { rejoins } from '../../cluster/commands.ts'
+import { rejoins } from '../../cluster/feature-levels.ts'
 import type { Remnant } from '../../cluster/losses.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Survey } from '../api/recovery-requests.ts'

@@ -8,7 +8,7 @@
  */
 import { isDiskless, isGivenUp, isUploaded, type Partition, type Segment } from '../../chain/segment.ts'
 import { completeReplicas } from '../../cluster/chain-changes.ts'
-import { diskless, untiering } from '../../cluster/commands.ts'
+import { diskless, untiering } from '../../cluster/feature-levels.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { batchOffsetsMax } from '../../log/empty-batches.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'

@@ -9,7 +9,8 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
-import { decodeCommand, diskless } from '../../cluster/commands.ts'
+import { decodeCommand } from '../../cluster/commands.ts'
+import { diskless } from '../../cluster/feature-levels.ts'
 import type { Topic } from '../../cluster/metadata.ts'
 import { isDenied, type ObjectStore } from '../../io/object-store.ts'
 import type { Node } from '../../node/node.ts'

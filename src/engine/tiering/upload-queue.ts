@@ -11,7 +11,7 @@ import {
   type PartitionId,
   type Segment,
 } from '../../chain/segment.ts'
-import { diskless } from '../../cluster/commands.ts'
+import { diskless } from '../../cluster/feature-levels.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Topic } from '../api/storage.ts'
 import type { DueSegment } from './upload-shares.ts'

@@ -13,7 +13,7 @@ import { type DiskId, type LogIndex, type NodeId, type Term, type TopicId, topic
 import { emptyRope } from '../../base/rope.ts'
 import { type Partition, partitionKey } from '../../chain/segment.ts'
 import { withSegment } from '../../cluster/chain-changes.ts'
-import { diskless } from '../../cluster/commands.ts'
+import { diskless } from '../../cluster/feature-levels.ts'
 import { skippedBetween } from '../../cluster/generations.ts'
 import { loadIdentity, type NodeIdentity, newIdentity, saveIdentity } from '../../cluster/identity.ts'
 import { givenUpFrom } from '../../cluster/losses.ts'

@@ -4,7 +4,7 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId } from '../../base/ids.ts'
-import { elastic } from '../../cluster/commands.ts'
+import { elastic } from '../../cluster/feature-levels.ts'
 import { type Admitter, admit, oldRelease, runningNode } from '../../engine/joining/admission.ts'
 import type { ContactResponse } from '../../engine/joining/join.ts'
 import type { Clock } from '../../io/clock.ts'

@@ -2,7 +2,7 @@
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { Handler } from '../../broker/request/handler.ts'
 import { internalHandler } from '../../broker/request/handler.ts'
-import { queues } from '../../cluster/commands.ts'
+import { queues } from '../../cluster/feature-levels.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { failureOf } from '../../engine/api/peer-api.ts'

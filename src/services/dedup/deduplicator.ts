@@ -6,7 +6,7 @@
 
 import { partitionOfKey } from '../../base/murmur2.ts'
 import { asksQueue, replaces } from '../../broker/queues/found-job.ts'
-import { jobHistory, jobOptions, jobs } from '../../cluster/commands.ts'
+import { jobHistory, jobOptions, jobs } from '../../cluster/feature-levels.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { hasErrorAmong } from '../../engine/api/forward.ts'
 import type { Refused } from '../../engine/api/refusals.ts'

@@ -7,7 +7,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { peekRope } from '../../base/rope.ts'
-import { hugeTimestamps } from '../../cluster/commands.ts'
+import { hugeTimestamps } from '../../cluster/feature-levels.ts'
 import type { LinkState } from '../../config/topic-link.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'

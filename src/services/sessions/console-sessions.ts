@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { internalHandler } from '../../broker/request/handler.ts'
-import { jobs } from '../../cluster/commands.ts'
+import { jobs } from '../../cluster/feature-levels.ts'
 import type { AskNode } from '../../engine/api/peer-api.ts'
 import type { ClusterNode, Storage } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'

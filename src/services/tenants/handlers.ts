@@ -6,7 +6,7 @@ import { accessRules, clusterResource } from '../../broker/access/api-permission
 import type { TenantTraffic } from '../../broker/access/tenant-traffic.ts'
 import { peerConnection, type RequestContext } from '../../broker/request/context.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
-import { jobs } from '../../cluster/commands.ts'
+import { jobs } from '../../cluster/feature-levels.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { changeOutcomeOf } from '../../engine/api/security-store.ts'
 import { resourceTypes } from '../../security/acl.ts'

@@ -9,7 +9,7 @@ import { Prng } from '../../base/prng.ts'
 import { highWatermark, type ReadLimit, readLimit, roleOf } from '../../chain/core.ts'
 import type { NewBatch, ProduceResult } from '../../chain/events.ts'
 import { type Partition, type PartitionId, partitionKey, type Segment } from '../../chain/segment.ts'
-import { newestFeatureLevel } from '../../cluster/commands.ts'
+import { newestFeatureLevel } from '../../cluster/feature-levels.ts'
 import type { PeerMessage } from '../../node/peer-messages.ts'
 import type {
   ClientGateway,

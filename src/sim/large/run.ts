@@ -4,7 +4,7 @@
  * step.
  */
 import type { NodeId } from '../../base/ids.ts'
-import { elastic } from '../../cluster/commands.ts'
+import { elastic } from '../../cluster/feature-levels.ts'
 import { nodeSettings } from '../../node/settings.ts'
 import { keepAliveTiming } from '../../wire/keep-alive.ts'
 import { Cluster } from '../cores/cluster.ts'

@@ -3,8 +3,9 @@
  * others are learners.
  */
 import type { NodeId } from '../../../base/ids.ts'
-import { type Command, elastic } from '../../../cluster/commands.ts'
+import type { Command } from '../../../cluster/commands.ts'
 import { defaultControllerSettings } from '../../../cluster/control/controller.ts'
+import { elastic } from '../../../cluster/feature-levels.ts'
 import type { ClusterScenario } from '../run.ts'
 import { type Stage, story } from './stage.ts'
 

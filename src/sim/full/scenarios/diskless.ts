@@ -3,7 +3,7 @@
  * whatever happens to the disks.
  */
 import type { Prng } from '../../../base/prng.ts'
-import { merges } from '../../../cluster/commands.ts'
+import { merges } from '../../../cluster/feature-levels.ts'
 import { loadIdentity, type NodeIdentity } from '../../../cluster/identity.ts'
 import type { Journal } from '../../../cluster/journals.ts'
 import type { Metadata, Topic } from '../../../cluster/metadata.ts'
