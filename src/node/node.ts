@@ -283,15 +283,6 @@ export class Node implements NodeView {
 
   readonly isSick = this.conditions.leadsLast
 
-  /** The factor on the time for which a peer's connection may be silent. */
-  readonly slowdownFor = this.conditions.slowdownFor
-
-  get slowdownMin(): number {
-    return this.settings.slowdown?.min ?? 1
-  }
-
-  readonly noteSilence = this.conditions.noteSilence
-
   noteStoreReach(reachesStore: boolean): void {
     this.#leases.reachesStore = reachesStore
   }

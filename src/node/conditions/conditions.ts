@@ -80,6 +80,10 @@ export class ClusterConditions {
     return Math.max(min, Math.min(Math.max(this.own.slowdown, this.all.slowdown), max))
   }
 
+  get slowdownMin(): number {
+    return this.#node.settings.slowdown?.min ?? 1
+  }
+
   readonly isSick = (nodeId: NodeId): boolean => this.sick.has(nodeId)
 
   /** Whether a node should lead only the partitions that no other can. */
@@ -95,8 +99,7 @@ export class ClusterConditions {
   }
 
   /** A sick node gets no extra time, because the others do better without it. */
-  readonly slowdownFor = (nodeId: NodeId): number =>
-    this.isSick(nodeId) ? (this.#node.settings.slowdown?.min ?? 1) : this.slowdown
+  readonly slowdownFor = (nodeId: NodeId): number => (this.isSick(nodeId) ? this.slowdownMin : this.slowdown)
 
   tick(nowMs: number, lateMs: number, chain: Chain | null): void {
     if (this.#node.settings.slowdown === undefined) return

@@ -133,11 +133,11 @@ describe('nodes over sockets', () => {
     const timing = { aliveMs: 20, silentMsMax: 200 }
     const [a, wire] = [await cluster.start(1, { timing }), await cluster.wireTo(1)]
     const b = await cluster.start(2, { timing })
-    for (const node of [a, b]) node.slowdownFor = () => 300
+    for (const node of [a, b]) node.conditions.slowdownFor = () => 300
     await Promise.all([a.heard('up 2'), b.heard('up 1')])
     wire.pause()
     // A session asks for the factor once the base timeout has passed.
-    a.slowdownFor = () => {
+    a.conditions.slowdownFor = () => {
       wire.resume()
       return 300
     }

@@ -590,9 +590,9 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     const session: PeerSession = new PeerSession({ nodeId, diskId, incarnation }, version, {
       clock,
       timing: this.#timing,
-      slowdown: () => listener.slowdownFor?.(nodeId),
-      slowdownMin: listener.slowdownMin,
-      onSilence: () => listener.noteSilence?.(nodeId),
+      slowdown: () => listener.conditions?.slowdownFor(nodeId),
+      slowdownMin: listener.conditions?.slowdownMin,
+      onSilence: () => listener.conditions?.noteSilence(nodeId),
       handleCall: this.#answerCall,
       onMessage: (from, message) => listener.receive(from, message),
       onAddresses: nodes => {

@@ -21,11 +21,14 @@ export interface PeerListener {
    */
   gainPeer(peer: Peer, version: number): void
   losePeer(nodeId: NodeId): void
-  /** The factor on the time for which this peer may be silent. Defaults to 1. */
-  slowdownFor?(nodeId: NodeId): number
-  readonly slowdownMin?: number
-  /** Called after a silence of this peer that would have ended the session with the lowest factor. */
-  noteSilence?(nodeId: NodeId): void
+  /** Without them, the timeouts are fixed. */
+  readonly conditions?: {
+    /** The factor on the time for which this peer may be silent. */
+    slowdownFor(nodeId: NodeId): number
+    readonly slowdownMin: number
+    /** Called after a silence of this peer that would have ended the session with the lowest factor. */
+    noteSilence(nodeId: NodeId): void
+  }
   /**
    * Delivers a message from another node. The memory of its batches is reused after this call returns, unless the
    * receiver pins it (`StoredBatch`).

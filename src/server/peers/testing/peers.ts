@@ -40,7 +40,11 @@ export class TestNode implements PeerListener {
   readonly logged: string[]
   onMessage: (from: Peer, message: PeerMessage) => void = () => {}
   onCall: (from: Peer, frame: ArrivedFrame) => Promise<SentRope | null> = async () => null
-  slowdownFor = () => 1
+  readonly conditions = {
+    slowdownFor: () => 1,
+    slowdownMin: 1,
+    noteSilence: (nodeId: NodeId) => this.#note(`silent ${nodeId}`),
+  }
   readonly #wakes = new Set<() => void>()
 
   constructor(peers: PeerNetwork, logged: string[]) {
@@ -54,10 +58,6 @@ export class TestNode implements PeerListener {
 
   losePeer(nodeId: NodeId): void {
     this.#note(`down ${nodeId}`)
-  }
-
-  noteSilence(nodeId: NodeId): void {
-    this.#note(`silent ${nodeId}`)
   }
 
   receive(from: Peer, message: PeerMessage): void {

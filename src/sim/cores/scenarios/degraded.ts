@@ -145,7 +145,7 @@ function lostPackets({ cluster, prng, allNodes }: Stage, nodeId: NodeId): () => 
       cluster.timeline.after(1600, null, () => {
         for (const deliver of held ?? []) deliver()
         held = null
-        cluster.live.find(({ host }) => host.nodeId === peerId)?.node.noteSilence(nodeId)
+        cluster.live.find(({ host }) => host.nodeId === peerId)?.node.conditions.noteSilence(nodeId)
         cluster.timeline.after(prng.between(4000, 6000), null, hold)
       })
     }
