@@ -1,8 +1,8 @@
 /** Absent nodes, drains and roles, with whole engines in virtual time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { elastic } from '../base/feature-levels.ts'
 import type { NodeId } from '../base/ids.ts'
-import { elastic } from '../cluster/feature-levels.ts'
 import { timedCluster } from './testing/timed-cluster.ts'
 
 test('the segments of a node that is down are copied after tidelog.cluster.absence.ms', async () => {

@@ -8,32 +8,6 @@
  * command that it does not know.
  */
 
-import type { TopicId } from '../base/ids.ts'
-import {
-  array,
-  type Body,
-  bool,
-  bytes,
-  type Draft,
-  essential,
-  float64,
-  int8,
-  int16,
-  int32,
-  int64,
-  type Message,
-  message,
-  since,
-  string,
-  struct,
-  type Table,
-  tagged,
-  uint32,
-  until,
-  uuid,
-  withDefault,
-} from '../wire/messages/schema.ts'
-import { decodeRecord, encodeRecord, onDisk } from '../wire/on-disk.ts'
 import {
   assignedReplicas,
   compaction,
@@ -60,7 +34,33 @@ import {
   security,
   tieredStorage,
   untiering,
-} from './feature-levels.ts'
+} from '../base/feature-levels.ts'
+import type { TopicId } from '../base/ids.ts'
+import {
+  array,
+  type Body,
+  bool,
+  bytes,
+  type Draft,
+  essential,
+  float64,
+  int8,
+  int16,
+  int32,
+  int64,
+  type Message,
+  message,
+  since,
+  string,
+  struct,
+  type Table,
+  tagged,
+  uint32,
+  until,
+  uuid,
+  withDefault,
+} from '../wire/messages/schema.ts'
+import { decodeRecord, encodeRecord, onDisk } from '../wire/on-disk.ts'
 import {
   acl,
   assignments,

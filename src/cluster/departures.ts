@@ -7,6 +7,8 @@
  * The conditions are checked here, when the command is applied, so they also hold if two operators act at the same
  * time.
  */
+
+import { shrinking } from '../base/feature-levels.ts'
 import type { NodeId } from '../base/ids.ts'
 import {
   isDiskless,
@@ -20,7 +22,6 @@ import { withReassignmentFinished } from './assignment.ts'
 import { givenUp } from './chain-changes.ts'
 import { type CommandOf, offsetsTopicName, schedulesTopicName, transactionTopicName } from './commands.ts'
 import { mayStore, mayVote, mayWrite } from './eligibility.ts'
-import { shrinking } from './feature-levels.ts'
 import { dependsOn, holdingsOf, neededCount, type SoleRange, soleRanges } from './holdings.ts'
 import { recoverPartition } from './losses.ts'
 import type { Metadata, Node } from './metadata.ts'

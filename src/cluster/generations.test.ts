@@ -1,8 +1,8 @@
 /** A new life gives no number again that the life before may have given, whatever both were made from. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { newestFeatureLevel } from '../base/feature-levels.ts'
 import type { PartitionId } from '../chain/segment.ts'
-import { newestFeatureLevel } from './feature-levels.ts'
 import { beginGenerationCommand } from './generations.ts'
 import type { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'

@@ -5,6 +5,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { namedReplicas, newestFeatureLevel } from '../base/feature-levels.ts'
 import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { type Chain, commitAsWriter, createChain, highWatermark, readLimit, step } from '../chain/core.ts'
 import type { ChainEffect, ChainEvent, ChainRecord } from '../chain/events.ts'
@@ -17,7 +18,6 @@ import type { Command } from './commands.ts'
 import { control, createController, defaultControllerSettings } from './control/controller.ts'
 import { createGrantor, defaultLivenessSettings, grantorStep } from './control/liveness.ts'
 import { placeNext } from './control/placement.ts'
-import { namedReplicas, newestFeatureLevel } from './feature-levels.ts'
 import { decodeMetadata, fromFile, metadataFile } from './snapshot.ts'
 import { oneNodeFile } from './testing/one-node.ts'
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { diskless } from '../base/feature-levels.ts'
 import type { Offset } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
 import type { Command } from './commands.ts'
-import { diskless } from './feature-levels.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
 import { id, TestCluster } from './testing/cluster.ts'
 

@@ -6,6 +6,8 @@
  *     open, too few replicas to fence    its longest replica becomes its only one, and an ordinary recovery seals it there
  *     sealed, no complete replica        a replica with all records becomes complete; else the longest part is kept and the rest given up
  */
+
+import { rejoins, repairs } from '../base/feature-levels.ts'
 import type { LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import {
   isDiskless,
@@ -24,7 +26,6 @@ import {
 import { type ChangeContext, type Changed, givenUp, isLost, withSegment } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import { whyNotSameIncarnation } from './eligibility.ts'
-import { rejoins, repairs } from './feature-levels.ts'
 import { beginGeneration } from './generations.ts'
 import type { Metadata } from './metadata.ts'
 import { type Outcome, type Refused, refused } from './outcome.ts'

@@ -1,11 +1,11 @@
 /** Sealed segments whose last replica went with a disk, and the command that gives them up. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { repairs } from '../base/feature-levels.ts'
 import type { Offset } from '../base/ids.ts'
 import { isGivenUp, type PartitionId, type Segment } from '../chain/segment.ts'
 import { isLost } from './chain-changes.ts'
 import type { Command } from './commands.ts'
-import { repairs } from './feature-levels.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
 import { id, node, TestCluster } from './testing/cluster.ts'
 

@@ -14,6 +14,7 @@
  * `broker-configs.ts`, `group-configs.ts`, `security-state.ts` and `schemas/stored-registry.ts`.
  */
 
+import { firstFeatureLevel, tooNew } from '../base/feature-levels.ts'
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
 import {
@@ -35,7 +36,6 @@ import {
 } from './chain-changes.ts'
 import { type Command, decodeCommand, levelOf } from './commands.ts'
 import { setNodeState } from './departures.ts'
-import { firstFeatureLevel, tooNew } from './feature-levels.ts'
 import { beginGeneration, hasBegunSince, setStore } from './generations.ts'
 import { StoredGroupConfigs } from './group-configs.ts'
 import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'

@@ -2,11 +2,12 @@
  * The commands that change the nodes' metadata, and the one that raises the feature level, which all nodes must
  * support.
  */
+
+import { firstFeatureLevel, newestFeatureLevel, tooNew } from '../base/feature-levels.ts'
 import type { NodeId, TopicId } from '../base/ids.ts'
 import { isDiskless, isReplica, type Partition, type Segment } from '../chain/segment.ts'
 import type { CommandOf } from './commands.ts'
 import { dropReplicas } from './departures.ts'
-import { firstFeatureLevel, newestFeatureLevel, tooNew } from './feature-levels.ts'
 import { holdingsOf, neededCount } from './holdings.ts'
 import type { Metadata, Node } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { elastic } from './feature-levels.ts'
+import { elastic } from '../base/feature-levels.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
 import { disk, id, node, TestCluster } from './testing/cluster.ts'
 

@@ -1,9 +1,9 @@
 /** The replicas that exist of a partition's segments, and the ISR that follows. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { tieredStorage } from '../base/feature-levels.ts'
 import type { Offset } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
-import { tieredStorage } from './feature-levels.ts'
 import { redundancyOf, sealSettlesMs } from './redundancy.ts'
 import { node, TestCluster } from './testing/cluster.ts'
 

@@ -1,12 +1,12 @@
 /** What the metadata and placement allow of nodes with a single role. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { elastic } from '../base/feature-levels.ts'
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
 import type { Placement } from '../chain/segment.ts'
 import type { Command } from './commands.ts'
 import { compactingNode } from './compacting-node.ts'
 import { placeTopic } from './control/placement.ts'
-import { elastic } from './feature-levels.ts'
 import { Metadata } from './metadata.ts'
 import type { NodeRole } from './record-tables.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'

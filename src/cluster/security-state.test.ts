@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { newestFeatureLevel } from '../base/feature-levels.ts'
 import type { NodeId } from '../base/ids.ts'
 import { listLimits, noLimit, type TenantLimits } from '../security/tenants.ts'
 import type { Command } from './commands.ts'
-import { newestFeatureLevel } from './feature-levels.ts'
 import { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
 

@@ -4,6 +4,7 @@
  * the saved one, byte for byte.
  */
 
+import { newestFeatureLevel, security, tieredStorage, tooNew } from '../base/feature-levels.ts'
 import type { LogIndex, NodeId, SegmentId, Term, TopicId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import type { Partition, ReplicationConfig, Segment, SegmentState } from '../chain/segment.ts'
@@ -42,7 +43,6 @@ import {
 import { encodeRecord, onDisk } from '../wire/on-disk.ts'
 import { WireReader } from '../wire/reader.ts'
 import { wantedOf } from './assignment.ts'
-import { newestFeatureLevel, security, tieredStorage, tooNew } from './feature-levels.ts'
 import type { JournalState } from './journals.ts'
 import { Metadata, type NodeState, type Topic } from './metadata.ts'
 import { defaultLeaseLength } from './node-changes.ts'

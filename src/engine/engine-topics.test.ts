@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { newestFeatureLevel } from '../base/feature-levels.ts'
 import type { DiskId, LeaderEpoch, NodeId, Offset, TopicId } from '../base/ids.ts'
 import { Prng } from '../base/prng.ts'
 import { ropeOf } from '../base/rope.ts'
 import { inlineCompute } from '../broker/testing/inline-compute.ts'
 import { transactionTopicName } from '../cluster/commands.ts'
-import { newestFeatureLevel } from '../cluster/feature-levels.ts'
 import { brokerConfigs, topicSettings } from '../config/configs.ts'
 import { ManualClock } from '../sim/testing/clock.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'

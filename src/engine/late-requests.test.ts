@@ -1,9 +1,9 @@
 /** Requests whose commands reach the controller late get the response that they would have got in time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { security } from '../base/feature-levels.ts'
 import { errorIn } from '../broker/testing/test-broker.ts'
 import { type TimedCluster, timedCluster } from '../broker/testing/timed-cluster.ts'
-import { security } from '../cluster/feature-levels.ts'
 import { rememberedOutcomesMax } from '../cluster/metadata.ts'
 import { apis } from '../wire/api-keys.ts'
 

@@ -3,10 +3,10 @@
  * current writer. The controller then moves the replicas in the background (`cluster/control/controller.ts`).
  */
 
+import { elastic } from '../base/feature-levels.ts'
 import type { NodeId, TopicId } from '../base/ids.ts'
 import { type PartitionId, unsealed } from '../chain/segment.ts'
 import type { Command } from '../cluster/commands.ts'
-import { elastic } from '../cluster/feature-levels.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import type { Clock } from '../io/clock.ts'
 import { placeNextSegment } from '../node/next-segment.ts'

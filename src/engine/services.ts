@@ -6,9 +6,9 @@
 
 import { BackupService } from '../backup/backups.ts'
 import type { SnapshotDisk } from '../backup/snapshot-disk.ts'
+import { diskless } from '../base/feature-levels.ts'
 import type { NodeId, SegmentId } from '../base/ids.ts'
 import type { Command } from '../cluster/commands.ts'
-import { diskless } from '../cluster/feature-levels.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import { tieringSettings } from '../config/tiering-settings.ts'

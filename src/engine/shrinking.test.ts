@@ -1,11 +1,11 @@
 /** The internal topics follow the number of nodes that a drain leaves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { elastic, shrinking } from '../base/feature-levels.ts'
 import type { NodeId } from '../base/ids.ts'
 import { replicationFactorDefault } from '../broker/request/replica-placement.ts'
 import { errorIn } from '../broker/testing/test-broker.ts'
 import { offsetsTopicName, transactionTopicName } from '../cluster/commands.ts'
-import { elastic, shrinking } from '../cluster/feature-levels.ts'
 import { brokerConfigs } from '../config/configs.ts'
 import { apis } from '../wire/api-keys.ts'
 import { OperatedCluster } from './testing/health.ts'

@@ -1,9 +1,9 @@
 /** Topic administration: each change is a command to the metadata, and its outcome is reported in Kafka's terms. */
 
+import { untiering } from '../base/feature-levels.ts'
 import type { NodeId, TopicId } from '../base/ids.ts'
 import type { ReplicationConfig } from '../chain/segment.ts'
 import { type PlacementView, placeTopic } from '../cluster/control/placement.ts'
-import { untiering } from '../cluster/feature-levels.ts'
 import { randomId } from '../cluster/identity.ts'
 import type { Topic } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'

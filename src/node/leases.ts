@@ -7,6 +7,8 @@
  * applies to nodes that cannot reach the object store. Once a second, a renewal also carries the node's load.
  * Both messages also carry what the nodes know of their slowness (`conditions/`).
  */
+
+import { longLeases } from '../base/feature-levels.ts'
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import type { Space } from '../cluster/control/disk-relief.ts'
@@ -24,7 +26,6 @@ import {
 } from '../cluster/control/liveness.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
 import { nodesWith } from '../cluster/control/sickness.ts'
-import { longLeases } from '../cluster/feature-levels.ts'
 import { noDisk } from '../cluster/peer-records.ts'
 import type { ClusterConditions } from './conditions/conditions.ts'
 import { RelapseBackoff } from './conditions/relapse-backoff.ts'

@@ -8,10 +8,10 @@
  * numbers, and a stale copy of the data directory is detected.
  */
 import { TidelogError } from '../base/errors.ts'
+import { elastic, newestFeatureLevel } from '../base/feature-levels.ts'
 import type { TopicId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import type { Command } from '../cluster/commands.ts'
-import { elastic, newestFeatureLevel } from '../cluster/feature-levels.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import { drainedAdvice, RefusedDiskError, standaloneAdvice } from '../cluster/refused-disk.ts'
 import type { IncarnationIdentity, NodeStart } from './ports.ts'

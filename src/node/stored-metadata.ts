@@ -7,9 +7,9 @@
  * This class only tracks positions. The leader's uploader (`engine/tiering/metadata-log.ts`) talks to the store.
  */
 import { TidelogError } from '../base/errors.ts'
+import { diskless } from '../base/feature-levels.ts'
 import type { NodeId } from '../base/ids.ts'
 import type { Command } from '../cluster/commands.ts'
-import { diskless } from '../cluster/feature-levels.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { done, type Outcome } from '../cluster/outcome.ts'
 import type { Timer } from '../io/clock.ts'

@@ -7,6 +7,8 @@
  * No id or epoch is ever reused (`cluster/generations.ts`), nor are the incarnations in object names. So objects that an old
  * node still uploads, or that an abandoned restore left, are never mistaken for objects of the new cluster generation.
  */
+
+import { tieredStorage } from '../base/feature-levels.ts'
 import { type DiskId, type NodeId, noTopicId, type Offset } from '../base/ids.ts'
 import {
   isGivenUp,
@@ -20,7 +22,6 @@ import {
   uploadedEnd,
   writtenAs,
 } from '../chain/segment.ts'
-import { tieredStorage } from '../cluster/feature-levels.ts'
 import { leaderEpochInGeneration, leastLeaderEpoch, skippedBetween } from '../cluster/generations.ts'
 import { Metadata, type Topic } from '../cluster/metadata.ts'
 import { folderOfObjects, forgottenObjects, hasObjects } from '../cluster/uploaded-segments.ts'

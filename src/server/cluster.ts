@@ -4,8 +4,8 @@
  * all traffic between nodes.
  */
 
+import { firstFeatureLevel, newestFeatureLevel } from '../base/feature-levels.ts'
 import type { NodeId } from '../base/ids.ts'
-import { firstFeatureLevel, newestFeatureLevel } from '../cluster/feature-levels.ts'
 import {
   goesOn,
   isRejoining,

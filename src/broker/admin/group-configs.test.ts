@@ -1,8 +1,8 @@
 /** Group configs through the handlers, the functions for code inside the broker, and the real engine. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { diskless, queues } from '../../base/feature-levels.ts'
 import type { DiskId, NodeId } from '../../base/ids.ts'
-import { diskless, queues } from '../../cluster/feature-levels.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import { newGroups } from '../../engine/api/features.ts'
 import { configuredGroupsMax } from '../../engine/api/group-config-store.ts'

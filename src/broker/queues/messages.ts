@@ -1,9 +1,10 @@
 /**
  * The requests by which any node uses the queues at a partition leader, and the receipts that identify record locks.
  */
+
+import { jobHistory as jobHistoryLevel, jobOptions as jobOptionsLevel, jobs } from '../../base/feature-levels.ts'
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
-import { jobHistory as jobHistoryLevel, jobOptions as jobOptionsLevel, jobs } from '../../cluster/feature-levels.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'
 import { outcome } from '../../engine/api/refusals.ts'

@@ -2,9 +2,10 @@
  * The nodes as a client sees them: the live brokers, each with its address for the listener that the client connected
  * to. A shared listener shows a single broker.
  */
+
+import { forwarding } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { hasBrokerRole } from '../../cluster/eligibility.ts'
-import { forwarding } from '../../cluster/feature-levels.ts'
 import { hostSeen } from '../../cluster/metadata.ts'
 import { addressFor, type SharedListener, sharedBrokerId, sharedListener } from '../../cluster/shared-address.ts'
 import type { ClusterNode, PartitionStore, Storage } from '../../engine/api/storage.ts'

@@ -1,10 +1,10 @@
 /** The real controller against nodes that obey at once and report the load that a test gives them. Cheap enough for simulated hours. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { elastic } from '../../base/feature-levels.ts'
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import type { PartitionId, Placement } from '../../chain/segment.ts'
-import { elastic } from '../feature-levels.ts'
 import { loadOf } from '../node-load.ts'
 import { redundancyOf } from '../redundancy.ts'
 import { node, TestCluster } from '../testing/cluster.ts'

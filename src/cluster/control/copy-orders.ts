@@ -2,11 +2,12 @@
  * Tracks the copies of sealed segments to other nodes that the controller's replica audit (`repair.ts`) has ordered:
  * chooses the target node, limits concurrency, and times copies out.
  */
+
+import { namedReplicas } from '../../base/feature-levels.ts'
 import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import { hasChecksum, isReplica, type PartitionId, type Segment } from '../../chain/segment.ts'
 import { replicaThrottle } from '../broker-configs.ts'
 import { mayStore } from '../eligibility.ts'
-import { namedReplicas } from '../feature-levels.ts'
 import { machineOf, type Node } from '../metadata.ts'
 import { addLoad, loadOf } from '../node-load.ts'
 import { DiskUsageBalancer } from './disk-relief.ts'

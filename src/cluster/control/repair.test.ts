@@ -1,9 +1,9 @@
 /** The auditor against nodes that carry out its orders at once. `controller.test.ts` has its single steps. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { elastic } from '../../base/feature-levels.ts'
 import type { NodeId, Offset } from '../../base/ids.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
-import { elastic } from '../feature-levels.ts'
 import { holdingsOf } from '../holdings.ts'
 import { id, node, TestCluster } from '../testing/cluster.ts'
 import { defaultControllerSettings } from './controller.ts'

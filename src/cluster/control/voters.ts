@@ -8,6 +8,8 @@
  * A voter is replaced in two steps, a promotion and then a demotion, and only if that makes the set of voters strictly
  * better. So the changes terminate, and a new controller can continue from any intermediate state.
  */
+
+import { elastic } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import {
   type Membership,
@@ -17,7 +19,6 @@ import {
   membershipEntryOf,
 } from '../../raft/membership.ts'
 import { mayStore, mayVote } from '../eligibility.ts'
-import { elastic } from '../feature-levels.ts'
 import { type Metadata, machineOf, type Node } from '../metadata.ts'
 import { noDisk } from '../peer-records.ts'
 

@@ -1,11 +1,11 @@
 /** Arbitrary commands, and commands that make sense for a given state, for tests of the metadata. */
 
+import { newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../../base/ids.ts'
 import fc from '../../base/testing/fast-check.ts'
 import { ackQuorumOf, type Placement, type Replica, type ReplicationConfig } from '../../chain/segment.ts'
 import { draftsOf } from '../../wire/testing/arbitraries.ts'
 import { type Command, type CommandName, commandTables } from '../commands.ts'
-import { newestFeatureLevel } from '../feature-levels.ts'
 import type { Metadata } from '../metadata.ts'
 
 const plain = { noNullPrototype: true }

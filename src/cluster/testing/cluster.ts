@@ -1,10 +1,10 @@
 /** Small clusters for tests: metadata with nodes and topics, made by commands. */
 import assert from 'node:assert/strict'
+import { newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { DiskId, NodeId, Offset, TopicId } from '../../base/ids.ts'
 import type { Partition, PartitionId, ReplicationConfig, Segment } from '../../chain/segment.ts'
 import type { Command } from '../commands.ts'
 import { placeTopic } from '../control/placement.ts'
-import { newestFeatureLevel } from '../feature-levels.ts'
 import { Metadata } from '../metadata.ts'
 
 export const id = (number: number) => number.toString(16).padStart(32, '0') as TopicId

@@ -1,7 +1,8 @@
 /** Metadata with very many segments, made quickly: the chains are put in whole, as a restore does. */
+
+import { newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import type { Segment } from '../../chain/segment.ts'
-import { newestFeatureLevel } from '../feature-levels.ts'
 import type { Topic } from '../metadata.ts'
 import { TestCluster } from './cluster.ts'
 

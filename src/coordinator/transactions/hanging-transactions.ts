@@ -7,9 +7,10 @@
  * transaction is hanging if it is open both before and after every coordinator has reported it as unknown. It is
  * committed if its coordinator still records a commit, and aborted otherwise.
  */
+
+import { forwarding } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
-import { forwarding } from '../../cluster/feature-levels.ts'
 import { isLinked } from '../../config/topic-link.ts'
 import type { NodeProblem } from '../../engine/api/cluster-findings.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'

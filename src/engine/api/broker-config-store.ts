@@ -2,9 +2,10 @@
  * Reads and changes dynamic broker configs for request handlers. The configs are part of the cluster metadata, so every
  * node has the configs of all nodes.
  */
+
+import { dynamicConfigs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { clusterWide, noBrokerConfigs, type StoredBrokerConfigs } from '../../cluster/broker-configs.ts'
-import { dynamicConfigs } from '../../cluster/feature-levels.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type DynamicConfigs, noDynamicConfigs } from '../../config/configs.ts'
 import type { MetadataStore } from './metadata-store.ts'

@@ -1,5 +1,5 @@
 /** Tells whether the cluster can use a feature, and raises the feature level when a feature is first used. */
-import { queues } from '../../cluster/feature-levels.ts'
+import { queues } from '../../base/feature-levels.ts'
 import type { MetadataStore } from './metadata-store.ts'
 import { outdatedNodes } from './propose-at-level.ts'
 

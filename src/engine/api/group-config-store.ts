@@ -2,7 +2,7 @@
  * Reads and changes group configs for handlers, coordinators and partition leaders. The configs are part of the cluster
  * metadata, so every node has the configs of all groups.
  */
-import { jobs } from '../../cluster/feature-levels.ts'
+import { jobs } from '../../base/feature-levels.ts'
 import { type GroupConfigRecord, StoredGroupConfigs } from '../../cluster/group-configs.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { Feature, LevelRefusal } from './features.ts'

@@ -13,6 +13,7 @@
  */
 
 import { isClosed, systemCode, TidelogError } from '../../base/errors.ts'
+import { diskless } from '../../base/feature-levels.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
   isDiskless,
@@ -25,7 +26,6 @@ import {
   writesToCache,
 } from '../../chain/segment.ts'
 import type { Command, CommandOf } from '../../cluster/commands.ts'
-import { diskless } from '../../cluster/feature-levels.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type CompactionSettings, compactionSettings } from '../../config/compaction-settings.ts'
 import type { Pending } from '../../io/calendar.ts'

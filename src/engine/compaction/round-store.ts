@@ -3,9 +3,9 @@
  * touching a disk.
  */
 import { TidelogError } from '../../base/errors.ts'
+import { diskless } from '../../base/feature-levels.ts'
 import type { SegmentId } from '../../base/ids.ts'
 import type { Partition, PartitionId } from '../../chain/segment.ts'
-import { diskless } from '../../cluster/feature-levels.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
 import type { RoundStore } from '../../log/compaction/round.ts'
 import { raiseLevel } from '../api/propose-at-level.ts'

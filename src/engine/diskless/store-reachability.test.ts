@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { forwarding } from '../../cluster/feature-levels.ts'
+import { forwarding } from '../../base/feature-levels.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { ServiceLifetime } from '../tiering/lifetime.ts'
 import type { DisklessDeps } from './deps.ts'

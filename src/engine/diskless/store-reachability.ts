@@ -10,10 +10,10 @@
  */
 import { crc32c } from '../../base/crc32c.ts'
 import { isClosed } from '../../base/errors.ts'
+import { forwarding } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { mayWrite } from '../../cluster/eligibility.ts'
-import { forwarding } from '../../cluster/feature-levels.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { RelapseBackoff } from '../../node/conditions/relapse-backoff.ts'
 import { checkFolder, removeSoonAfterPut } from '../../objects/journal/only-new.ts'

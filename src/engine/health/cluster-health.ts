@@ -4,11 +4,11 @@
  */
 
 import { BoundedMap } from '../../base/bounded-map.ts'
+import { repairs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { Command } from '../../cluster/commands.ts'
 import { isSeated, votersInTheWay } from '../../cluster/control/voters.ts'
 import { stayingStorageCount } from '../../cluster/eligibility.ts'
-import { repairs } from '../../cluster/feature-levels.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { Clock } from '../../io/clock.ts'
 import { runSteps } from '../../io/steps.ts'

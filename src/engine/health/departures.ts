@@ -2,11 +2,12 @@
  * Executes an operator's drain, undrain or removal, on any node. The metadata validates the change
  * (`cluster/departures.ts`), and the controller does the work of a drain. An interrupted request can be repeated.
  */
+
+import { elastic, shrinking } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { type CommandOf, transactionTopicName } from '../../cluster/commands.ts'
 import { hasLeft, lowerFactorAdvice, someOf, whyNotState } from '../../cluster/departures.ts'
 import { mayStore } from '../../cluster/eligibility.ts'
-import { elastic, shrinking } from '../../cluster/feature-levels.ts'
 import { type Refused, refused } from '../../cluster/outcome.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'

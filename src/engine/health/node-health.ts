@@ -3,8 +3,8 @@
  * whether it has stopped using the object store, and whether the metadata may count replicas that its backup lacks.
  */
 
+import { repairs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { repairs } from '../../cluster/feature-levels.ts'
 import { segmentId } from '../../cluster/record-tables.ts'
 import type { Node } from '../../node/node.ts'
 import {

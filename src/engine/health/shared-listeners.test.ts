@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { newestFeatureLevel } from '../../cluster/feature-levels.ts'
 import type { Node } from '../../cluster/metadata.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { sharingFindings } from './shared-listeners.ts'

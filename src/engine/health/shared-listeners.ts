@@ -1,7 +1,8 @@
 /** Health findings about listeners that several brokers advertise at one address. */
+
+import { forwarding } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { hasBrokerRole } from '../../cluster/eligibility.ts'
-import { forwarding } from '../../cluster/feature-levels.ts'
 import type { Node } from '../../cluster/metadata.ts'
 import { type SharedListener, sharedBrokerId, sharedListeners } from '../../cluster/shared-address.ts'
 import { type ClusterNote, type ClusterProblem, type Findings, nodesText } from '../api/cluster-findings.ts'

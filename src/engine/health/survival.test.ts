@@ -1,8 +1,8 @@
 /** What a cluster says that it survives, and whether it does. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { elastic } from '../../base/feature-levels.ts'
 import { type TimedCluster, timedCluster } from '../../broker/testing/timed-cluster.ts'
-import { elastic } from '../../cluster/feature-levels.ts'
 import { survivalOf } from './survival.ts'
 
 /** Nodes, machines and racks: of the metadata, and of the records. */

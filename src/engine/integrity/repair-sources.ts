@@ -1,9 +1,9 @@
 /** The sources from which the repair of a replica fetches lost data: other replicas and the object store. */
 import { TidelogError } from '../../base/errors.ts'
+import { repairs } from '../../base/feature-levels.ts'
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
 import { isUploaded, type PartitionId, predecessor, type Segment } from '../../chain/segment.ts'
-import { repairs } from '../../cluster/feature-levels.ts'
 import { pieceBytes } from '../../log/background-throttle.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { toProducers } from '../../log/producer-table.ts'

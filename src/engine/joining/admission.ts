@@ -2,8 +2,9 @@
  * Handles a node's request to join the cluster. All checks run before the feature level is raised or a node id is
  * assigned.
  */
+
+import { elastic } from '../../base/feature-levels.ts'
 import type { DiskId, NodeId, TopicId } from '../../base/ids.ts'
-import { elastic } from '../../cluster/feature-levels.ts'
 import { whyNoId } from '../../cluster/peer-records.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { Node } from '../../node/node.ts'

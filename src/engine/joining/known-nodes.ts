@@ -4,9 +4,9 @@
  * any metadata, and the nodes in its settings may be long gone.
  */
 import { isDiskFull } from '../../base/errors.ts'
+import { elastic } from '../../base/feature-levels.ts'
 import type { DiskId, NodeId } from '../../base/ids.ts'
 import { hasLeft } from '../../cluster/departures.ts'
-import { elastic } from '../../cluster/feature-levels.ts'
 import type { NodeIdentity } from '../../cluster/identity.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { noDisk } from '../../cluster/peer-records.ts'

@@ -3,10 +3,11 @@
  * replicated, and a follower checks that it is still connected. Safety depends on neither check, because every node
  * serves only records that it knows to be committed.
  */
+
+import { elastic } from '../../base/feature-levels.ts'
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { isReplica } from '../../chain/segment.ts'
 import { mayWrite } from '../../cluster/eligibility.ts'
-import { elastic } from '../../cluster/feature-levels.ts'
 import type { Node } from '../../node/node.ts'
 import type { PartitionState } from './state.ts'
 

@@ -1,6 +1,6 @@
 /** Reconstructs the metadata from the local disk alone, before any other node is contacted. */
 
-import { tieredStorage } from '../../cluster/feature-levels.ts'
+import { tieredStorage } from '../../base/feature-levels.ts'
 import { Metadata } from '../../cluster/metadata.ts'
 import { decodeMetadata } from '../../cluster/snapshot.ts'
 import type { Node } from '../../node/node.ts'

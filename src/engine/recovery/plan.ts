@@ -2,6 +2,8 @@
  * Plans a disaster recovery: which records are kept and which are lost when partitions continue with the surviving
  * nodes' data. This file is pure.
  */
+
+import { rejoins } from '../../base/feature-levels.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
   fenceQuorumOf,
@@ -16,7 +18,6 @@ import {
   writesToCache,
 } from '../../chain/segment.ts'
 import { isLost } from '../../cluster/chain-changes.ts'
-import { rejoins } from '../../cluster/feature-levels.ts'
 import type { Remnant } from '../../cluster/losses.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Survey } from '../api/recovery-requests.ts'

@@ -3,11 +3,12 @@
  * (docs/internals/decisions/0040-recover-after-a-loss.md). The node surveys the other surviving nodes' replicas, makes
  * a plan, and applies it as one metadata command, so that it is atomic across a crash.
  */
+
+import { repairs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { RestoredSegment } from '../../chain/events.ts'
 import type { Partition, PartitionId } from '../../chain/segment.ts'
 import { type CommandOf, encodeCommand } from '../../cluster/commands.ts'
-import { repairs } from '../../cluster/feature-levels.ts'
 import { beginGenerationCommand } from '../../cluster/generations.ts'
 import { randomId } from '../../cluster/identity.ts'
 import type { Metadata } from '../../cluster/metadata.ts'

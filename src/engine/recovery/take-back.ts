@@ -5,13 +5,13 @@
  * saved to separate files. Every step is idempotent.
  */
 import { TidelogError } from '../../base/errors.ts'
+import { rejoins } from '../../base/feature-levels.ts'
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
 import type { RestoredSegment } from '../../chain/events.ts'
 import { isDiskless, isGivenUp, isRewritten, isUploaded, type Partition, uploadedEnd } from '../../chain/segment.ts'
 import { isLost } from '../../cluster/chain-changes.ts'
 import type { Command } from '../../cluster/commands.ts'
-import { rejoins } from '../../cluster/feature-levels.ts'
 import { otherHolders } from '../../cluster/holdings.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Disk } from '../../io/disk.ts'

@@ -6,9 +6,10 @@
  *     its replicas have that state ──► forgetArchive
  *     only the store has it        ──► an object with that state and an empty batch replaces it
  */
+
+import { diskless, untiering } from '../../base/feature-levels.ts'
 import { isDiskless, isGivenUp, isUploaded, type Partition, type Segment } from '../../chain/segment.ts'
 import { completeReplicas } from '../../cluster/chain-changes.ts'
-import { diskless, untiering } from '../../cluster/feature-levels.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { batchOffsetsMax } from '../../log/empty-batches.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'

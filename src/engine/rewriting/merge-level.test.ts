@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { merges } from '../../cluster/feature-levels.ts'
+import { merges } from '../../base/feature-levels.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { mergePermission } from './merge-level.ts'
 

@@ -2,7 +2,7 @@
  * Decides when merges may raise the feature level. No operator asks for a merge, and an upgraded cluster may have many
  * that are due at once. So the first one waits, and a downgrade stays possible for the first hours.
  */
-import { merges } from '../../cluster/feature-levels.ts'
+import { merges } from '../../base/feature-levels.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Clock } from '../../io/clock.ts'
 import { outdatedNodes } from '../api/propose-at-level.ts'

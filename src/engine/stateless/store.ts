@@ -1,7 +1,7 @@
 /** The object store operations that a stateless node needs before it has a cluster. */
 import { TidelogError } from '../../base/errors.ts'
+import { diskless } from '../../base/feature-levels.ts'
 import type { LogIndex, NodeId, Term } from '../../base/ids.ts'
-import { diskless } from '../../cluster/feature-levels.ts'
 import { Metadata } from '../../cluster/metadata.ts'
 import { encodeMetadata, toFile } from '../../cluster/snapshot.ts'
 import type { ObjectStore } from '../../io/object-store.ts'

@@ -1,11 +1,11 @@
 /** A topic that leaves the object store, or comes there, with all that its partitions have. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { untiering } from '../../base/feature-levels.ts'
 import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
 import { isReleased, isUploaded } from '../../chain/segment.ts'
-import { untiering } from '../../cluster/feature-levels.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
 import { apis } from '../../wire/api-keys.ts'

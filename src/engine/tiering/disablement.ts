@@ -7,9 +7,9 @@
  * because reads fall back to the store. So a local replica is fully read and verified first.
  */
 import { systemCode, TidelogError } from '../../base/errors.ts'
+import { untiering } from '../../base/feature-levels.ts'
 import type { SegmentId } from '../../base/ids.ts'
 import { hasChecksum, isDiskless, type PartitionId, type Segment } from '../../chain/segment.ts'
-import { untiering } from '../../cluster/feature-levels.ts'
 import { WorkSliceCounter } from '../../io/steps.ts'
 import { sumOfFile } from '../../log/compaction/file-sum.ts'
 import type { Topic } from '../api/storage.ts'

@@ -7,10 +7,11 @@
  * Each leader begins with a snapshot, so it needs nothing from the previous leader. That snapshot has level 11, which
  * also makes an older release refuse the store instead of restoring it without the log.
  */
+
+import { diskless } from '../../base/feature-levels.ts'
 import type { TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { decodeCommand } from '../../cluster/commands.ts'
-import { diskless } from '../../cluster/feature-levels.ts'
 import type { Topic } from '../../cluster/metadata.ts'
 import { isDenied, type ObjectStore } from '../../io/object-store.ts'
 import type { Node } from '../../node/node.ts'

@@ -2,6 +2,8 @@
  * Selects the sealed segments that need an upload, and those that this node should upload now: in each partition, the
  * oldest that are not fully uploaded.
  */
+
+import { diskless } from '../../base/feature-levels.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
   isDiskless,
@@ -11,7 +13,6 @@ import {
   type PartitionId,
   type Segment,
 } from '../../chain/segment.ts'
-import { diskless } from '../../cluster/feature-levels.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Topic } from '../api/storage.ts'
 import type { DueSegment } from './upload-shares.ts'

@@ -9,11 +9,11 @@
  */
 
 import { TidelogError } from '../../base/errors.ts'
+import { diskless } from '../../base/feature-levels.ts'
 import { type DiskId, type LogIndex, type NodeId, type Term, type TopicId, topicIdText } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
 import { type Partition, partitionKey } from '../../chain/segment.ts'
 import { withSegment } from '../../cluster/chain-changes.ts'
-import { diskless } from '../../cluster/feature-levels.ts'
 import { skippedBetween } from '../../cluster/generations.ts'
 import { loadIdentity, type NodeIdentity, newIdentity, saveIdentity } from '../../cluster/identity.ts'
 import { givenUpFrom } from '../../cluster/losses.ts'

@@ -5,8 +5,8 @@
  */
 import { resolve } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
+import { firstFeatureLevel, newestFeatureLevel } from '../../base/feature-levels.ts'
 import { type NodeId, type TopicId, topicIdText } from '../../base/ids.ts'
-import { firstFeatureLevel, newestFeatureLevel } from '../../cluster/feature-levels.ts'
 import { StoredTransactionOutcomes } from '../../coordinator/transactions/stored-outcomes.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Disk } from '../../io/disk.ts'

@@ -3,8 +3,8 @@
  * are in `engine/joining/`.
  */
 import { TidelogError } from '../../base/errors.ts'
+import { elastic } from '../../base/feature-levels.ts'
 import type { DiskId } from '../../base/ids.ts'
-import { elastic } from '../../cluster/feature-levels.ts'
 import { type Admitter, admit, oldRelease, runningNode } from '../../engine/joining/admission.ts'
 import type { ContactResponse } from '../../engine/joining/join.ts'
 import type { Clock } from '../../io/clock.ts'

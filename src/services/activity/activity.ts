@@ -1,8 +1,9 @@
 /** Lets any node collect the traffic rates, lag history and node events of all nodes. Callers apply the ACLs. */
+
+import { queues } from '../../base/feature-levels.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { Handler } from '../../broker/request/handler.ts'
 import { internalHandler } from '../../broker/request/handler.ts'
-import { queues } from '../../cluster/feature-levels.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { failureOf } from '../../engine/api/peer-api.ts'

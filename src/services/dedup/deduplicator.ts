@@ -4,9 +4,9 @@
  * may itself send a batch again.
  */
 
+import { jobHistory, jobOptions, jobs } from '../../base/feature-levels.ts'
 import { partitionOfKey } from '../../base/murmur2.ts'
 import { asksQueue, replaces } from '../../broker/queues/found-job.ts'
-import { jobHistory, jobOptions, jobs } from '../../cluster/feature-levels.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { hasErrorAmong } from '../../engine/api/forward.ts'
 import type { Refused } from '../../engine/api/refusals.ts'

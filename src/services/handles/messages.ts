@@ -1,5 +1,5 @@
 /** The requests by which any node asks a partition's leader about single jobs (docs/formats/job-handles.md). */
-import { jobOptions } from '../../cluster/feature-levels.ts'
+import { jobOptions } from '../../base/feature-levels.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'
 import { outcome } from '../../engine/api/refusals.ts'

@@ -5,9 +5,10 @@
  * One request works on the partition at a time, and begins only when everything before it is committed. So the end that
  * a copier learns is never lost, and no copied batch is still on its way when a promotion fixes the end.
  */
+
+import { hugeTimestamps } from '../../base/feature-levels.ts'
 import type { Offset } from '../../base/ids.ts'
 import { peekRope } from '../../base/rope.ts'
-import { hugeTimestamps } from '../../cluster/feature-levels.ts'
 import type { LinkState } from '../../config/topic-link.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'

@@ -8,12 +8,12 @@
  * retry may still hold locks on some.
  */
 
+import { jobs } from '../../base/feature-levels.ts'
 import type { JobAddress, JobPlace, Retried, TakenRecord } from '../../broker/queues/api.ts'
 import { addressOf, outdatedAmong } from '../../broker/queues/dead-letters.ts'
 import type { QueueLeaderRouter } from '../../broker/queues/leader-router.ts'
 import { withAction } from '../../broker/queues/messages.ts'
 import type { NamedLetter } from '../../broker/queues/revived-jobs.ts'
-import { jobs } from '../../cluster/feature-levels.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import type { Feature } from '../../engine/api/features.ts'

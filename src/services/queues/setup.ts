@@ -4,6 +4,7 @@
  * before anything is created.
  */
 
+import { jobs } from '../../base/feature-levels.ts'
 import { outsideTenantHint } from '../../broker/access/acl-authorizer.ts'
 import { accessRules } from '../../broker/access/api-permissions.ts'
 import { configOperations } from '../../broker/admin/config-changes.ts'
@@ -11,7 +12,6 @@ import { resourceTypes } from '../../broker/admin/config-resources.ts'
 import { incrementalAlterConfigs } from '../../broker/handlers/incremental-alter-configs.ts'
 import { jobHistory } from '../../broker/queues/messages.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
-import { jobs } from '../../cluster/feature-levels.ts'
 import { topicSettings } from '../../config/configs.ts'
 import { groupConfig } from '../../config/group-configs.ts'
 import { newTopicNameProblem } from '../../config/topic-names.ts'

@@ -1,5 +1,5 @@
 /** A schema that a client has sent: finds it among a subject's versions, and checks its compatibility with them. */
-import { schemaGuids } from '../../cluster/feature-levels.ts'
+import { schemaGuids } from '../../base/feature-levels.ts'
 import type { SchemaReference, StoredSchema, SubjectVersion } from '../../cluster/schemas/types.ts'
 import { entriesLastMark, type Identity, isSerialized, type Likeness, type SchemaSource } from '../../io/schemas.ts'
 import { RegistryError, registryErrors } from './errors.ts'

@@ -3,7 +3,7 @@
  *
  *     catch up → read the subject → check → propose against the subject's revision → after a conflict, again
  */
-import { schemaGuids, schemaRegistry } from '../../cluster/feature-levels.ts'
+import { schemaGuids, schemaRegistry } from '../../base/feature-levels.ts'
 import type { Obstacle } from '../../cluster/schemas/stored-registry.ts'
 import {
   defaults,

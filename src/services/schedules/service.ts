@@ -1,11 +1,11 @@
 /** Implements the `Schedules` API for one client: checks the client's ACLs and input, and asks the coordinator. */
 
+import { jobOptions, jobs } from '../../base/feature-levels.ts'
 import type { AccessRule } from '../../broker/access/api-permissions.ts'
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { admitJobOptions, withJobOptions } from '../../broker/queues/job-options.ts'
 import { schedulesTopicName } from '../../cluster/commands.ts'
-import { jobOptions, jobs } from '../../cluster/feature-levels.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import { failure } from '../../engine/api/refusals.ts'

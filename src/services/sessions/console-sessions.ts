@@ -2,9 +2,10 @@
  * The console's sessions, which every node of a cluster has in memory. A node exchanges changes with the other nodes at
  * each login and logout, and once a second while it knows of any session. Nothing is stored.
  */
+
+import { jobs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { internalHandler } from '../../broker/request/handler.ts'
-import { jobs } from '../../cluster/feature-levels.ts'
 import type { AskNode } from '../../engine/api/peer-api.ts'
 import type { ClusterNode, Storage } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'

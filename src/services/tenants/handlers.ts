@@ -1,12 +1,12 @@
 /** Handles the requests of `tidelog tenant`. Any node serves them. */
 
+import { jobs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { clusterAdvice } from '../../broker/access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../../broker/access/api-permissions.ts'
 import type { TenantTraffic } from '../../broker/access/tenant-traffic.ts'
 import { peerConnection, type RequestContext } from '../../broker/request/context.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
-import { jobs } from '../../cluster/feature-levels.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { changeOutcomeOf } from '../../engine/api/security-store.ts'
 import { resourceTypes } from '../../security/acl.ts'

@@ -3,13 +3,14 @@
  * scenario injects faults with its methods: crash, restart, cut, stall, wipe. `run` advances time, and `until` runs
  * until a condition holds.
  */
+
+import { newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { NodeId, Offset, SegmentId, TopicId } from '../../base/ids.ts'
 import { InvariantViolation, invariant } from '../../base/invariant.ts'
 import { Prng } from '../../base/prng.ts'
 import { highWatermark, type ReadLimit, readLimit, roleOf } from '../../chain/core.ts'
 import type { NewBatch, ProduceResult } from '../../chain/events.ts'
 import { type Partition, type PartitionId, partitionKey, type Segment } from '../../chain/segment.ts'
-import { newestFeatureLevel } from '../../cluster/feature-levels.ts'
 import type { PeerMessage } from '../../node/peer-messages.ts'
 import type {
   ClientGateway,

@@ -6,11 +6,12 @@
  * replicas, forgets uploads that nodes still have, and deletes condemned objects. Occasionally it proposes a command
  * that must be refused, as a broker with stale metadata would.
  */
+
+import { newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { Offset } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import { isReleased, isUploaded, type Segment, type UploadedRange, uploadedEnd } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
-import { newestFeatureLevel } from '../../cluster/feature-levels.ts'
 import { objectOf } from '../../cluster/uploaded-segments.ts'
 import type { ReadRecord, Serial } from './client-gateway.ts'
 import type { Cluster } from './cluster.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { diskless } from '../../cluster/feature-levels.ts'
+import { diskless } from '../../base/feature-levels.ts'
 import { decodeMetadata, fromFile, metadataFile } from '../../cluster/snapshot.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { loadWhole } from '../../log/whole-file.ts'

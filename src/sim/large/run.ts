@@ -3,8 +3,9 @@
  * every partition, idles, loses a link while idle, and loses its controller. The witness of `../cores/` checks every
  * step.
  */
+
+import { elastic } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { elastic } from '../../cluster/feature-levels.ts'
 import { nodeSettings } from '../../node/settings.ts'
 import { keepAliveTiming } from '../../wire/keep-alive.ts'
 import { Cluster } from '../cores/cluster.ts'

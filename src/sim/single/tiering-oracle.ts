@@ -12,9 +12,9 @@
  * read.
  */
 
+import { diskless } from '../../base/feature-levels.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { isDiskless, isGivenUp, isUploaded, partitionKey, type Segment, uploadedEnd } from '../../chain/segment.ts'
-import { diskless } from '../../cluster/feature-levels.ts'
 import type { Metadata, Topic } from '../../cluster/metadata.ts'
 import { decodeMetadata } from '../../cluster/snapshot.ts'
 import { parseMetadataKey, parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'

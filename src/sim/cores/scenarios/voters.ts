@@ -2,10 +2,11 @@
  * Scenarios in which voters drain, crash and are removed. From feature level 10 on, three or five nodes vote and the
  * others are learners.
  */
+
+import { elastic } from '../../../base/feature-levels.ts'
 import type { NodeId } from '../../../base/ids.ts'
 import type { Command } from '../../../cluster/commands.ts'
 import { defaultControllerSettings } from '../../../cluster/control/controller.ts'
-import { elastic } from '../../../cluster/feature-levels.ts'
 import type { ClusterScenario } from '../run.ts'
 import { type Stage, story } from './stage.ts'
 

@@ -2,8 +2,9 @@
  * Scenarios in which all topics, including the internal ones, have `tidelog.flush=store`. No record may be lost,
  * whatever happens to the disks.
  */
+
+import { merges } from '../../../base/feature-levels.ts'
 import type { Prng } from '../../../base/prng.ts'
-import { merges } from '../../../cluster/feature-levels.ts'
 import { loadIdentity, type NodeIdentity } from '../../../cluster/identity.ts'
 import type { Journal } from '../../../cluster/journals.ts'
 import type { Metadata, Topic } from '../../../cluster/metadata.ts'

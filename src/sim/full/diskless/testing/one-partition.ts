@@ -1,10 +1,10 @@
 /** For tests of what replaces segments in the object store: whole nodes, driven step by step. */
 import assert from 'node:assert/strict'
+import { newestFeatureLevel } from '../../../../base/feature-levels.ts'
 import type { NodeId, Offset } from '../../../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../../../base/rope.ts'
 import { readInOrder, wantedFrom } from '../../../../broker/records/fetch-read.ts'
 import type { Segment } from '../../../../chain/segment.ts'
-import { newestFeatureLevel } from '../../../../cluster/feature-levels.ts'
 import { compactionSettings } from '../../../../config/compaction-settings.ts'
 import { tieringSettings } from '../../../../config/tiering-settings.ts'
 import type { PartitionStore } from '../../../../engine/api/storage.ts'

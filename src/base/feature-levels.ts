@@ -1,5 +1,5 @@
 /** The feature levels (docs/upgrading.md). A cluster finalizes a level before it stores what earlier releases would misread. */
-import { TidelogError } from '../base/errors.ts'
+import { TidelogError } from './errors.ts'
 
 /** The initial feature level. A command needs only this level unless its entry in `commandTables` names another. */
 export const firstFeatureLevel = 1
