@@ -87,7 +87,8 @@ export class RestoredReplicaReconciler {
     const { clock, warn } = this.#deps
     this.#check()
     const lost: string[] = []
-    let isDone = await this.#forEach(this.#sealed(), one => this.#addIfWhole(one))
+    let isDone = true
+    await this.#forEach(this.#sealed(), one => this.#addIfWhole(one))
     if (this.#sealed().some(isShort)) {
       // Give other nodes time to record their complete replicas, from which this node may then get the records that it
       // lacks.
@@ -155,7 +156,9 @@ export class RestoredReplicaReconciler {
   async #shorten(sealed: Sealed, lengths: Lengths, lost: string[]): Promise<boolean> {
     const [{ id, segment, held }, { metadata, peer }] = [sealed, this.#deps.node()]
     const isListed = segment.complete?.includes(peer.nodeId) === true
-    if (segment.replicas.some(({ nodeId }) => lengths.get(nodeId) === null)) return !isListed
+    // A silent node may have the longest replica. If it is listed, this one's report gives nothing up.
+    const silent = segment.replicas.filter(({ nodeId }) => lengths.get(nodeId) === null)
+    if (silent.some(({ nodeId }) => !segment.complete?.includes(nodeId))) return !isListed
     const own = { replica: peer, end: held?.end ?? segment.base, bytes: held?.bytes ?? 0 }
     const longest = longestOf(segment, metadata, own, lengths)
     const commands = [
