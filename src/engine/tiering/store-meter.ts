@@ -20,8 +20,6 @@ const operations: readonly StoreOperation[] = ['put', 'get', 'list', 'remove']
 /** The store counts as down after failing for this long without a success. */
 const awayMs = 60_000
 const dayMs = 86_400_000
-/** Requests are counted for at most this many topics. */
-const topicsMax = 100_000
 
 /** Counts are since the node's start. */
 export interface StoreStats {
@@ -42,6 +40,8 @@ export interface StoreStats {
   readonly isUp: boolean
 }
 
+type Topics = () => readonly { readonly id: TopicId }[]
+
 export class ObjectStoreRequestMeter {
   readonly #store: ObjectStore
   readonly #clock: Clock
@@ -51,6 +51,9 @@ export class ObjectStoreRequestMeter {
   readonly #topicRequests = new Map(operations.map(operation => [operation, new Map<TopicId, number>()]))
   readonly #errors = new Map(operations.map(operation => [operation, new Map<string, number>()]))
   readonly #requestMs = new Map(operations.map(operation => [operation, new Histogram(latencyBoundsMs)]))
+  readonly #topics: Topics
+  /** Deleted topics are dropped when an operation has counts of more topics than this. */
+  #topicsMax = 0
   #failedDeletes = 0
   #sentBytes = 0
   #receivedBytes = 0
@@ -63,7 +66,8 @@ export class ObjectStoreRequestMeter {
    */
   #failure: { readonly why: string; readonly isRefusal: boolean } | null = null
 
-  constructor(store: ObjectStore, clock: Clock, lifetime: ServiceLifetime) {
+  constructor(store: ObjectStore, clock: Clock, lifetime: ServiceLifetime, topics: Topics) {
+    this.#topics = topics
     this.#store = store
     this.#clock = clock
     this.#lifetime = lifetime
@@ -148,11 +152,19 @@ export class ObjectStoreRequestMeter {
     return use === 'read' || use === 'relay' || use === 'journal' ? counted() : this.#gate.run(use, counted)
   }
 
+  #dropDeletedTopics(): void {
+    const existing = new Set(this.#topics().map(({ id }) => id))
+    for (const counts of this.#topicRequests.values())
+      for (const id of counts.keys()) if (!existing.has(id)) counts.delete(id)
+    this.#topicsMax = 2 * existing.size
+  }
+
   async #count<T>(operation: StoreOperation, use: StoreUse, key: string, ask: () => Promise<T>): Promise<T> {
     add(this.#requests.get(operation), use)
     const topic = topicOfKey(key)
     const ofTopics = this.#topicRequests.get(operation)
-    if (topic !== null && (ofTopics?.has(topic) === true || (ofTopics?.size ?? 0) < topicsMax)) add(ofTopics, topic)
+    if ((ofTopics?.size ?? 0) > this.#topicsMax) this.#dropDeletedTopics()
+    if (topic !== null) add(ofTopics, topic)
     const startedMs = this.#clock.monotonicMs()
     try {
       const answer = await this.#lifetime.within(ask)

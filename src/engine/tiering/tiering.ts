@@ -88,7 +88,7 @@ export class Tiering {
     const { store, clock } = options
     this.#options = options
     this.#lifetime = new ServiceLifetime(clock)
-    this.#meter = new ObjectStoreRequestMeter(store, clock, this.#lifetime)
+    this.#meter = new ObjectStoreRequestMeter(store, clock, this.#lifetime, options.topics)
     this.deps = {
       ...options,
       lifetime: this.#lifetime,

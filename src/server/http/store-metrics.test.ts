@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import type { TopicId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { pricesOf } from '../../config/store-prices.ts'
 import { ServiceLifetime } from '../../engine/tiering/lifetime.ts'
 import { ObjectStoreRequestMeter } from '../../engine/tiering/store-meter.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
+import { partitionFolder } from '../../objects/keys.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { linesOf } from './metric.ts'
 import type { Snapshot } from './snapshot-types.ts'
@@ -21,7 +23,7 @@ const store: ObjectStore = {
 
 it('dollars are those of requests by what they were for, and of the room for as long as it was taken', async () => {
   const clock = new ManualClock()
-  const meter = new ObjectStoreRequestMeter(store, clock, new ServiceLifetime(clock))
+  const meter = new ObjectStoreRequestMeter(store, clock, new ServiceLifetime(clock), () => [])
   const uploads = meter.storeFor('upload')
   await uploads.put('a', ropeOf(Buffer.alloc(1)), 0, false)
   await uploads.get('a', { last: 1 })
@@ -46,4 +48,16 @@ it('dollars are those of requests by what they were for, and of the room for as 
   clock.advance(dayMs)
   meter.noteRoom(0)
   assert.equal(told()['room'], 5.5, 'it never falls')
+})
+
+it('forgets the request counts of deleted topics, and keeps those of the others', async () => {
+  const clock = new ManualClock()
+  const ids = Array.from({ length: 2000 }, (_, number) => String(number).padStart(32, '0') as TopicId)
+  const existing = ids.filter((_, at) => at % 20 === 0).map(id => ({ id }))
+  const meter = new ObjectStoreRequestMeter(store, clock, new ServiceLifetime(clock), () => existing)
+  for (const topicId of ids)
+    await meter.storeFor('read').list(partitionFolder('c'.repeat(32), { topicId, index: 0 }), '')
+  const counts = meter.figures.topicRequests.get('list')!
+  assert.ok(existing.every(({ id }) => counts.get(id) === 1))
+  assert.ok(counts.size < 3 * existing.length, `${counts.size} topics`)
 })
