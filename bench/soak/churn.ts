@@ -159,6 +159,19 @@ export async function openChurn(cluster: Machines, ca: string) {
     assert.match(await text(response), /^tidelog_build_info/m)
   }
 
+  // A coordinator rewrites its log after 25 segments, so its descriptors rise and fall. With only two or three such
+  // cycles in a third of the run, their phase would decide the median. The first transaction creates its topic.
+  await transactions(1)
+  for (const name of ['__consumer_offsets', '__transaction_state']) {
+    const topic = { type: kafkajs.ConfigResourceTypes.TOPIC, name }
+    const { resources } = await admin.describeConfigs({ resources: [topic], includeSynonyms: false })
+    const own = resources[0]!.configEntries
+      .filter(({ configSource }) => configSource === kafkajs.ConfigSource.TOPIC_CONFIG)
+      .map(({ configName, configValue }) => ({ name: configName, value: configValue }))
+    const configEntries = [...own, { name: 'segment.ms', value: '3000' }]
+    await admin.alterConfigs({ resources: [{ ...topic, configEntries }], validateOnly: false })
+  }
+
   return {
     /** Each with the time between its rounds. */
     steps: {
