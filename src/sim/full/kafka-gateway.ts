@@ -17,7 +17,6 @@ import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../wire/messages/list-offsets.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
-import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import type {
   ClientGateway,
   ProduceRequest,
@@ -192,9 +191,8 @@ export class KafkaGateway implements ClientGateway {
   }
 
   #recordsOf(bytes: Buffer, from: number, recordsMax: number): readonly ReadRecord[] {
-    // A batch without records covers lost offsets at the end of the log. The oracle judges whether they may be lost.
-    if (bytes.length === batchHeaderBytes) return []
-    const batches = readBatches(bytes, plainly)
+    // The oracle judges whether the offsets of a gap may be lost.
+    const batches = readBatches(bytes, plainly, { allowsGap: true })
     if (typeof batches === 'string') {
       this.#cluster.broken('damaged answer', batches)
       return []

@@ -92,8 +92,9 @@ export interface StoredBatch {
 
 /**
  * Parses the bytes of a read. Returns a description of the problem if they are not a sequence of whole, valid batches.
+ * With `allowsGap`, a read may be one batch without records, which covers lost offsets at the end of the log.
  */
-export function readBatches(bytes: Buffer, storing: Storing): StoredBatch[] | string {
+export function readBatches(bytes: Buffer, storing: Storing, { allowsGap = false } = {}): StoredBatch[] | string {
   const batches: StoredBatch[] = []
   for (let at = 0; at < bytes.length; ) {
     if (bytes.length - at < headerBytes) return `${bytes.length - at} bytes behind the last batch`
@@ -103,6 +104,7 @@ export function readBatches(bytes: Buffer, storing: Storing): StoredBatch[] | st
     const base = Number(batch.readBigInt64BE(0))
     if (batch.readInt8(16) !== 2) return `the batch at ${base} has magic ${batch.readInt8(16)}`
     if (crc32c(batch.subarray(crcFrom)) !== batch.readUInt32BE(17)) return `the batch at ${base} has a wrong checksum`
+    if (allowsGap && bytes.length === headerBytes && batch.readInt32BE(57) === 0) return []
     if (batch.readInt32BE(23) + 1 !== batch.readInt32BE(57)) return `the batch at ${base} miscounts its records`
     const codec = batch.readInt16BE(21) & codecBits
     if (storing.codec !== undefined && codec !== codecNumbers[storing.codec])
