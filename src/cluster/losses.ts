@@ -117,11 +117,9 @@ export function shortenReplica(
   const at = partition.chain.findIndex(segment => segment.id === id)
   const segment = partition.chain[at]
   if (segment?.state !== 'sealed') return refused('STALE', 'the segment is not sealed, or is gone')
-  const { nodeId, diskId } = replica
-  const isCounted = segment.complete?.includes(nodeId) === true
-  if (!isCounted || !segment.replicas.some(one => one.nodeId === nodeId && one.diskId === diskId)) {
+  const { nodeId } = replica
+  if (!segment.complete?.includes(nodeId) || !isReplica(segment, replica))
     return refused('STALE', 'the replica does not count as complete')
-  }
   if (end < segment.base || end >= (segment.end as Offset)) return refused('INVALID', 'that is no part of the segment')
   const without = { ...segment, complete: (segment.complete ?? []).filter(other => other !== nodeId) }
   const remnant = { segment: id, end, bytes, nodes: [nodeId] }

@@ -76,8 +76,8 @@ export class ClusterConditions {
   }
 
   get slowdown(): number {
-    const { min = 1, max = 1 } = this.#node.settings.slowdown ?? {}
-    return Math.max(min, Math.min(Math.max(this.own.slowdown, this.all.slowdown), max))
+    const max = this.#node.settings.slowdown?.max ?? 1
+    return Math.max(this.slowdownMin, Math.min(Math.max(this.own.slowdown, this.all.slowdown), max))
   }
 
   get slowdownMin(): number {
