@@ -102,7 +102,7 @@ export class ClusterHealth implements Health {
 
   logSlowness(): void {
     const { clock, node, onEvent } = this.#deps
-    for (const note of slownessNotes(node().conditions, node().metadata.leaseLength.newMs)) {
+    for (const note of slownessNotes(node().conditions, node().metadata)) {
       const loggedMs = this.#slownessLoggedMs.get(note.message) ?? Number.NEGATIVE_INFINITY
       if (clock.monotonicMs() - loggedMs < logAgainMs) continue
       this.#slownessLoggedMs.set(note.message, clock.monotonicMs())
@@ -145,7 +145,7 @@ export class ClusterHealth implements Health {
       ],
       notes: [
         ...notes,
-        ...slownessNotes(node.conditions, node.metadata.leaseLength.newMs),
+        ...slownessNotes(node.conditions, node.metadata),
         ...sharedMachineNotes(node),
         ...failing,
         ...sizeNotes(node.metadata, this.#deps.schemasBytesMax),

@@ -24,3 +24,16 @@ test('a cluster is not healthy while a worker thread of any node is dead', async
   dead.mock.restore()
   assert.equal((await world.health(1)).status, 'healthy')
 })
+
+test('health names the link of a node that is down only for the controller', async () => {
+  await using world = await OperatedCluster.start(3)
+  const controller = world.any.engine.node.leader
+  const [cut, asked] = world.cluster.running.filter(id => id !== controller)
+  world.cluster.drops = (to, _message, from) => to !== asked && from !== asked
+  await world.until('it counts as down', () => world.view(asked).problems.some(({ code }) => code === 'NODE_DOWN'))
+  const hints = async () => (await world.health(asked)).problems.filter(({ code }) => code === 'NODE_UNREACHABLE')
+  const message = `node ${cut} counts as down, but responds to node ${asked}: check its disk, and its link to the controller, node ${controller}`
+  assert.deepEqual(await hints(), [{ code: 'NODE_UNREACHABLE', message }])
+  world.cluster.silent.add(cut!)
+  assert.deepEqual(await hints(), [])
+})

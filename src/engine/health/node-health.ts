@@ -76,14 +76,23 @@ export async function askNodeHealth(node: Node, ask: AskNode): Promise<ReadonlyM
   return new Map(await Promise.all(responses))
 }
 
-/** A node whose disk hangs counts as down, but stays connected and can name the cause. Its other findings are stale. */
-export async function askDownNodes({ connectedPeers, metadata }: Node, ask: AskNode): Promise<NodeProblem[]> {
-  const responses = connectedPeers.map(async ({ nodeId }) => {
-    const known = metadata.nodes.get(nodeId)
+/**
+ * A node that counts as down can still respond, if its disk hangs or only the controller cannot reach it. Its other
+ * findings are stale.
+ */
+export async function askDownNodes(node: Node, ask: AskNode): Promise<NodeProblem[]> {
+  const responses = node.connectedPeers.map(async ({ nodeId, incarnation }): Promise<NodeProblem[]> => {
+    const known = node.metadata.nodes.get(nodeId)
     if (known?.isUp !== false || known.featureLevel < repairs) return []
-    return (await ask(nodeId, nodeHealthApi, {}, downResponseMsMax))?.problems ?? []
+    const response = await ask(nodeId, nodeHealthApi, {}, downResponseMsMax)
+    if (response?.errorCode !== 0) return []
+    const hung = response.problems.filter(({ code }) => code === 'DISK_HUNG') as NodeProblem[]
+    const startsOrStops = incarnation !== known.incarnation || node.isLeaving(nodeId)
+    if (hung.length > 0 || startsOrStops || node.leader === null || node.leader === nodeId) return hung
+    const message = `node ${nodeId} counts as down, but responds to node ${node.peer.nodeId}: check its disk, and its link to the controller, node ${node.leader}`
+    return [{ code: 'NODE_UNREACHABLE', message, places: [], total: 0 }]
   })
-  return (await Promise.all(responses)).flat().filter(({ code }) => code === 'DISK_HUNG') as NodeProblem[]
+  return (await Promise.all(responses)).flat()
 }
 
 /** Skips nodes that are down or not connected, which health reports anyway, and nodes of an earlier release. */

@@ -1,15 +1,15 @@
 /** Names what makes a cluster slow. These are notes, so that a node's quiet time holds up no rolling restart. */
 import type { NodeId } from '../../base/ids.ts'
 import { badLinks, nodesWith } from '../../cluster/control/sickness.ts'
+import type { Metadata } from '../../cluster/metadata.ts'
 import type { ClusterConditions } from '../../node/conditions/conditions.ts'
 import { type ClusterNote, nodesText } from '../api/cluster-findings.ts'
 
 const sorted = (nodeIds: Iterable<NodeId>) => [...nodeIds].sort((a, b) => a - b)
 
-/** `leaseMs` is the length of new leases, or 0 for the default. */
 export function slownessNotes(
   { all: { symptoms }, sick }: Pick<ClusterConditions, 'all' | 'sick'>,
-  leaseMs = 0,
+  { nodes, leaseLength: { newMs: leaseMs } }: Metadata,
 ): ClusterNote[] {
   const notes: ClusterNote[] = []
   const say = (message: string) => notes.push({ code: 'NODE_SLOW', message })
@@ -17,7 +17,9 @@ export function slownessNotes(
   for (const nodeId of sorted(stalling))
     say(`node ${nodeId} keeps stalling: it lacks CPU time, or its machine swaps or pauses`)
   for (const nodeId of sorted(nodesWith(symptoms, 'disk'))) say(`the disk of node ${nodeId} is slow`)
-  const links = badLinks(symptoms.filter(({ nodeId, peerId }) => !stalling.has(nodeId) && !stalling.has(peerId)))
+  // A node that is down renews no lease, so it cannot report that its disk explains its lag.
+  const known = symptoms.filter(({ kind, peerId }) => kind !== 'lag' || nodes.get(peerId)?.isUp !== false)
+  const links = badLinks(known.filter(({ nodeId, peerId }) => !stalling.has(nodeId) && !stalling.has(peerId)))
   // Each link is named once, with the end that has more bad links.
   for (const [nodeId, peers] of [...links].sort((a, b) => b[1].size - a[1].size || a[0] - b[0])) {
     for (const peerId of peers) links.get(peerId)?.delete(nodeId)
