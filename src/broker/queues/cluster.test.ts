@@ -109,6 +109,24 @@ test('a silent leader is reported as unknown, and does not hold up the records o
   )
 })
 
+test('a busy worker is told now and then of a leader that stays silent, so that it tries another node', async () => {
+  await using world = await QueueWorld.start(three)
+  await world.add(numbered(100), 1)
+  async function failuresOfTakes(): Promise<number> {
+    let failures = 0
+    for (let i = 0; i < 30; i++) {
+      const { error } = await world.until(world.queues().take({ groupId, topic, recordsMax: 1, waitMs: 30_000 }))
+      if (error === 'LEADER_NOT_AVAILABLE') failures++
+      await world.clock.run(1000)
+    }
+    return failures
+  }
+  world.silent.add(3)
+  assert.equal(await failuresOfTakes(), 2)
+  world.silent.clear()
+  assert.ok((await failuresOfTakes()) <= 1)
+})
+
 test('a leader without a lease gives nothing out', async () => {
   await using world = await QueueWorld.start({ nodes: 2 })
   await world.add(['a', 'b'])

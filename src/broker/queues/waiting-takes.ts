@@ -5,7 +5,7 @@
  */
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
-import { failure, failureIn } from '../../engine/api/refusals.ts'
+import { failure, failureIn, leaderSilent } from '../../engine/api/refusals.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, sleep, type Timer } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -48,12 +48,16 @@ interface Source {
   failure: Refused | null
   isLocking: boolean
   isWatched: boolean
+  /** The WatchQueues requests in a row that got no response. */
+  silences: number
 }
 
 const takesPerRequestMax = 1_000
 const watchMs = 30_000
 const watchAgainMs = 100
 const leaderlessMsMax = 1_900
+/** About ten seconds, by which a dead leader is normally replaced. */
+const silencesMax = 5
 /** Permanent errors, which fail all waiting `take` calls immediately. After other errors the calls keep waiting. */
 const lasting: ReadonlySet<KafkaErrorName> = new Set(['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID', 'UNSUPPORTED_VERSION'])
 const topicGone = failure('UNKNOWN_TOPIC_OR_PARTITION', 'The topic was deleted.')
@@ -101,6 +105,12 @@ export class QueueLongPolls {
   }
 
   take(take: PooledTake): Promise<readonly TakenRecord[] | Refused> {
+    // Another node may reach that leader. While other partitions have records, only an error sends a client there.
+    const silent = this.#sources.find(source => source.silences >= silencesMax)
+    if (silent !== undefined) {
+      silent.silences = 0
+      return Promise.resolve(leaderSilent)
+    }
     const { recordsMax, bytesMax, waitMs, signal } = take
     return new Promise(resolve => {
       const abort = () => waiter.end([])
@@ -257,6 +267,7 @@ export class QueueLongPolls {
         partitions,
         waitMs: watchMs,
       })
+      source.silences = response === null ? source.silences + 1 : 0
       // Send no lock requests to an unresponsive leader, because clients would wait for it while other leaders have
       // records.
       if (failureIn(response) === null) source.mayHaveRecords = true
@@ -294,5 +305,13 @@ export class QueueLongPolls {
 }
 
 function newSource(): Source {
-  return { partitions: [], mayHaveRecords: true, drainedThrough: 0, failure: null, isLocking: false, isWatched: false }
+  return {
+    partitions: [],
+    mayHaveRecords: true,
+    drainedThrough: 0,
+    failure: null,
+    isLocking: false,
+    isWatched: false,
+    silences: 0,
+  }
 }
