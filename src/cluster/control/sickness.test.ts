@@ -39,3 +39,11 @@ test("silences are the link's, unless one of its ends stalls", () => {
   assert.deepEqual(sickOf(3, 'silences 1 3', 'silences 2 3', 'cpu 3'), [])
   assert.deepEqual(sickOf(3, 'silences 3 1', 'silences 3 2', 'cpu 3'), [])
 })
+
+test('one end of a cut link is sick, if both report it and neither leads last already', () => {
+  const cut = (a: number, b: number) => [`cut ${a} ${b}`, `cut ${b} ${a}`]
+  assert.deepEqual(sickOf(3, ...cut(3, 2)), [3])
+  assert.deepEqual(sickOf(3, 'cut 2 1', 'cut 3 1'), [])
+  assert.deepEqual(sickOf(5, ...cut(2, 3), ...cut(2, 4)), [2])
+  assert.deepEqual(sickOf(3, ...cut(2, 3), 'dns 2'), [])
+})

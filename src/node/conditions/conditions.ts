@@ -25,6 +25,7 @@ interface ObservedNode {
   readonly leader: NodeId | null
   readonly isLeader: boolean
   readonly isAlone: boolean
+  readonly connectedPeers: readonly Peer[]
   isLeaving(nodeId: NodeId): boolean
   readonly ports: { readonly clock: Clock; readonly hooks: { readonly onSymptoms?: () => void } }
   readonly settings: {
@@ -116,9 +117,7 @@ export class ClusterConditions {
     // One delay proves nothing, so the second longest counts. The election timeout becomes twice as long as that.
     const [, secondMs = 1] = this.#delays.lengths(nowMs)
     const delayMs = nowMs < this.#starvedUntilMs ? this.#delayMsMax : secondMs
-    const isLeaving = (nodeId: NodeId) => this.#node.isLeaving(nodeId)
-    const symptoms =
-      chain === null || this.#node.isAlone ? [] : this.#monitor.sample(chain, nowMs, isStarved, isLeaving)
+    const symptoms = chain === null || this.#node.isAlone ? [] : this.#sample(chain, nowMs, isStarved)
     this.#report(Math.ceil((2 * delayMs) / this.#electionMs), symptoms)
     this.#gather(nowMs)
     this.#unresolved = nodesWith(this.all.symptoms, 'dns')
@@ -164,6 +163,16 @@ export class ClusterConditions {
 
   takeGrant({ slowdown, symptoms }: ConditionReport): void {
     this.#granted = { slowdown, symptoms, atMs: this.#nowMs }
+  }
+
+  #sample(chain: Chain, nowMs: number, isStarved: boolean): Symptom[] {
+    const { peer, connectedPeers, metadata } = this.#node
+    const isLeaving = (nodeId: NodeId) => this.#node.isLeaving(nodeId)
+    const connected = new Set([peer, ...connectedPeers].map(({ nodeId }) => nodeId))
+    const isMissed = (nodeId: NodeId) =>
+      !connected.has(nodeId) && metadata.nodes.get(nodeId)?.isUp && !isLeaving(nodeId)
+    this.#monitor.noteUnconnected([...metadata.nodes.keys()].filter(isMissed))
+    return this.#monitor.sample(chain, nowMs, isStarved, isLeaving)
   }
 
   #report(slowdown: number, symptoms: readonly Symptom[]): void {

@@ -40,9 +40,16 @@ export class SymptomMonitor {
   /** At the last sample: the end of each segment's quickest replica, and the durable bytes of all its replicas. */
   #segments = new Map<SegmentId, { readonly end: number; readonly bytes: readonly number[] }>()
   #lastWrite = 0
+  /** For how many samples in a row each peer has counted as up without a connection. */
+  #unconnected = new Map<NodeId, number>()
 
   noteBreak(peerId: NodeId, atMs: number, kind: Break['kind'] = 'breaks'): void {
     this.#newBreaks.set(peerId, { kind, atMs })
+  }
+
+  /** Call it before each sample. */
+  noteUnconnected(peerIds: readonly NodeId[]): void {
+    this.#unconnected = new Map(peerIds.map(peerId => [peerId, (this.#unconnected.get(peerId) ?? 0) + 1]))
   }
 
   /** Call it every `sampleMs`. `isStarved` means that this process has stalled for much of the time since the last call. */
@@ -71,6 +78,8 @@ export class SymptomMonitor {
       if (nowMs - atMs >= breaks.againMs) this.#breaks.delete(peerId)
       else if (isAgain && nowMs - atMs < breaks.lastsMs) ofPeers.push({ kind, nodeId, peerId })
     }
+    for (const [peerId, count] of this.#unconnected)
+      if (count >= score.slow) ofPeers.push({ kind: 'cut', nodeId, peerId })
     // Each node begins with the ids that follow its own, so that the limit puts no blame on low ids.
     const distance = ({ peerId }: Symptom) => (peerId - nodeId) >>> 0
     const symptoms = ofPeers.sort((a, b) => distance(a) - distance(b)).slice(0, ofPeersMax)

@@ -135,7 +135,8 @@ function thinLink(stage: Stage, nodeId: NodeId): () => void {
 }
 
 /** Each link of a node waits for retransmissions now and then, but never for so long that its connection ends. */
-function lostPackets({ cluster, prng, allNodes }: Stage, nodeId: NodeId): () => void {
+function lostPackets(stage: Stage, nodeId: NodeId): () => void {
+  const { cluster, prng, allNodes } = stage
   let isLossy = true
   for (const peerId of allNodes.filter(one => one !== nodeId)) {
     let held: (() => void)[] | null = null
@@ -145,7 +146,7 @@ function lostPackets({ cluster, prng, allNodes }: Stage, nodeId: NodeId): () => 
       cluster.timeline.after(1600, null, () => {
         for (const deliver of held ?? []) deliver()
         held = null
-        cluster.live.find(({ host }) => host.nodeId === peerId)?.node.conditions.noteSilence(nodeId)
+        stage.node(peerId)?.node.conditions.noteSilence(nodeId)
         cluster.timeline.after(prng.between(4000, 6000), null, hold)
       })
     }
@@ -192,6 +193,32 @@ const allDisksSlow = story('all-disks-slow', 'if all nodes are slow, no leader m
   endure(stage, 40_000, 0)
 })
 
+const oneCutLink = story(
+  'one-cut-link',
+  'two nodes reach the controller but not each other: one hands over, so that every leader reaches every coordinator',
+  likeProduction,
+  stage => {
+    const { cluster } = stage
+    begin(stage)
+    const [one, two] = cluster.live.filter(node => node !== cluster.leader)
+    if (one === undefined || two === undefined) return stage.cut('a node is down')
+    const leading = () => [one, two].filter(({ host }) => leads(stage, host.nodeId)).length
+    cluster.cut([one.host.nodeId], [two.host.nodeId])
+    one.losePeer(two)
+    two.losePeer(one)
+    endure(stage, 20_000, partitions)
+    stage.promise(leading() === 1, 'one end of the link leads')
+    endure(stage, 30_000, 0)
+    cluster.network.healAll()
+    one.gainPeer(two)
+    two.gainPeer(one)
+    stage.promise(
+      cluster.until(() => leading() === 2, 90_000),
+      'it gets partitions back',
+    )
+  },
+)
+
 const relapses = story(
   'relapses',
   'a node that keeps crashing waits longer each time until it leads again, and one that restarts as planned does not',
@@ -223,7 +250,7 @@ const relapses = story(
 )
 
 export const degradedStories = [
-  ...[allStall, slowProcessors, allDisksSlow, relapses],
+  ...[allStall, slowProcessors, allDisksSlow, oneCutLink, relapses],
   ...[
     sickNode('one-thin-link', thinLink),
     sickNode('one-loses-packets', lostPackets),

@@ -101,6 +101,8 @@ const lastingCut = (from: 'writer' | 'controller'): ClusterScenario =>
       cluster.cut([follower], [other])
       one.losePeer(two)
       two.losePeer(one)
+      // If the writer has the higher id, it hands over once (decision 112).
+      if (from === 'writer' && writer > follower) stage.until('the writer hands over', () => stage.writer !== writer)
       stage.wait(3000)
       const { id } = stage.open
       keepsCommitting(stage, 3 * cluster.tuning.controller.growPauseMs)
