@@ -93,6 +93,24 @@ test('a leader that is cut off reports no sequence gap, which librdkafka takes f
   all.silent.clear()
 })
 
+test("a leader that is cut off makes Java's client ask for metadata again, and gives other clients no error", async () => {
+  await using all = await EngineCluster.start(3)
+  await createTopic(all.node(1), [3, 1, 2])
+  const { ask, engine } = all.node(3)
+  await all.until('node 3 leads', () => engine.isLeased && engine.topicByName('t')?.partitions[0]?.isReady === true)
+  async function toldTo(clientSoftwareName: string) {
+    await ask(apis.apiVersions, 3, { clientSoftwareName, clientSoftwareVersion: '1' })
+    const partition = (await ask(apis.metadata, 12, { topics: [{ name: 't' }] })).topics[0]?.partitions[0]
+    return [errorIn(partition), partition?.leaderId]
+  }
+  assert.deepEqual(await toldTo('apache-kafka-java'), ['NONE', 3])
+  all.silent.add(3)
+  await all.until('its lease is over', () => !engine.isLeased)
+  assert.deepEqual(await toldTo('apache-kafka-java'), ['REPLICA_NOT_AVAILABLE', 3])
+  assert.deepEqual(await toldTo('librdkafka'), ['NONE', 3])
+  all.silent.clear()
+})
+
 test('the leader of the only replica keeps stating its ends without a majority', async () => {
   await using all = await EngineCluster.start(2)
   await Promise.all([1, 2].map(id => all.node(id).engine.whenAllVote()))

@@ -28,7 +28,7 @@ export const apiVersions = handler({
     const { version, deps, connection } = context
     const named = softwareForm.test(request.clientSoftwareName) && softwareForm.test(request.clientSoftwareVersion)
     if (version >= 3 && !named) return { errorCode: kafkaErrors.INVALID_REQUEST, apiKeys: [] }
-    if (version >= 3) deps.relaying?.noteSoftware(connection)
+    if (version >= 3) deps.relaying?.noteSoftware(connection, request.clientSoftwareName)
     const isShared = sharedListenerOf(context) !== null
     const served = isShared ? deps.served.filter(api => !needLeaders.includes(api)) : deps.served
     const features = featuresOf(served)

@@ -66,7 +66,7 @@ export class ClientRequestRelay implements Relaying {
   readonly #appends: ForwardedAppends
   readonly #envelopes: EnvelopeSender
   readonly #racks = new BoundedMap<string, { readonly rack: string; readonly toldMs: number }>(clientsMax)
-  readonly #withSoftware = new WeakSet<ConnectionContext>()
+  readonly #software = new WeakMap<ConnectionContext, 'java' | 'other'>()
   readonly #cutOffSinceMs = new WeakMap<ConnectionContext, number>()
   /** This and the next two fields are initialized on first use, because most nodes rarely relay. */
   #madeCalls: ForwardedCallTransport | null = null
@@ -176,8 +176,12 @@ export class ClientRequestRelay implements Relaying {
     return this.#racks.size === 0 ? null : (this.#racks.get(nameOf(asker))?.rack ?? null)
   }
 
-  noteSoftware(connection: ConnectionContext): void {
-    this.#withSoftware.add(connection)
+  noteSoftware(connection: ConnectionContext, name: string): void {
+    this.#software.set(connection, name === 'apache-kafka-java' ? 'java' : 'other')
+  }
+
+  isJava(connection: ConnectionContext): boolean {
+    return this.#software.get(connection) === 'java'
   }
 
   /**
@@ -185,7 +189,7 @@ export class ClientRequestRelay implements Relaying {
    * if the other brokers respond. Unlike other current clients, kafkajs does not name its software in ApiVersions.
    */
   mayDropRecords(asker: Pick<RequestContext, 'deps' | 'connection'>): boolean {
-    return !this.#withSoftware.has(asker.connection) && sharedListenerOf(asker) === null
+    return !this.#software.has(asker.connection) && sharedListenerOf(asker) === null
   }
 
   async close(): Promise<void> {

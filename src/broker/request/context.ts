@@ -148,8 +148,9 @@ export interface Relaying {
   noteRack(asker: ZonedRequester, rack: string): void
   /** Returns the rack that any node recorded for this client with `noteRack`, or null. */
   rackOf(asker: ZonedRequester): string | null
-  /** Records that the client named its software in ApiVersions. */
-  noteSoftware(connection: ConnectionContext): void
+  /** Records the software that the client named in ApiVersions. */
+  noteSoftware(connection: ConnectionContext, name: string): void
+  isJava(connection: ConnectionContext): boolean
 }
 
 /** Reads partitions from this node's own replicas, as Fetch does. */

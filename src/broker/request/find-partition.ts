@@ -92,10 +92,15 @@ export function partitionDescriber(asker: ZonedRequester) {
   const alive = new Set<number>()
   for (const { nodeId, isUp } of deps.storage.nodes()) if (isUp) alive.add(nodeId)
   const isGone = (nodeId: number) => !alive.has(nodeId)
-  const describe = ({ index, leader, leaderEpoch, replicas, inSyncReplicas }: PartitionStore) => {
+  // Java's consumer drops a leader whose epoch is older than that of its committed offset. Without an error it then
+  // waits five minutes for its next refresh. With one it keeps any usable leader, whereas other clients may fail.
+  const asksAgain = deps.relaying?.isJava(asker.connection) === true && !deps.storage.isLeased
+  const describe = (partition: PartitionStore) => {
+    const { index, leader, leaderEpoch, replicas, inSyncReplicas } = partition
     const isLed = alive.has(leader)
+    const mayBeReplaced = asksAgain && leader === deps.storage.nodeId && !partition.isIrreplaceable
     return {
-      errorCode: isLed ? kafkaErrors.NONE : kafkaErrors.LEADER_NOT_AVAILABLE,
+      errorCode: kafkaErrors[!isLed ? 'LEADER_NOT_AVAILABLE' : mayBeReplaced ? 'REPLICA_NOT_AVAILABLE' : 'NONE'],
       partitionIndex: index,
       leaderId: !isLed ? -1 : isShared ? sharedBrokerId : leader,
       leaderEpoch,
