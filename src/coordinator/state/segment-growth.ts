@@ -10,7 +10,7 @@ const newSegmentsMax = 24
 const countAgainMs = 1000
 
 export class SegmentGrowth {
-  /** The segments that the last rewrite left. Small segments and a large state must not cause one rewrite after another. */
+  /** The segments that the last rewrite filled. Small segments and a large state must not cause one rewrite after another. */
   #needed = 0
   #countedMs = Number.NEGATIVE_INFINITY
 
@@ -20,9 +20,11 @@ export class SegmentGrowth {
     return sealedIn(store) > newSegmentsMax + 2 * this.#needed
   }
 
-  noteRewrite(store: PartitionStore): void {
-    this.#needed = sealedIn(store)
+  /** Call it when the rewrite is appended, so that the segments of the wait for its upload do not count. */
+  noteRewrite(store: PartitionStore, start: number): void {
+    this.#needed = sealedIn(store, start)
   }
 }
 
-const sealedIn = (store: PartitionStore) => store.segments().filter(({ state }) => state === 'sealed').length
+const sealedIn = (store: PartitionStore, from = 0) =>
+  store.segments().filter(({ state, base }) => state === 'sealed' && base >= from).length

@@ -638,6 +638,23 @@ describe('a log that has grown', () => {
     assert.ok(store.logStartOffset > 0)
   })
 
+  test('allows no more segments after a rewrite that the object store took long to get', async t => {
+    const stored = Promise.withResolvers<boolean>()
+    const whenStored = t.mock.fn(() => stored.promise)
+    const { store, clock, write, replay } = await scene({ whenStored })
+    await replay()
+    // Each record has a segment of its own.
+    const sealed = (_: unknown, at: number) => ({ state: 'sealed', base: store.logStartOffset + at })
+    store.segments = () => Array.from({ length: store.highWatermark - store.logStartOffset }, sealed) as never
+    for (let i = 0; i < 60; i++) {
+      if (i === 45) stored.resolve(true)
+      clock.advance(1000)
+      write(committed('g', 0, i))
+      await settle()
+    }
+    assert.equal(whenStored.mock.callCount(), 2)
+  })
+
   test('is left as it is when the rewrite is refused, and rewritten later', async () => {
     const { store, clock, write, outcomes, model, open } = await written(3000)
     let appends = 0

@@ -520,6 +520,7 @@ export class CoordinatorStateLog<R> {
     const start = from ?? store.highWatermark
     this.#movingStart = true
     try {
+      this.#segments.noteRewrite(store, start)
       if ((await this.#deps.whenStored?.()) === false || this.#isOver()) {
         this.#rewriteLater()
         return
@@ -531,7 +532,6 @@ export class CoordinatorStateLog<R> {
       }
       this.#bytes -= bytesBefore
       this.#liveBytes = bytes
-      this.#segments.noteRewrite(store)
     } catch (error) {
       if (!canWait(error)) throw error
       this.#rewriteLater()
