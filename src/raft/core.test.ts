@@ -286,13 +286,16 @@ describe('a group in a world where everything goes wrong', () => {
   })
 })
 
-it('sends the entries of a probe once, however many heartbeats the follower acknowledges before its write ends', () => {
+it('repeats a probe once, however many heartbeats have queued behind it', () => {
   const cluster = group()
   cluster.stabilize([1, 2, 3])
   cluster.feed(1, { type: 'unreachable', nodeId: 3 as NodeId })
   cluster.feed(1, { type: 'propose', token: 10, data: Buffer.from('large') })
   const probes = () => cluster.network.filter(one => one.type === 'append' && one.to.nodeId === 3 && one.entries.length)
   const { from, to, term } = probes()[0]!
-  for (let i = 0; i < 5; i++) cluster.deliver({ type: 'heartbeatAck', from: to, to: from, term, round: 0 })
-  assert.equal(probes().length, 1)
+  for (let i = 0; i < 3 * defaultSettings.heartbeatTicks; i++)
+    cluster.feed(1, { type: 'tick', electionTicks: defaultSettings.electionTicks })
+  const rounds = new Set(cluster.network.flatMap(one => (one.type === 'heartbeat' ? one.round : [])))
+  for (const round of rounds) cluster.deliver({ type: 'heartbeatAck', from: to, to: from, term, round })
+  assert.deepEqual([rounds.size, probes().length], [3, 2])
 })

@@ -33,6 +33,8 @@ export interface Progress {
    * In the probe state: an append is in flight. No other is sent until the follower responds to it or to a heartbeat.
    */
   isProbeSent: boolean
+  /** The leader's heartbeat round when it sent that append. */
+  probedInRound: number
   /**
    * In the replicate state: the last index and the size of each unacknowledged append, oldest first. Empty in the other
    * states.
@@ -85,6 +87,7 @@ export function freshProgress(member: Member, next: LogIndex): Progress {
     next,
     toldCommit: 0 as LogIndex,
     isProbeSent: false,
+    probedInRound: 0,
     inflight: [],
     inflightBytes: 0,
     transfer: null,
@@ -133,9 +136,10 @@ export function isPaused(progress: Progress, settings: RaftSettings): boolean {
 }
 
 /** Records a sent append that ends at `last`. `count` is 0 for an append that only carries the commit index. */
-export function appendSent(progress: Progress, last: LogIndex, count: number, bytes: number): void {
+export function appendSent(progress: Progress, last: LogIndex, count: number, bytes: number, round = 0): void {
   if (progress.state === 'probe') {
     progress.isProbeSent = true
+    progress.probedInRound = round
   } else if (count > 0) {
     invariant(progress.state === 'replicate', 'nothing is appended while a snapshot is sent')
     progress.next = (last + 1) as LogIndex
@@ -183,10 +187,13 @@ export function rejected(progress: Progress, previous: LogIndex, agreed: LogInde
   return true
 }
 
-/** Records a heartbeat ack. The follower is reachable, so the last probe, which may have been lost, can be resent. */
+/**
+ * Records a heartbeat ack. A probe that was sent before that heartbeat may have been lost, and can be resent. Earlier
+ * heartbeats do not count: on a slow link many queue behind a large probe, and each would cause another copy of it.
+ */
 export function heartbeatAcknowledged(progress: Progress, round: number): void {
   if (round > progress.round) progress.round = round
-  progress.isProbeSent = false
+  if (round > progress.probedInRound) progress.isProbeSent = false
 }
 
 /**

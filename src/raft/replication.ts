@@ -102,7 +102,7 @@ function sendAppend(context: StepContext, progress: Progress, entries: readonly 
   progress.toldCommit = commit
   let bytes = 0
   for (const entry of entries) bytes += entryBytes(entry)
-  appendSent(progress, (previousIndex + entries.length) as LogIndex, entries.length, bytes)
+  appendSent(progress, (previousIndex + entries.length) as LogIndex, entries.length, bytes, raft.leading.round)
 }
 
 /**
@@ -152,15 +152,9 @@ export function onAppendReject(context: StepContext, progress: Progress, message
 export function onHeartbeatAck(context: StepContext, progress: Progress, { round }: HeartbeatAck): void {
   const { raft } = context
   if (round > raft.leading.round) return
-  const { isProbeSent } = progress
   heartbeatAcknowledged(progress, round)
   if (progress.state === 'snapshot') resendChunk(context, progress, round)
-  else if (progress.match < lastIndex(raft.log)) {
-    // On a slow link, many heartbeats queue behind a large probe, and their acks overtake its ack, which waits for the
-    // disk. Repeating the entries for each would fill the link for minutes.
-    if (isProbeSent) sendEmptyAppend(context, progress)
-    else sendOrAsk(context, progress)
-  }
+  else if (progress.match < lastIndex(raft.log)) sendOrAsk(context, progress)
   confirmRounds(context)
 }
 
