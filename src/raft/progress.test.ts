@@ -55,7 +55,7 @@ function perform(progress: Progress, act: Act): void {
     case 'send': {
       if (isPaused(progress, settings)) return
       const last = progress.next - 1 + act.count
-      appendSent(progress, index(last), act.count, act.count * 20)
+      appendSent(progress, index(last), act.count, act.count * 20, 0)
       return
     }
     case 'ack':
@@ -93,11 +93,11 @@ describe('what a leader knows of a follower', () => {
   it('begins by asking where the logs part, one append at a time', () => {
     const progress = freshProgress(member, index(9))
     assert.equal(isPaused(progress, settings), false)
-    appendSent(progress, index(9), 1, 20)
+    appendSent(progress, index(9), 1, 20, 0)
     assert.equal(isPaused(progress, settings), true)
     assert.equal(rejected(progress, index(8), index(3), 1), true)
     assert.deepEqual([progress.next, isPaused(progress, settings)], [4, false])
-    appendSent(progress, index(5), 2, 40)
+    appendSent(progress, index(5), 2, 40, 0)
     assert.equal(rejected(progress, index(8), index(3), 1), false, 'of an older probe')
     heartbeatAcknowledged(progress, 1)
     assert.equal(isPaused(progress, settings), false)
@@ -108,20 +108,20 @@ describe('what a leader knows of a follower', () => {
   it('runs ahead of the acks within a window of messages and of bytes', () => {
     const progress = freshProgress(member, index(1))
     acknowledged(progress, index(0))
-    for (const last of [1, 2, 3]) appendSent(progress, index(last), 1, 20)
+    for (const last of [1, 2, 3]) appendSent(progress, index(last), 1, 20, 0)
     assert.equal(isPaused(progress, settings), true)
     acknowledged(progress, index(2))
     assert.deepEqual([progress.inflight, isPaused(progress, settings)], [[{ index: 3, bytes: 20 }], false])
-    appendSent(progress, index(4), 1, 90)
+    appendSent(progress, index(4), 1, 90, 0)
     assert.equal(isPaused(progress, settings), true)
-    appendSent(progress, index(4), 0, 0)
+    appendSent(progress, index(4), 0, 0, 0)
     assert.equal(progress.inflight.length, 2, 'an empty append takes no room')
   })
 
   it('goes back to asking when an append ahead was lost, and not for an old reject', () => {
     const progress = freshProgress(member, index(1))
     acknowledged(progress, index(4))
-    appendSent(progress, index(6), 2, 40)
+    appendSent(progress, index(6), 2, 40, 0)
     assert.equal(rejected(progress, index(4), index(0), 1), false)
     assert.equal(rejected(progress, index(6), index(4), 1), true)
     assert.deepEqual([progress.state, progress.next, progress.inflightBytes], ['probe', 5, 0])
@@ -130,10 +130,10 @@ describe('what a leader knows of a follower', () => {
   it('goes back once until a later round is answered, however many appends are rejected', () => {
     const progress = freshProgress(member, index(1))
     acknowledged(progress, index(4))
-    appendSent(progress, index(9), 5, 20)
+    appendSent(progress, index(9), 5, 20, 0)
     assert.equal(rejected(progress, index(8), index(4), 1), true)
     acknowledged(progress, index(5))
-    appendSent(progress, index(9), 4, 20)
+    appendSent(progress, index(9), 4, 20, 0)
     assert.equal(rejected(progress, index(7), index(4), 1), false)
     assert.equal(progress.state, 'replicate')
     heartbeatAcknowledged(progress, 2)

@@ -136,7 +136,7 @@ export function isPaused(progress: Progress, settings: RaftSettings): boolean {
 }
 
 /** Records a sent append that ends at `last`. `count` is 0 for an append that only carries the commit index. */
-export function appendSent(progress: Progress, last: LogIndex, count: number, bytes: number, round = 0): void {
+export function appendSent(progress: Progress, last: LogIndex, count: number, bytes: number, round: number): void {
   if (progress.state === 'probe') {
     progress.isProbeSent = true
     progress.probedInRound = round
