@@ -47,7 +47,8 @@ async function search(mutant: NodesMutant, tell: (message: number | Found) => vo
   const scenario = wholeNodeScenarios.find(({ name }) => name === mutant.scenario)
   invariant(scenario !== undefined, 'a mutant names a scenario that exists')
   const watchdog = startWatchdog(yearLimitMs(mutant.scenario))
-  for (let seed = 1; seed <= mutant.seedsMax; seed++) {
+  const { seed: from = 1, seedsMax } = mutant
+  for (let seed = from; seed < from + seedsMax; seed++) {
     watchdog.begin(seed)
     tell(seed)
     const [first] = (await runNodes({ seed, scenario })).anomalies

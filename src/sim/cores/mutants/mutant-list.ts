@@ -21,7 +21,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
   searched('elections', 'votes without a look at the log', 15),
   searched('elections', 'votes for one whose log is shorter in the same term', 31),
   searched('storm', 'takes a late write for the entries that replaced its own', 29),
-  searched('elections', 'appends without a look at the entry before', 389),
+  searched('elections', 'appends without a look at the entry before', 36),
   searched('elections', 'commits what a heartbeat says beyond what was acknowledged', 101),
   searched('elections', 'answers a read before an entry of the own term is committed', 21),
   searched('elections', 'counts the entries of learners', 60),

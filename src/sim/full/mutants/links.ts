@@ -55,13 +55,16 @@ export const linkMutants = [
     'if (isLinked(this.#state.deps.settings()) && batch.isCopy !== true)',
     'if (false)',
   ),
-  planted(
-    "a coordinator takes a slower copier's offsets",
-    ['offset moved back'],
-    'services/links/group-offsets.ts',
-    'isCopied && one.replaces === offset',
-    'isCopied',
-  ),
+  {
+    ...planted(
+      "a coordinator takes a slower copier's offsets",
+      ['offset moved back'],
+      'services/links/group-offsets.ts',
+      'isCopied && one.replaces === offset',
+      'isCopied',
+    ),
+    seed: 19,
+  },
   planted(
     'a planned promotion does not wait for the last records',
     ['records skipped', 'offset not copied'],

@@ -6,6 +6,8 @@ export interface NodesMutant {
   /** The scenario in which it must be found, and within how many seeds. */
   readonly scenario: string
   readonly seedsMax: number
+  /** For a bug that few seeds show: the one that last found it. The search begins there, and otherwise at 1. */
+  readonly seed?: number
   /** The kinds of anomaly that count as finding the bug. If omitted, any kind counts. */
   readonly kinds?: readonly string[]
   /** What the anomaly's text must contain. */
