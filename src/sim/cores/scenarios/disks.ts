@@ -92,7 +92,7 @@ const idReuse = story(
     stage.begin()
     const { open, prng } = stage
     const replica = prng.pick(stage.others)
-    stage.leadAwayFrom(replica)
+    stage.leadWithout(replica)
     const said = stage.hold(from => from === replica)
     stage.until('it has said something', () => said.kept.some(({ message }) => isChain(message, 'ack')))
     const spoken = said.kept.splice(0)
@@ -168,7 +168,7 @@ function refusesAfter(stage: Stage, count: number): void {
 function destroy(stage: Stage, count: number): void {
   const { cluster, prng } = stage
   const victims = [stage.writer, ...stage.others].slice(0, count)
-  stage.leadAwayFrom(...victims)
+  stage.leadWithout(...victims)
   for (const nodeId of victims) cluster.crash(nodeId)
   for (const nodeId of victims) {
     cluster.wipe(nodeId)

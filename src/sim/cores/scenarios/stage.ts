@@ -231,6 +231,16 @@ export class Stage {
     return this.leadAmong(this.allBut(...nodes))
   }
 
+  /** Call it before disks are wiped. A young cluster has few voters, and would lose its majority with them for good. */
+  leadWithout(...nodes: readonly number[]): void {
+    this.leadAwayFrom(...nodes)
+    this.until('the other voters are a majority', () => {
+      const { leader } = this.cluster
+      const voters = leader?.isMembershipCommitted ? leader.membership.filter(({ role }) => role === 'voter') : []
+      return 2 * voters.filter(({ nodeId }) => nodes.includes(nodeId)).length < voters.length
+    })
+  }
+
   // ── controller orders
 
   /** Orders a roll that keeps the same writer and replicas. */

@@ -34,7 +34,7 @@ const newDisk = story(
     stage.until('some history is in the archive only', () => released().length >= 3)
     tiering.stop()
     const nodeId = prng.pick(stage.others)
-    stage.leadAwayFrom(nodeId)
+    stage.leadWithout(nodeId)
     cluster.crash(nodeId)
     cluster.wipe(nodeId)
     const before = released().map(({ id }) => id)

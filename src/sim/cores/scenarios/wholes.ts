@@ -105,7 +105,7 @@ const twoCopies = story(
   stage => {
     stage.begin()
     const { open, cluster, prng, writer } = stage
-    stage.leadAwayFrom(writer)
+    stage.leadWithout(writer)
     cluster.crash(writer)
     if (prng.chance(0.5)) cluster.wipe(writer)
     stage.untilGoesOn(open.id)
