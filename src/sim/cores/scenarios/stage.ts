@@ -12,6 +12,7 @@ import { fenceQuorumOf, type Partition, partitionKey, type Segment } from '../..
 import type { LocalSegment, Recovery, Writer } from '../../../chain/state.ts'
 import { decodeCommand, type ReadCommand } from '../../../cluster/commands.ts'
 import type { PeerMessage } from '../../../node/peer-messages.ts'
+import { reachedByMajority } from '../../../raft/membership.ts'
 import { entryTypes } from '../../../raft/storage.ts'
 import type { Cluster } from '../cluster.ts'
 import type { SimNode } from '../node.ts'
@@ -236,8 +237,8 @@ export class Stage {
     this.leadAwayFrom(...nodes)
     this.until('the other voters are a majority', () => {
       const { leader } = this.cluster
-      const voters = leader?.isMembershipCommitted ? leader.membership.filter(({ role }) => role === 'voter') : []
-      return 2 * voters.filter(({ nodeId }) => nodes.includes(nodeId)).length < voters.length
+      if (!leader?.isMembershipCommitted) return false
+      return reachedByMajority(leader.membership, ({ nodeId }) => Number(!nodes.includes(nodeId))) === 1
     })
   }
 
