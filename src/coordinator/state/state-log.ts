@@ -25,6 +25,7 @@
 import { queueMicrotask } from '../../base/fake-timers.ts'
 import { advance, type Offset } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
+import { ownCopy } from '../../base/own-copy.ts'
 import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import { isGivenUp } from '../../chain/segment.ts'
 import { isWithin } from '../../cluster/redundancy.ts'
@@ -625,7 +626,7 @@ export class CoordinatorStateLog<R> {
   #keepUnknown(key: Buffer, value: Buffer | null): void {
     const name = key.toString('latin1')
     this.#unknown.delete(name)
-    if (value !== null) this.#unknown.set(name, { key: Buffer.from(key), value: Buffer.from(value) })
+    if (value !== null) this.#unknown.set(name, { key: ownCopy(key), value: ownCopy(value) })
   }
 
   #reportLoss(from: Offset, to: Offset): void {

@@ -5,6 +5,7 @@
  * A response waits until its member's records are durable. If the write fails, the member gets an error, which has the
  * same effect as a lost response.
  */
+import { ownCopy } from '../../../base/own-copy.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import type { Step } from '../model/membership.ts'
@@ -69,7 +70,7 @@ export class GroupStateWriter {
 
   apply(record: KindRecord): void {
     if (record.value === null) this.#durable.delete(nameOf(record))
-    else this.#durable.set(nameOf(record), record)
+    else this.#durable.set(nameOf(record), { ...record, key: ownCopy(record.key), value: ownCopy(record.value) })
   }
 
   records(): KindRecord[] {

@@ -162,6 +162,13 @@ describe('a group', () => {
     bytes.fill(0xff)
     assert.deepEqual(read, { ...record, value: group })
   })
+
+  test("keeps no block of Node's buffer pool alive", () => {
+    const read = decodeGroupRecord(hex(kafkaGroupKey), hex(kafkaGroupValues[3] ?? ''))
+    const member = read.of === 'group' ? read.value?.members[0] : undefined
+    assert.ok(member)
+    for (const bytes of [member.subscription, member.assignment]) assert.equal(bytes.buffer.byteLength, bytes.length)
+  })
 })
 
 describe('what is not known', () => {

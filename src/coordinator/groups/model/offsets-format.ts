@@ -6,6 +6,7 @@
  * `offsets-format.test.ts` checks the tables against Kafka's schemas and the bytes against Kafka's output.
  */
 import { noTopicId } from '../../../base/ids.ts'
+import { ownCopy } from '../../../base/own-copy.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import { readBody, supportsVersion, writeBody } from '../../../wire/compile.ts'
 import {
@@ -214,8 +215,8 @@ function decodeGroup(value: Buffer): StoredGroup {
         // Version 0 has no rebalance timeout; the session timeout applies instead.
         rebalanceTimeoutMs: rebalanceTimeout === -1 ? sessionTimeout : rebalanceTimeout,
         sessionTimeoutMs: sessionTimeout,
-        subscription: Buffer.from(subscription),
-        assignment: Buffer.from(assignment),
+        subscription: ownCopy(subscription),
+        assignment: ownCopy(assignment),
       }),
     ),
   }

@@ -26,5 +26,6 @@ test('exactly the pages that changed are encoded again', () => {
       content.state.pageNumbers().filter(number => !before.has(content.page(number))),
       expected,
     )
+    for (const page of content.parts().slice(1)) assert.equal(page.buffer.byteLength, page.length, 'a page is pooled')
   }
 })

@@ -3,6 +3,7 @@
  * range of offsets. Without the cache, a million delayed records would block the event loop at every rewrite of
  * `__consumer_offsets`, although most pages have not changed since the last one.
  */
+import { ownCopy } from '../../../base/own-copy.ts'
 import { decodeState, encodeHead, encodePage } from '../../../queues/encoding.ts'
 import { pageSize } from '../../../queues/offset-set.ts'
 import type { QueueState } from '../../../queues/state.ts'
@@ -20,7 +21,7 @@ export class EncodedQueueState {
   /** Throws as `decodeState` does. */
   static decode(parts: readonly Buffer[]): EncodedQueueState {
     const decoded = new EncodedQueueState(decodeState(parts))
-    for (const [i, number] of decoded.state.pageNumbers().entries()) decoded.#pages.set(number, parts[i + 1]!)
+    for (const [i, number] of decoded.state.pageNumbers().entries()) decoded.#pages.set(number, ownCopy(parts[i + 1]!))
     return decoded
   }
 
@@ -38,7 +39,7 @@ export class EncodedQueueState {
   }
 
   page(number: number): Buffer {
-    const page = this.#pages.get(number) ?? encodePage(this.state, number)
+    const page = this.#pages.get(number) ?? ownCopy(encodePage(this.state, number))
     this.#pages.set(number, page)
     return page
   }
