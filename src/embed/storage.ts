@@ -11,7 +11,7 @@ import type { Disk } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
 import { nodeDisk } from '../platform/disk/disk.ts'
 import { syncFolder } from '../platform/disk/folder-sync.ts'
-import { copyFile, open, rm } from '../platform/disk/held-files.ts'
+import { copyFile, rm, syncFile } from '../platform/disk/held-files.ts'
 import { type DiskImage, MemoryDisk } from './memory-disk.ts'
 
 export interface EmbeddedStorage {
@@ -115,13 +115,4 @@ async function copy(from: string, to: string): Promise<void> {
   await fs.mkdir(to, { recursive: true })
   for (const name of await fs.readdir(from)) await copy(join(from, name), join(to, name))
   await syncFolder(to)
-}
-
-async function syncFile(path: string): Promise<void> {
-  const file = await open(path, 'r+')
-  try {
-    await file.sync()
-  } finally {
-    await file.close()
-  }
 }

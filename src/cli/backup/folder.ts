@@ -8,7 +8,7 @@ import { basename, dirname, join } from 'node:path'
 import { crc32c } from '../../base/crc32c.ts'
 import { exitCodes, systemCode } from '../../base/errors.ts'
 import { syncFolder } from '../../platform/disk/folder-sync.ts'
-import { copyFile, open, rename, rm } from '../../platform/disk/held-files.ts'
+import { copyFile, open, rename, rm, syncFile } from '../../platform/disk/held-files.ts'
 import { CliError } from '../terminal/failure.ts'
 
 export interface StoredFile {
@@ -216,11 +216,6 @@ const succeeds = (call: Promise<void>): Promise<boolean> =>
     () => true,
     () => false,
   )
-
-async function syncFile(path: string): Promise<void> {
-  await using file = await open(path, 'r+')
-  await file.sync()
-}
 
 /** Whether the file can be read, and has the length and the checksum that a manifest states. */
 export async function isIntact(path: string, { bytes, end, checksum }: StoredFile): Promise<boolean> {

@@ -17,6 +17,15 @@ export const rename: typeof fs.rename = (...args) => whileHeld(() => fs.rename(.
 export const rm: typeof fs.rm = (...args) => whileHeld(() => fs.rm(...args))
 export const unlink: typeof fs.unlink = (...args) => whileHeld(() => fs.unlink(...args))
 
+export async function syncFile(path: string): Promise<void> {
+  const file = await open(path, 'r+')
+  try {
+    await file.sync()
+  } finally {
+    await file.close()
+  }
+}
+
 /** Repeats `call` while its file seems to be held, and rejects with the last error. */
 export async function whileHeld<T>(call: () => Promise<T>, wait = pause): Promise<T> {
   for (const ms of pausesMs) {
