@@ -203,15 +203,11 @@ const oneCutLink = story(
     const [one, two] = cluster.live.filter(node => node !== cluster.leader)
     if (one === undefined || two === undefined) return stage.cut('a node is down')
     const leading = () => [one, two].filter(({ host }) => leads(stage, host.nodeId)).length
-    cluster.cut([one.host.nodeId], [two.host.nodeId])
-    one.losePeer(two)
-    two.losePeer(one)
+    const heal = stage.disconnect(one.host.nodeId, two.host.nodeId)
     endure(stage, 20_000, partitions)
     stage.promise(leading() === 1, 'one end of the link leads')
     endure(stage, 30_000, 0)
-    cluster.network.healAll()
-    one.gainPeer(two)
-    two.gainPeer(one)
+    heal()
     stage.promise(
       cluster.until(() => leading() === 2, 90_000),
       'it gets partitions back',

@@ -49,6 +49,7 @@ const wipedBeforeSeal = story(
     stage.begin()
     const { open, cluster, prng, writer } = stage
     stage.leadAmong(stage.allBut(...open.replicas.map(({ nodeId }) => nodeId)))
+    for (const other of stage.others) stage.untilMajorityWithout(writer, other)
     const asks = stage.hold((_, __, message) => isProposalOf(message, 'completeRecovery'))
     const [first, second] = stage.others as [NodeId, NodeId]
     cluster.crash(writer)
@@ -72,6 +73,7 @@ const wipedRecoverer = story(
     stage.begin()
     const { open, cluster, writer } = stage
     stage.leadAmong(stage.allBut(...open.replicas.map(({ nodeId }) => nodeId)))
+    for (const other of stage.others) stage.untilMajorityWithout(writer, other)
     const asks = stage.hold((_, __, message) => isProposalOf(message, 'completeRecovery'))
     cluster.crash(writer)
     stage.until('a recovery asks for its seal', () => asks.kept.length > 0)

@@ -95,21 +95,14 @@ const lastingCut = (from: 'writer' | 'controller'): ClusterScenario =>
       const { cluster, writer } = stage
       const controller = stage.leadAwayFrom(writer)
       const [follower] = stage.allBut(writer, controller) as [NodeId]
-      const other = from === 'writer' ? writer : controller
-      const [one, two] = [stage.node(follower), stage.node(other)]
-      if (one === null || two === null) return stage.cut('a node is down')
-      cluster.cut([follower], [other])
-      one.losePeer(two)
-      two.losePeer(one)
+      const heal = stage.disconnect(follower, from === 'writer' ? writer : controller)
       // If the writer has the higher id, it hands over once (decision 112).
       if (from === 'writer' && writer > follower) stage.until('the writer hands over', () => stage.writer !== writer)
       stage.wait(3000)
       const { id } = stage.open
       keepsCommitting(stage, 3 * cluster.tuning.controller.growPauseMs)
       stage.promise(stage.open.id === id, 'segments keep rolling during the cut')
-      cluster.heal([follower], [other])
-      one.gainPeer(two)
-      two.gainPeer(one)
+      heal()
       stage.until('there are all copies again', () => stage.open.replicas.length === cluster.tuning.replicas)
       stage.untilWritten()
     },

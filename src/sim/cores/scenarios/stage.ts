@@ -232,14 +232,32 @@ export class Stage {
     return this.leadAmong(this.allBut(...nodes))
   }
 
-  /** Call it before disks are wiped. A young cluster has few voters, and would lose its majority with them for good. */
   leadWithout(...nodes: readonly number[]): void {
     this.leadAwayFrom(...nodes)
+    this.untilMajorityWithout(...nodes)
+  }
+
+  /** Call it before disks are wiped. A young cluster has few voters, and would lose its majority with them for good. */
+  untilMajorityWithout(...nodes: readonly number[]): void {
     this.until('the other voters are a majority', () => {
       const { leader } = this.cluster
       if (!leader?.isMembershipCommitted) return false
       return reachedByMajority(leader.membership, ({ nodeId }) => Number(!nodes.includes(nodeId))) === 1
     })
+  }
+
+  /** Cuts the link between two nodes, and both notice it. Returns the function that heals it. */
+  disconnect(oneId: NodeId, twoId: NodeId): () => void {
+    const [one, two] = [this.node(oneId), this.node(twoId)]
+    if (one === null || two === null) return this.cut('a node is down')
+    this.cluster.cut([oneId], [twoId])
+    one.losePeer(two)
+    two.losePeer(one)
+    return () => {
+      this.cluster.heal([oneId], [twoId])
+      one.gainPeer(two)
+      two.gainPeer(one)
+    }
   }
 
   // ── controller orders
