@@ -19,6 +19,12 @@ export class Levels {
     this.#lows.set(name, lows)
   }
 
+  /** Notes the 90th percentile of each half, as both its peak and its low. */
+  noteWithoutOutliers(name: string, halves: readonly [first: number[], second: number[]]): void {
+    for (const [half, values] of halves.entries())
+      this.note(name, half === 1, values.toSorted((a, b) => a - b)[Math.floor(0.9 * values.length)] ?? 0)
+  }
+
   /**
    * A measure grows if both its peak and its low rise, because many fill up and are emptied in turns. One in `bounds`
    * may grow up to its bound, and so may the tables within it.

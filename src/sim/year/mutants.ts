@@ -49,6 +49,11 @@ export const yearMutants: readonly NodesMutant[] = [
     'replica.expireProducers(beforeMs)',
     '{}',
   ]),
+  bug('a leader remembers every add', season, 'Generation.batches', [
+    'services/dedup/add-cache.ts',
+    'this.#young = new Generation()',
+    '',
+  ]),
   bug('small segments of internal topics stay', season, 'segments of __', [
     'coordinator/state/segment-growth.ts',
     'const newSegmentsMax = 24',

@@ -27,8 +27,9 @@ const roundLimitMs = 300_000
 const lastingGroupsMax = 20
 const segmentsMax = 50
 const censuses = 6
+const journalBytes = 2 << 20
 
-/** Tables that this churn does not fill within a year, with their bounds. */
+/** Tables whose peaks the censuses miss, with their bounds. This churn does not fill most of them within a year. */
 const bounds: Readonly<Record<string, number>> = {
   'ClientQuotas.#meters': 10_000,
   'RateMeter.#samples': 10_000,
@@ -50,6 +51,8 @@ const bounds: Readonly<Record<string, number>> = {
   // Emptied when the journal is full, which takes weeks here.
   'RaftDriver.#raft': 4000,
   'RaftStore.#pins': 4000,
+  // Emptied every few days: two generations of 16 adds, each in a Map and an array.
+  'Generation.batches': 64,
 }
 
 const standalone: Partial<NodesScenario> = { beginsAlone: true, roles: () => ['both'] }
@@ -78,7 +81,7 @@ function scenario(name: string, who: string, days: number, shape: Partial<NodesS
     configs: { ...floodConfigs, 'super.users': principal, 'group.initial.rebalance.delay.ms': '0' },
     tuning: () => ({
       ...{ compaction: compactionSettings, tiering: { ...tieringSettings, blockCacheBytes: 1 << 18 } },
-      ...{ retentionCheckMs: 300_000, cacheBytes: 1 << 20, journalBytes: 2 << 20, journalFileBytes: 1 << 18 },
+      ...{ retentionCheckMs: 300_000, cacheBytes: 1 << 20, journalBytes, journalFileBytes: 1 << 18 },
       ...{ flushThinBytes: 0, isStoredByDefault: shape.isStateless === true },
       ...{ offsetsRewriteBytesMin: 1 << 14, offsetsRewriteBatchBytes: 1 << 14 },
     }),
@@ -94,11 +97,12 @@ function scenario(name: string, who: string, days: number, shape: Partial<NodesS
 async function live(run: NodesRun, days: number, backups: OldBackup[]): Promise<void> {
   const churn = new Churn(run)
   const [stored, entries] = [new Levels(), new Levels()]
+  const starts: [early: number[], late: number[]] = [[], []]
   await complete(run, churn.begin())
   for (let day = 0; day < days && !run.isBroken; day++) {
     const isLate = day >= days / 2
     const restarts = day < days / 4 || day >= (3 * days) / 4
-    if (restarts) stored.note('bytes read at a start', isLate, await restart(run))
+    if (restarts) starts[isLate ? 1 : 0].push(await restart(run))
     await complete(run, churn.round())
     for (let half = 0; half < 2; half++) {
       await complete(run, churn.cron())
@@ -117,6 +121,8 @@ async function live(run: NodesRun, days: number, backups: OldBackup[]): Promise<
       entries.note(name, isLate, Math.max(...nodes.map(counts => counts.get(name) ?? 0)))
   }
   if (run.isBroken) return
+  // Now and then, a start replays one more journal file than the others do.
+  stored.noteWithoutOutliers('bytes read at a start', starts)
   run.count('tables watched', entries.peaks.size)
   for (const [name, peaks] of stored.peaks)
     for (const [half, peak] of peaks.entries()) run.count(`${name}, peak of half ${half + 1}`, peak)
@@ -156,7 +162,9 @@ async function restart(run: NodesRun): Promise<number> {
   if (!(await run.until(() => machine.incarnation?.isServing === true, startLimitMs)))
     run.broken('no start', `node ${machine.nodeId} does not serve`)
   await run.pass(2 * settleMs)
-  return readBytes() - before
+  const bytes = readBytes() - before
+  if (bytes > journalBytes) run.broken('growth', `a start reads ${bytes} bytes`)
+  return bytes
 }
 
 /** Retention and rewrites by size let segments level off too, but far too high. */
