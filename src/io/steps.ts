@@ -1,8 +1,9 @@
 /**
  * Splits work that grows with the size of the metadata into steps, so that the event loop serves clients, heartbeats
- * and leases in between.
+ * and leases in between. This is the form of `turns.ts` for code that has no clock, or that also runs synchronously.
  */
-import { type Clock, sleep } from './clock.ts'
+import type { Clock } from './clock.ts'
+import { nextTurn, turnItemsMax } from './turns.ts'
 
 /** A generator that yields wherever the event loop may run other work. */
 export type Steps<T> = Generator<void, T, void>
@@ -12,15 +13,9 @@ export async function runSteps<T>(clock: Clock, steps: Steps<T>): Promise<T> {
   for (;;) {
     const step = steps.next()
     if (step.done === true) return step.value
-    await sleep(clock, 0)
+    await nextTurn(clock)
   }
 }
-
-/**
- * Items per step, a few milliseconds of work. It is a count rather than a time, so that a simulation takes the same
- * steps on every machine.
- */
-const itemsMax = 2_000
 
 /** Counts processed items, such as segments and partitions, to decide when a step ends. */
 export class WorkSliceCounter {
@@ -29,7 +24,7 @@ export class WorkSliceCounter {
   /** Adds `items` to the current step. Returns true if that fills the step, and then starts the next one. */
   isFullWith(items: number): boolean {
     this.#items += items
-    if (this.#items < itemsMax) return false
+    if (this.#items < turnItemsMax) return false
     this.#items = 0
     return true
   }
