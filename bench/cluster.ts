@@ -10,7 +10,6 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { type ApacheKafka, asReleased, startApacheKafka } from '../conformance/apache-kafka/start.ts'
 import { apis } from '../src/wire/api-keys.ts'
 import { KafkaClient } from '../test/support/kafka-client.ts'
 import { Machines } from '../test/support/machines.ts'
@@ -21,6 +20,7 @@ import { median, printMachine } from './machine.ts'
 import { KafkajsWatcher, LibrdkafkaWatcher, RawWatcher, type Watcher } from './pauses.ts'
 import { cpuMs } from './process.ts'
 import { buildClient, type Client } from './rdkafka.ts'
+import { startKafkas } from './systems/brokers.ts'
 
 const topic = 'tides'
 const quietMsMax = 30_000
@@ -182,14 +182,6 @@ async function throughput(nodes: Machines): Promise<void> {
     console.log(`${name}: ${speed.toFixed(0)} MB/s, CPU ${costs[i]?.toFixed(2)} ms per MB (medians of ${loadRounds})`)
   }
   console.log(`CPU per MB, three nodes / one: ${((costs[1] as number) / (costs[0] as number)).toFixed(2)}`)
-}
-
-async function startKafkas(): Promise<ApacheKafka[]> {
-  const copies = { 'default.replication.factor': '3', 'min.insync.replicas': '2' }
-  const outfit = { ...asReleased, configs: { ...asReleased.configs, ...copies } }
-  const first = await startApacheKafka(outfit)
-  const join = (nodeId: number) => startApacheKafka(outfit, { cluster: first.cluster, nodeId })
-  return [first, await join(2), await join(3)]
 }
 
 async function produce(producer: Client, places: readonly Place[], round: number) {

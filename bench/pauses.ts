@@ -107,16 +107,29 @@ export class KafkajsWatcher extends Watcher {
   }
 }
 
+interface PacedLoad {
+  readonly everyMs: number
+  /** Records go to these in turn. */
+  readonly partitions: number
+  /** Of librdkafka, as `name=value`. */
+  readonly settings: readonly string[]
+}
+
 export class LibrdkafkaWatcher extends Watcher {
   readonly name = 'librdkafka'
   readonly #program: Program
   readonly #child: ChildProcess
+  readonly #everyMs: number
 
-  private constructor(program: Program, ports: readonly number[], topic: string) {
+  private constructor(program: Program, ports: readonly number[], topic: string, load: PacedLoad) {
     super()
     this.#program = program
+    this.#everyMs = load.everyMs
     const brokers = ports.map(port => `127.0.0.1:${port}`).join()
-    const child = spawn(program.path, [brokers, topic, String(everyMs)], { stdio: ['pipe', 'pipe', 'inherit'] })
+    const child = spawn(program.path, [brokers, topic, String(load.everyMs), String(load.partitions)], {
+      stdio: ['pipe', 'pipe', 'inherit'],
+      env: { CLIENT_SETTINGS: load.settings.join('\n'), ...process.env },
+    })
     this.#child = child
     // Both count from the machine's monotonic clock.
     const originMs = Number(process.hrtime.bigint()) / 1e6 - performance.now()
@@ -127,9 +140,24 @@ export class LibrdkafkaWatcher extends Watcher {
   }
 
   /** Null, after a word about it, where it cannot be compiled. */
-  static async start(ports: readonly number[], topic: string): Promise<LibrdkafkaWatcher | null> {
+  static async start(
+    ports: readonly number[],
+    topic: string,
+    load: PacedLoad = { everyMs, partitions: 1, settings: [] },
+  ): Promise<LibrdkafkaWatcher | null> {
     const program = await compile('rdkafka-paced', ['rdkafka'])
-    return program === null ? null : new LibrdkafkaWatcher(program, ports, topic)
+    return program === null ? null : new LibrdkafkaWatcher(program, ports, topic, load)
+  }
+
+  /** Of the records that were acknowledged since that moment, and of those that still wait. */
+  longestWaitSince(fromMs: number): number {
+    const due = this.acknowledged.map(({ askedMs }) => askedMs).sort((a, b) => a - b)
+    // Records are due at a fixed pace, so the first gap is the oldest record that still waits.
+    const beforeGapMs = due.find((ms, i) => (due[i + 1] ?? Infinity) - ms > 1.5 * this.#everyMs) ?? fromMs
+    return this.acknowledged.reduce(
+      (longest, { askedMs, atMs }) => (atMs < fromMs ? longest : Math.max(longest, atMs - askedMs)),
+      performance.now() - beforeGapMs - this.#everyMs,
+    )
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -6,11 +6,16 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 const tickMs = 10
 
 /** CPU time of all threads, in user space and in the kernel. */
-export function cpuMs(pid: number): number {
+export const cpuMs = (pid: number) => userAndSystemMs(pid, 14)
+
+/** Of the children of this process that have ended. */
+export const endedChildrenCpuMs = () => userAndSystemMs(process.pid, 16)
+
+function userAndSystemMs(pid: number, userField: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
-  // Behind the name, which may hold anything, begins field 3; user and system time are 14 and 15.
+  // Behind the name, which may hold anything, begins field 3. System time follows user time.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  return (Number(fields[11]) + Number(fields[12])) * tickMs
+  return (Number(fields[userField - 3]) + Number(fields[userField - 2])) * tickMs
 }
 
 /** The same to the microsecond, of the threads that are still there. */

@@ -3,7 +3,7 @@
  * for each record that was acknowledged: when it was due and when the acknowledgement was there, in milliseconds of CLOCK_MONOTONIC.
  *
  *   cc -O2 -o rdkafka-paced rdkafka-paced.c -lrdkafka
- *   rdkafka-paced BROKERS TOPIC EVERY-MS
+ *   rdkafka-paced BROKERS TOPIC EVERY-MS [PARTITIONS]
  */
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -23,12 +23,13 @@ static void on_delivery(rd_kafka_t *producer, const rd_kafka_message_t *message,
 }
 
 int main(int argc, char **argv) {
-  if (argc != 4) {
-    fprintf(stderr, "usage: %s BROKERS TOPIC EVERY-MS\n", argv[0]);
+  if (argc != 4 && argc != 5) {
+    fprintf(stderr, "usage: %s BROKERS TOPIC EVERY-MS [PARTITIONS]\n", argv[0]);
     return 2;
   }
   setvbuf(stdout, NULL, _IOLBF, 0);
   double every_ms = atof(argv[3]);
+  int partitions = argc == 5 ? atoi(argv[4]) : 1, partition = 0;
   rd_kafka_conf_t *conf = rd_kafka_conf_new();
   set(conf, "bootstrap.servers", argv[1]);
   set(conf, "acks", "all");
@@ -48,7 +49,8 @@ int main(int argc, char **argv) {
     double left_ms = due_ms - now_ms();
     if (left_ms <= 0) {
       double value[VALUE_BYTES / sizeof(double)] = {due_ms};
-      rd_kafka_produce(topic, 0, RD_KAFKA_MSG_F_COPY, value, sizeof(value), NULL, 0, NULL);
+      rd_kafka_produce(topic, partition, RD_KAFKA_MSG_F_COPY, value, sizeof(value), NULL, 0, NULL);
+      partition = (partition + 1) % partitions;
       due_ms += every_ms;
       continue;
     }

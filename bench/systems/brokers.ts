@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { asReleased, startApacheKafka } from '../../conformance/apache-kafka/start.ts'
+import { type ApacheKafka, asReleased, startApacheKafka } from '../../conformance/apache-kafka/start.ts'
 import { JAVA_TOOLS, whyTooOld } from '../../conformance/java/maven.ts'
 import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
@@ -66,6 +66,15 @@ export async function startBrokers(release: string | undefined): Promise<Brokers
     if (publisher !== null) publishers.push(stack.use(publisher))
   }
   return { all, looks, publishers, [Symbol.asyncDispose]: () => stack.disposeAsync() }
+}
+
+/** Three brokers of Apache Kafka, of which the first is also the only controller. */
+export async function startKafkas(): Promise<ApacheKafka[]> {
+  const copies = { 'default.replication.factor': '3', 'min.insync.replicas': '2' }
+  const outfit = { ...asReleased, configs: { ...asReleased.configs, ...copies } }
+  const first = await startApacheKafka(outfit)
+  const join = (nodeId: number) => startApacheKafka(outfit, { cluster: first.cluster, nodeId })
+  return [first, await join(2), await join(3)]
 }
 
 /** Whoever cannot be started has no figures, and the others have. */

@@ -37,6 +37,12 @@ export interface ApacheKafka {
   stop(): Promise<void>
   /** Stops the node in order and starts it again: same address, same data. */
   restart(): Promise<void>
+  /** Stops the node gracefully and keeps its data. After `waitMs` the process is killed. */
+  shutDown(waitMs: number): Promise<void>
+  /** Keeps the node's data. */
+  kill(): Promise<void>
+  /** After `shutDown` or `kill`. */
+  startAgain(waitMs: number): Promise<void>
 }
 
 /** What further brokers join. */
@@ -116,6 +122,11 @@ export async function startApacheKafka(
       await node.stop()
       node = await Node.start(java, classes, propertiesFile, cluster.id)
     },
+    shutDown: waitMs => node.stop(waitMs),
+    kill: () => node.kill(),
+    async startAgain(waitMs) {
+      node = await Node.start(java, classes, propertiesFile, cluster.id, waitMs)
+    },
   }
 }
 
@@ -138,6 +149,7 @@ class Node {
     classes: string,
     propertiesFile: string,
     clusterId: string,
+    waitMs = START_MS,
   ): Promise<Node> {
     const flags = [
       ...java,
@@ -152,7 +164,7 @@ class Node {
     })
     // A write to a process that is gone: its exit says more.
     child.stdin.on('error', () => {})
-    const timer = setTimeout(() => child.kill('SIGKILL'), START_MS)
+    const timer = setTimeout(() => child.kill('SIGKILL'), waitMs)
     try {
       for await (const line of createInterface({ input: child.stdout })) {
         const ready = /^ready (\S+)$/.exec(line)
@@ -164,13 +176,18 @@ class Node {
     throw new Error(`Apache Kafka did not start:\n${complaint}`)
   }
 
-  async stop(): Promise<void> {
+  kill(): Promise<void> {
+    this.#process.kill('SIGKILL')
+    return this.stop()
+  }
+
+  async stop(waitMs = STOP_MS): Promise<void> {
     const child = this.#process
     if (child.exitCode !== null || child.signalCode !== null) return
     const exited = once(child, 'exit')
     // A word before the end says that somebody is left who looks after the files.
     child.stdin!.end('stop\n')
-    const timer = setTimeout(() => child.kill('SIGKILL'), STOP_MS)
+    const timer = setTimeout(() => child.kill('SIGKILL'), waitMs)
     await exited
     clearTimeout(timer)
   }

@@ -1,0 +1,30 @@
+/** What a probe of the benchmark `large` is given, and what it reports. */
+
+export interface Probe {
+  /** What the size counts. */
+  readonly counts: string
+  /** The larger of its two sizes. */
+  readonly size: number
+  readonly run: (setup: Setup) => AsyncIterable<Measurement>
+}
+
+export interface Setup {
+  readonly size: number
+  /** Null for Apache Kafka. */
+  readonly checkout: string | null
+  readonly busy: boolean
+  readonly diskless: boolean
+  readonly allNodes: boolean
+  readonly logs: string | undefined
+}
+
+export interface Measurement {
+  readonly name: string
+  /** Of all threads of all brokers. */
+  readonly cpuMs: number
+  /** The amount of work, to which the CPU time may be proportional. */
+  readonly units: number
+  readonly notes: readonly string[]
+  /** Why the work was not done. */
+  readonly failure?: string | undefined
+}
