@@ -5,6 +5,9 @@
  *     propose → saveRaft → (sync) saved → apply → the state machine
  *                  └─ send after it is saved
  *
+ * Proposals that arrive while earlier ones are neither durable here nor committed wait for those, and then go to the core
+ * together. They share a write, a message to each follower and one notification of the state machine.
+ *
  * A cluster of one node elects itself at once and needs no ticks.
  */
 import type { LogIndex, NodeId } from '../base/ids.ts'
@@ -12,7 +15,17 @@ import { unreachable } from '../base/invariant.ts'
 import { type RaftStatus, statusOf } from '../cluster/raft-status.ts'
 import type { Clock } from '../io/clock.ts'
 import { appliedOf, createRaft, isLeader, leaderOf, membershipOf, type Raft, step } from '../raft/core.ts'
-import type { Effect, RaftEvent, RaftOptions, RefusalReason, Role, Snapshot, Token, Write } from '../raft/events.ts'
+import type {
+  Effect,
+  Proposal,
+  RaftEvent,
+  RaftOptions,
+  RefusalReason,
+  Role,
+  Snapshot,
+  Token,
+  Write,
+} from '../raft/events.ts'
 import { contradictsCommitted } from '../raft/generations.ts'
 import { lastIndex } from '../raft/log.ts'
 import type { Member, Membership, MembershipChange } from '../raft/membership.ts'
@@ -63,6 +76,9 @@ const checksumEvery = 16
  */
 const checksumEveryAlone = 16 * 1024
 
+/** The most proposals that share a write. Applying them must not keep the event loop from clients for long. */
+const proposalsMax = 64
+
 type OnRefused = (reason: RefusalReason) => void
 type OnRead = (index: LogIndex | null) => void
 
@@ -77,6 +93,8 @@ export class RaftDriver {
   #token: Token = 0
   /** Proposals that the core has not yet accepted or refused. */
   readonly #asked = new Map<Token, OnRefused>()
+  /** The proposals that wait for earlier ones, and their size. */
+  #batch = { proposals: [] as Proposal[], bytes: 0 }
   readonly #reads = new Map<Token, OnRead>()
   readonly #confirmed: ConfirmedLeadership
   #applied: LogIndex
@@ -180,7 +198,21 @@ export class RaftDriver {
   propose(data: Buffer, onRefused: OnRefused): void {
     const token = ++this.#token
     this.#asked.set(token, onRefused)
-    this.feed({ type: 'propose', token, data })
+    this.#batch.proposals.push({ token, data })
+    this.#batch.bytes += data.length
+    const event = this.#takeBatch()
+    if (event !== undefined) this.feed(event)
+  }
+
+  /** Returns the waiting proposals as one event, unless they should wait on. */
+  #takeBatch(): RaftEvent | undefined {
+    const { proposals, bytes } = this.#batch
+    if (proposals.length === 0) return undefined
+    const isFull = proposals.length >= proposalsMax || bytes >= this.#options.settings.appendBytesMax
+    const isBusy = this.isLeader && this.last > Math.max(this.#raft.commit, this.#raft.log.durable)
+    if ((isBusy || this.#isStepping) && !isFull) return undefined
+    this.#batch = { proposals: [], bytes: 0 }
+    return { type: 'propose', ...(proposals[0] as Proposal), more: proposals.slice(1) }
   }
 
   changeMembership(change: MembershipChange, onRefused: OnRefused): void {
@@ -226,6 +258,8 @@ export class RaftDriver {
     } finally {
       this.#isStepping = false
     }
+    const batch = this.#takeBatch()
+    if (batch !== undefined) this.feed(batch)
   }
 
   #perform(effect: Effect): void {

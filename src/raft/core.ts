@@ -123,7 +123,7 @@ function dispatch(context: StepContext, event: RaftEvent) {
     case 'applied':
       return onApplied(context, event.index, event.checksum)
     case 'propose':
-      return onPropose(context, event.token, event.data)
+      return onPropose(context, [event, ...(event.more ?? [])])
     case 'changeMembership':
       return onChangeMembership(context, event.token, event.change)
     case 'read':

@@ -87,6 +87,11 @@ export interface RaftOptions {
   readonly initialMembership: Membership
 }
 
+export interface Proposal {
+  readonly token: Token
+  readonly data: Buffer
+}
+
 export type RaftEvent =
   /**
    * A clock tick. `electionTicks` is a new random timeout, used if the election timer is reset before the next tick.
@@ -102,7 +107,8 @@ export type RaftEvent =
    * indexes: at every index, or at every multiple of some number.
    */
   | { readonly type: 'applied'; readonly index: LogIndex; readonly checksum: number | null }
-  | { readonly type: 'propose'; readonly token: Token; readonly data: Buffer }
+  /** The proposals in `more` share one write and one message with the first. Each has an entry and a result of its own. */
+  | ({ readonly type: 'propose'; readonly more?: readonly Proposal[] } & Proposal)
   | { readonly type: 'changeMembership'; readonly token: Token; readonly change: MembershipChange }
   | { readonly type: 'read'; readonly token: Token }
   /**

@@ -3,7 +3,7 @@
  * and commits entries that are durable on a majority.
  */
 import type { LogIndex } from '../base/ids.ts'
-import type { Token } from './events.ts'
+import type { Proposal, Token } from './events.ts'
 import { entriesBetween, entriesFrom, entryBytes, lastIndex, lastPossibleMatch, termAt } from './log.ts'
 import {
   applyMembershipChange,
@@ -24,14 +24,18 @@ import { appendEntry, refuse, type StepContext, send } from './step-context.ts'
 import { entryTypes, type RaftEntry } from './storage.ts'
 import { handOver } from './transfer.ts'
 
-export function onPropose(context: StepContext, token: Token, data: Buffer) {
+export function onPropose(context: StepContext, proposals: readonly Proposal[]) {
+  for (const proposal of proposals) appendCommand(context, proposal)
+  if (context.appended.length > 0) broadcastAppends(context)
+}
+
+function appendCommand(context: StepContext, { token, data }: Proposal) {
   const { raft } = context
   const { leading, settings } = raft
   if (raft.role !== 'leader') return refuse(context, token, 'notLeader')
   if (leading.transfer !== null) return refuse(context, token, 'transferring')
   if (leading.uncommittedBytes >= settings.uncommittedBytesMax) return refuse(context, token, 'overloaded')
   accept(context, token, appendAsLeader(context, entryTypes.command, data))
-  broadcastAppends(context)
 }
 
 /**
