@@ -294,7 +294,7 @@ export class PartitionLog implements BatchOwner {
     try {
       const unread = replica.untilUnread()
       if (unread !== null) await unread
-      await this.files.remove([replica])
+      await (replica.isBlank ? null : this.files.remove([replica]))
       this.#leaving.delete(replica)
     } catch (error) {
       this.#leaving.set(replica, null)

@@ -203,6 +203,8 @@ class PartitionRecovery {
     replica.mayHaveRest = hasFile && isOnDisk && (found.held !== null || this.#store.straight.areInCluster)
     if (!hasFile || (found.held?.end ?? 0) <= replica.progress.flushedEnd) found.held = null
     replica.hasFile = hasFile && (replica.progress.flushedBytes > 0 || found.held !== null)
+    const isNamed = names.has(this.#name(record, 'log')) || names.has(this.#name(record, 'seal'))
+    replica.isBlank = isOnDisk && record.end === null && !isNamed && found.batches.length === 0
     if (replica.hasFile && replica.leaderEpoch < 0)
       replica.leaderEpoch = await epochOf(replica, this.#store.descriptors)
     const salvaged = await this.#checkFile(replica, hasFile, found)

@@ -58,6 +58,7 @@ export function openReplica(log: PartitionLog, begun: NewReplica, write: number)
   const replica = log.newReplica(record, producers === null ? null : tableOf(producers))
   log.insert(replica)
   replica.isOpening = true
+  replica.isBlank = true
   note(log, replica, entryKinds.copy, base, write, encodeReplica(facts), false, () => {
     replica.isOpening = false
     if (log.store.straight.has(replica)) log.store.straight.check()
@@ -106,6 +107,7 @@ export function appendToReplica(
   write: number,
 ): CachedBatch {
   invariant(base === replica.nextOffset, 'a copy has no gaps')
+  replica.isBlank = false
   if (replica.leaderEpoch < 0) replica.leaderEpoch = header.leaderEpoch as LeaderEpoch
   if (header.baseOffset !== base || header.leaderEpoch !== replica.leaderEpoch)
     stampBatch(bytes, base, replica.leaderEpoch)
@@ -152,6 +154,7 @@ export function truncateReplica(log: PartitionLog, replica: SegmentReplica, end:
 export function sealReplica(log: PartitionLog, replica: SegmentReplica, end: Offset, write: number): void {
   invariant(replica.nextOffset === end, 'a copy is sealed where it ends')
   replica.end = end
+  replica.isBlank = false
   change(log, replica, { sealedEnd: end }, write)
   log.store.flusher.add(log.flush)
 }

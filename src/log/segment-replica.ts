@@ -113,6 +113,8 @@ export class SegmentReplica {
   vouchedBytes: Position
   /** True once the file exists and its name is durable. */
   hasFile = false
+  /** True if the replica certainly has no files, because it has had no batch and no seal. */
+  isBlank = false
   isFlushed = false
   /** True if the file may have leftover bytes after its last valid batch, as after a failed write or a truncation. */
   mayHaveRest = false

@@ -365,7 +365,10 @@ export class LocalReplicas implements SegmentStore {
     }
     dropReplica(log, replica, write, removeFiles => {
       const { fileDeleteDelayMs } = this.#deps.settingsOf(log.topicId)
-      removeLater(() => this.#remove(id, leaving, removeFiles), replica.isCache ? 0 : fileDeleteDelayMs)
+      removeLater(
+        () => this.#remove(id, leaving, removeFiles),
+        replica.isCache || replica.isBlank ? 0 : fileDeleteDelayMs,
+      )
     })
   }
 
