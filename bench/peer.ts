@@ -128,6 +128,7 @@ async function measure(forMs: number): Promise<void> {
       load: null,
       slowdown: 1,
       symptoms: [],
+      awaited: [],
     } as const
     const small = Buffer.alloc(smallBytes)
     const ours = await exchange(

@@ -17,6 +17,7 @@ import type { SegmentId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
 import { isStuck, uncommittedBytes } from './backpressure.ts'
 import type { ChainEffect, ChainEvent, ProposalOutcome, RestoredSegment } from './events.ts'
+import { paceIdleRolls } from './idle-rolls.ts'
 import { onProducers, onRead, onSummary } from './local-replicas.ts'
 import type { ChainMessage, Peer } from './messages.ts'
 import { publish } from './publication.ts'
@@ -156,6 +157,8 @@ export function createChain(options: ChainOptions): Chain {
     stuckBytes: 0,
     heldBytes: 0,
     asking: new Map(),
+    idleRolls: new Map(),
+    waitingRolls: new Set(),
     recoveries: new Map(),
     repairs: new Map(),
     removals: new Map(),
@@ -435,6 +438,7 @@ function onTick(context: StepContext, nowMs: number): void {
   chain.uncommittedBytes = 0
   chain.stuckBytes = 0
   chain.heldBytes = 0
+  paceIdleRolls(context)
   for (const segment of chain.watched) {
     const writer = chain.writers.get(segment)
     if (writer !== undefined) {

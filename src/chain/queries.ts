@@ -93,7 +93,7 @@ export function isIrreplaceable(chain: Chain, partition: PartitionId): boolean {
 export function needsTicks(chain: Chain): boolean {
   const { watched, recoveries, unresumed, repairs, removals, unpublished, behind } = chain
   const counts = watched.size + recoveries.size + unresumed.size + repairs.size + removals.size
-  return counts + unpublished.size + behind.size > 0
+  return counts + unpublished.size + behind.size + chain.waitingRolls.size > 0
 }
 
 /**

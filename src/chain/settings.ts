@@ -53,6 +53,8 @@ export interface ChainSettings {
    * refused.
    */
   readonly placeRetryMs: number
+  /** How many idle writers roll at a time after they have lost a replica. The others wait (`idle-rolls.ts`). */
+  readonly idleRollsMax: number
   /** Minimum interval between two messages with commit offsets to a peer. */
   readonly publishMs: number
   /**
@@ -100,6 +102,7 @@ export const chainSettingBounds: { readonly [Name in keyof ChainSettings]: Bound
   drainMs: bounds(200, 0, 60_000),
   proposeRetryMs: bounds(300, 0, 60_000),
   placeRetryMs: bounds(300, 0, 60_000),
+  idleRollsMax: bounds(64, 1, 1_000_000),
   publishMs: bounds(5, 0, 10_000),
   fenceWaitMs: bounds(300, 0, 60_000),
   uncleanWaitMs: bounds(10_000, 0, 3_600_000),

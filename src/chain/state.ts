@@ -77,6 +77,10 @@ export interface Chain {
   heldBytes: number
   /** For each writer that is requesting the producer state, maps the previous segment to the writer's segment. */
   readonly asking: Map<SegmentId, SegmentId>
+  /** The segments whose idle writers roll because they have lost a replica, each with the time when it began. */
+  readonly idleRolls: Map<SegmentId, number>
+  /** The segments whose idle writers wait for a place in `idleRolls`, the longest wait first. */
+  readonly waitingRolls: Set<SegmentId>
   readonly recoveries: Map<SegmentId, Recovery>
   readonly repairs: Map<SegmentId, Repair>
   readonly removals: Map<SegmentId, Removal>

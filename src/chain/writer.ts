@@ -19,6 +19,7 @@ import {
   uncommittedBytes,
 } from './backpressure.ts'
 import type { Acks, ChainEvent, NewBatch, ProduceError } from './events.ts'
+import { rollWithoutLost, startWaitingRoll } from './idle-rolls.ts'
 import type { Batch, MessageOf, Peer } from './messages.ts'
 import { learnCommit, stateOf, takeBatch } from './replica.ts'
 import { type PartitionId, partitionKey, type SealReason } from './segment.ts'
@@ -58,9 +59,11 @@ export function onProduce(context: StepContext, event: Extract<ChainEvent, { typ
     return
   }
   const { isShort } = state
+  // The batch waits for the placement, which decides whether enough replicas are left for it.
+  const startsRoll = chain.waitingRolls.size > 0 && startWaitingRoll(context, writer)
   const error = whyNot(chain, writer, event, isShort)
   if (error !== null) refuse(context, token, error, true)
-  else if (isNext(writer) && mayAppend(context, writer, isShort, batch)) append(context, writer, event)
+  else if (!startsRoll && isNext(writer) && mayAppend(context, writer, isShort, batch)) append(context, writer, event)
   else hold(context, writer, { token, batch, acks })
 }
 
@@ -643,7 +646,7 @@ function trim(writer: Writer): void {
 export function loseReplica(context: StepContext, writer: Writer, progress: Progress, state: 'lost' | 'unfit'): void {
   if (progress.state === state || progress.state === 'unfit') return
   progress.state = state
-  if (!isFrozen(writer)) requestPlacement(context, writer, 'replica lost')
+  if (!isFrozen(writer)) rollWithoutLost(context, writer)
 }
 
 /**

@@ -89,6 +89,12 @@ export const offsetsTopicName = '__consumer_offsets'
 /** No transaction can begin before this topic exists. */
 export const transactionTopicName = '__transaction_state'
 export const schedulesTopicName = '__queue_schedules'
+/** The topics in which coordinators store their state. Clients may read them, but neither write to them nor delete them. */
+export const internalTopicNames: ReadonlySet<string> = new Set([
+  offsetsTopicName,
+  transactionTopicName,
+  schedulesTopicName,
+])
 
 const envelope = message({
   name: 'Command',

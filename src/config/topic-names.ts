@@ -1,20 +1,15 @@
 /** Validates topic names by Kafka's rules, which exist because the names become file names and metric names. */
-import { offsetsTopicName, schedulesTopicName, transactionTopicName } from '../cluster/commands.ts'
+import { internalTopicNames, offsetsTopicName } from '../cluster/commands.ts'
 
 export const topicNameLengthMax = 249
 
 /**
- * The internal topics, which the brokers create. Clients may read them, but neither write to them nor delete them.
- */
-const internalNames: ReadonlySet<string> = new Set([offsetsTopicName, transactionTopicName, schedulesTopicName])
-
-/**
  * Names that users cannot create: the internal topics, and others that tools would mistake for Kafka's internal state.
  */
-const reservedNames: ReadonlySet<string> = new Set(['__cluster_metadata', '__share_group_state', ...internalNames])
+const reservedNames: ReadonlySet<string> = new Set(['__cluster_metadata', '__share_group_state', ...internalTopicNames])
 
 export function isInternalTopic(name: string): boolean {
-  return internalNames.has(name)
+  return internalTopicNames.has(name)
 }
 
 /** Returns an error message if the topic name is invalid, otherwise null. */

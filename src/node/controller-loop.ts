@@ -3,10 +3,10 @@
  * orders (`cluster/control/controller.ts`). It also changes Raft's members and voters, one step at a time
  * (`cluster/control/voters.ts`).
  */
-import type { NodeId } from '../base/ids.ts'
+import type { NodeId, TopicId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import { takeReport } from '../cluster/control/balancer.ts'
-import { type Controller, control, createController } from '../cluster/control/controller.ts'
+import { type Controller, control, createController, expedite } from '../cluster/control/controller.ts'
 import { isLive } from '../cluster/control/liveness.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
@@ -113,6 +113,10 @@ export class ControllerLoop {
     return takeReport(this.#controller.balancer, nodeId, load, this.#node.ports.clock.monotonicMs())
   }
 
+  expedite(topicId: TopicId): void {
+    expedite(this.#controller, this.#node.metadata, topicId, this.#node.ports.clock.monotonicMs())
+  }
+
   /** Takes the next step towards the members and voters that the cluster should have. */
   repairMembership(): void {
     if (!this.#node.isLeader) return
@@ -173,6 +177,8 @@ export class ControllerLoop {
     const { settings, metadata, others } = this.#node
     if (metadata.applied !== this.#seen) this.#busyMs = nowMs
     this.#seen = metadata.applied
+    // Waiting partitions get their orders only in a round, and the number in progress is bounded anyway.
+    if (this.#controller.queue.hasBacklog) return settings.controlMs
     const isQuiet = others.length === 0 && nowMs - this.#busyMs > quietControlMs
     return isQuiet ? quietControlMs : settings.controlMs * this.#ports.conditions.slowdown
   }

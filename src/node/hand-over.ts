@@ -4,13 +4,18 @@
  * sealed diskless segments are uploaded. Finally it transfers the Raft leadership. Clients thus lack a leader only for
  * the duration of one roll, not for as long as it takes to detect a dead node.
  *
+ * Coordinators go first, then the partitions with records in their open segments. The timeout counts from the last
+ * finished roll, so that a node with thousands of partitions hands over all of them. It is at most doubled that way.
+ *
  * A partition without another live replica is not moved. The move would only make its existing records unreadable,
  * instead of making it unwritable.
  */
 
-import type { NodeId } from '../base/ids.ts'
+import type { NodeId, SegmentId } from '../base/ids.ts'
 import type { Chain } from '../chain/core.ts'
 import { isDiskless, type PartitionId, type Placement, type Segment, unsealed } from '../chain/segment.ts'
+import type { Writer } from '../chain/state.ts'
+import { internalTopicNames } from '../cluster/commands.ts'
 import { type FreeSpace, withMostFreeSpace } from '../cluster/control/free-space.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import { withoutSick } from '../cluster/control/sickness.ts'
@@ -67,6 +72,8 @@ const rollsMax = 256
  * out of time would leave a partition or the cluster without a leader, and clients would wait longer.
  */
 const patientShare = 0.7
+/** The share of the shutdown timeout that is left for the transfer of the Raft leadership, even if rolls remain. */
+const transferShare = 0.1
 /**
  * The hand-over is abandoned after this long without a Raft leader, because nothing can be decided. An election takes
  * less time.
@@ -76,9 +83,14 @@ const leaderlessMsMax = 1000
 export class ShutdownHandOver {
   readonly #node: NodeView
   readonly #ports: HandOverPorts
-  readonly #deadlineMs: number
-  readonly #urgentMs: number
+  readonly #timeoutMs: number
+  readonly #startedMs: number
   readonly #onEnd: () => void
+  #deadlineMs: number
+  /** The segments that wait for their roll, the next one last. */
+  #waiting: SegmentId[] = []
+  readonly #rolling = new Set<SegmentId>()
+  #rolls = 0
   #saidMs = Number.NEGATIVE_INFINITY
   #transferMs = Number.NEGATIVE_INFINITY
   #successors = 0
@@ -90,7 +102,8 @@ export class ShutdownHandOver {
     this.#ports = ports
     this.#ledMs = node.ports.clock.monotonicMs()
     this.#deadlineMs = this.#ledMs + timeoutMs
-    this.#urgentMs = this.#ledMs + timeoutMs * patientShare
+    this.#startedMs = this.#ledMs
+    this.#timeoutMs = timeoutMs
     this.#onEnd = onEnd
   }
 
@@ -113,8 +126,11 @@ export class ShutdownHandOver {
   #hasWork(nowMs: number): boolean {
     if (!this.#node.others.some(nodeId => this.#ports.isStaying(nodeId))) return false
     this.#say(nowMs)
-    const isUrgent = nowMs >= this.#urgentMs
-    return this.#rollAway(isUrgent) || (!isUrgent && this.#isUploading()) || this.#handOverLead(nowMs)
+    const leftShare = (this.#deadlineMs - nowMs) / this.#timeoutMs
+    const isUrgent = leftShare <= 1 - patientShare
+    const isRolling = this.#rollAway(nowMs, isUrgent)
+    if (isRolling && leftShare > transferShare) return true
+    return (!isUrgent && this.#isUploading()) || this.#handOverLead(nowMs) || isRolling
   }
 
   /**
@@ -139,31 +155,50 @@ export class ShutdownHandOver {
    * Starts segment rolls that move this node's partitions to other leaders. Returns whether partitions are left that
    * another node could lead.
    */
-  #rollAway(isUrgent: boolean): boolean {
-    const chain = this.#ports.chain()
-    const writers = chain === null ? [] : [...chain.writers.values()].filter(({ phase }) => phase !== 'stopped')
-    let rolling = writers.filter(({ phase }) => phase !== 'writing').length
-    let isAnyLeft = false
-    for (const { partition, segment, phase } of writers) {
-      const record = this.#node.metadata.partition(partition)
-      const open = record === null ? null : unsealed(record)
-      const next = open?.id === segment ? this.#nextWriter(open, rolling) : null
-      if (next === null) continue
-      if (phase === 'draining' && isUrgent) this.#roll(partition, next, isUrgent)
-      if (phase !== 'writing') isAnyLeft = true
-      else if (rolling >= rollsMax) isAnyLeft = true
-      else if (this.#roll(partition, next, isUrgent)) {
-        rolling++
-        isAnyLeft = true
-      }
+  #rollAway(nowMs: number, isUrgent: boolean): boolean {
+    const writers = this.#ports.chain()?.writers
+    if (writers === undefined) return false
+    for (const segment of this.#rolling) {
+      const writer = writers.get(segment)
+      if (writer === undefined) this.#deadlineMs = Math.min(nowMs, this.#startedMs + this.#timeoutMs) + this.#timeoutMs
+      if (writer === undefined || !this.#advance(writer, isUrgent)) this.#rolling.delete(segment)
     }
-    return isAnyLeft
+    // A roll that began before the shutdown may have opened another segment here, so list the writers again at the end.
+    const isListed = this.#waiting.length > 0
+    if (!isListed && this.#rolling.size < rollsMax) this.#waiting = this.#inOrder(writers)
+    while (this.#waiting.length > 0 && this.#rolling.size < rollsMax) {
+      const writer = writers.get(this.#waiting.pop() as SegmentId)
+      if (writer !== undefined && this.#advance(writer, isUrgent)) this.#rolling.add(writer.segment)
+    }
+    return isListed || this.#rolling.size > 0
+  }
+
+  #inOrder(writers: Chain['writers']): SegmentId[] {
+    const { topics } = this.#node.metadata
+    const rankOf = ({ partition, base, next }: Writer) =>
+      internalTopicNames.has(topics.get(partition.topicId)?.name ?? '') ? 0 : next > base ? 1 : 2
+    const ranks = Map.groupBy(
+      [...writers.values()].filter(({ segment }) => !this.#rolling.has(segment)),
+      rankOf,
+    )
+    return ([0, 1, 2] as const).flatMap(rank => ranks.get(rank)?.map(({ segment }) => segment) ?? []).reverse()
+  }
+
+  /** Starts or hurries the writer's roll. Returns false if no other node can take its partition. */
+  #advance({ partition, segment, phase }: Writer, isUrgent: boolean): boolean {
+    const record = this.#node.metadata.partition(partition)
+    const open = record === null || phase === 'stopped' ? null : unsealed(record)
+    const next = open?.id === segment ? this.#nextWriter(open, this.#rolls) : null
+    if (next === null) return false
+    if (phase === 'draining' && isUrgent) this.#roll(partition, next, isUrgent)
+    return phase !== 'writing' || this.#roll(partition, next, isUrgent)
   }
 
   #roll(partition: PartitionId, to: NodeId, isUrgent: boolean): boolean {
     const next = this.#ports.place(partition, to)
     if (next === null || next.writer === this.#node.peer.nodeId) return false
     this.#ports.order({ type: 'placement', partition, reason: 'rotation', next, isUrgent })
+    this.#rolls++
     return true
   }
 
@@ -173,12 +208,12 @@ export class ShutdownHandOver {
    */
   #nextWriter(open: Segment, turn: number): NodeId | null {
     const { replicas } = open
-    const { metadata, others } = this.#node
+    const { metadata } = this.#node
     const writing = (nodeIds: readonly NodeId[]) => this.#ableOf(nodeIds.filter(id => mayWrite(metadata.nodes.get(id))))
     const holders = replicas.map(({ nodeId }) => nodeId)
     const near = writing(holders)
     const isApart = holders.some(nodeId => nodeId !== this.#node.peer.nodeId && this.#ports.isStaying(nodeId))
-    const able = near.length === 0 && (isApart || isDiskless(open)) ? writing(others) : near
+    const able = near.length === 0 && (isApart || isDiskless(open)) ? writing(this.#node.others) : near
     return able[turn % Math.max(1, able.length)] ?? null
   }
 

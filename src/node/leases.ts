@@ -5,11 +5,12 @@
  *
  * A renewal reports whether the node's disk is full, and grants pass the list of full disks to all nodes. The same
  * applies to nodes that cannot reach the object store. Once a second, a renewal also carries the node's load.
+ * A renewal names the topics for whose leaders the node's clients wait.
  * Both messages also carry what the nodes know of their slowness (`conditions/`).
  */
 
 import { longLeases } from '../base/feature-levels.ts'
-import type { NodeId } from '../base/ids.ts'
+import type { NodeId, TopicId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import type { Space } from '../cluster/control/disk-relief.ts'
 import type { FreeSpace } from '../cluster/control/free-space.ts'
@@ -40,6 +41,8 @@ type Grant = Omit<Extract<PeerMessage, { readonly type: 'granted' }>, 'type'>
 const seldomFactor = 2.5
 const earlyShare = 0.75
 const lengthCheckMs = 1000
+/** The most topics that one renewal names as awaited. Clients that wait for others ask again. */
+const awaitedMax = 64
 
 export interface LeasePorts {
   /**
@@ -55,6 +58,8 @@ export interface LeasePorts {
   readonly conditions: ClusterConditions
   /** On the leader: receives a node's load report. */
   readonly onLoad: (nodeId: NodeId, load: LoadReport) => BalanceStatus
+  /** On the leader: a node's clients wait for a leader of this topic. */
+  readonly onAwaited: (topicId: TopicId) => void
 }
 
 export class NodeLeases {
@@ -80,6 +85,7 @@ export class NodeLeases {
   #isForEver = false
   /** The disk space that nodes have reported since this node became leader. */
   readonly #spaces = new Map<NodeId, Space>()
+  readonly #awaited = new Set<TopicId>()
   readonly #fullDiskBackoff = new RelapseBackoff()
   /** Since when this leader has gone by the metadata's current lease length, and when it last checked it. */
   #length = { version: -1, sinceMs: 0, checkedMs: 0 }
@@ -170,6 +176,10 @@ export class NodeLeases {
     return isSafe && this.#ports.mayRenewSeldom() ? seldomFactor * renewMs : renewMs
   }
 
+  noteAwaited(topicId: TopicId): void {
+    if (this.#awaited.size < awaitedMax) this.#awaited.add(topicId)
+  }
+
   applied(index: number): void {
     this.#hold({ type: 'applied', index })
   }
@@ -196,6 +206,7 @@ export class NodeLeases {
     if (!isLeader || metadata.nodes.get(from.nodeId)?.incarnation !== incarnation) return
     this.#grant({ type: 'renewal', nodeId: from.nodeId, incarnation, nowMs: this.#nowMs })
     this.#ports.conditions.takeRenewal(from.nodeId, renewal)
+    for (const topicId of renewal.awaited) this.#ports.onAwaited(topicId)
     this.#spaces.set(from.nodeId, { totalBytes, freeBytes })
     const withSender = (nodeIds: readonly NodeId[], isOne: boolean) => {
       const others = nodeIds.filter(nodeId => nodeId !== from.nodeId)
@@ -262,7 +273,16 @@ export class NodeLeases {
     const wasFull = !this.#fullDiskBackoff.check(isFull, sentAtMs) && !isFull
     const { totalBytes = 0, freeBytes = 0 } = ports.store.space ?? {}
     const load = this.#ports.meter.report(sentAtMs)
-    const own = { isFull, wasFull, lacksStore: !this.reachesStore, totalBytes, freeBytes, load }
+    const own = {
+      isFull,
+      wasFull,
+      lacksStore: !this.reachesStore,
+      totalBytes,
+      freeBytes,
+      load,
+      awaited: [...this.#awaited],
+    }
+    this.#awaited.clear()
     const renewal = { incarnation: peer.incarnation, sentAtMs, ...own, ...this.#ports.conditions.own }
     if (isLeader) this.takeRenewal(peer, renewal)
     else if (leader !== null) this.#node.tell(leader, { type: 'renew', ...renewal })

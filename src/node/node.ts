@@ -163,6 +163,7 @@ export class Node implements NodeView {
       meter: this.load,
       conditions: this.conditions,
       onLoad: (nodeId, load) => this.#control.takeLoad(nodeId, load),
+      onAwaited: topicId => this.#control.expedite(topicId),
     })
     this.#leases.applied(this.applied)
     const deps = { raft: this.#raft, proposals: this.#proposals, leases: this.#leases }
@@ -285,6 +286,11 @@ export class Node implements NodeView {
 
   noteStoreReach(reachesStore: boolean): void {
     this.#leases.reachesStore = reachesStore
+  }
+
+  /** Tells the controller that a client waits for a leader of this topic, so that it recovers the topic first. */
+  expedite(topicId: TopicId): void {
+    this.#leases.noteAwaited(topicId)
   }
 
   // ── lifecycle

@@ -107,6 +107,7 @@ const kinds: Kinds<OwnMessage> = {
         freeBytes: tagged(9, 0, float64, 0),
         lacksStore: tagged(20, 0, bool, false),
         ...conditions,
+        awaited: tagged(40, 0, array(uuid), []),
       },
     }),
   ),

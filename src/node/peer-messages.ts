@@ -49,6 +49,8 @@ export type PeerMessage =
       readonly freeBytes: number
       /** Set once a second. */
       readonly load: LoadReport | null
+      /** The topics with a missing leader for which the sender's clients have waited since its last renewal. */
+      readonly awaited: readonly TopicId[]
       /** What the sender has observed (`conditions/`). */
       readonly slowdown: number
       readonly symptoms: readonly Symptom[]

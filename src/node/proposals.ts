@@ -8,6 +8,7 @@ import type { Chain } from '../chain/core.ts'
 import type { ChainCommand, ProposalOutcome } from '../chain/events.ts'
 import { type Command, encodeCommand } from '../cluster/commands.ts'
 import { randomId } from '../cluster/identity.ts'
+import { rememberedOutcomesMax } from '../cluster/metadata.ts'
 import { isTooOld, type Outcome } from '../cluster/outcome.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import type { RaftDriver } from './raft-driver.ts'
@@ -15,6 +16,8 @@ import { PendingMetadataRequests, type Request, type RequestFailure } from './re
 import { draw, type NodeView } from './view.ts'
 
 type Propose = Extract<PeerMessage, { type: 'propose' }>
+
+type OnOutcome = (outcome: ProposalOutcome) => void
 
 interface ChainRequest {
   readonly id: TopicId
@@ -24,6 +27,13 @@ interface ChainRequest {
 
 /** When this many proposals of the replication state machine are remembered, the finished ones are removed. */
 const chainRequestsMax = 1000
+/**
+ * How many proposals of the replication state machines all nodes together have in flight. The metadata refuses a
+ * command that `rememberedOutcomesMax` others have passed, so later proposals wait at their nodes.
+ */
+const inFlightMax = rememberedOutcomesMax / 2
+/** The share of one node, at the least. The nodes of a large cluster seldom all have work at once. */
+const inFlightPerNodeMin = 32
 
 export class MetadataProposals {
   readonly #node: NodeView
@@ -37,6 +47,9 @@ export class MetadataProposals {
    */
   readonly #logged = new Set<TopicId>()
   readonly #ofChain = new Map<number, ChainRequest>()
+  /** The state machine's proposals that are sent and have no result yet, and those that wait for one of these. */
+  readonly #inFlight = new Set<number>()
+  readonly #unsent = new Map<number, () => void>()
   #sweepAt = chainRequestsMax
   /** Counts the snapshots that were installed in place of entries that this node never saw. */
   #snapshots = 0
@@ -106,8 +119,27 @@ export class MetadataProposals {
    * Proposes a command of the replication state machine. The same `proposal` number maps to the same request id for as
    * long as the state machine may retry it.
    */
-  forChain(chain: Chain, proposal: number, command: ChainCommand, onOutcome: (outcome: ProposalOutcome) => void): void {
+  forChain(chain: Chain, proposal: number, command: ChainCommand, onOutcome: OnOutcome): void {
+    const send = () => {
+      if (chain.undecided.has(proposal)) this.#sendForChain(chain, proposal, command, onOutcome)
+    }
+    if (this.#inFlight.has(proposal)) send()
+    else this.#unsent.set(proposal, send)
+    this.#sendUnsent()
+  }
+
+  #sendUnsent(): void {
+    const limit = Math.max(inFlightMax / this.#node.metadata.nodes.size, inFlightPerNodeMin)
+    for (const [proposal, send] of this.#unsent) {
+      if (this.#inFlight.size >= limit) return
+      this.#unsent.delete(proposal)
+      send()
+    }
+  }
+
+  #sendForChain(chain: Chain, proposal: number, command: ChainCommand, onOutcome: OnOutcome): void {
     if (this.#ofChain.size >= this.#sweepAt) this.#forgetEnded(chain)
+    this.#inFlight.add(proposal)
     const known = this.#ofChain.get(proposal) ?? { id: this.newId(), seen: this.#node.metadata.applied }
     this.#ofChain.set(proposal, known)
     this.ask({
@@ -116,7 +148,11 @@ export class MetadataProposals {
       answeredBy: 'leader',
       timeoutMs: this.#node.settings.proposeTimeoutMs,
       isForLate: true,
-      onEnd: result => onOutcome(toChain(result)),
+      onEnd: result => {
+        this.#inFlight.delete(proposal)
+        onOutcome(toChain(result))
+        this.#sendUnsent()
+      },
     })
   }
 
@@ -177,6 +213,7 @@ export class MetadataProposals {
   }
 
   close(): void {
+    this.#unsent.clear()
     this.#requests.close()
   }
 

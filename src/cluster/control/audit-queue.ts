@@ -1,12 +1,11 @@
 /**
  * Decides which sealed segments the controller checks for missing or surplus replicas (`repair.ts`) in a round: those
- * of partitions that have changed, and all of them after a node has changed. Metadata objects are immutable, so a
- * change shows in their identity. A round does a bounded amount of work, and the next round continues from there, even
- * in the middle of a long segment chain.
+ * of partitions that have changed, and all of them after a node has changed. A round does a bounded amount
+ * of work, and the next round continues from there, even in the middle of a long segment chain.
  */
-import type { TopicId } from '../../base/ids.ts'
 import { type Partition, type PartitionId, type PartitionKey, partitionKey } from '../../chain/segment.ts'
-import type { Metadata, Topic } from '../metadata.ts'
+import type { Metadata } from '../metadata.ts'
+import { ChangeFinder } from './changes.ts'
 
 /**
  * The remaining budget of the replica audit in the controller's current round: a number of partitions, and work units
@@ -31,10 +30,7 @@ export class SegmentAuditQueue {
    * segments whose index shifts are not missed.
    */
   #begun: { readonly id: PartitionId; readonly from: number } | null = null
-  #seen = new Map<TopicId, Topic>()
-  #metadata: Metadata | null = null
-  #applied = -1
-  #facts = ''
+  readonly #changes = new ChangeFinder()
 
   get isEmpty(): boolean {
     return this.#due.size === 0 && this.#begun === null
@@ -45,22 +41,7 @@ export class SegmentAuditQueue {
    * audit; if it changes, all partitions are queued.
    */
   noteChanges(metadata: Metadata, facts: string): void {
-    if (facts !== this.#facts) this.#seen.clear()
-    else if (metadata === this.#metadata && metadata.applied === this.#applied) return
-    this.#facts = facts
-    this.#metadata = metadata
-    this.#applied = metadata.applied
-    for (const [topicId, topic] of metadata.topics) {
-      const before = this.#seen.get(topicId)
-      if (before === topic) continue
-      this.#seen.set(topicId, topic)
-      for (let index = 0; index < topic.partitions.length && !topic.isDeleting; index++) {
-        if (topic.partitions[index] === before?.partitions[index]) continue
-        const id = { topicId, index }
-        this.#due.set(partitionKey(id), id)
-      }
-    }
-    if (this.#seen.size > metadata.topics.size) this.#seen = new Map(metadata.topics)
+    for (const id of this.#changes.take(metadata, facts).partitions) this.#due.set(partitionKey(id), id)
   }
 
   retryWaiting(): void {

@@ -81,11 +81,10 @@ export interface Balancer {
   planMs: number
   /** Since when a node's byte rate has been above (1) or below (-1) the mean. */
   readonly off: Map<NodeId, { readonly sign: number; readonly sinceMs: number }>
-  /**
-   * Fingerprints that avoid repeated work. `counts`: the nodes' partition counts at the last plan. `drains`: the
-   * cluster state (`BalanceView.facts`) in which nothing more could be moved off draining nodes.
-   */
-  readonly settled: { counts: string; drains: string }
+  /** A fingerprint of the nodes' partition counts at the last plan. */
+  plannedCounts: string
+  /** The partitions that may have to move off a draining or sick node. */
+  readonly toDrain: Map<PartitionKey, PartitionId>
 }
 
 export function createBalancer(): Balancer {
@@ -99,14 +98,15 @@ export function createBalancer(): Balancer {
     due: null,
     planMs: 0,
     off: new Map(),
-    settled: { counts: '', drains: '' },
+    plannedCounts: '',
+    toDrain: new Map(),
   }
 }
 
 /** The balancer's inputs from the rest of the controller. */
 export interface BalanceView {
-  /** A fingerprint that changes whenever the metadata or the set of live nodes changes. */
-  readonly facts: string
+  /** The partitions that have changed since the last round; all of them if a node has changed. */
+  readonly changed: readonly PartitionId[]
   /** The nodes that are healthy enough to be the target of a move. */
   readonly welcome: readonly NodeId[]
   /**
@@ -163,7 +163,8 @@ export function takeReport(balancer: Balancer, nodeId: NodeId, report: LoadRepor
  * Forgets finished partition moves and resends roll orders that may have been lost. Adjusts the nodes' loads in `round`
  * as if the moves in progress were done.
  */
-function followMoves({ underWay, settled }: Balancer, { repeatMs }: Settings, round: Round): void {
+function followMoves(balancer: Balancer, { repeatMs }: Settings, round: Round): void {
+  const { underWay, toDrain } = balancer
   for (const [key, move] of underWay) {
     const { partition, segment, next } = move
     const open = openSegmentOf(round.metadata.partition(partition))
@@ -171,7 +172,8 @@ function followMoves({ underWay, settled }: Balancer, { repeatMs }: Settings, ro
     if (open?.id !== segment.id || open.writeEpoch !== segment.writeEpoch) underWay.delete(key)
     else if (!isPossible || round.nowMs - move.sinceMs >= moveMsMax) {
       underWay.delete(key)
-      settled.counts = settled.drains = ''
+      toDrain.set(key, partition)
+      balancer.plannedCounts = ''
     } else {
       countMove(round, move)
       if (round.nowMs - move.orderedMs >= repeatMs) order(round, move)
@@ -230,29 +232,32 @@ function* openSegments({ metadata }: Round) {
  * balancer's pauses. A replica stays as long as no other node can take its place. A sick writer hands over
  * too, unless it has the only replica.
  */
-function drain(balancer: Balancer, round: Round, { facts }: BalanceView): void {
+function drain(balancer: Balancer, round: Round, { changed }: BalanceView): void {
   const { metadata, isLive, isSick } = round
-  const { underWay, settled } = balancer
-  if (settled.drains === facts) return
+  const { underWay, toDrain } = balancer
   const isDraining = (nodeId: NodeId) => metadata.nodes.get(nodeId)?.state === 'draining'
   const hasWork = [...metadata.loads].some(
     ([nodeId, { writers }]) => isDraining(nodeId) || (isSick(nodeId) && writers > 0),
   )
-  for (const { partition, segment } of hasWork ? openSegments(round) : []) {
+  if (!hasWork) toDrain.clear()
+  else for (const partition of changed) toDrain.set(partitionKey(partition), partition)
+  for (const [key, partition] of toDrain) {
+    if (underWay.size >= movesMax) return
+    toDrain.delete(key)
+    const segment = openSegmentOf(metadata.partition(partition))
+    if (segment === null) continue
     const { writer, writerIncarnation, replicas } = segment
     const isDrained = isDraining(writer) || replicas.some(({ nodeId }) => isDraining(nodeId))
     const hasOthers = isDiskless(segment) || replicas.some(({ nodeId }) => nodeId !== writer)
     if (!isDrained && !(isSick(writer) && hasOthers)) continue
-    if (underWay.size >= movesMax) return
     const isWriting = isLive(writer) && metadata.nodes.get(writer)?.incarnation === writerIncarnation
-    if (!isWriting || underWay.has(partitionKey(partition))) continue
+    if (!isWriting || underWay.has(key)) continue
     const next = place(round, partition, isDraining(writer) || !isDrained ? undefined : writer)
     if (next === null || isDraining(next.writer) || (!isDrained && isSick(next.writer))) continue
     const others = next.replicas.filter(({ nodeId }) => !isDraining(nodeId))
     const isReplaced = others.length >= replicas.filter(({ nodeId }) => isLive(nodeId)).length
     if (isDraining(writer) || !isDrained || isReplaced) start(balancer, round, partition, segment, next)
   }
-  settled.drains = facts
 }
 
 // ── when to plan
@@ -295,7 +300,7 @@ const storersOf = ({ nodes }: Balancer, { metadata }: Round) => nodes.filter(id 
 
 function plan(balancer: Balancer, { rotationPauseMs }: Settings, round: Round, view: BalanceView): void {
   const { nowMs, loads } = round
-  const { nodes, reports, off, settled, due } = balancer
+  const { nodes, reports, off, due } = balancer
   const writers = writersOf(balancer, round)
   const isMeasured = writers.every(nodeId => reports.has(nodeId) || loadOf(loads, nodeId).writers === 0)
   if (!isMeasured && nowMs - balancer.changedMs < reportLifetimeMs) return
@@ -310,13 +315,13 @@ function plan(balancer: Balancer, { rotationPauseMs }: Settings, round: Round, v
   const ofNodes = nodes.map(nodeId => `${nodeId} ${loadOf(loads, nodeId).writers} ${loadOf(loads, nodeId).copies}`)
   const counts = [versions, ...ofNodes].join()
   const byBytes = isMeasured && (due === 'writers' || writers.some(isLongOff))
-  const byCount = due === 'writers' || counts !== settled.counts
+  const byCount = due === 'writers' || counts !== balancer.plannedCounts
   const racks = new Map(writers.map(nodeId => [nodeId, round.metadata.nodes.get(nodeId)?.rack ?? '']))
   const isAway = (nodeId: NodeId) =>
     reports.get(nodeId)?.busiest.some(({ zone }) => zone !== '' && zone !== racks.get(nodeId)) === true
   const byZone = isMeasured && writers.some(isAway)
   if (!byBytes && !byCount && !byZone) return
-  settled.counts = counts
+  balancer.plannedCounts = counts
   for (const moved of Object.values(balancer.moved)) {
     for (const [key, atMs] of moved) if (nowMs - atMs >= coolDownMs) moved.delete(key)
   }

@@ -626,11 +626,10 @@ describe('what else there is to do', () => {
       start(['', '', ''])
       const { partition, segment } = topic({ replicas: 3, minInsync: 2 })
       assert.deepEqual(run(1000), [])
-      const { all } = controller.settled
       if (isDead) kill(3)
       else for (const nodeId of [2, 3]) full.add(nodeId)
       run(5000).map(order => order.do === 'propose' && cluster.apply(order.command))
-      assert.notEqual(controller.settled.all, all)
+      assert.equal(controller.queue.size, 0)
       assert.equal(cluster.last(partition).id, segment.id)
     }
   })

@@ -7,6 +7,9 @@
  * Safety does not depend on these orders, because the node that carries one out proposes conditional commands. Orders
  * may be lost, repeated, late, or given by two leaders at once.
  *
+ * A round checks only the partitions that have changed (`changes.ts`), or all of them after a node has changed. Those
+ * that need an order take turns (`work-queue.ts`).
+ *
  *     recovery    an unsealed segment whose writer is down or has restarted, that has too few disks left to commit,
  *                 whose recovery is stuck, or that belongs to an earlier cluster generation
  *     growing     an open segment with too few replicas while more nodes are available, with too many replicas,
@@ -31,11 +34,12 @@ import {
   type Segment,
   unsealed,
 } from '../../chain/segment.ts'
-import type { Command } from '../commands.ts'
+import { type Command, internalTopicNames } from '../commands.ts'
 import { hasStorageRole, mayStore, mayWrite } from '../eligibility.ts'
 import type { Metadata, Topic } from '../metadata.ts'
 import { loadOf } from '../node-load.ts'
 import { type Balancer, balance, createBalancer } from './balancer.ts'
+import { ChangeFinder } from './changes.ts'
 import type { Spaces } from './disk-relief.ts'
 import type { FreeSpace } from './free-space.ts'
 import { type Grantor, isLive, watch } from './liveness.ts'
@@ -43,10 +47,12 @@ import { addPlacement, type PlacementRequest, placeNext } from './placement.ts'
 import { createRepairs, type Repairs, repair } from './repair.ts'
 import type { ControllerSettings, Order, Round } from './round.ts'
 import { withoutSick } from './sickness.ts'
+import { WorkQueue } from './work-queue.ts'
 
 export const defaultControllerSettings: ControllerSettings = {
   repeatMs: 500,
   recoveryMs: 3000,
+  inProgressMax: { urgent: 256, leaderless: 384, replicas: 128 },
   growPauseMs: 2000,
   rotationPauseMs: 5000,
   purgeMs: 2000,
@@ -65,6 +71,8 @@ export const defaultControllerSettings: ControllerSettings = {
 export const segmentWriterConfig = 'tidelog.segment.writer'
 /** How many partitions are moved back to their preferred writers in one round. */
 const ledBackMax = 100
+/** How many deleted topics are purged in one round. */
+const purgedMax = 64
 
 interface Recovery {
   readonly partition: PartitionId
@@ -86,11 +94,14 @@ export interface Controller {
   rotatedMs: number
   readonly repairs: Repairs
   readonly balancer: Balancer
-  /**
-   * Fingerprints of the cluster state in which no partition needed attention (`all`), and in which no partition had to
-   * return to its preferred leader (`writers`). Those scans are skipped while the state is unchanged.
-   */
-  readonly settled: { all: string; writers: string }
+  readonly changes: ChangeFinder
+  readonly queue: WorkQueue
+  /** When each node last finished a recovery. */
+  readonly recoveredMs: Map<NodeId, number>
+  /** When each deleted topic was first seen or last proposed for a purge, the oldest first. */
+  readonly deleted: Map<TopicId, number>
+  /** The partitions that can return to their preferred writers. */
+  readonly displaced: Map<PartitionKey, PartitionId>
 }
 
 export function createController(settings: ControllerSettings): Controller {
@@ -101,7 +112,11 @@ export function createController(settings: ControllerSettings): Controller {
     rotatedMs: 0,
     repairs: createRepairs(),
     balancer: createBalancer(),
-    settled: { all: '', writers: '' },
+    changes: new ChangeFinder(),
+    queue: new WorkQueue(),
+    recoveredMs: new Map(),
+    deleted: new Map(),
+    displaced: new Map(),
   }
 }
 
@@ -156,41 +171,52 @@ export function control(controller: Controller, input: ControlInput): Order[] {
   ).length
   const view = { spaceOf: input.spaceOf, isLive: live, isStaying, freeSpaceOf, lacksStore, withRoom }
   const round: Round = { metadata, nowMs, wallMs, ...view, isSick, slowdown, loads, orders: [] }
-  forget(controller, nowMs)
+  forget(controller, round)
   tellLeases(controller, round, grantor)
-  const nodes = Array.from(
-    metadata.nodes.keys(),
-    id => `${id} ${live(id)} ${isStaying(id)} ${freeSpaceOf(id)} ${lacksStore(id)} ${isSick(id)}`,
-  )
-  const facts = `${metadata.applied} ${nodes}`
-  if (controller.settled.all !== facts && checkAll(controller, round)) controller.settled.all = facts
-  for (const [key, { partition }] of controller.recoveries) {
-    if (!isRecovering(round, partition)) controller.recoveries.delete(key)
-  }
-  rotate(controller, round, facts)
+  const changes = controller.changes.take(metadata, factsOf(round))
+  for (const { id, isDeleting } of changes.topics)
+    if (isDeleting && !controller.deleted.has(id)) controller.deleted.set(id, nowMs)
+  purge(controller, round)
+  for (const id of changes.partitions) noteChange(controller, round, id)
+  const { inProgressMax, recoveryMs } = controller.settings
+  controller.queue.work(inProgressMax, nowMs, 2 * recoveryMs * slowdown, id => check(controller, round, id))
+  rotate(controller, round, changes.partitions)
   repair(controller.repairs, controller.settings, round)
   return round.orders
 }
 
-/**
- * Checks every partition for a needed recovery or replica change. Returns true if nothing can be done, which stays so
- * until the metadata or the nodes' liveness changes.
- */
-function checkAll(controller: Controller, round: Round): boolean {
-  let isCalm = true
-  for (const topic of round.metadata.topics.values()) {
-    if (topic.isDeleting) {
-      isCalm = false
-      purge(controller, round, topic.id)
-      continue
-    }
-    for (let index = 0; index < topic.partitions.length; index++) {
-      const record = topic.partitions[index] as Partition
-      if (needsAttention(round, record) && check(controller, round, { topicId: topic.id, index }, record))
-        isCalm = false
-    }
+/** A fingerprint of all that the checks of a partition read about the nodes. */
+function factsOf({ metadata, isLive, isStaying, freeSpaceOf, lacksStore = none, isSick }: Round): string {
+  let facts = ''
+  for (const [id, { diskId, incarnation, state, role }] of metadata.nodes) {
+    facts += `${id} ${diskId} ${incarnation} ${state} ${role} `
+    facts += `${isLive(id)} ${isStaying(id)} ${freeSpaceOf(id)} ${lacksStore(id)} ${isSick(id)},`
   }
-  return isCalm
+  return facts
+}
+
+/** Decides what a partition needs, after its metadata or a node has changed. */
+function noteChange(controller: Controller, round: Round, id: PartitionId): void {
+  const { queue, recoveries, recoveredMs, displaced } = controller
+  const key = partitionKey(id)
+  const topic = round.metadata.topics.get(id.topicId) as Topic
+  const record = topic.partitions[id.index] as Partition
+  const segment = unsealed(record)
+  const isLeaderless = segment === null || needsRecovery(round, record, segment)
+  if (isLeaderless) queue.put(id, internalTopicNames.has(topic.name) ? 'urgent' : 'leaderless')
+  else queue.put(id, needsAttention(round, record) ? 'replicas' : null)
+  const recovery = recoveries.get(key)
+  if (recovery !== undefined && (segment === null || !isLeaderless)) {
+    recoveries.delete(key)
+    if (segment?.id !== recovery.segment) recoveredMs.set(recovery.recoverer, round.nowMs)
+  }
+  if (mayLeadBack(round, record) && !takesTurns(controller, topic)) displaced.set(key, id)
+  else displaced.delete(key)
+}
+
+/** Notes that clients wait for a topic. Its partitions that have no leader are then recovered before others. */
+export function expedite({ queue }: Controller, metadata: Metadata, topicId: TopicId, nowMs: number): void {
+  queue.expedite(topicId, metadata.topics.get(topicId)?.partitions.length ?? 0, nowMs)
 }
 
 /**
@@ -210,13 +236,17 @@ function tellLeases(controller: Controller, round: Round, grantor: Grantor): voi
   }
 }
 
-function purge(controller: Controller, round: Round, topicId: TopicId): void {
-  const key = `purge ${topicId}`
-  const sinceMs = controller.asked.get(key) ?? round.nowMs
-  controller.asked.set(key, sinceMs)
-  if (round.nowMs - sinceMs < controller.settings.purgeMs) return
-  controller.asked.set(key, round.nowMs)
-  round.orders.push({ do: 'propose', command: { do: 'purgeTopic', topicId } })
+/** Proposes to forget the deleted topics whose files the nodes have had time to remove. */
+function purge({ deleted, settings }: Controller, round: Round): void {
+  let left = purgedMax
+  for (const [topicId, sinceMs] of deleted) {
+    if (round.nowMs - sinceMs < settings.purgeMs || left === 0) return
+    deleted.delete(topicId)
+    if (round.metadata.topics.get(topicId)?.isDeleting !== true) continue
+    deleted.set(topicId, round.nowMs)
+    round.orders.push({ do: 'propose', command: { do: 'purgeTopic', topicId } })
+    left--
+  }
 }
 
 // ── one partition
@@ -225,7 +255,9 @@ function purge(controller: Controller, round: Round, topicId: TopicId): void {
  * Orders the first segment, recovery or replica change that a partition needs. Returns true if an order was issued or
  * will be after a pause, and false if the available nodes allow no improvement.
  */
-function check(controller: Controller, round: Round, id: PartitionId, record: Partition): boolean {
+function check(controller: Controller, round: Round, id: PartitionId): boolean {
+  const record = round.metadata.partition(id)
+  if (record === null || !needsAttention(round, record)) return false
   const segment = unsealed(record)
   if (segment === null) return openFirst(controller, round, id, record)
   if (isDiskless(segment)) return checkStored(controller, round, id, record, segment)
@@ -336,18 +368,15 @@ function openFirst(controller: Controller, round: Round, id: PartitionId, { vers
 
 /**
  * Orders a node to recover a failed writer's segment. That node becomes the next writer, because it ends up with the
- * whole segment. While it is live, it is not replaced for `recoveryMs`. The order is resent meanwhile, because it may
- * have been lost and its list of nodes becomes stale.
+ * whole segment. While it is live, it is not replaced until it is overdue. The order is resent meanwhile, because it
+ * may have been lost and its list of nodes becomes stale.
  */
 function recover(controller: Controller, round: Round, id: PartitionId, record: Partition, segment: Segment): boolean {
   const key = partitionKey(id)
   const before = controller.recoveries.get(key)
   const isOurs = before?.segment === segment.id
   const { nowMs } = round
-  const isUnderWay =
-    isOurs &&
-    isSameIncarnation(round, before) &&
-    nowMs - before.sinceMs < controller.settings.recoveryMs * round.slowdown
+  const isUnderWay = isOurs && isSameIncarnation(round, before) && !isOverdue(controller, round, before)
   if (isUnderWay && nowMs - before.orderedMs < controller.settings.repeatMs) return true
   const recoverer = isUnderWay ? before.recoverer : chooseRecoverer(round, record, segment, before?.recoverer)
   if (recoverer === null) return false
@@ -368,6 +397,11 @@ function recover(controller: Controller, round: Round, id: PartitionId, record: 
   const event = { type: 'recover', partition: id, segment: segment.id, next, spares } as const
   round.orders.push({ do: 'order', to: recoverer, event })
   return true
+}
+
+/** A node that keeps finishing other recoveries is busy, and another node would only repeat its work. */
+function isOverdue({ recoveredMs, settings }: Controller, round: Round, { recoverer, sinceMs }: Recovery): boolean {
+  return round.nowMs - Math.max(sinceMs, recoveredMs.get(recoverer) ?? sinceMs) >= settings.recoveryMs * round.slowdown
 }
 
 function isSameIncarnation({ metadata, isLive }: Round, { recoverer, incarnation }: Recovery): boolean {
@@ -447,16 +481,15 @@ function grow(controller: Controller, round: Round, id: PartitionId, record: Par
 
 // ── the balance of writers
 
-function rotate(controller: Controller, round: Round, facts: string): void {
-  const { settings, settled, recoveries } = controller
-  const mayLeadBack = round.nowMs - controller.rotatedMs >= settings.rotationPauseMs && recoveries.size === 0
-  if (mayLeadBack && settings.leadsBack && settled.writers !== facts && !leadBack(controller, round)) {
-    settled.writers = facts
-  }
+function rotate(controller: Controller, round: Round, changed: readonly PartitionId[]): void {
+  const { settings, recoveries, queue } = controller
+  const isDisturbed = recoveries.size > 0 || queue.hasBacklog
+  if (settings.leadsBack && !isDisturbed && round.nowMs - controller.rotatedMs >= settings.rotationPauseMs)
+    leadBack(controller, round)
   balance(controller.balancer, settings, round, {
-    facts,
+    changed,
     welcome: [...round.metadata.nodes.keys()].filter(nodeId => isWelcome(round, nodeId) && !round.isSick(nodeId)),
-    isDisturbed: recoveries.size > 0,
+    isDisturbed,
     takesTurns: topic => takesTurns(controller, topic),
     isBusy: record => needsAttention(round, record),
   })
@@ -464,28 +497,23 @@ function rotate(controller: Controller, round: Round, facts: string): void {
 
 /**
  * Moves partitions back to their preferred writers, many at a time, because a restarted node has lost all of its
- * leaderships. Returns whether there were any to move.
+ * leaderships.
  */
-function leadBack(controller: Controller, round: Round): boolean {
+function leadBack(controller: Controller, round: Round): void {
   let left = ledBackMax
-  for (const topic of round.metadata.topics.values()) {
-    if (topic.isDeleting || takesTurns(controller, topic)) continue
-    for (const [index, { assignment, chain }] of topic.partitions.entries()) {
-      const [first] = assignment
-      const segment = chain.at(-1)
-      if (first === undefined || segment?.state !== 'open' || segment.writer === first) continue
-      if (
-        !(hasReplica(segment, first) || isDiskless(segment)) ||
-        !isWelcome(round, first) ||
-        round.isSick(first) ||
-        !mayWrite(round.metadata.nodes.get(first))
-      )
-        continue
-      handOver(controller, round, { topicId: topic.id, index }, segment.writer, first)
-      if (--left === 0) return true
-    }
+  for (const [key, id] of controller.displaced) {
+    const record = round.metadata.partition(id)
+    if (record === null) controller.displaced.delete(key)
+    else handOver(controller, round, id, (unsealed(record) as Segment).writer, record.assignment[0] as NodeId)
+    if (--left === 0) return
   }
-  return left < ledBackMax
+}
+
+function mayLeadBack(round: Round, { assignment: [first], chain }: Partition): boolean {
+  const segment = chain.at(-1)
+  if (first === undefined || segment?.state !== 'open' || segment.writer === first) return false
+  const isAble = isWelcome(round, first) && !round.isSick(first) && mayWrite(round.metadata.nodes.get(first))
+  return isAble && (hasReplica(segment, first) || isDiskless(segment))
 }
 
 /** Whether the topic's writer rotates with each segment. The controller does not move such writers otherwise. */
@@ -506,6 +534,7 @@ function handOver(controller: Controller, round: Round, partition: PartitionId, 
 function mayAsk({ asked }: Controller, { nowMs }: Round, key: string, pauseMs: number): boolean {
   const lastMs = asked.get(key)
   if (lastMs !== undefined && nowMs - lastMs < pauseMs) return false
+  asked.delete(key)
   asked.set(key, nowMs)
   return true
 }
@@ -513,12 +542,11 @@ function mayAsk({ asked }: Controller, { nowMs }: Round, key: string, pauseMs: n
 /** How long `asked` keeps an entry. Longer than any pause above. */
 const memoryMs = 60_000
 
-function forget({ asked }: Controller, nowMs: number): void {
-  for (const [key, sinceMs] of asked) if (nowMs - sinceMs > memoryMs) asked.delete(key)
-}
-
-function isRecovering(round: Round, partition: PartitionId): boolean {
-  const record = round.metadata.partition(partition)
-  const segment = record === null ? null : unsealed(record)
-  return record !== null && segment !== null && needsRecovery(round, record, segment)
+/** Drops old entries of `asked`, which has the oldest first, and the recoveries of deleted partitions. */
+function forget({ asked, recoveries }: Controller, { metadata, nowMs }: Round): void {
+  for (const [key, sinceMs] of asked) {
+    if (nowMs - sinceMs <= memoryMs) break
+    asked.delete(key)
+  }
+  for (const [key, { partition }] of recoveries) if (metadata.partition(partition) === null) recoveries.delete(key)
 }

@@ -9,15 +9,18 @@ import type { Metadata } from '../metadata.ts'
 import type { LoadByNode } from '../node-load.ts'
 import type { Spaces } from './disk-relief.ts'
 import type { FreeSpace } from './free-space.ts'
+import type { LaneLimits } from './work-queue.ts'
 
 export interface ControllerSettings {
   /** An order or proposal that has had no effect is repeated after this time. */
   readonly repeatMs: number
   /**
-   * How long a live node gets to recover a failed writer's segment. After that, the controller gives the recovery to
-   * another node.
+   * How long a live node gets to recover a failed writer's segment, counted from the order or from the last recovery
+   * that the node has finished. After that, the controller gives the recovery to another node.
    */
   readonly recoveryMs: number
+  /** How many partitions of each kind have orders in progress at a time. */
+  readonly inProgressMax: LaneLimits
   /** The pause between two attempts to give an open segment more replicas. */
   readonly growPauseMs: number
   /**

@@ -72,6 +72,8 @@ export interface Storage {
    * epoch changed, or a node joined or left. Returns a function that unsubscribes.
    */
   onChange(listener: () => void): () => void
+  /** Notes that a client needs this topic now. If its leaders are missing, the controller replaces them first. */
+  expedite(topic: Topic): void
   /** All topics, in order of name. */
   topics(): readonly Topic[]
   topicByName(name: string): Topic | undefined

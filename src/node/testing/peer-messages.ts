@@ -186,6 +186,10 @@ const ownMessages: Fields<OwnMessage> = {
     isFull: fc.boolean(),
     wasFull: fc.boolean(),
     lacksStore: fc.boolean(),
+    awaited: fc.array(
+      partition.map(({ topicId }) => topicId),
+      { maxLength: 3 },
+    ),
     ...conditions,
     totalBytes: fc.nat(),
     freeBytes: fc.nat(),

@@ -53,6 +53,8 @@ function projectedChain(chain: Chain, { publishes }: Projection): unknown {
     behind: null,
     // Redundant: it lists the writers that are waiting for something, which their own state shows too.
     watched: null,
+    // Used only to delay placements, which the search delays in every way by itself.
+    idleRolls: null,
     uncommittedBytes: null,
     stuckBytes: null,
     heldBytes: null,
