@@ -18,6 +18,7 @@ import { RecordTimestampCache } from '../broker/records/record-timestamp-cache.t
 import { TransactionalAppends } from '../broker/records/transactional-appends.ts'
 import { ClientRequestRelay } from '../broker/relay/relay.ts'
 import { MetadataCatchUp } from '../broker/request/catch-up.ts'
+import { AdminChangeQueue } from '../broker/request/change-queue.ts'
 import { type ConnectionContext, peerConnection } from '../broker/request/context.ts'
 import type { Subsystem } from '../broker/request/handler.ts'
 import type { Intercept } from '../broker/request/intercept.ts'
@@ -225,6 +226,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     produceOrders: new ProduceOrderGuards(clock),
     fetchWaits,
     readReferrals: new ReadReplicaSelector(clock),
+    adminChanges: new AdminChangeQueue(clock),
     topicMaker: new TopicCreator(storage, configs),
     groups,
     queueStore,

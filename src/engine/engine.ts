@@ -453,9 +453,10 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   // ── reacting to metadata changes
 
   #follow(changed: ReadonlySet<TopicId> | null): void {
-    this.openTopics.follow(changed)
+    const followed = this.openTopics.hasNewDefaults ? null : changed
+    this.openTopics.follow(followed)
     this.compactor.settingsChanged()
-    this.tellListeners()
+    this.tellListeners(followed)
   }
 
   #takeBack(): void {

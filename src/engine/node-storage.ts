@@ -8,6 +8,7 @@ import type { ChangeOutcome } from './api/change-outcome.ts'
 import type { Sweeping } from './api/services.ts'
 import type {
   Assignments,
+  ChangedTopics,
   ClusterNode,
   CreateOutcome,
   Election,
@@ -35,7 +36,7 @@ export abstract class NodeStorage {
   protected abstract readonly openTopics: OpenTopicRegistry
   protected abstract readonly admin: TopicAdmin
   protected readonly nodeList = new NodeList()
-  readonly #listeners = new Set<() => void>()
+  readonly #listeners = new Set<(changed: ChangedTopics) => void>()
   protected others: RemoteReplicas | null = null
 
   /** Null without an object store. */
@@ -98,7 +99,7 @@ export abstract class NodeStorage {
     if (!node.isAlone && partitions.some(({ leader }) => !node.isLive(leader))) node.expedite(id)
   }
 
-  onChange(listener: () => void): () => void {
+  onChange(listener: (changed: ChangedTopics) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
@@ -110,6 +111,10 @@ export abstract class NodeStorage {
   topicByName(name: string): Topic | undefined {
     const id = this.node.metadata.byName.get(name)
     return id === undefined ? undefined : this.openTopics.byId(id)
+  }
+
+  collidingName(name: string): string | undefined {
+    return this.openTopics.collidingName(name)
   }
 
   topicById(id: TopicId): Topic | undefined {
@@ -175,7 +180,7 @@ export abstract class NodeStorage {
     return quorumOf(this.node, this.nodeId, this.io.clock.nowMs())
   }
 
-  protected tellListeners(): void {
-    for (const listener of this.#listeners) listener()
+  protected tellListeners(changed: ChangedTopics = null): void {
+    for (const listener of this.#listeners) listener(changed)
   }
 }

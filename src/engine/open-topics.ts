@@ -8,7 +8,7 @@ import { transactionTopicName } from '../cluster/commands.ts'
 import type { Metadata, Topic as TopicRecord } from '../cluster/metadata.ts'
 import { type DynamicConfigs, noDynamicConfigs } from '../config/configs.ts'
 import { topicDefaultsIn } from '../config/dynamic-configs.ts'
-import { isInternalTopic } from '../config/topic-names.ts'
+import { canCollide, collisionKey, isInternalTopic } from '../config/topic-names.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
 import type { Clock } from '../io/clock.ts'
 import type { LocalReplicas, ReplicaSettings } from '../node/local-replicas.ts'
@@ -48,7 +48,10 @@ export class OpenTopicRegistry {
   /** The dynamic broker configs from which the open topics have their defaults. */
   #followed = noDynamicConfigs
   #followedTenants = noTenants
-  #sorted: readonly OpenTopic[] | null = null
+  /** The last result of `sorted`, and the topics that have been opened since. */
+  #sorted = { topics: [] as readonly OpenTopic[], added: new Set<TopicId>(), isCurrent: true }
+  /** Concurrent requests can create colliding names, so a key may have several. */
+  readonly #namesByCollisionKey = new Map<string, readonly string[]>()
 
   constructor(deps: OpenTopicRegistryDeps) {
     this.#deps = deps
@@ -96,8 +99,19 @@ export class OpenTopicRegistry {
 
   /** In order of name. */
   sorted(): readonly OpenTopic[] {
-    this.#sorted ??= this.all().sort((a, b) => (a.name < b.name ? -1 : 1))
-    return this.#sorted
+    const { topics: former, added, isCurrent } = this.#sorted
+    if (isCurrent) return former
+    // The former order comes first, because a list that is almost in order is sorted in linear time.
+    const topics = [...former.map(({ id }) => id).filter(id => !added.has(id)), ...added]
+      .map(id => this.#topics.get(id))
+      .filter(topic => topic !== undefined)
+      .sort((a, b) => (a.name < b.name ? -1 : 1))
+    this.#sorted = { topics, added: new Set(), isCurrent: true }
+    return topics
+  }
+
+  collidingName(name: string): string | undefined {
+    return this.#namesByCollisionKey.get(collisionKey(name))?.find(other => other !== name)
   }
 
   byId(id: TopicId): OpenTopic | undefined {
@@ -124,7 +138,6 @@ export class OpenTopicRegistry {
     this.#followedTenants = this.#tenants.byName
     const ids = changed === null || hasNewDefaults ? new Set([...topics.keys(), ...this.#topics.keys()]) : changed
     for (const id of ids) this.#followOne(id, hasNewDefaults)
-    this.#sorted = null
   }
 
   #followOne(id: TopicId, hasNewDefaults: boolean): void {
@@ -132,7 +145,7 @@ export class OpenTopicRegistry {
     const before = this.#topics.get(id)
     const partitions = [...(before?.partitions ?? [])]
     const dropped = partitions.splice(record?.partitions.length ?? 0)
-    if (record === undefined) this.#topics.delete(id)
+    if (record === undefined && before !== undefined) this.#remove(before)
     // A topic loses single partitions when the cluster's metadata replaces that of a newer backup.
     for (const partition of dropped) {
       partition.close()
@@ -147,12 +160,33 @@ export class OpenTopicRegistry {
       const deps = { ...this.#deps.partitionDeps(), settings: () => current.settings }
       partitions.push(new Partition({ topicId: id, index }, deps))
     }
-    this.#topics.set(
-      id,
-      openTopic(record, current, partitions, () => this.#tenants),
-    )
+    // Groups compare the list of topics by identity, so a new leader or segment must not replace it.
+    if (isChanged || before?.version !== record.version || before.partitions.length !== partitions.length)
+      this.#put(openTopic(record, current, partitions, () => this.#tenants))
     for (const partition of partitions) partition.recordChanged()
     if (isChanged) for (const partition of partitions) partition.settingsChanged()
+  }
+
+  #put(topic: OpenTopic): void {
+    const { id, name } = topic
+    const isNew = !this.#topics.has(id)
+    this.#topics.set(id, topic)
+    this.#sorted.isCurrent = false
+    if (isNew) this.#sorted.added.add(id)
+    if (!isNew || !canCollide(name)) return
+    const key = collisionKey(name)
+    this.#namesByCollisionKey.set(key, [...(this.#namesByCollisionKey.get(key) ?? []), name])
+  }
+
+  #remove({ id, name }: OpenTopic): void {
+    this.#topics.delete(id)
+    this.#sorted.isCurrent = false
+    this.#sorted.added.delete(id)
+    const key = collisionKey(name)
+    const names = this.#namesByCollisionKey.get(key) ?? []
+    // A name is listed twice if its next topic was opened first.
+    if (names.length > 1) this.#namesByCollisionKey.set(key, names.toSpliced(names.indexOf(name), 1))
+    else this.#namesByCollisionKey.delete(key)
   }
 
   /**

@@ -17,7 +17,6 @@ import {
 import { groupConfigConflict, groupConfigProblem, groupDefinition } from '../../config/group-configs.ts'
 import { notStoredText } from '../../config/tiering-rules.ts'
 import { isLinkConfig, keepingLink } from '../../config/topic-link.ts'
-import { within } from '../../engine/api/deadline.ts'
 import { repeated } from '../../engine/api/repeated.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { logChange } from '../request/audit.ts'
@@ -102,16 +101,23 @@ async function changeConfigs<A extends RequestedChange>(
   context: RequestContext,
 ): Promise<ChangeOutcome[]> {
   const twice = repeated(resources.map(resourceKey))
-  const once = new Map(resources.map(asked => [resourceKey(asked), asked]))
-  return Promise.all(
-    [...once].map(async ([key, asked]): Promise<ChangeOutcome> => {
-      const { resourceType, resourceName } = asked
-      const refusal = twice.has(key)
-        ? invalid('The resource is named twice in the request.')
-        : await changeResource(asked, change, validateOnly, context)
-      return { resourceType, resourceName, ...(refusal ?? { error: 'NONE', message: null }) }
-    }),
-  )
+  const { adminChanges, storage } = context.deps
+  const outcomeOf = ({ resourceType, resourceName }: A, refusal: ConfigRefusal | null): ChangeOutcome => ({
+    resourceType,
+    resourceName,
+    ...(refusal ?? { error: 'NONE', message: null }),
+  })
+  return adminChanges.run(context.connection, {
+    items: [...new Map(resources.map(asked => [resourceKey(asked), asked])).values()],
+    waitMs: waitMsWithin(context, alterMsMax),
+    partitionsOf: ({ resourceType, resourceName }) =>
+      resourceType === resourceTypes.topic ? (storage.topicByName(resourceName)?.partitions.length ?? 0) : 0,
+    change: asked =>
+      twice.has(resourceKey(asked))
+        ? outcomeOf(asked, invalid('The resource is named twice in the request.'))
+        : changeResource(asked, change, validateOnly, context).then(refusal => outcomeOf(asked, refusal)),
+    timedOut: asked => outcomeOf(asked, tooLate),
+  })
 }
 
 async function changeResource<A extends RequestedChange>(
@@ -130,9 +136,7 @@ async function changeResource<A extends RequestedChange>(
     return refuseFixed(type, name, given?.name, context)
   }
   const perform = type === resourceTypes.topic ? changeTopic : type === resourceTypes.group ? changeGroup : changeBroker
-  const work = perform(asked, change, validateOnly, context)
-  const outcome = await within(context.deps.clock, waitMsWithin(context, alterMsMax), work)
-  return outcome === null ? tooLate : outcome.refusal
+  return (await perform(asked, change, validateOnly, context)).refusal
 }
 
 async function changeBroker<A extends RequestedChange>(

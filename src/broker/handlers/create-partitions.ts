@@ -6,7 +6,6 @@
  */
 import { noTopicId } from '../../base/ids.ts'
 import { isLinked } from '../../config/topic-link.ts'
-import { within } from '../../engine/api/deadline.ts'
 import { repeated } from '../../engine/api/repeated.ts'
 import type { GrowOutcome, Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -34,17 +33,21 @@ export const createPartitions = handler({
 
   async handle(request: CreatePartitionsRequest, context): Promise<CreatePartitionsResponse> {
     const check = new CreatePartitionsValidator(context, repeated(request.topics.map(({ name }) => name)))
-    const outcomes: (GrowOutcome | Promise<GrowOutcome>)[] = []
     const asked = [...new Map(request.topics.map(topic => [topic.name, topic])).values()]
-    for (const { name, count, assignments } of asked) {
-      const checked = check.topic(name, count, assignments)
-      if ('error' in checked) outcomes.push(checked)
-      else if (request.validateOnly) outcomes.push(validated(checked, count, context))
-      else if (!mayChange(context, apis.createPartitions, count - checked.partitions.length))
-        outcomes.push(tooManyChanges)
-      else outcomes.push(grow(checked, { count, assignments }, request.timeoutMs, context))
-    }
-    const results = await Promise.all(outcomes)
+    const results = await context.deps.adminChanges.run(context.connection, {
+      items: asked,
+      waitMs: changeMsWithin(context, request.timeoutMs),
+      outlastsWait: request.timeoutMs <= 0,
+      partitionsOf: ({ count }) => count,
+      change({ name, count, assignments }) {
+        const checked = check.topic(name, count, assignments)
+        if ('error' in checked) return checked
+        if (request.validateOnly) return validated(checked, count, context)
+        if (!mayChange(context, apis.createPartitions, count - checked.partitions.length)) return tooManyChanges
+        return grow(checked, { count, assignments }, context)
+      },
+      timedOut: () => refuse('REQUEST_TIMED_OUT', 'Creating the partitions timed out; they may still be created.'),
+    })
     return { results: results.map((outcome, index) => topicAnswer(asked[index]!.name, outcome)) }
   },
 
@@ -60,16 +63,7 @@ function validated({ name, partitions }: Topic, total: number, { deps }: Request
 
 type Growth = Pick<AskedTopic, 'count' | 'assignments'>
 
-async function grow(topic: Topic, growth: Growth, timeoutMs: number, context: RequestContext): Promise<GrowOutcome> {
-  const outcome = await within(
-    context.deps.clock,
-    changeMsWithin(context, timeoutMs),
-    growWhole(topic, growth, context),
-  )
-  return outcome ?? refuse('REQUEST_TIMED_OUT', 'Creating the partitions timed out; they may still be created.')
-}
-
-async function growWhole(
+async function grow(
   topic: Topic,
   { count: total, assignments }: Growth,
   context: RequestContext,

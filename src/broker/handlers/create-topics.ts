@@ -8,7 +8,6 @@
 
 import type { TopicId } from '../../base/ids.ts'
 import { checkTopicConfigs, conflictIn, topicSettings } from '../../config/configs.ts'
-import { within } from '../../engine/api/deadline.ts'
 import { repeated } from '../../engine/api/repeated.ts'
 import type { CreateOutcome, TopicSpec } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -54,16 +53,23 @@ export async function createRequestedTopics(
   context: RequestContext,
 ): Promise<CreateTopicsResponse> {
   const check = new CreateTopicsValidator(context, repeated(request.topics.map(({ name }) => name)))
-  const answers: (TopicAnswer | Promise<TopicAnswer>)[] = []
-  for (const asked of new Map(request.topics.map(topic => [topic.name, topic])).values()) {
-    const checked = check.topic(asked)
-    if (checked.error !== 'NONE') answers.push(refused(asked.name, checked))
-    else if (request.validateOnly) answers.push(validated(checked.value, context))
-    else if (!mayChange(context, apis.createTopics, checked.value.partitions))
-      answers.push(refused(asked.name, tooManyChanges))
-    else answers.push(make(checked.value, request.timeoutMs, context))
-  }
-  return { topics: await Promise.all(answers) }
+  const topics = await context.deps.adminChanges.run(context.connection, {
+    items: [...new Map(request.topics.map(topic => [topic.name, topic])).values()],
+    waitMs: changeMsWithin(context, request.timeoutMs),
+    outlastsWait: request.timeoutMs <= 0,
+    partitionsOf: ({ numPartitions, assignments }) =>
+      assignments.length || (numPartitions === -1 ? context.deps.configs.settings.partitionsDefault : numPartitions),
+    change(asked) {
+      const checked = check.topic(asked)
+      if (checked.error !== 'NONE') return refused(asked.name, checked)
+      if (request.validateOnly) return validated(checked.value, context)
+      if (!mayChange(context, apis.createTopics, checked.value.partitions)) return refused(asked.name, tooManyChanges)
+      return make(checked.value, context)
+    },
+    timedOut: ({ name }) =>
+      refused(name, refuse('REQUEST_TIMED_OUT', 'Creating the topic timed out; it may still be created.')),
+  })
+  return { topics }
 }
 
 function validated(spec: TopicSpec, context: RequestContext): TopicAnswer {
@@ -71,16 +77,8 @@ function validated(spec: TopicSpec, context: RequestContext): TopicAnswer {
   return why === null ? made(spec, undefined, context) : refused(spec.name, refuse('POLICY_VIOLATION', why))
 }
 
-async function make(spec: TopicSpec, timeoutMs: number, context: RequestContext): Promise<TopicAnswer> {
-  const { clock, topicMaker } = context.deps
-  const outcome = await within(
-    clock,
-    changeMsWithin(context, timeoutMs),
-    topicMaker.create(spec, logTopicCreation(context)),
-  )
-  if (outcome === null) {
-    return refused(spec.name, refuse('REQUEST_TIMED_OUT', 'Creating the topic timed out; it may still be created.'))
-  }
+async function make(spec: TopicSpec, context: RequestContext): Promise<TopicAnswer> {
+  const outcome = await context.deps.topicMaker.create(spec, logTopicCreation(context))
   return outcome.error === 'NONE' ? made(spec, outcome.topic.id, context) : refused(spec.name, outcome)
 }
 
@@ -195,7 +193,8 @@ function made(spec: TopicSpec, topicId: TopicId | undefined, context: RequestCon
 }
 
 /** Returns the topic details of version 5+, if the client may describe the topic's configs. */
-function detailsOf(spec: TopicSpec, { deps, principal }: RequestContext): Partial<TopicAnswer> {
+function detailsOf(spec: TopicSpec, { deps, principal, version }: RequestContext): Partial<TopicAnswer> {
+  if (version < 5) return {}
   const rule = accessRules.describeConfigs
   if (!deps.access.check(principal, rule, spec.name)) return { topicConfigErrorCode: kafkaErrors[rule.refusal] }
   return {

@@ -6,7 +6,6 @@
  * If deletion is disabled, version 3+ gets TOPIC_DELETION_DISABLED. Version 5+ gets error messages.
  */
 import { noTopicId, type TopicId } from '../../base/ids.ts'
-import { within } from '../../engine/api/deadline.ts'
 import { repeated } from '../../engine/api/repeated.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -37,19 +36,26 @@ export const deleteTopics = handler({
     const { deleteTopics } = context.deps.configs.settings
     if (!deleteTopics) return refuseAll(asked, context.version < 3 ? 'INVALID_REQUEST' : 'TOPIC_DELETION_DISABLED')
     const twice = repeated(asked.map(keyOf))
-    const once = [...new Map(asked.map(topic => [keyOf(topic), topic])).values()]
-    const answers = once.map(topic =>
-      twice.has(keyOf(topic))
-        ? refused(topic, 'INVALID_REQUEST', 'The topic is named twice in the request.')
-        : remove(topic, request.timeoutMs, context),
-    )
-    return { responses: await Promise.all(answers) }
+    const { adminChanges, storage } = context.deps
+    const responses = await adminChanges.run(context.connection, {
+      items: [...new Map(asked.map(topic => [keyOf(topic), topic])).values()],
+      waitMs: changeMsWithin(context, request.timeoutMs),
+      outlastsWait: request.timeoutMs <= 0,
+      partitionsOf: ({ name, topicId }) =>
+        (name === null ? storage.topicById(topicId) : storage.topicByName(name))?.partitions.length ?? 0,
+      change: topic =>
+        twice.has(keyOf(topic))
+          ? refused(topic, 'INVALID_REQUEST', 'The topic is named twice in the request.')
+          : remove(topic, context),
+      timedOut: topic => refused(topic, 'REQUEST_TIMED_OUT', null),
+    })
+    return { responses }
   },
 
   failed: (request: DeleteTopicsRequest, error) => refuseAll(askedTopics(request), error),
 })
 
-async function remove(asked: Asked, timeoutMs: number, context: RequestContext): Promise<TopicAnswer> {
+function remove(asked: Asked, context: RequestContext): TopicAnswer | Promise<TopicAnswer> {
   const { name, topicId } = asked
   const byId = topicId !== noTopicId
   if (byId === (name !== null)) {
@@ -61,14 +67,13 @@ async function remove(asked: Asked, timeoutMs: number, context: RequestContext):
   if (!mayChange(context, apis.deleteTopics, topic.partitions.length)) {
     return refused(asked, tooManyChanges.error, tooManyChanges.message)
   }
-  const { clock } = context.deps
-  const error = await within(clock, changeMsWithin(context, timeoutMs), removeWhole(topic, context))
-  const answer = topicAnswer({ name: topic.name, topicId: topic.id }, error ?? 'REQUEST_TIMED_OUT')
-  // A concurrent request deleted the topic first. A client that deleted by name may not understand UNKNOWN_TOPIC_ID, so
-  // it gets the error for names.
-  return error === 'UNKNOWN_TOPIC_ID' && !byId
-    ? refused(asked, 'UNKNOWN_TOPIC_OR_PARTITION', null)
-    : { ...answer, errorMessage: null }
+  return removeWhole(topic, context).then(error =>
+    // A concurrent request deleted the topic first. A client that deleted by name may not understand UNKNOWN_TOPIC_ID,
+    // so it gets the error for names.
+    error === 'UNKNOWN_TOPIC_ID' && !byId
+      ? refused(asked, 'UNKNOWN_TOPIC_OR_PARTITION', null)
+      : { ...topicAnswer({ name: topic.name, topicId: topic.id }, error), errorMessage: null },
+  )
 }
 
 /** Deletes the topic and the offsets committed for it. This runs to completion even if the request has timed out. */
@@ -82,8 +87,8 @@ async function removeWhole({ id, name, partitions }: Topic, context: RequestCont
   const { storage, groups } = context.deps
   const error = await storage.deleteTopic(id)
   if (error !== 'NONE') return error
-  groups.topicDeleted(name, id)
   logChange(context, { event: 'topic deleted', topic: name, partitions: partitions.length, records, bytes })
+  await groups.topicDeleted(name, id)
   return error
 }
 

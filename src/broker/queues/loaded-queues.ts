@@ -5,7 +5,7 @@
  */
 
 import { bytesText } from '../../base/bytes-text.ts'
-import type { Offset } from '../../base/ids.ts'
+import type { Offset, TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { Prng } from '../../base/prng.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
@@ -20,7 +20,7 @@ import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { groupConfigOf } from '../../engine/api/group-configs.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import { failure } from '../../engine/api/refusals.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { ChangedTopics, PartitionStore } from '../../engine/api/storage.ts'
 import { sleep, type Timer } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { Random } from '../../io/random.ts'
@@ -83,6 +83,7 @@ export class LoadedQueues {
   readonly #deps: LoadedQueuesDeps
   readonly #host: QueueHost
   readonly #groups = new Map<string, Group>()
+  readonly #byTopic = new Map<TopicId, Set<QueueDriver>>()
   readonly #loading = new Map<string, Promise<QueueDriver | Refused>>()
   /** The last writes of retired queues that are not over yet. */
   readonly #lastWrites = new WeakMap<PartitionStore, Set<Promise<unknown>>>()
@@ -116,7 +117,7 @@ export class LoadedQueues {
       forget: (queue, lastWrite) => this.#forget(queue, lastWrite),
     }
     this.#unsubscribers = [
-      storage.onChange(() => this.#retireMoved()),
+      storage.onChange(changed => this.#retireMoved(changed)),
       store.onFenced((groupId, queues) => this.#fence(groupId, queues)),
     ]
   }
@@ -370,6 +371,7 @@ export class LoadedQueues {
     const queue = new QueueDriver(this.#host, groupId, topic, partition, loaded, group.activity)
     this.#groups.set(groupId, group)
     group.queues.set(partition, queue)
+    this.#byTopic.set(partition.topicId, (this.#byTopic.get(partition.topicId) ?? new Set()).add(queue))
     if (this.#count++ === 0) this.#upkeepAtMs = clock.monotonicMs() + upkeepMs
     this.#arm(this.#upkeepAtMs)
     queue.settle()
@@ -391,8 +393,9 @@ export class LoadedQueues {
     return isLed && storage.topicById(partition.topicId) !== undefined
   }
 
-  #retireMoved(): void {
-    for (const queue of this.all()) if (!this.#isStillLed(queue)) queue.retire()
+  #retireMoved(changed: ChangedTopics): void {
+    const queues = changed === null ? this.all() : [...changed].flatMap(id => [...(this.#byTopic.get(id) ?? [])])
+    for (const queue of queues) if (!this.#isStillLed(queue)) queue.retire()
   }
 
   #fence(groupId: string, fenced: readonly FencedQueue[]): void {
@@ -422,7 +425,10 @@ export class LoadedQueues {
     }
   }
 
-  #forget({ groupId, partition }: QueueDriver, lastWrite: Promise<unknown>): void {
+  #forget(queue: QueueDriver, lastWrite: Promise<unknown>): void {
+    const { groupId, partition } = queue
+    const ofTopic = this.#byTopic.get(partition.topicId)
+    if (ofTopic?.delete(queue) === true && ofTopic.size === 0) this.#byTopic.delete(partition.topicId)
     const writes = this.#lastWrites.get(partition) ?? new Set()
     this.#lastWrites.set(partition, writes.add(lastWrite))
     void lastWrite.then(() => writes.delete(lastWrite))

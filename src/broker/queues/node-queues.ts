@@ -67,7 +67,8 @@ export class QueueSubsystem implements Subsystem {
   readonly controls: JobControls
   readonly service: QueueServiceDeps
   readonly #deps: QueueSubsystemDeps
-  readonly #pools = new Map<string, QueueLongPolls>()
+  readonly #pools = new Map<TopicId, Map<string, QueueLongPolls>>()
+  #poolCount = 0
   readonly #letterSweep: DeadLetterSweeper
   readonly #unsubscribe: () => void
   readonly #unfollow: (() => void) | undefined
@@ -156,9 +157,10 @@ export class QueueSubsystem implements Subsystem {
         loadAll: () => this.#letterSweep.sweep(store.local.all()),
       }),
     )
-    this.#unsubscribe = storage.onChange(() => {
+    this.#unsubscribe = storage.onChange(changed => {
       this.#letterSweep.arm()
-      for (const pool of this.#pools.values()) pool.schedule()
+      for (const topicId of changed ?? this.#pools.keys())
+        for (const pool of this.#pools.get(topicId)?.values() ?? []) pool.schedule()
     })
   }
 
@@ -173,7 +175,7 @@ export class QueueSubsystem implements Subsystem {
     this.#unsubscribe()
     this.#unfollow?.()
     this.#letterSweep.close()
-    for (const pool of this.#pools.values()) pool.endAll(stopping)
+    for (const pools of this.#pools.values()) for (const pool of pools.values()) pool.endAll(stopping)
     await this.loaded.close()
   }
 
@@ -187,17 +189,22 @@ export class QueueSubsystem implements Subsystem {
   }
 
   #poolOf(groupId: string, topicId: TopicId): QueueLongPolls {
-    const key = `${topicId} ${groupId}`
-    const known = this.#pools.get(key)
+    const known = this.#pools.get(topicId)?.get(groupId)
     if (known !== undefined) return known
-    if (this.#pools.size >= this.#sweepAtSize) {
-      for (const [other, { size }] of this.#pools) if (size === 0) this.#pools.delete(other)
-      this.#sweepAtSize = Math.max(poolsKept, 2 * this.#pools.size)
-    }
+    if (this.#poolCount >= this.#sweepAtSize) this.#dropEmptyPools()
     const deps = { ...this.service, failed: (error: unknown) => this.#report(error) }
     const pool = new QueueLongPolls(deps, groupId, topicId)
-    this.#pools.set(key, pool)
+    this.#pools.set(topicId, (this.#pools.get(topicId) ?? new Map()).set(groupId, pool))
+    this.#poolCount++
     return pool
+  }
+
+  #dropEmptyPools(): void {
+    for (const [topicId, pools] of this.#pools) {
+      for (const [groupId, { size }] of pools) if (size === 0 && pools.delete(groupId)) this.#poolCount--
+      if (pools.size === 0) this.#pools.delete(topicId)
+    }
+    this.#sweepAtSize = Math.max(poolsKept, 2 * this.#poolCount)
   }
 
   /** Releases the locks of undelivered records. If this fails, the locks simply expire. */

@@ -29,6 +29,7 @@ import type { ProduceOrderGuards, ProduceOrderSlot, QueuedInput } from '../recor
 import type { LeaderQueues } from '../records/share-delivery.ts'
 import type { ShareSessions } from '../records/share-sessions.ts'
 import type { TransactionalAppends } from '../records/transactional-appends.ts'
+import type { AdminChangeQueue } from './change-queue.ts'
 import type { TopicCreator } from './topic-creation.ts'
 
 /** The server's state for a connection. All requests of the connection get the same object. */
@@ -91,6 +92,7 @@ export interface BrokerDeps {
   /** Forwards clients' requests to other nodes. Null or left out on a standalone node. */
   readonly relaying?: Relaying | null
   readonly topicMaker: TopicCreator
+  readonly adminChanges: AdminChangeQueue
   readonly groups: GroupCoordinator
   readonly queueStore: RoutedQueueStore
   /** Sends requests to leaders and coordinators, on this node or others. */

@@ -57,10 +57,11 @@ export class TopicCreator {
 
 /** Validates new topic names against the existing topics and each other. Use it for one request only. */
 export class TopicNameValidator {
+  readonly #storage: Storage
   readonly #takenByKey = new Map<string, string>()
 
   constructor(storage: Storage) {
-    for (const { name } of storage.topics()) if (canCollide(name)) this.#takenByKey.set(collisionKey(name), name)
+    this.#storage = storage
   }
 
   /** Validates and reserves a new topic's name. Returns the error message, or null if the name is valid. */
@@ -68,7 +69,7 @@ export class TopicNameValidator {
     const problem = newTopicNameProblem(name)
     if (problem !== null || !canCollide(name)) return problem
     const key = collisionKey(name)
-    const taken = this.#takenByKey.get(key)
+    const taken = this.#takenByKey.get(key) ?? this.#storage.collidingName(name)
     if (taken !== undefined && taken !== name) return `The topic name ${name} collides with the topic ${taken}.`
     this.#takenByKey.set(key, name)
     return null

@@ -158,7 +158,7 @@ export class ScriptedNode extends forwarding<Storage>() {
   readonly #cluster: ScriptedCluster
   readonly #replicas = new WeakMap<TestPartition, ScriptedReplica>()
   readonly #views = new WeakMap<TestTopic, Topic>()
-  readonly #listeners = new Set<() => void>()
+  readonly #listeners = new Set<(changed: null) => void>()
   #past: Seen | null = null
 
   constructor(cluster: ScriptedCluster, nodeId: NodeId) {
@@ -190,10 +190,10 @@ export class ScriptedNode extends forwarding<Storage>() {
   }
 
   tell(): void {
-    if (this.#past === null) for (const listener of [...this.#listeners]) listener()
+    if (this.#past === null) for (const listener of [...this.#listeners]) listener(null)
   }
 
-  override onChange(listener: () => void): () => void {
+  override onChange(listener: (changed: null) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
@@ -353,7 +353,7 @@ class ScriptedReplica extends forwarding<PartitionStore>() {
     if (this.leader !== this.#node.nodeId) return movedAway
     const isFenced = this.#of.leader !== this.leader || this.#of.leaderEpoch !== this.leaderEpoch
     if (!isFenced) return this.#of.append(batch, acks)
-    await new Promise<void>(resolve => this.#node.onChange(resolve))
+    await new Promise<void>(resolve => this.#node.onChange(() => resolve()))
     return movedAway
   }
 

@@ -15,6 +15,7 @@ import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { Storage, Topic, TransactionMarker } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
+import { Turns } from '../../io/turns.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { PendingRequests } from '../state/pending-requests.ts'
 import { CoordinatorStateLog } from '../state/state-log.ts'
@@ -459,8 +460,11 @@ export class GroupCoordinator implements AsyncDisposable {
    * Deletes the committed offsets of a deleted topic. A partition that is not loaded yet detects the deletion when it
    * loads.
    */
-  topicDeleted(topic: string, topicId: TopicId): void {
-    for (const shard of this.#topicManager.all()) if (shard.isLoaded) shard.topicDeleted(topic, topicId)
+  async topicDeleted(topic: string, topicId: TopicId, turns = new Turns(this.#deps.clock)): Promise<void> {
+    for (const shard of this.#topicManager.all()) {
+      if (turns.isOver(1 + shard.size)) await turns.next()
+      if (shard.isLoaded && !shard.isClosed) shard.topicDeleted(topic, topicId)
+    }
   }
 
   /** Call when a group stores something about a topic, which may be created and deleted between two checks. */
@@ -504,21 +508,25 @@ export class GroupCoordinator implements AsyncDisposable {
    */
   #watchTopics(): void {
     if (this.#closing !== null || this.#deps.storage.nodes().length === 1) return
-    this.#forgetTimer ??= this.#deps.clock.setTimer(forgetTopicsMs, () => this.#forgetTopics())
+    this.#forgetTimer ??= this.#deps.clock.setTimer(forgetTopicsMs, () => {
+      this.#forgetTopics().catch(error => this.#requests.fail(error))
+    })
   }
 
   /**
    * Removes the committed offsets of topics that were deleted through another node. Clients have not seen those offsets
    * since the deletion, so this only cleans up the log.
    */
-  #forgetTopics(): void {
+  async #forgetTopics(): Promise<void> {
     this.#forgetTimer = null
     const former = this.#topics
     this.#topics = this.#deps.storage.topics()
     const isGone = (id: TopicId) => this.#deps.storage.topicById(id) === undefined
     if (former !== this.#topics) for (const { name, id } of former) if (isGone(id)) this.#usedTopics.set(id, name)
-    for (const [id, name] of this.#usedTopics) if (isGone(id)) this.topicDeleted(name, id)
+    const gone = [...this.#usedTopics].filter(([id]) => isGone(id))
     this.#usedTopics.clear()
+    const turns = new Turns(this.#deps.clock)
+    for (const [id, name] of gone) await this.topicDeleted(name, id, turns)
   }
 
   #newHome(): StateTopicManager<GroupShard> {

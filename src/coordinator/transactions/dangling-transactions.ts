@@ -10,7 +10,7 @@ import { isLinked } from '../../config/topic-link.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'
-import type { ActiveProducer, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { ActiveProducer, ChangedTopics, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { array, bool, int16, int32, int64, struct, tagged } from '../../wire/messages/schema.ts'
 import type { TransactionCoordinator } from './coordinator.ts'
@@ -63,8 +63,8 @@ export class DanglingTransactions {
 
   constructor(deps: DanglingTransactionsDeps) {
     this.#deps = deps
-    this.#unsubscribe = deps.storage.onChange(() => this.#follow())
-    this.#follow()
+    this.#unsubscribe = deps.storage.onChange(changed => this.#follow(changed))
+    this.#follow(null)
   }
 
   close(): void {
@@ -77,12 +77,11 @@ export class DanglingTransactions {
    * Schedules a scan for transactions left without a marker. Only a cluster that was restored from the object store
    * needs one.
    */
-  #follow(): void {
+  #follow(changed: ChangedTopics): void {
     const { storage } = this.#deps
     if (this.#isClosed || this.#timer !== null || this.#isChecking) return
-    const [first] = storage.topics()
-    if (first !== undefined && storage.history.restoredEnd({ topicId: first.id, index: 0 }) !== null)
-      this.#checkIn(checkMs)
+    const ids = changed ?? storage.topics().map(({ id }) => id)
+    if ([...ids].some(topicId => storage.history.restoredEnd({ topicId, index: 0 }) !== null)) this.#checkIn(checkMs)
   }
 
   #checkIn(ms: number): void {

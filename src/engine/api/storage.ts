@@ -71,12 +71,14 @@ export interface Storage {
    * Calls `listener` after a metadata change: a topic was created, grown or deleted, a partition's leader or leader
    * epoch changed, or a node joined or left. Returns a function that unsubscribes.
    */
-  onChange(listener: () => void): () => void
+  onChange(listener: (changed: ChangedTopics) => void): () => void
   /** Notes that a client needs this topic now. If its leaders are missing, the controller replaces them first. */
   expedite(topic: Topic): void
-  /** All topics, in order of name. */
+  /** All topics, in order of name. The list and its topics stay the same objects while only partitions change. */
   topics(): readonly Topic[]
   topicByName(name: string): Topic | undefined
+  /** The name of another topic that differs from `name` only in dots and underscores. */
+  collidingName(name: string): string | undefined
   topicById(id: TopicId): Topic | undefined
   /** Resolves when this node knows the topic and its partitions accept requests. A retry gets the same outcome. */
   createTopic(spec: TopicSpec): Promise<CreateOutcome>
@@ -156,6 +158,12 @@ export interface Storage {
   sweeping(): Sweeping | null
   readonly recovery: RecoveryService
 }
+
+/**
+ * The topics that a metadata change affects; null if it may affect all. Thousands of changes can follow each other, so
+ * a listener checks only these topics, or postpones its scan.
+ */
+export type ChangedTopics = ReadonlySet<TopicId> | null
 
 /** The inputs of the health report other than nodes and partitions. */
 export interface Health {

@@ -11,6 +11,7 @@ import { CreateTopicsValidator, partitionsPerRequestMax } from '../../broker/han
 import { logChange, logTopicCreation } from '../../broker/request/audit.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { handler } from '../../broker/request/handler.ts'
+import { waitMsWithin } from '../../broker/request/timeouts.ts'
 import { checkTopicConfigs, conflictIn, topicDefinition } from '../../config/configs.ts'
 import { completionIn, isLocalConfig, withCompletion, withLink, withSourceConfigs } from '../../config/topic-link.ts'
 import type { Topic } from '../../engine/api/storage.ts'
@@ -40,7 +41,14 @@ export const linkTopicsHandler = handler({
       return refuseAll(failure('POLICY_VIOLATION', 'the source has no valid cluster id'))
     if (!(await storage.catchUp())) return refuseAll(failure('REQUEST_TIMED_OUT', 'the controller cannot be reached'))
     const validator = new CreateTopicsValidator(context, new Set())
-    return { topics: await Promise.all(request.topics.map(asked => link(asked, request, validator, context))) }
+    const topics = await context.deps.adminChanges.run(context.connection, {
+      items: request.topics,
+      waitMs: waitMsWithin(context, Number.POSITIVE_INFINITY),
+      partitionsOf: ({ partitions }) => partitions,
+      change: asked => link(asked, request, validator, context),
+      timedOut: () => failure('REQUEST_TIMED_OUT'),
+    })
+    return { topics }
   },
   failed: ({ topics }, error) => ({ topics: topics.map(() => failure(error)) }),
 })

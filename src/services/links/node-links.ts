@@ -13,7 +13,7 @@ import { atNodes } from '../../engine/api/at-nodes.ts'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import { canWait } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { ChangedTopics, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep, type Timer } from '../../io/clock.ts'
 import { LinkedPartition } from './linked-partition.ts'
 import {
@@ -42,6 +42,7 @@ const retryMs = 100
 export class NodeLinks {
   readonly #deps: NodeLinksDeps
   readonly #partitions = new WeakMap<PartitionStore, LinkedPartition>()
+  readonly #linked = new Map<TopicId, Topic>()
   readonly #finishing = new Map<TopicId, Promise<void>>()
   readonly #unsubscribe: () => void
   /** Runs only while the cluster has a linked topic. */
@@ -51,8 +52,8 @@ export class NodeLinks {
   constructor(deps: NodeLinksDeps) {
     this.#deps = deps
     deps.storage.health.addNotes(() => this.#notes())
-    this.#unsubscribe = deps.storage.onChange(() => this.#scheduleScan())
-    this.#scheduleScan()
+    this.#unsubscribe = deps.storage.onChange(changed => this.#follow(changed))
+    this.#follow(null)
   }
 
   stop(): void {
@@ -148,10 +149,20 @@ export class NodeLinks {
     await storage.configureTopic(topicId, version, asPromoted(configs, ends))
   }
 
+  #follow(changed: ChangedTopics): void {
+    const { storage } = this.#deps
+    if (changed === null) this.#linked.clear()
+    for (const id of changed ?? storage.topics().map(topic => topic.id)) {
+      const topic = storage.topicById(id)
+      if (topic !== undefined && isLinked(topic.settings)) this.#linked.set(id, topic)
+      else this.#linked.delete(id)
+    }
+    this.#scheduleScan()
+  }
+
   #scheduleScan(): void {
-    const { storage, clock } = this.#deps
-    if (this.#isClosed || this.#timer !== null || !storage.topics().some(({ settings }) => isLinked(settings))) return
-    this.#timer = clock.setTimer(scanMs, () => {
+    if (this.#isClosed || this.#timer !== null || this.#linked.size === 0) return
+    this.#timer = this.#deps.clock.setTimer(scanMs, () => {
       this.#timer = null
       this.#scan()
       this.#scheduleScan()
@@ -159,7 +170,7 @@ export class NodeLinks {
   }
 
   #scan(): void {
-    for (const topic of this.#deps.storage.topics()) {
+    for (const topic of this.#linked.values()) {
       const led = this.#ledOf(topic)
       // Starts the count of each silence, even if no copier ever reaches this leader.
       for (const store of led) this.partition(store).news()
@@ -174,7 +185,9 @@ export class NodeLinks {
 
   /** The notes name no topic, because they are shown without a check of the topics' ACLs. */
   #notes(): ClusterNote[] {
-    const all = this.led().flatMap(({ state, partitions }) => (state === 'linked' ? partitions : []))
+    const all = this.led([...this.#linked.values()]).flatMap(({ state, partitions }) =>
+      state === 'linked' ? partitions : [],
+    )
     const stopped = all.filter(({ problem }) => problem !== null)
     const silent = all.filter(({ problem, silentMs }) => problem === null && silentMs > silentMsMax)
     const some = ({ length }: readonly unknown[]) =>

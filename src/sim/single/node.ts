@@ -14,6 +14,7 @@ import { DelayedFetches } from '../../broker/records/delayed-fetches.ts'
 import { FetchSessions } from '../../broker/records/fetch-sessions.ts'
 import { ProduceOrderGuards } from '../../broker/records/produce-order.ts'
 import { TransactionalAppends } from '../../broker/records/transactional-appends.ts'
+import { AdminChangeQueue } from '../../broker/request/change-queue.ts'
 import { ReadReplicaSelector } from '../../broker/request/nearest-replica.ts'
 import { TopicCreator } from '../../broker/request/topic-creation.ts'
 import { compactionSettings } from '../../config/compaction-settings.ts'
@@ -205,6 +206,7 @@ function textService(
     readReferrals: new ReadReplicaSelector(clock),
     produceOrders: new ProduceOrderGuards(clock),
     fetchWaits,
+    adminChanges: new AdminChangeQueue(clock),
     topicMaker: new TopicCreator(engine, defaults),
     compute: inlineCompute,
     onFault: fail,

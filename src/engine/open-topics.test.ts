@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { startNode, type TestNode } from '../broker/testing/engine-broker.ts'
+import { batchOf, errorIn } from '../broker/testing/test-broker.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
+import { apis } from '../wire/api-keys.ts'
+
+async function create({ ask }: TestNode, ...names: string[]) {
+  const topics = names.map(name => ({ name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }))
+  return (await ask(apis.createTopics, 7, { topics })).topics.map(errorIn)
+}
+
+const remove = ({ ask }: TestNode, name: string) => ask(apis.deleteTopics, 5, { topicNames: [name], timeoutMs: 60_000 })
+
+async function roll({ ask, engine }: TestNode, name: string) {
+  const topicData = [{ name, partitionData: [{ index: 0, records: batchOf(['a']) }] }]
+  await ask(apis.produce, 9, { acks: -1, timeoutMs: 10_000, topicData })
+  await engine.seal(engine.topicByName(name)!.id, 0)
+}
+
+test('no part of the broker lists all topics when one is created, rolled or deleted', async t => {
+  await using node = await startNode(new MemoryDisk())
+  await create(node, 'old.one')
+  const listings = t.mock.method(node.engine, 'topics')
+  assert.deepEqual(await create(node, 'new.one'), ['NONE'])
+  await roll(node, 'new.one')
+  await remove(node, 'new.one')
+  assert.equal(listings.mock.callCount(), 0)
+})
+
+test('the list of topics stays the same object when only a partition changes', async () => {
+  await using node = await startNode(new MemoryDisk())
+  await create(node, 't')
+  const before = node.engine.topics()
+  await roll(node, 't')
+  assert.equal(node.engine.topics(), before)
+  await node.engine.createPartitions(before[0]!.id, 2)
+  assert.deepEqual([before[0]?.partitions.length, node.engine.topics()[0]?.partitions.length], [1, 2])
+})
+
+test('the list of topics stays in order of name', async () => {
+  await using node = await startNode(new MemoryDisk())
+  const names = () => node.engine.topics().map(({ name }) => name)
+  await create(node, 'd', 'b', 'e')
+  assert.deepEqual(names(), ['b', 'd', 'e'])
+  await remove(node, 'd')
+  await remove(node, 'e')
+  await create(node, 'c', 'a', 'd')
+  assert.deepEqual(names(), ['a', 'b', 'c', 'd'])
+})
+
+test('a name collides until the last topic that it collides with is deleted', async () => {
+  await using node = await startNode(new MemoryDisk())
+  // Requests on two nodes can create both.
+  for (const name of ['a.b.c', 'a_b_c'])
+    await node.engine.createTopic({ name, partitions: 1, replicationFactor: 1, configs: new Map() })
+  await remove(node, 'a.b.c')
+  assert.deepEqual(await create(node, 'a.b_c'), ['INVALID_TOPIC_EXCEPTION'])
+  await remove(node, 'a_b_c')
+  assert.deepEqual(await create(node, 'a.b_c'), ['NONE'])
+})
