@@ -12,6 +12,7 @@ import { buildBatch } from '../src/wire/build-batch.ts'
 import { type Contents, contentsOf } from './released/contents.ts'
 import { assertLevel13, continueLevel13, hasLevel13 } from './released/level-13.ts'
 import { continueLevel14, hasLevel14 } from './released/level-14.ts'
+import { continueLevel15, hasLevel15 } from './released/level-15.ts'
 import { assertDelayedJobs, delayMs, finishJobs } from './released/queues.ts'
 import { folderOf, releases, soonAfter } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
@@ -96,6 +97,7 @@ for (const release of releases)
             await finishJobs(tidelog.httpPort, lock)
             if (hasLevel13(contents)) await assertLevel13(tidelog)
             if (hasLevel14(contents)) await continueLevel14(tidelog.httpPort)
+            if (hasLevel15(contents)) await continueLevel15(tidelog.httpPort)
           }
           await using tidelog = await startAfter(leftAtMs + delayMs)
           await assertDelayedJobs(tidelog.httpPort, lock)

@@ -12,6 +12,8 @@ import * as today from '../src/index.ts'
 import * as queue from '../src/queue.ts'
 import { readSettings } from '../src/server/settings/settings.ts'
 import * as testing from '../src/testing.ts'
+import { program as sixthProgram } from './released/1db316c/program.ts'
+import type * as sixth from './released/1db316c/types.ts'
 import { program as fourthProgram } from './released/198ae79/program.ts'
 import type * as fourth from './released/198ae79/types.ts'
 import { program as thirdProgram } from './released/001570d/program.ts'
@@ -148,4 +150,10 @@ it('a program written for release bfb291b compiles and runs', async () => {
   const modules: [fifth.Module, fifth.TestingModule, fifth.QueueModule] = [today, testing, queue]
   assert.equal(typeof modules[2].connect, 'function')
   await fifthProgram()
+})
+
+it('a program written for release 1db316c compiles and runs', async () => {
+  const modules: [sixth.Module, sixth.TestingModule, sixth.QueueModule] = [today, testing, queue]
+  assert.equal(typeof modules[2].connect, 'function')
+  await sixthProgram()
 })

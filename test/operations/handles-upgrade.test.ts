@@ -4,7 +4,7 @@ import { it } from 'node:test'
 import { connect } from '../../src/queue.ts'
 import { smallInternalTopics } from '../support/js-producers.ts'
 import { Machines } from '../support/machines.ts'
-import { isHistoryMissing, programOf } from '../support/released-program.ts'
+import { programOf, whyNoUpgradeFrom } from '../support/released-program.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { program } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
@@ -38,7 +38,7 @@ async function mixedCluster(owned: AsyncDisposableStack, release: string) {
   return { cluster, old }
 }
 
-it(`no node ignores an option while one runs ${commit}`, { skip: isHistoryMissing(commit) }, async () => {
+it(`no node ignores an option while one runs ${commit}`, { skip: whyNoUpgradeFrom(commit) }, async () => {
   await using owned = new AsyncDisposableStack()
   const { cluster, old } = await mixedCluster(owned, commit)
   const post = async (node: number, path: string, body: object) => {
@@ -77,7 +77,7 @@ it(`no node ignores an option while one runs ${commit}`, { skip: isHistoryMissin
 })
 
 it('what release 0.5.0 lacks is refused at every node, and fails no call beside it', {
-  skip: isHistoryMissing('bfb291b'),
+  skip: whyNoUpgradeFrom('bfb291b'),
 }, async () => {
   await using owned = new AsyncDisposableStack()
   const { cluster, old } = await mixedCluster(owned, 'bfb291b')

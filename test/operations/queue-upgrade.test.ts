@@ -4,7 +4,7 @@ import { it } from 'node:test'
 import { connect } from '../../src/queue.ts'
 import { smallInternalTopics } from '../support/js-producers.ts'
 import { type Machine, Machines } from '../support/machines.ts'
-import { isHistoryMissing, programOf } from '../support/released-program.ts'
+import { programOf, whyNoUpgradeFrom } from '../support/released-program.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { program } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
@@ -13,7 +13,7 @@ const commit = '001570d'
 const waitMsMax = 60_000
 
 it(`ids and schedules wait for the upgrade of a node of ${commit}, and ids allow its downgrade`, {
-  skip: isHistoryMissing(commit),
+  skip: whyNoUpgradeFrom(commit),
 }, async () => {
   await using source = await tempDir()
   await using dir = await tempDir()

@@ -5,7 +5,7 @@ import { Cli } from '../support/cli.ts'
 import { Machines } from '../support/machines.ts'
 import { payments, readersOf, userAgents } from '../support/message-indexes.ts'
 import { avroOf, referring, registryAt } from '../support/registry.ts'
-import { isHistoryMissing, programOf } from '../support/released-program.ts'
+import { programOf, whyNoUpgradeFrom } from '../support/released-program.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { program } from '../support/tidelog.ts'
 
@@ -26,7 +26,7 @@ const schemasOf = (name: string) =>
   ] as const
 
 it('each id keeps its schema, and only a producer whose indexes it does not fit gets another', {
-  skip: isHistoryMissing(release),
+  skip: whyNoUpgradeFrom(release),
 }, async () => {
   await using source = await tempDir()
   await using dir = await tempDir()

@@ -9,9 +9,10 @@ import {
   leaveLevel14,
   leaveMergedSegments,
 } from '../released/level-14.ts'
+import { assertLevel15, continueLevel15, leaveLevel15 } from '../released/level-15.ts'
 import { assertJobs, leaveJobs } from '../released/queues.ts'
 import { Cli } from '../support/cli.ts'
-import { isHistoryMissing, programOf } from '../support/released-program.ts'
+import { programOf, whyNoUpgradeFrom } from '../support/released-program.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { Program } from './program.ts'
 import { administrator, restart, todays } from './rolling-restart.ts'
@@ -20,8 +21,9 @@ for (const [commit, level] of [
   ['001570d', 12],
   ['198ae79', 13],
   ['bfb291b', 14],
+  ['1db316c', 15],
 ] as const)
-  describe(`a cluster of ${commit} at feature level ${level}`, { skip: isHistoryMissing(commit) }, () => {
+  describe(`a cluster of ${commit} at feature level ${level}`, { skip: whyNoUpgradeFrom(commit) }, () => {
     // Only `cluster` rolls segments often enough for merges.
     for (const sample of samples.filter(name => name !== 'cluster' || level >= 14))
       it(`is upgraded and goes back with the jobs of its queue, and no program has an error (${sample})`, async test => {
@@ -35,6 +37,7 @@ for (const [commit, level] of [
         await cli.text(['cluster', 'health', '--wait', '1m'])
         await leaveJobs(cluster.node(1).httpPort)
         if (level >= 14) await leaveLevel14(cluster.node(1).httpPort)
+        if (level >= 15) await leaveLevel15(cluster.node(1).httpPort)
         if (sample === 'cluster') await leaveMergedSegments(cluster)
         const admin = level >= 13 ? administrator : undefined
         if (level >= 13) {
@@ -50,9 +53,11 @@ for (const [commit, level] of [
             await restart(node, options, service, admin)
             if (level >= 13) await assertLevel13(node, admin)
             if (level >= 14) await assertLevel14(node.httpPort, admin)
+            if (level >= 15) await assertLevel15(node.httpPort, admin)
             if (sample === 'cluster') await assertMergedSegments(cluster)
           }
         if (level >= 14) await continueLevel14(cluster.node(1).httpPort, admin)
+        if (level >= 15) await continueLevel15(cluster.node(1).httpPort, admin)
         await assertJobs(cluster.node(1).httpPort, admin, level >= 13 ? 'either' : 'lost')
         test.diagnostic(`${await service.stop()} records written and read`)
       })

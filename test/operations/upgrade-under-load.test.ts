@@ -12,7 +12,7 @@ import { ask } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { spawnKcat, withoutKcat } from '../support/kcat.ts'
 import { type Machine, Machines } from '../support/machines.ts'
-import { isHistoryMissing, programOf } from '../support/released-program.ts'
+import { programOf, whyNoUpgradeFrom } from '../support/released-program.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { program } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
@@ -83,8 +83,8 @@ async function underLoad(cluster: Machines, steps: readonly (() => Promise<void>
   }
 }
 
-for (const commit of ['c701309', '001570d', '198ae79', 'bfb291b'])
-  describe(`release ${commit}`, { skip: isHistoryMissing(commit) }, () => {
+for (const commit of ['c701309', '001570d', '198ae79', 'bfb291b', '1db316c'])
+  describe(`release ${commit}`, { skip: whyNoUpgradeFrom(commit) }, () => {
     const releaseIn = (folder: string) => ({ program: programOf(commit, folder), under: [process.execPath] })
 
     it('and today’s nodes lose, repeat and reorder nothing of a pipelining producer', {

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Cli } from '../support/cli.ts'
 import { Machines } from '../support/machines.ts'
-import { isHistoryMissing, programOf } from '../support/released-program.ts'
+import { programOf, whyNoUpgradeFrom } from '../support/released-program.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { steadyPort, Tidelog } from '../support/tidelog.ts'
 import { Program } from './program.ts'
@@ -18,10 +18,11 @@ import { restart, todays } from './rolling-restart.ts'
 /** The last one that knew feature levels up to 6 only, and so no users. */
 const withoutUsers = 'f1ea62d'
 const { UPGRADE_FROM } = process.env
-const commits = UPGRADE_FROM === undefined ? [withoutUsers, 'c701309', '001570d', '198ae79', 'bfb291b'] : [UPGRADE_FROM]
+const commits =
+  UPGRADE_FROM === undefined ? [withoutUsers, 'c701309', '001570d', '198ae79', 'bfb291b', '1db316c'] : [UPGRADE_FROM]
 
 for (const commit of commits)
-  describe(`a cluster of ${commit}`, { skip: isHistoryMissing(commit) }, () => {
+  describe(`a cluster of ${commit}`, { skip: whyNoUpgradeFrom(commit) }, () => {
     it('is upgraded and goes back, and no program has an error', async test => {
       await using source = await tempDir()
       await using dir = await tempDir()
@@ -44,7 +45,7 @@ for (const commit of commits)
     })
   })
 
-describe('a cluster of c701309', { skip: isHistoryMissing('c701309') }, () => {
+describe('a cluster of c701309', { skip: whyNoUpgradeFrom('c701309') }, () => {
   it('takes a fourth node once no running node has the old release', async () => {
     await using source = await tempDir()
     await using dir = await tempDir()

@@ -9,6 +9,7 @@ import { eventually } from '../support/waiting.ts'
 import { type ClusterContents, clusterContentsOf, clusterIn, type Sample } from './cluster-contents.ts'
 import { assertLevel13, hasLevel13 } from './level-13.ts'
 import { continueLevel14, hasLevel14 } from './level-14.ts'
+import { continueLevel15, hasLevel15 } from './level-15.ts'
 import { folderOf, soonAfter } from './releases.ts'
 
 const waitMs = 60_000
@@ -52,6 +53,7 @@ export async function goOn(cluster: Machines, contents: ClusterContents): Promis
   await eventually(waitMs, 'health', isHealthy).catch(() => assert.fail(`asked with the release's password: ${health}`))
   if (hasLevel13(contents)) await assertLevel13(cluster.node(1), admin)
   if (hasLevel14(contents)) await continueLevel14(cluster.node(1).httpPort, admin)
+  if (hasLevel15(contents)) await continueLevel15(cluster.node(1).httpPort, admin)
 }
 
 export function recorded(release: string, sample: Sample) {

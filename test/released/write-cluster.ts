@@ -11,6 +11,7 @@
  *
  * From release 198ae79 on, each also has the contents of `level-13.ts`, and so that feature level.
  * From release bfb291b on, the same holds for `level-14.ts`. Only `cluster` has its merged segments.
+ * From release 1db316c on, it holds for `level-15.ts`.
  *
  * `SAMPLE.tar.gz` has the files, and `SAMPLE.json` what the release itself read last. Both are made once, by the release, and never again.
  */
@@ -27,6 +28,7 @@ import { eventually } from '../support/waiting.ts'
 import { clusterContentsOf, clusterIn, samples } from './cluster-contents.ts'
 import { leaveLevel13, tenantCommands } from './level-13.ts'
 import { leaveLevel14, leaveMergedSegments } from './level-14.ts'
+import { leaveLevel15 } from './level-15.ts'
 import { leaveJobs } from './queues.ts'
 
 const [checkout, target] = process.argv.slice(2, 4).map(path => resolve(path))
@@ -69,6 +71,7 @@ async function fillCluster(): Promise<void> {
   await whenStored(join(dir.path, 'store'), { tiered: 18, __consumer_offsets: await offsetsLogged() })
   await leaveLevel13(first, { program })
   await leaveLevel14(first.httpPort)
+  await leaveLevel15(first.httpPort)
   await leaveMergedSegments(cluster)
   await secure()
   await cluster.whole()
@@ -105,6 +108,7 @@ async function useLevelsFrom12(): Promise<void> {
   await leaveJobs(first.httpPort)
   await leaveLevel13(first, { program })
   await leaveLevel14(first.httpPort)
+  await leaveLevel15(first.httpPort)
   await leaveMember(client)
   run('cluster health --wait 1m')
   await secure()

@@ -4,7 +4,7 @@
  *     node test/released/write-data.ts CHECKOUT test/released/NAME
  *
  * `stopped` was left in order, `killed` by SIGKILL, twice, with a damaged record between; `log` was written by `openLog`. The
- * first two have the contents of `queues.ts`, `level-13.ts` and `level-14.ts`. Beside each archive stands what the release itself read from it last.
+ * first two have the contents of `queues.ts` and of `level-13.ts` to `level-15.ts`. Beside each archive stands what the release itself read from it last.
  * They are made once, by the release, and never again.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -24,6 +24,7 @@ import { eventually } from '../support/waiting.ts'
 import { contentsOf } from './contents.ts'
 import { leaveLevel13 } from './level-13.ts'
 import { leaveLevel14 } from './level-14.ts'
+import { leaveLevel15 } from './level-15.ts'
 import { leaveJobs } from './queues.ts'
 
 /** The smallest there are: journal files are mostly zeros. */
@@ -69,6 +70,7 @@ async function writeBroker(name: string, leave: (dir: string, tidelog: Tidelog) 
   await leaveJobs(tidelog.httpPort)
   await leaveLevel13(tidelog, { program: join(checkout!, 'bin', 'tidelog') })
   await leaveLevel14(tidelog.httpPort)
+  await leaveLevel15(tidelog.httpPort)
   // Last, so that it is still in the journal alone.
   await client.createTopic('damaged', 1, { ...keepForEver, 'tidelog.segment.records': 4 })
   await produce(client, 'damaged', [{ value: 'before the damage' }])

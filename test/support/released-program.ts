@@ -14,6 +14,12 @@ export function isHistoryMissing(commit: string): string | false {
   return status === 0 ? false : `needs git, and a checkout with the commit ${commit}`
 }
 
+/** The same for the suite `upgrades`, in which `UPGRADE_FROM` selects one commit. */
+export function whyNoUpgradeFrom(commit: string): string | false {
+  const { UPGRADE_FROM = commit } = process.env
+  return UPGRADE_FROM === commit ? isHistoryMissing(commit) : `UPGRADE_FROM selects ${UPGRADE_FROM}`
+}
+
 /** The path of its program, below `folder`. */
 export function programOf(commit: string, folder: string): string {
   const { stdout, status, stderr } = spawnSync(
