@@ -1,26 +1,32 @@
 /**
- * What large clusters and large requests cost, each at two sizes that differ tenfold.
+ * What large clusters and large requests cost in CPU time and stalls, each at two sizes that differ tenfold.
  *
- *     node bench/large.ts [PROBE…] [--sizes N,N] [--systems tidelog,kafka,DIR] [--busy] [--diskless] [--all-nodes] [--logs DIR]
+ *     node bench/large.ts [PROBE…] [--sizes N,N] [--systems tidelog,kafka,DIR] [--judge] [--busy] [--diskless] [--all-nodes] [--logs DIR]
  *
- * `--systems` names this checkout, Apache Kafka (for the probe `cluster` only) and other checkouts.
+ * An unknown probe's name lists them all. `--systems` names this checkout, Apache Kafka (for `cluster` only) and other checkouts.
+ * `--judge` exits with 1 if work fails, or its cost grows faster than its size (`large/growth.ts`).
  * In `cluster`, `--busy` writes to a tenth of the partitions, `--diskless` makes all topics but the bystander's diskless,
  * `--all-nodes` ends with a start of all nodes, and `--logs` keeps the nodes' logs.
- * Needs Linux. `cluster` needs a C compiler and librdkafka, and Kafka needs Java 17 and Maven.
+ * Needs Linux, and a hard limit above 10,000 open files. `cluster` needs a C compiler and librdkafka, and Kafka needs Java 17 and Maven.
  */
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { root } from '../test/support/source.ts'
+import * as admin from './large/admin.ts'
+import * as backlogs from './large/backlogs.ts'
+import * as clients from './large/clients.ts'
 import { cluster } from './large/cluster.ts'
-import type { Measurement, Probe } from './large/probe.ts'
+import { problemsOf } from './large/growth.ts'
+import { attempt, type Measurement, type Probe } from './large/probe.ts'
 import { printMachine } from './machine.ts'
 
-const probes: Readonly<Record<string, Probe>> = { cluster }
+const probes: Readonly<Record<string, Probe>> = { ...admin, ...clients, ...backlogs, cluster }
 
 const { values, positionals } = parseArgs({
   options: {
     sizes: { type: 'string' },
     systems: { type: 'string', default: 'tidelog' },
+    judge: { type: 'boolean', default: false },
     busy: { type: 'boolean', default: false },
     diskless: { type: 'boolean', default: false },
     'all-nodes': { type: 'boolean', default: false },
@@ -28,24 +34,51 @@ const { values, positionals } = parseArgs({
   },
   allowPositionals: true,
 })
-const { busy, diskless, 'all-nodes': allNodes, logs } = values
+const unknown = positionals.find(name => !(name in probes))
+if (unknown !== undefined) throw new Error(`there is no probe ${unknown}; there are ${Object.keys(probes).join(', ')}`)
 
 printMachine()
-for (const name of positionals.length > 0 ? positionals : Object.keys(probes)) {
-  const probe = probes[name]
-  if (probe === undefined) throw new Error(`there is no probe ${name}; there are ${Object.keys(probes).join(', ')}`)
+const problems: string[] = []
+for (const [name, probe] of Object.entries(probes)) {
+  if (positionals.length > 0 && !positionals.includes(name)) continue
   for (const system of values.systems.split(',')) {
-    const checkout = system === 'kafka' ? null : system === 'tidelog' ? root : resolve(system)
-    for (const size of values.sizes?.split(',').map(Number) ?? [probe.size / 10, probe.size]) {
-      console.log(`\n${name}, ${size} ${probe.counts}, ${system}`)
-      for await (const measurement of probe.run({ size, checkout, busy, diskless, allNodes, logs })) print(measurement)
-    }
+    if (system === 'kafka' && probe !== cluster) continue
+    const runs: Measurement[][] = []
+    for (const size of values.sizes?.split(',').map(Number) ?? [probe.size / 10, probe.size])
+      runs.push(await measure(name, probe, system, size))
+    problems.push(
+      ...problemsOf(runs[0] ?? [], runs.length > 1 ? (runs.at(-1) ?? []) : []).map(
+        each => `${name} of ${system}, ${each}`,
+      ),
+    )
   }
 }
+console.log(['', ...problems.map(problem => `FAILED: ${problem}`)].join('\n'))
+// Work that has timed out may still be under way.
+process.exit(values.judge && problems.length > 0 ? 1 : 0)
 
-function print({ name, cpuMs, units, notes, failure }: Measurement): void {
-  const cost = `CPU ${(cpuMs / 1000).toFixed(2).padStart(6)} s, ${(cpuMs / units).toPrecision(3).padStart(7)} ms each`
-  console.log(
-    `  ${name.padEnd(22)}${[cost, ...notes, ...(failure === undefined ? [] : [`FAILED: ${failure}`])].join('; ')}`,
-  )
+async function measure(name: string, probe: Probe, system: string, size: number): Promise<Measurement[]> {
+  const { busy, diskless, 'all-nodes': allNodes, logs } = values
+  const checkout = system === 'kafka' ? null : system === 'tidelog' ? root : resolve(system)
+  const all: Measurement[] = []
+  console.log(`\n${name}, ${size} ${probe.counts}, ${system}`)
+  const failure = await attempt(async () => {
+    for await (const measurement of probe.run({ size, checkout, busy, diskless, allNodes, logs })) {
+      all.push(measurement)
+      print(measurement)
+    }
+  })
+  if (failure !== undefined) problems.push(`${name} of ${system} broke off at ${size}: ${failure}`)
+  return all
+}
+
+function print({ name, cpuMs, units, tookMs, stallMs, notes, failure }: Measurement): void {
+  const parts = [
+    `CPU ${(cpuMs / 1000).toFixed(2).padStart(6)} s, ${(cpuMs / units).toFixed(3).padStart(7)} ms each`,
+    ...(stallMs === undefined ? [] : [`longest stall ${stallMs.toFixed(0)} ms`]),
+    `took ${(tookMs / 1000).toFixed(1)} s`,
+    ...notes,
+    ...(failure === undefined ? [] : [failure]),
+  ]
+  console.log(`  ${name.padEnd(24)}${parts.join('; ')}`)
 }

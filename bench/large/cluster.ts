@@ -4,15 +4,14 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { apis } from '../../src/wire/api-keys.ts'
-import { kafkaErrorName } from '../../src/wire/kafka-errors.ts'
 import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { eventually } from '../../test/support/waiting.ts'
 import { LibrdkafkaWatcher } from '../pauses.ts'
-import { cpuMsOfAll, type Node, startNodes, stepMsMax } from './nodes.ts'
-import type { Measurement, Probe, Setup } from './probe.ts'
+import { cpuMsOfAll, type Node, startNodes } from './nodes.ts'
+import { attempt, type Measurement, type Probe, type Setup, stepMsMax } from './probe.ts'
+import { ensureTopics, names, newTopics } from './requests.ts'
 
 const topicPartitions = 5
-const topicsPerRequest = 50
 /** Each busy partition gets a record this often. */
 const busyEveryMs = 2_000
 /** A wait that begins at the end of a step still counts for that step. */
@@ -27,7 +26,7 @@ async function* run(setup: Setup): AsyncIterable<Measurement> {
   const [first, second, third] = nodes as [Node, Node, Node]
   const producers = new Map<string, LibrdkafkaWatcher>()
   const busyCount = setup.busy ? Math.ceil(setup.size / 10) : 0
-  const configs = setup.diskless ? [{ name: 'tidelog.flush', value: 'store' }] : []
+  const configs = setup.diskless ? { 'tidelog.flush': 'store' } : {}
   let partitions: Partition[] = []
   /** What the producers and the idle partitions cost meanwhile. */
   let quietCpuShare = 0
@@ -50,7 +49,7 @@ async function* run(setup: Setup): AsyncIterable<Measurement> {
   const ledWithout = ({ nodeId }: Node) => until('a failover', ({ leaderId }) => leaderId > 0 && leaderId !== nodeId)
 
   async function produceTo(topic: string, count: number, everyMs: number): Promise<void> {
-    await create(first, [topic], count, topic === 'busy' ? configs : [])
+    await ensureTopics(first.port, newTopics([topic], count, 3, topic === 'busy' ? configs : {}))
     await inSync()
     const ports = nodes.map(({ port }) => port)
     const producer = await LibrdkafkaWatcher.start(ports, topic, { everyMs, partitions: count, settings })
@@ -60,9 +59,8 @@ async function* run(setup: Setup): AsyncIterable<Measurement> {
   }
 
   async function createIdleTopics(): Promise<void> {
-    const names = Array.from({ length: (setup.size - busyCount) / topicPartitions }, (_, n) => `topic-${n}`)
-    for (let from = 0; from < names.length; from += topicsPerRequest)
-      await create(first, names.slice(from, from + topicsPerRequest), topicPartitions, configs)
+    const idle = names('topic', (setup.size - busyCount) / topicPartitions)
+    await ensureTopics(first.port, newTopics(idle, topicPartitions, 3, configs))
     await inSync()
   }
 
@@ -77,22 +75,18 @@ async function* run(setup: Setup): AsyncIterable<Measurement> {
   async function step(name: string, work: () => Promise<unknown>): Promise<Measurement> {
     const leaders = new Map(partitions.map(({ name, leaderId }) => [name, leaderId]))
     const [beganMs, cpuBeforeMs] = [performance.now(), cpuMsOfAll(nodes)]
-    const failure = await work().then(
-      () => undefined,
-      (error: Error) => error.message.slice(0, 200),
-    )
+    const failure = await attempt(work)
     const [tookMs, cpuMs] = [performance.now() - beganMs, cpuMsOfAll(nodes) - cpuBeforeMs]
     partitions = (await metadataOf(first).catch(() => null))?.partitions ?? partitions
     const moved = partitions.filter(({ name, leaderId }) => (leaders.get(name) ?? leaderId) !== leaderId).length
     await sleep(afterStepMs)
     const perMove = (ms: number) => (ms / moved).toFixed(1)
-    const moves = `${moved} leaders moved for ${perMove(cpuMs)} CPU ms each, ${perMove(cpuMs - quietCpuShare * tookMs)} above the quiet rate`
+    const moves = `${moved} leaders moved for ${perMove(cpuMs)} CPU ms each, ${perMove(Math.max(0, cpuMs - quietCpuShare * tookMs))} above the quiet rate`
     const notes = [
-      `took ${seconds(tookMs)}`,
       ...[...producers].map(([topic, producer]) => `${topic} waited ${seconds(producer.longestWaitSince(beganMs))}`),
       ...(moved === 0 ? [] : [moves]),
     ]
-    return { name, cpuMs, units: setup.size, notes, failure }
+    return { name, cpuMs, units: setup.size, tookMs, notes, failure }
   }
 
   await inSync()
@@ -137,27 +131,6 @@ async function areServed(nodes: readonly Node[]): Promise<boolean> {
     if (topics.some(topic => topic.partitions.some(({ errorCode }) => errorCode !== 0))) return false
   }
   return true
-}
-
-/** Asks again until all exist: an overloaded cluster times out, and a new one may lack its feature level. */
-async function create(
-  { port }: Node,
-  names: string[],
-  numPartitions: number,
-  configs: { name: string; value: string }[],
-) {
-  const topics = names.map(name => ({ name, numPartitions, replicationFactor: 3, assignments: [], configs }))
-  let refusal: unknown
-  const exist = async () => {
-    await using client = await KafkaClient.connect(port)
-    const response = await client.call(apis.createTopics, 7, { topics, timeoutMs: 25_000 })
-    const refused = response.topics.find(({ errorCode }) => !/^NONE|ALREADY_EXISTS/.test(kafkaErrorName(errorCode)))
-    refusal = refused?.errorMessage
-    return refused === undefined
-  }
-  await eventually(stepMsMax, 'new topics', () => exist().catch(() => false), 500).catch(() => {
-    throw new Error(`${names[0]} was not created: ${refusal}`)
-  })
 }
 
 const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`

@@ -6,7 +6,7 @@ import { Machines } from '../../test/support/machines.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { cpuMs, endedChildrenCpuMs } from '../process.ts'
 import { startKafkas } from '../systems/brokers.ts'
-import type { Setup } from './probe.ts'
+import { type Setup, stepMsMax } from './probe.ts'
 
 export interface Node {
   readonly nodeId: number
@@ -16,9 +16,6 @@ export interface Node {
   readonly stop: () => Promise<unknown>
   readonly kill: () => Promise<unknown>
 }
-
-/** After this long, a step counts as unfinished. */
-export const stepMsMax = 150_000
 
 export async function startNodes(setup: Setup, stack: AsyncDisposableStack): Promise<Node[]> {
   return setup.checkout === null ? kafkaNodes(stack) : tidelogNodes(setup.checkout, setup, stack)

@@ -24,7 +24,20 @@ export interface Measurement {
   readonly cpuMs: number
   /** The amount of work, to which the CPU time may be proportional. */
   readonly units: number
+  readonly tookMs: number
+  /** The most CPU time that the event loop used without a break. */
+  readonly stallMs?: number
   readonly notes: readonly string[]
   /** Why the work was not done. */
   readonly failure?: string | undefined
 }
+
+/** After this long, work counts as failed. */
+export const stepMsMax = 150_000
+
+/** Resolves with the reason if the work fails. */
+export const attempt = (work: () => Promise<unknown>): Promise<string | undefined> =>
+  work().then(
+    () => undefined,
+    (error: Error) => error.message.replaceAll(/\s+/g, ' ').slice(0, 300),
+  )
