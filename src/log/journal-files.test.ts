@@ -3,7 +3,7 @@ import { describe, it } from 'node:test'
 import { ManualClock } from '../sim/testing/clock.ts'
 import type { Operation } from '../sim/testing/disk.ts'
 import { pieceBytes } from './background-throttle.ts'
-import { batchOfBytes, freshJournal, rest, TestEntry, until } from './testing/journal.ts'
+import { batchOfBytes, freshJournal, Gate, rest, TestEntry, until } from './testing/journal.ts'
 
 const workMs = 2
 const firstFileBytes = 8192
@@ -22,6 +22,9 @@ async function setUp() {
   const done = (kind: Operation['kind']) => operations.filter(operation => operation.kind === kind).length
   return { ...opened, clock, operations, done }
 }
+
+const commitOf = (bytes: number) =>
+  Object.assign(new TestEntry({ name: 'commit', body: batchOfBytes(bytes) }), { isCommit: true })
 
 describe('a spare file that nobody waits for', () => {
   it('is filled in pieces that are synced one by one, with a longer rest after each', async () => {
@@ -65,6 +68,45 @@ describe('a spare file that nobody waits for', () => {
     const entries = Array.from({ length: 5 }, (_, i) => new TestEntry({ name: `${i}`, body: batchOfBytes(3000, i) }))
     for (const entry of entries) journal.append(entry)
     await until(() => entries.every(entry => entry.isDurable), 'all, in the next file')
+    await journal.close()
+    await files.close()
+  })
+
+  it('is finished without a rest once the live file is half full, before a batch has to wait', async () => {
+    const { journal, files, done } = await setUp()
+    await until(() => done('sync') === 1, 'the first piece')
+    journal.append(new TestEntry({ name: 'half', body: batchOfBytes(firstFileBytes / 2) }))
+    await until(() => done('write') === 3, 'the rest of the file, and its header')
+    assert.equal(journal.stats.stalls, 0)
+    await journal.close()
+    await files.close()
+  })
+
+  it('is finished without a rest when a commit takes the last spare, for which producers then wait', async () => {
+    const { clock, journal, files, done } = await setUp()
+    await until(() => done('sync') === 1, 'the first piece')
+    await rest()
+    // A file that fills within two seconds has its successor hurried anyway.
+    clock.advance(5000)
+    await until(() => done('sync') === 2, 'the second piece')
+    journal.append(commitOf(firstFileBytes - 1024))
+    const record = new TestEntry({ name: 'record', body: batchOfBytes(100) })
+    journal.append(record)
+    await until(() => record.isDurable, 'the record')
+    await journal.close()
+    await files.close()
+  })
+
+  it('leaves commits only half of the small last file of a new journal meanwhile', async () => {
+    const gate = new Gate()
+    gate.hold('write', '000003.journal')
+    const settings = { firstFileBytes, fileBytes: pieceBytes, bytesMax: 16 * pieceBytes }
+    const { journal, files } = await freshJournal({ settings }, { schedule: gate.schedule })
+    const commits = [commitOf(firstFileBytes - 1536), commitOf(firstFileBytes / 2), commitOf(100)]
+    for (const commit of commits) journal.append(commit)
+    await until(() => journal.stalled, 'the end of the share')
+    assert.deepEqual([commits.map(({ isDurable }) => isDurable), journal.hasReserve(100)], [[true, true, false], false])
+    gate.open()
     await journal.close()
     await files.close()
   })

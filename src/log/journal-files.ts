@@ -141,6 +141,8 @@ export class JournalFiles {
   #takenAtMs = Number.NEGATIVE_INFINITY
   /** When a file was last requested, successfully or not. */
   #wantedAtMs = Number.NEGATIVE_INFINITY
+  /** Whether the newest live file is more than half full. */
+  #isHalfFull = false
 
   constructor(options: {
     disk: Disk
@@ -235,6 +237,12 @@ export class JournalFiles {
     const file = this.#enlist(spare)
     this.prepare()
     return file
+  }
+
+  /** Called after each write to the newest live file while that is more than half full. */
+  noteHalfFull(): void {
+    this.#isHalfFull = true
+    if (this.#isLate) this.#pace.hurry()
   }
 
   /** Takes the last spare, if it is full-size, for a write that will free other files. */
@@ -348,6 +356,11 @@ export class JournalFiles {
     return this.#spares.filter(spare => spare.bytes >= this.#settings.fileBytes).length
   }
 
+  /** Whether producers wait for the file that is being created, or soon will: they never take the last spare. */
+  get #isLate(): boolean {
+    return this.#spares.length < (this.#isHalfFull ? spareTarget : 1)
+  }
+
   #wantsSpare(): boolean {
     const isRoom = this.#bytes + this.#settings.fileBytes <= this.#settings.bytesMax
     // Files from a start with a higher limit may use up the limit. With a single live file, none could ever be freed.
@@ -393,7 +406,8 @@ export class JournalFiles {
 
   #enlist(spare: Spare): JournalFile {
     const nowMs = this.#clock.monotonicMs()
-    if (nowMs - this.#takenAtMs < slowFileMs) this.#pace.hurry()
+    this.#isHalfFull = false
+    if (this.#isLate || nowMs - this.#takenAtMs < slowFileMs) this.#pace.hurry()
     else this.#pace.relax()
     this.#takenAtMs = nowMs
     this.#wantedAtMs = nowMs
@@ -446,8 +460,9 @@ export class JournalFiles {
    * and no longer needs the file.
    */
   async #yieldDisk(file: ReopenableFile, name: string, beganMs: number): Promise<void> {
+    if (this.#isLate) this.#pace.hurry()
     // If files were still being used up quickly, the next one would have been requested by now.
-    if (!this.#closed && this.#clock.monotonicMs() - this.#wantedAtMs > quietMs) this.#pace.relax()
+    else if (!this.#closed && this.#clock.monotonicMs() - this.#wantedAtMs > quietMs) this.#pace.relax()
     if (!this.#pace.isHurried) {
       await syncFile(file, name)
       await this.#pace.rest(beganMs)

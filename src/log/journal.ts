@@ -225,7 +225,7 @@ export class Journal {
    */
   hasReserve(bytes: number): boolean {
     if (this.#room.isRefused('journal')) return false
-    return this.#hasSpace || this.#reserveUsed + toSector(bytes) <= this.#settings.fileBytes * commitsShare
+    return this.#hasSpace || this.#reserveUsed + toSector(bytes) <= this.#commitsBytesMax
   }
 
   /** The position after the last synced group. */
@@ -387,6 +387,7 @@ export class Journal {
     this.stats.entries += entries.length
     this.stats.bytes += bytes
     this.#position += bytes
+    if (2 * this.#position > group.file.bytes) this.#files.noteHalfFull()
     this.#provenBefore = this.#groupSeq
     this.#groupSeq++
     this.#durableBefore = this.#groupSeq
@@ -401,7 +402,13 @@ export class Journal {
    */
   #lastRank(): Rank {
     if (this.#hasSpace) return ranks.batches
-    return this.#reserveUsed < this.#settings.fileBytes * commitsShare ? ranks.commits : ranks.vital
+    return this.#reserveUsed < this.#commitsBytesMax ? ranks.commits : ranks.vital
+  }
+
+  /** The last file of a new journal is smaller than an ordinary one. */
+  get #commitsBytesMax(): number {
+    const { fileBytes } = this.#settings
+    return Math.min(this.#file?.bytes ?? fileBytes, fileBytes) * commitsShare
   }
 
   /** False while only reserved space is left: the last file, or that of `space-reserve.ts`. */
