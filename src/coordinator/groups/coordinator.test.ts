@@ -6,6 +6,7 @@ import { settle } from '../../broker/testing/test-broker.ts'
 import { TestStorage } from '../../broker/testing/test-storage.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
+import type { GroupNews } from '../../engine/api/events.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { partitionFor } from '../state/topic-manager.ts'
 import { type CoordinatorBounds, GroupCoordinator } from './coordinator.ts'
@@ -23,6 +24,7 @@ async function scene({ set = {}, bounds = {} }: SceneOptions = {}) {
   const { id } = await storage.add('tides')
   const reports: string[] = []
   const fatal: unknown[] = []
+  const news: GroupNews[] = []
   const start = () =>
     new GroupCoordinator({
       storage,
@@ -31,9 +33,10 @@ async function scene({ set = {}, bounds = {} }: SceneOptions = {}) {
       configs,
       bounds,
       onReport: what => reports.push(what),
+      onEvent: event => event.event === 'group' && news.push(event.news),
       onFatal: error => fatal.push(error),
     })
-  return { clock, storage, id, reports, fatal, start, groups: start() }
+  return { clock, storage, id, reports, fatal, news, start, groups: start() }
 }
 
 function commit(groupId: string, at: number, changes: Partial<CommitRequest> = {}): CommitRequest {
@@ -102,6 +105,47 @@ test("a group belongs to the partition that Kafka's rule says", () => {
     '😀': 49,
   }
   for (const [group, partition] of Object.entries(byJava)) assert.equal(partitionFor(group, 50), partition, group)
+})
+
+describe('a classic group with large subscriptions', () => {
+  const refusals = (news: GroupNews[]) => news.flatMap(one => (one.of === 'refused' ? `${one.what}: ${one.why}` : []))
+  const joinWith = (bytes: number) => ({
+    ...join,
+    requiresKnownMember: false,
+    protocols: [{ name: 'range', metadata: Buffer.alloc(bytes) }],
+  })
+
+  async function rebalance(groups: GroupCoordinator, clock: ManualClock, members: number, assignmentBytes: number) {
+    const joining = Promise.all(Array.from({ length: members }, () => groups.join(joinWith(600_000))))
+    await clock.run(10_000)
+    const { generation, leader, members: all } = (await joining).find(({ members }) => members.length > 0)!
+    const assignments = all.map(({ memberId }) => ({ memberId, assignment: Buffer.alloc(assignmentBytes) }))
+    const names = { groupId: 'g', instanceId: null, protocolType: 'consumer', protocol: 'range' }
+    return (await groups.sync({ ...names, generation, memberId: leader, assignments })).error
+  }
+  const delayed = { set: { 'group.initial.rebalance.delay.ms': '5000' } }
+
+  test('becomes stable above max.message.bytes, and is stable at the next coordinator', async () => {
+    const { groups, clock, start } = await scene(delayed)
+    assert.equal(await rebalance(groups, clock, 3, 100), 'NONE')
+    await groups.close()
+    const loading = start().describe('g')
+    await clock.run(100)
+    const { state, members } = await loading
+    assert.deepEqual([state, members.length], ['Stable', 3])
+  })
+
+  test('is told, as is the log, which limit a member or an assignment exceeds', async () => {
+    const { groups, clock, news } = await scene({ ...delayed, bounds: { memberBytesMax: 3 << 20 } })
+    assert.equal(await rebalance(groups, clock, 1, 2 << 20), 'GROUP_MAX_SIZE_REACHED')
+    assert.equal((await groups.join(joinWith(2 << 20))).error, 'GROUP_MAX_SIZE_REACHED')
+    assert.equal((await groups.join(joinWith(3 << 20))).error, 'COORDINATOR_NOT_AVAILABLE')
+    assert.deepEqual(refusals(news), [
+      'assignment: one member would take 2097152 bytes, and the limit is 1048576',
+      'member: one member would take 2097168 bytes, and the limit is 1048576',
+      "member: the members of all this node's groups would take more than 3.0 MiB",
+    ])
+  })
 })
 
 describe('the topic of offsets', () => {

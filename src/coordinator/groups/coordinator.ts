@@ -6,6 +6,7 @@
  * Every call resolves, either with a response or, after a bounded wait, with an error that clients retry. A rejection
  * means a broken invariant or a disk failure, and the process must stop.
  */
+import { bytesText } from '../../base/bytes-text.ts'
 import { type NodeId, noTopicId, type TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
@@ -215,12 +216,8 @@ export class GroupCoordinator implements AsyncDisposable {
     if (typeof shard === 'string') return refusedJoin(memberId, shard)
     if (this.#whyFull(shard, groupId) !== null) return refusedJoin(memberId, 'POLICY_VIOLATION')
     const bytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0)
-    if (
-      this.#isCrowded(shard, groupId) ||
-      this.#memberBytes() + bytes > withinBudget('ceiling', this.#bounds.memberBytesMax)
-    ) {
+    if (this.#isCrowded(shard, groupId) || !this.#admitsMember(groupId, bytes))
       return refusedJoin(memberId, 'COORDINATOR_NOT_AVAILABLE')
-    }
     const uuid = this.newMemberId()
     const answer = this.#ask(shard, groupId, number => ({
       do: 'join',
@@ -267,7 +264,7 @@ export class GroupCoordinator implements AsyncDisposable {
     if (typeof shard === 'string') return refusal(shard)
     const full = creates ? this.#whyFull(shard, groupId) : null
     if (full !== null) return refusal('POLICY_VIOLATION', full)
-    if (bytes > 0 && this.#memberBytes() + bytes > withinBudget('ceiling', this.#bounds.memberBytesMax)) {
+    if (bytes > 0 && !this.#admitsMember(groupId, bytes)) {
       return refusal('COORDINATOR_NOT_AVAILABLE', 'The coordinator has no memory left for more group members.')
     }
     const answer = await this.#ask(shard, groupId, request => ({
@@ -569,6 +566,8 @@ export class GroupCoordinator implements AsyncDisposable {
           clock,
           isOurs,
           batchBytesMax: () => storage.topicById(topic.id)?.settings.maxMessageBytes ?? topic.settings.maxMessageBytes,
+          // A classic group's generation is one record, with each member's ids and timeouts beside the counted bytes.
+          recordBytesMax: 1.5 * this.#settings.groupBytesMax,
           rewriteBytesMin: this.#bounds.rewriteBytesMin,
           rewriteBatchBytes: rewriteBytesWithinBudget(this.#bounds.rewriteBatchBytes),
           encode: encodeGroupRecord,
@@ -603,6 +602,15 @@ export class GroupCoordinator implements AsyncDisposable {
     if (shard === null || shard.has(groupId)) return false
     const fleeting = this.#topicManager.all().reduce((sum, each) => sum + each.fleeting, 0)
     return fleeting >= this.#bounds.fleetingMax
+  }
+
+  /** Whether the members of all groups may take `bytes` more. Logs a refusal, because clients retry it silently. */
+  #admitsMember(group: string, bytes: number): boolean {
+    const bytesMax = withinBudget('ceiling', this.#bounds.memberBytesMax)
+    if (this.#memberBytes() + bytes <= bytesMax) return true
+    const why = `the members of all this node's groups would take more than ${bytesText(bytesMax)}`
+    this.#deps.onEvent?.({ event: 'group', group, news: { of: 'refused', what: 'member', why } })
+    return false
   }
 
   #memberBytes(): number {

@@ -247,6 +247,18 @@ describe('writing', () => {
     assert.equal(outcomes.filter(error => error === 'NONE').length, 200 - refused.length)
   })
 
+  test('that is larger than the queue waits beside others, so that a busy log does not refuse it every time', async () => {
+    const { store, write, outcomes } = await scene()
+    store.hold()
+    const large = Array.from({ length: 200 }, (_, i) => committed('large', i, 1, 'x'.repeat(30_000)))
+    for (const records of [[committed('g', 0, 1)], large, [committed('g', 0, 2)], large]) write(...records)
+    await settle()
+    assert.deepEqual(outcomes, ['COORDINATOR_NOT_AVAILABLE'])
+    store.release()
+    for (let i = 0; i < 20; i++) await settle()
+    assert.deepEqual(outcomes.slice(1), ['NONE', 'NONE', 'NONE'])
+  })
+
   test('ends when the storage breaks: nothing is acknowledged, and the owner is told', async () => {
     const { store, write, outcomes, failures } = await scene()
     const fault = new Error('the sync failed')

@@ -56,7 +56,7 @@ import {
 import { readRecords } from '../../wire/records.ts'
 import { SegmentGrowth } from './segment-growth.ts'
 import { UnreadableRecordCounts } from './skipped-records.ts'
-import type { KeyAndValue, UnknownRecord } from './state-record.ts'
+import { inBatches, type KeyAndValue, sizeOf, type UnknownRecord } from './state-record.ts'
 
 export interface CoordinatorStateLogDeps<R> {
   /** The partition's name in reports, such as `__consumer_offsets-7`. */
@@ -65,10 +65,10 @@ export interface CoordinatorStateLogDeps<R> {
   readonly clock: Clock
   /** Whether this node has led the partition without interruption since this object was created. */
   readonly isOurs: () => boolean
-  /**
-   * The topic's `max.message.bytes`. A write is refused if one of its records does not fit into a batch of this size.
-   */
+  /** The topic's `max.message.bytes`. A write with a record that does not fit into a batch of this size is refused. */
   readonly batchBytesMax: () => number
+  /** Exempts records up to this size from that rule. Each of them gets a batch of its own. */
+  readonly recordBytesMax?: number
   /** The log is shortened by rewriting its live state, but never while it is smaller than this. */
   readonly rewriteBytesMin: number
   /** A rewrite uses batches of about this size, so that other writes do not wait long. */
@@ -186,6 +186,8 @@ interface Rewrite {
 /** Limits on the writes that wait to be appended. At either limit, further writes are refused immediately. */
 const queuedBytesMax = 4 << 20
 const queuedWritesMax = 20_000
+/** A larger write counts only as this much. It would otherwise be refused whenever another write waits. */
+const countedBytesMax = queuedBytesMax / 2
 /** The log is rewritten when it is this many times larger than its live state. */
 const growthFactor = 4
 /** The delay before a failed rewrite is retried. */
@@ -204,8 +206,6 @@ const readsBeforeReport = 3
 /** The retry delay after a read timed out. It is short because that read has already waited for the object store. */
 const retryLateMs = 50
 const closeMsMax = 2000
-/** The maximum size of a record's length, attributes, deltas, key and value lengths, and header count. */
-const recordOverheadBytes = 32
 /** The size of a control batch with its one record. */
 const markerBytes = 78
 
@@ -336,15 +336,15 @@ export class CoordinatorStateLog<R> {
 
   #enqueue(each: Write | Mark, bytes: number): void {
     this.#queue.push(each)
-    this.#queuedBytes += bytes
+    this.#queuedBytes += counted(bytes)
     this.#pumping ??= this.#pump()
   }
 
   #refuses(records: readonly KeyAndValue[] | null, bytes: number): KafkaErrorName | null {
     if (this.#closed) return 'COORDINATOR_NOT_AVAILABLE'
-    const bytesMax = this.#recordsBytesMax()
+    const bytesMax = Math.max(this.#recordsBytesMax(), this.#deps.recordBytesMax ?? 0)
     if (records === null || records.some(record => sizeOf([record]) > bytesMax)) return 'MESSAGE_TOO_LARGE'
-    const isFull = this.#queue.length >= queuedWritesMax || this.#queuedBytes + bytes > queuedBytesMax
+    const isFull = this.#queue.length >= queuedWritesMax || this.#queuedBytes + counted(bytes) > queuedBytesMax
     return isFull && this.#queue.length > 0 ? 'COORDINATOR_NOT_AVAILABLE' : null
   }
 
@@ -390,9 +390,9 @@ export class CoordinatorStateLog<R> {
     for (const each of this.#queue) {
       if ('marker' in each || (taken.length > 0 && bytes + each.bytes > bytesMax)) break
       bytes += each.bytes
+      this.#queuedBytes -= counted(each.bytes)
       taken.push(each)
     }
-    this.#queuedBytes -= bytes
     this.#queue.splice(0, taken.length)
     return taken
   }
@@ -651,6 +651,8 @@ export class CoordinatorStateLog<R> {
   }
 }
 
+const counted = (bytes: number) => Math.min(bytes, countedBytesMax)
+
 function isUnknown<R>(record: R | UnknownRecord): record is UnknownRecord {
   return (record as UnknownRecord).of === 'unknown'
 }
@@ -672,28 +674,4 @@ function keyOf(producer: ProducerIdentity | null): string {
 
 function errorOf(outcome: PromiseSettledResult<KafkaErrorName>): KafkaErrorName {
   return outcome.status === 'fulfilled' ? outcome.value : 'COORDINATOR_NOT_AVAILABLE'
-}
-
-/** An upper bound on the records' size in a batch. */
-function sizeOf(records: readonly KeyAndValue[]): number {
-  return records.reduce(
-    (sum, { key, value }) => sum + recordOverheadBytes + key.length + (value === null ? 0 : value.length),
-    0,
-  )
-}
-
-/** Splits records into batches of at most `bytesMax`. A larger record gets its own batch. */
-function* inBatches(records: readonly KeyAndValue[], bytesMax: number): Generator<readonly KeyAndValue[]> {
-  let from = 0
-  let bytes = 0
-  for (const [i, record] of records.entries()) {
-    const size = sizeOf([record])
-    if (i > from && bytes + size > bytesMax) {
-      yield records.slice(from, i)
-      from = i
-      bytes = 0
-    }
-    bytes += size
-  }
-  if (from < records.length) yield records.slice(from)
 }

@@ -138,6 +138,7 @@ export type GroupNews =
       readonly members: number
       readonly protocol: string | null
     }
+  | { readonly of: 'refused'; readonly what: 'member' | 'assignment'; readonly why: string }
   /** Offsets have expired. `isEnd` is true if the group was deleted with its last offsets. */
   | { readonly of: 'expired'; readonly offsets: number; readonly isEnd: boolean }
 

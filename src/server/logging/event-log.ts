@@ -140,6 +140,11 @@ const farewells: Readonly<Record<MemberRemovalReason, string>> = {
   'group full': 'a member was rejected, as the group is full',
 }
 
+const refusals = {
+  member: 'a member was refused',
+  assignment: 'the rebalance failed, as its assignment was refused',
+} as const
+
 function groupLine(group: string, news: Extract<BrokerEvent, { event: 'group' }>['news']): Line {
   const line = (message: string, fields: Fields): Line => {
     return { level: 'info', component: 'groups', message, fields: { group, ...fields } }
@@ -155,6 +160,8 @@ function groupLine(group: string, news: Extract<BrokerEvent, { event: 'group' }>
       const { generation, members, protocol } = news
       return line(members === 0 ? 'the group is empty' : 'the group was rebalanced', { generation, members, protocol })
     }
+    case 'refused':
+      return { ...line(refusals[news.what], { reason: news.why }), level: 'warn' }
     case 'expired':
       return line(news.isEnd ? 'an empty group expired' : 'offsets expired', { offsets: news.offsets })
   }

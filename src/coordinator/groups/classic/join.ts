@@ -12,7 +12,6 @@ import {
   forgetPending,
   hasSameProtocols,
   isSupported,
-  isTooLarge,
   memberError,
   memberOf,
   putMember,
@@ -22,6 +21,7 @@ import {
   storedGroup,
   topicsOf,
   updateMember,
+  whyTooLarge,
 } from './members.ts'
 import { completeIfAllJoined, rebalance } from './rebalance.ts'
 import type { AfterWrite, Group, Member } from './state.ts'
@@ -45,12 +45,14 @@ export function join(context: StepContext, request: RequestNumber, asked: JoinRe
   const { group } = context
   const { memberId } = asked
   const { sessionMinMs, sessionMaxMs } = group.settings
+  const tooLarge = whyTooLarge(group, asked)
   if (asked.sessionTimeoutMs < sessionMinMs || asked.sessionTimeoutMs > sessionMaxMs) {
     refuseJoin(context, request, memberId, 'INVALID_SESSION_TIMEOUT')
   } else if (!hasRoomFor(group, memberId)) {
     turnAway(context, memberId)
     refuseJoin(context, request, '', 'GROUP_MAX_SIZE_REACHED')
-  } else if (isTooLarge(group, asked)) {
+  } else if (tooLarge !== null) {
+    reportNews(context, { of: 'refused', what: 'member', why: tooLarge })
     refuseJoin(context, request, memberId, 'GROUP_MAX_SIZE_REACHED')
   } else if (!isSupported(group, asked)) {
     refuseJoin(context, request, memberId, 'INCONSISTENT_GROUP_PROTOCOL')

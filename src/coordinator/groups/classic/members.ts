@@ -123,17 +123,23 @@ export function forgetPending(group: Group, memberId: string): boolean {
   return wasThere
 }
 
-/**
- * Whether the JoinGroup's ids and protocol metadata exceed the size limit for one member, or would push the group over
- * its size limit.
- */
-export function isTooLarge(group: Group, join: JoinRequest): boolean {
-  const { memberBytesMax, groupBytesMax } = group.settings
+/** The size limit that the JoinGroup's ids and protocol metadata exceed, or null. */
+export function whyTooLarge(group: Group, join: JoinRequest): string | null {
   const bytes = bytesOf(join)
   const formerId = join.memberId === '' ? group.statics.get(join.instanceId ?? '') : join.memberId
   const former = group.members.get(formerId ?? '')
   const freed = former === undefined ? 0 : bytesOf(former)
-  return bytes > memberBytesMax || group.memberBytes - freed + bytes > groupBytesMax
+  return exceededLimit(group, bytes, group.memberBytes - freed + bytes)
+}
+
+/** Names the limit, for the log, if a member or its whole group would be too large. */
+export function exceededLimit({ settings }: Group, memberBytes: number, groupBytes: number): string | null {
+  const check = (what: string, bytes: number, bytesMax: number) =>
+    bytes > bytesMax ? `${what} would take ${bytes} bytes, and the limit is ${bytesMax}` : null
+  return (
+    check('one member', memberBytes, settings.memberBytesMax) ??
+    check("the group's subscriptions and assignments", groupBytes, settings.groupBytesMax)
+  )
 }
 
 /** The size of a member's ids and protocol metadata, without its assignment. */

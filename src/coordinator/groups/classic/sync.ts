@@ -7,10 +7,10 @@ import { ownCopy } from '../../../base/own-copy.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { SyncRequest } from '../model/requests.ts'
 import type { RequestNumber } from './events.ts'
-import { memberError, noAssignment, storedGroup } from './members.ts'
+import { exceededLimit, memberError, noAssignment, storedGroup } from './members.ts'
 import { noteSync, rebalance, resetAssignments, stabilize } from './rebalance.ts'
 import type { AfterWrite, Group, Member } from './state.ts'
-import { finishSync, respondToSync, type StepContext, touch, write } from './step-context.ts'
+import { finishSync, reportNews, respondToSync, type StepContext, touch, write } from './step-context.ts'
 
 export function sync(context: StepContext, request: RequestNumber, asked: SyncRequest): void {
   const { group } = context
@@ -61,8 +61,9 @@ function assign(context: StepContext, asked: SyncRequest): void {
   const given = new Map<string, Buffer>()
   for (const { memberId, assignment } of asked.assignments)
     if (group.members.has(memberId)) given.set(memberId, assignment)
-  if (areTooLarge(group, given)) {
-    giveUpGeneration(context, 'UNKNOWN_SERVER_ERROR')
+  const tooLarge = whyTooLarge(group, given)
+  if (tooLarge !== null) {
+    giveUpGeneration(context, 'GROUP_MAX_SIZE_REACHED', tooLarge)
     return
   }
   const assignments = new Map(Array.from(given, ([memberId, bytes]) => [memberId, ownCopy(bytes)]))
@@ -76,14 +77,14 @@ function assign(context: StepContext, asked: SyncRequest): void {
   })
 }
 
-function areTooLarge(group: Group, assignments: ReadonlyMap<string, Buffer>): boolean {
-  const { memberBytesMax, groupBytesMax } = group.settings
+function whyTooLarge(group: Group, assignments: ReadonlyMap<string, Buffer>): string | null {
+  let largest = 0
   let bytes = group.memberBytes
   for (const [memberId, { length }] of assignments) {
-    if (length > memberBytesMax) return true
+    largest = Math.max(largest, length)
     bytes += length - (group.members.get(memberId)?.assignment.length ?? 0)
   }
-  return bytes > groupBytesMax
+  return exceededLimit(group, largest, bytes)
 }
 
 type AssignmentWrite = Extract<AfterWrite, { of: 'assignment' }>
@@ -97,13 +98,14 @@ export function assignmentStored(context: StepContext, then: AssignmentWrite): v
 }
 
 export function assignmentFailed(context: StepContext, then: AssignmentWrite, error: KafkaErrorName): void {
-  if (isAwaited(context.group, then)) giveUpGeneration(context, error)
+  if (isAwaited(context.group, then)) giveUpGeneration(context, error, `it could not be stored (${error})`)
 }
 
 /**
  * Abandons the generation without an assignment. Pending SyncGroup requests get `error`, and all members must rejoin.
  */
-function giveUpGeneration(context: StepContext, error: KafkaErrorName): void {
+function giveUpGeneration(context: StepContext, error: KafkaErrorName, why: string): void {
+  reportNews(context, { of: 'refused', what: 'assignment', why })
   resetAssignments(context, error)
   rebalance(context)
 }

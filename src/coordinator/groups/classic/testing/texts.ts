@@ -26,6 +26,8 @@ export function newsText(news: GroupNews): string {
     }
     case 'rebalanced':
       return `generation ${news.generation}: ${news.members} by ${news.protocol ?? '-'}`
+    case 'refused':
+      return `${news.what} refused: ${news.why}`
     case 'expired':
       return `${news.offsets} offsets expired${news.isEnd ? ' with the group' : ''}`
   }
