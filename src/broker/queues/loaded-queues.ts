@@ -67,6 +67,8 @@ const queuesMax = 50_000
 const upkeepMs = 1_000
 const checkMs = 5_000
 const idleMs = 300_000
+/** How often idle queues are looked for while the node is not full. */
+const unloadMs = 10_000
 const idleWhenFullMs = 10_000
 const reportFullMs = 300_000
 const flushMsMax = 2_000
@@ -95,6 +97,7 @@ export class LoadedQueues {
   #timer: Timer | null = null
   #timerMs = never
   #upkeepAtMs = 0
+  #unloadAtMs = 0
   #reportFullAtMs = 0
   #isStopping = false
   #isClosed = false
@@ -110,6 +113,7 @@ export class LoadedQueues {
       rounds: new QueueStateBatcher({ store, clock, fail }),
       memory: { bytes: 0, bytesMax: deps.memoryBytesMax ?? withinBudget('ceiling', memoryBytesMaxDefault) },
       crashGuard: deps.mayJobHaveCrashed === true ? new CrashGuard(storage, clock) : null,
+      awake: new Set(),
       errorMemory: { bytes: 0 },
       expired: new ExpiredJobs(),
       configOf: groupId => this.configOf(groupId),
@@ -462,13 +466,12 @@ export class LoadedQueues {
     let nextMs = this.#count > 0 || !this.#host.cache.isEmpty ? this.#upkeepAtMs : never
     // Block re-arming of the timer until all queues have been ticked.
     this.#timerMs = Number.NEGATIVE_INFINITY
-    for (const { queues } of this.#groups.values()) {
-      for (const queue of queues.values()) {
-        // The periodic upkeep ticks every queue, due or not, to detect changed configs, retention, freed memory and
-        // jumps of the wall clock.
-        if (isUpkeep || queue.tickAtMs <= nowMs) queue.tick()
-        nextMs = Math.min(nextMs, queue.tickAtMs)
-      }
+    for (const queue of this.#host.awake) {
+      // The periodic upkeep ticks a queue whether or not it is due, to detect changed configs, retention, freed memory
+      // and jumps of the wall clock.
+      if (isUpkeep || queue.tickAtMs <= nowMs) queue.tick()
+      if (isUpkeep) queue.sleepIfEmpty()
+      nextMs = Math.min(nextMs, queue.tickAtMs)
     }
     this.#timerMs = never
     this.#arm(nextMs)
@@ -490,7 +493,10 @@ export class LoadedQueues {
     }
     const isFull = memory.bytes > memory.bytesMax || this.#count >= queuesMax
     const unusedSinceMs = nowMs - (isFull ? idleWhenFullMs : idleMs)
-    for (const queue of this.all()) if (queue.usedAtMs <= unusedSinceMs && queue.isIdle) queue.retire()
+    if (nowMs >= this.#unloadAtMs || isFull) {
+      this.#unloadAtMs = nowMs + unloadMs
+      for (const queue of this.all()) if (queue.usedAtMs <= unusedSinceMs && queue.isIdle) queue.retire()
+    }
     for (const [groupId, group] of this.#groups)
       if (group.checkAtMs <= nowMs) this.#checkOwnership(groupId, group).catch(this.#deps.fail)
   }

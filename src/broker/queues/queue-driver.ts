@@ -29,6 +29,8 @@ export interface QueueHost extends DeadLetterDeps, RevivedJobsDeps, QueueTakesHo
   readonly prng: () => Prng
   readonly cache: BatchCache
   readonly errorMemory: { bytes: number }
+  /** The queues that the timer ticks. A queue without jobs leaves this set until it is used or its partition changes. */
+  readonly awake: Set<QueueDriver>
   configOf(groupId: string): ShareGroupConfig
   /**
    * Removes a retired queue from the node's loaded queues. The next request loads it again from the coordinator,
@@ -77,6 +79,7 @@ export class QueueDriver {
   #config: ShareGroupConfig
   #settings: TopicSettings
   #bytes = 0
+  #isAwake = false
   #isRetired = false
 
   constructor(
@@ -118,7 +121,7 @@ export class QueueDriver {
     this.writes = new QueueWrites(host, this, before)
     this.takes = new QueueTakes(host, this)
     this.window = new StoredWindow(loaded.permits, clock, permits => this.writes.storePermits(permits))
-    this.#unsubscribe = partition.onChange(() => this.takes.wake())
+    this.#unsubscribe = partition.onChange(() => this.#partitionChanged())
     this.refresh()
   }
 
@@ -175,6 +178,7 @@ export class QueueDriver {
    */
   use(): void {
     this.usedAtMs = this.#host.clock.monotonicMs()
+    this.#awaken()
     this.refresh()
     // The timer may be late. Tick now, so that an expired lock can neither be acknowledged nor keep its record from
     // being delivered.
@@ -195,12 +199,34 @@ export class QueueDriver {
     const { memory, clock } = this.#host
     this.writes.start()
     if (this.#isRetired) return
+    this.#awaken()
     const bytes = core.memoryBytes + this.retried.memoryBytes + ownBytes
     memory.bytes += bytes - this.#bytes
     this.#bytes = bytes
     this.tickAtMs = Math.min(clock.monotonicMs() + (core.nextTickInMs() ?? never), this.takes.pauseEndMs)
     this.#host.tickBy(this.tickAtMs)
     this.letters.start()
+    this.takes.wake()
+  }
+
+  /** Stops the ticks of a queue without jobs: time, retention and configs have nothing to act on there. */
+  sleepIfEmpty(): void {
+    if (this.tickAtMs !== never || !this.writes.isIdle) return
+    if (this.core.nextUnfinished(0) < this.partition.highWatermark) return
+    this.#isAwake = false
+    this.#host.awake.delete(this)
+  }
+
+  #awaken(): void {
+    if (this.#isAwake || this.#isRetired) return
+    this.#isAwake = true
+    this.#host.awake.add(this)
+  }
+
+  #partitionChanged(): void {
+    // The configs may have changed since the last tick, and they decide whether a new record is deliverable.
+    if (!this.#isAwake) this.refresh()
+    this.#awaken()
     this.takes.wake()
   }
 
@@ -212,6 +238,7 @@ export class QueueDriver {
     if (this.#isRetired) return
     this.#isRetired = true
     this.#unsubscribe()
+    this.#host.awake.delete(this)
     this.#host.memory.bytes -= this.#bytes
     this.errors.retire()
     this.#host.crashGuard?.forget(this)
