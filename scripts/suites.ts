@@ -12,6 +12,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/sim/full/{diskless,links,scenarios}/*.test.ts',
     'src/sim/cores/{mutants,scenarios}/*.test.ts',
     'src/sim/single/{determinism,mutants,store-hours}.test.ts',
+    'src/sim/large/restarts.test.ts',
     'src/sim/search/*-model.test.ts',
     'src/**/{walk,random-walk,soundness}.test.ts',
     'src/{raft/core,log/recovery}.test.ts',

@@ -16,6 +16,7 @@ import { invariant } from '../base/invariant.ts'
 import { type ProducerState, withLoss } from '../log/producers.ts'
 import { isCompleting, uncommittedBytes } from './backpressure.ts'
 import type { ChainCommand, ChainEvent, ProposalOutcome } from './events.ts'
+import { rollWithoutLost } from './idle-rolls.ts'
 import type { Batch, MessageOf, Peer } from './messages.ts'
 import { onRecover } from './recoverer.ts'
 import { learnEpoch, learnProducers, openLocal, segmentRecord, stateOf } from './replica.ts'
@@ -393,7 +394,7 @@ export function beginWriting(
   if (carried !== null) takeOver(context, writer, carried)
   if (producers !== null) startWriting(context, writer)
   const isCut = writer.replicas.some(({ state }) => state !== 'live')
-  if (isCut && writer.place === null) requestPlacement(context, writer, 'replica lost')
+  if (isCut && writer.place === null) rollWithoutLost(context, writer)
 }
 
 /**

@@ -130,7 +130,8 @@ export class Flusher {
     this.#addedAtMs = this.#clock.monotonicMs()
     if (!this.#dirty.has(log)) this.#dirty.set(log, this.#addedAtMs)
     const isDue = log.awaitsSeal || log.unflushedBytes >= this.#settings.runBytes
-    if (isDue) this.#next = []
+    // A new scan could not put this partition before one that waits for its seal file.
+    if (isDue && this.#next.at(-1)?.awaitsSeal !== true) this.#next = []
     if (isDue || this.#isHurried || this.#pressure() >= urgentPressure || this.#journal.isLong()) this.kick()
     else this.#schedule(tickMs)
   }

@@ -168,8 +168,13 @@ const bytesAt = ({ movable }: Writer, at: number) => movable[at]?.bytes ?? 0
  * is none.
  */
 function firstWithin({ movable }: Writer, bytesMax: number): number {
-  const at = movable.findIndex(({ bytes }) => bytes <= bytesMax)
-  return at < 0 ? movable.length : at
+  let [low, high] = [0, movable.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if ((movable[middle] as WrittenPartition).bytes > bytesMax) low = middle + 1
+    else high = middle
+  }
+  return low
 }
 
 /**

@@ -3,6 +3,7 @@ import { beforeEach, describe, it } from 'node:test'
 import { dynamicConfigs, newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
+import { offsetsTopicName } from '../commands.ts'
 import { beginGenerationCommand } from '../generations.ts'
 import type { Topic } from '../metadata.ts'
 import { loadOf } from '../node-load.ts'
@@ -12,6 +13,7 @@ import {
   control,
   createController,
   defaultControllerSettings,
+  expedite,
   segmentWriterConfig,
 } from './controller.ts'
 import { createGrantor, defaultLivenessSettings, type Grantor, grantorStep } from './liveness.ts'
@@ -118,6 +120,76 @@ describe('partitions that need nothing', () => {
     assert.equal(checks, 0)
     kill(writer)
     assert.match(run(1000).map(show).join(), new RegExp(`recover ${cluster.last(partition).id}`))
+  })
+})
+
+describe('many partitions', () => {
+  const inProgressMax = { urgent: 4, leaderless: 8, replicas: 6 }
+  const recoveriesIn = (orders: readonly Order[]) =>
+    orders.flatMap(order =>
+      order.do === 'order' && order.event.type === 'recover' ? [{ ...order.event, to: order.to }] : [],
+    )
+
+  beforeEach(() => {
+    start(['', '', ''])
+    controller = createController({ ...settings, inProgressMax })
+  })
+
+  it('are recovered a few at a time, and all get a turn although none finishes', () => {
+    cluster.createTopic(1, 90)
+    kill(1)
+    assert.equal(new Set(recoveriesIn(run(3000)).map(({ segment }) => segment)).size, inProgressMax.leaderless)
+    assert.equal(new Set(recoveriesIn(run(30_000)).map(({ segment }) => segment)).size, 30)
+  })
+
+  it('wait while those of coordinators and of waiting clients go first', () => {
+    cluster.createTopic(1, 90)
+    const awaited = cluster.createTopic(2, 3)
+    const offsets = cluster.createTopic(3, 3, {}, offsetsTopicName)
+    kill(1)
+    const topicsOf = (orders: readonly Order[]) => recoveriesIn(orders).map(({ partition }) => partition.topicId)
+    const first = topicsOf(run(3000))
+    assert.deepEqual([first[0], first.includes(awaited)], [offsets, false])
+    expedite(controller, cluster.metadata, awaited, nowMs)
+    assert.ok(topicsOf(run(100)).includes(awaited))
+  })
+
+  it('stay with a recoverer that is finishing others', () => {
+    cluster.createTopic(1, 90)
+    kill(1)
+    const all = recoveriesIn(run(1000))
+    const [slow, ...others] = all.filter(({ to }) => to === all[0]?.to) as [(typeof all)[0], ...typeof all]
+    for (const { partition, next } of others.slice(0, 2)) {
+      run(1500)
+      const { id: segment, writeEpoch, base: end } = cluster.last(partition)
+      const about = { topicId: partition.topicId, partition: partition.index, segment }
+      const epoch = cluster.apply({ do: 'beginRecovery', ...about, epoch: writeEpoch, recoverer: slow.to })
+      const empty = { end, bytes: 0, maxTimestamp: -1, checksum: 0, complete: [] }
+      cluster.apply({ do: 'completeRecovery', ...about, epoch, ...empty, next, nowMs })
+    }
+    const recoverersOf = (orders: readonly Order[]) =>
+      new Set(recoveriesIn(orders).flatMap(({ segment, to }) => (segment === slow.segment ? [to] : [])))
+    assert.deepEqual(recoverersOf(run(1500)), new Set([slow.to]))
+    assert.ok([...recoverersOf(run(30_000))].some(nodeId => nodeId !== slow.to))
+  })
+
+  it('are not checked again because another one has changed', () => {
+    const topicId = cluster.createTopic(1, 90)
+    const partition = { topicId: cluster.createTopic(2, 1), index: 0 }
+    run(30_000)
+    let reads = 0
+    for (const record of cluster.metadata.topics.get(topicId)?.partitions ?? []) {
+      const { chain } = record
+      Object.defineProperty(record, 'chain', {
+        get: () => {
+          reads++
+          return chain
+        },
+      })
+    }
+    cluster.roll(partition)
+    run(100)
+    assert.equal(reads, 0)
   })
 })
 

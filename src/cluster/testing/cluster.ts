@@ -51,14 +51,19 @@ export class TestCluster {
     this.dead.delete(nodeId)
   }
 
-  createTopic(number: number, partitions: number, replication: Partial<ReplicationConfig> = {}): TopicId {
+  createTopic(
+    number: number,
+    partitions: number,
+    replication: Partial<ReplicationConfig> = {},
+    name = `topic-${number}`,
+  ): TopicId {
     const config = { replicas: 3, minInsync: 2, flush: 'sync', uncleanSeal: false, ...replication } as const
     const topicId = id(number)
     const placements = placeTopic(this, { topicId, partitions, replication: config })
     this.apply({
       do: 'createTopic',
       topicId,
-      name: `topic-${number}`,
+      name,
       partitions,
       configs: [],
       replication: config,

@@ -55,7 +55,7 @@ import { roles } from './roles.ts'
 import { silences } from './silences.ts'
 import { sizes } from './sizes.ts'
 import { slownesses } from './slowness.ts'
-import { storm } from './storm.ts'
+import { storm, stormInTurns } from './storm.ts'
 import { tieringScenarios } from './tiering.ts'
 import { voterStories } from './voters.ts'
 import { wholes } from './wholes.ts'
@@ -89,4 +89,5 @@ export const clusterScenarios: readonly ClusterScenario[] = [
   ...tieringScenarios,
   roles,
   ...degradedStories,
+  stormInTurns,
 ]

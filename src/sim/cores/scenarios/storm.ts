@@ -5,3 +5,16 @@ export const storm: ClusterScenario = {
   name: 'storm',
   title: 'random faults of several kinds while producers write and readers read at every replica',
 }
+
+export const stormInTurns: ClusterScenario = {
+  name: 'storm-in-turns',
+  title: 'random faults while only one partition of each kind moves at a time, and the others wait for their turns',
+  conditions: drawn => {
+    const { tuning, clients } = drawn
+    const chain = { ...tuning.chain, idleRollsMax: 1 }
+    const controller = { ...tuning.controller, inProgressMax: { urgent: 1, leaderless: 1, replicas: 1 } }
+    // Long pauses, because only an idle writer waits for its roll.
+    const quiet = { ...clients, producerPauseMs: 1000, readerPauseMs: 1000 }
+    return { ...drawn, tuning: { ...tuning, partitions: 12, chain, controller }, clients: quiet }
+  },
+}
