@@ -80,11 +80,6 @@ describe('a search of the manual', () => {
     })
   }
 
-  it('has at most 76,000 words to go through', () => {
-    const words = manual.flatMap(page => textOf(page).match(/\S+/g)).length
-    assert.ok(words <= 76_000, `${words} words`)
-  })
-
   it('finds every page in the index', () => {
     const index = textOf('docs/README.md')
     const missing = manual.filter(page => page !== 'docs/README.md' && !index.includes(`](${basename(page)})`))

@@ -94,11 +94,6 @@ export abstract class NodeStorage {
     return this.node.isAlone || this.node.catchUp()
   }
 
-  expedite({ id, partitions }: Topic): void {
-    const { node } = this
-    if (!node.isAlone && partitions.some(({ leader }) => !node.isLive(leader))) node.expedite(id)
-  }
-
   onChange(listener: (changed: ChangedTopics) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)

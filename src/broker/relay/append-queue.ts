@@ -191,6 +191,7 @@ export class ForwardingAppendQueue {
   /** Calls `#wake` when the backoff is over or the partition's leader changes. */
   #watch(): void {
     const { leader } = this.#partition
+    this.#partition.expedite()
     const timer: Timer = this.#deps.clock.setTimer(this.#backoffMs, () => this.#wake())
     const unsubscribe = this.#partition.onChange(() => {
       // Defer to a microtask: this callback may run inside a step of the chain's core, which cannot accept a batch

@@ -98,8 +98,11 @@ export class RequestForwarder {
   }
 
   /** -1 if the partition has no leader or was deleted. */
-  leaderOf(topicId: TopicId, partition: number): NodeId {
-    return this.#deps.storage.topicById(topicId)?.partitions[partition]?.leader ?? (-1 as NodeId)
+  /** The leader for a request. If it is missing, the controller learns that a client waits for it. */
+  leaderOf(topicId: TopicId, index: number): NodeId {
+    const partition = this.#deps.storage.topicById(topicId)?.partitions[index]
+    partition?.expedite()
+    return partition?.leader ?? (-1 as NodeId)
   }
 
   /** This node if the offsets topic does not exist yet, because the handler then creates it. */

@@ -140,6 +140,8 @@ export interface PartitionStore {
    * changed, or the partition was deleted. Returns a function that unsubscribes.
    */
   onChange(listener: () => void): () => void
+  /** Notes that a client needs the partition now. If its leader is missing, the controller replaces that one first. */
+  expedite(): void
 }
 
 export interface Tiers {

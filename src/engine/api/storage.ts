@@ -72,8 +72,6 @@ export interface Storage {
    * epoch changed, or a node joined or left. Returns a function that unsubscribes.
    */
   onChange(listener: (changed: ChangedTopics) => void): () => void
-  /** Notes that a client needs this topic now. If its leaders are missing, the controller replaces them first. */
-  expedite(topic: Topic): void
   /** All topics, in order of name. The list and its topics stay the same objects while only partitions change. */
   topics(): readonly Topic[]
   topicByName(name: string): Topic | undefined

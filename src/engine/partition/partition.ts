@@ -300,6 +300,11 @@ export class Partition implements PartitionStore {
 
   // ── change notifications
 
+  expedite(): void {
+    const { node, id, leader } = this.#state
+    if (!node.isLive(leader)) node.expedite(id.topicId)
+  }
+
   onChange(listener: () => void): () => void {
     return this.#state.onChange(listener)
   }

@@ -7,7 +7,7 @@
  * meanwhile are combined into the next batch. After an unknown outcome the queue switches to a new producer id, and
  * resends nothing under the old one.
  */
-import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
+import type { Offset, TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { timedOutAppend } from '../../broker/records/append.ts'
@@ -69,7 +69,6 @@ const faultsOfOne: ReadonlySet<KafkaErrorName> = new Set([
 ])
 /** Errors which mean that the leader has lost this producer's sequence state, or never had it. */
 const lostProducer: ReadonlySet<KafkaErrorName> = new Set(['OUT_OF_ORDER_SEQUENCE_NUMBER', 'INVALID_PRODUCER_EPOCH'])
-const none = -1 as NodeId
 
 const crowded: AppendOutcome = {
   error: 'KAFKA_STORAGE_ERROR',
@@ -217,7 +216,7 @@ export class IdempotentAppender {
         const topicData = [{ topicId, partitionData: [{ index, records: ropeOf(batch) }] }]
         return { acks: -1, timeoutMs: waitMs, topicData }
       },
-      leader: () => storage.topicById(topicId)?.partitions[index]?.leader ?? none,
+      leader: () => forwarder.leaderOf(topicId, index),
       hasMoved: ({ responses }) =>
         leaderMoved.has(kafkaErrorName(responses[0]?.partitionResponses[0]?.errorCode ?? -1)),
       waitMs,
