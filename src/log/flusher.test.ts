@@ -269,6 +269,46 @@ describe('the flusher takes', () => {
   })
 })
 
+describe('many small sealed segments', () => {
+  function sealMany(count: number, bytes: number) {
+    const made = setUp(1 << 20)
+    const gate = Promise.withResolvers<void>()
+    const begun = { count: 0 }
+    const logs = Array.from({ length: count }, (_, n) => {
+      const log = made.make(`${n}`, 1, () => {
+        begun.count++
+        return n === 0 ? undefined : gate.promise
+      })
+      return Object.assign(log, { awaitsSeal: true, unflushedBytes: bytes })
+    })
+    return { ...made, logs, begun, open: gate.resolve }
+  }
+
+  it('are flushed sixteen at a time, and large ones one by one', async () => {
+    for (const [bytes, together] of [
+      [100, 16],
+      [pieceBytes, 2],
+    ] as const) {
+      const { flusher, begun, open, diary, clock } = sealMany(40, bytes)
+      flusher.kick()
+      await rest()
+      // The first flush does not wait for the gate.
+      assert.equal(begun.count, together)
+      open()
+      await clock.run(1000)
+      assert.equal(new Set(diary).size, 40)
+    }
+  })
+
+  it('do not delay the stop after a failed sync', async () => {
+    const { flusher, logs, told } = sealMany(8, 100)
+    ;(logs[0] as FakeLog).trouble = new TidelogError('DISK_FAILED', 'the sync failed')
+    flusher.kick()
+    await rest()
+    assert.deepEqual(told, ['failed: DISK_FAILED'])
+  })
+})
+
 describe('a full disk blocks the flusher', () => {
   it('once told, until there is room: then it goes on by itself', async () => {
     const { diary, told, make, clock, flusher } = setUp()

@@ -44,6 +44,10 @@ export interface FlushJournal {
   trim(): Promise<boolean>
 }
 
+/** How many small sealed segments are flushed at once. Together they are at most two pieces. */
+const togetherMax = 16
+const isSmallSeal = (log: PartitionFlusher) => log.awaitsSeal && log.unflushedBytes <= (2 * pieceBytes) / togetherMax
+
 const retryMs = 250
 const tickMs = 500
 /** The fraction of the partitions due for a flush that one scan selects. They are flushed before the next scan. */
@@ -195,7 +199,7 @@ export class Flusher {
     try {
       for (let log = this.#pick(); !this.#stopped; log = this.#pick()) {
         if (log !== null) {
-          await this.#flushOne(log)
+          await this.#flushWithOthers(log)
           if (this.#dirty.size === 0) this.#isHurried = false
         }
         const trimmed = await this.#journal.trim()
@@ -209,6 +213,28 @@ export class Flusher {
     }
   }
 
+  /**
+   * Flushes a partition. If it is a small sealed segment, others of that kind go along: their cost is in their syncs,
+   * which the file system can then share, and a node that stops or returns seals thousands.
+   */
+  async #flushWithOthers(log: PartitionFlusher): Promise<void> {
+    const others: PartitionFlusher[] = []
+    for (let next = this.#next.at(-1); isSmallSeal(log) && others.length < togetherMax - 1; next = this.#next.at(-1)) {
+      if (next === undefined || !this.#dirty.has(next) || !isSmallSeal(next)) break
+      others.push(this.#next.pop() as PartitionFlusher)
+    }
+    if (others.length === 0) return this.#flushOne(log)
+    const beganMs = this.#clock.monotonicMs()
+    const transient: unknown[] = []
+    // A fatal error does not wait for the other flushes, because the node must stop at once after a failed sync.
+    const keep = (error: unknown) => (isTransient(error) ? transient.push(error) : Promise.reject(error))
+    await Promise.all([log, ...others].map(one => this.#flushRun(one, pieceBytes, null).catch(keep)))
+    if (transient.length > 0) throw transient[0]
+    if (!this.#mayRest(log, beganMs) || beganMs - this.#addedAtMs >= quietMs || this.#stopped) return
+    this.#pace.relax()
+    await this.#pace.rest(beganMs, restPerWork * this.#journal.flushSlack())
+  }
+
   async #flushOne(log: PartitionFlusher): Promise<void> {
     const beganMs = this.#clock.monotonicMs()
     const isCalm = this.#mayRest(log, beganMs)
@@ -218,18 +244,24 @@ export class Flusher {
     const isLong = this.#inflow.isSteady || isQuiet || log.isCacheNext
     const calmBytes = isLong ? steadyPieceBytes : pieceBytes
     const bytesMax = Math.min(isCalm ? calmBytes : Number.POSITIVE_INFINITY, this.#settings.runBytesMax)
+    const didSomething = await this.#flushRun(log, bytesMax, isCalm && !isLong ? this.#pace : null)
+    if (isCalm && !isQuiet && didSomething) await this.#pace.rest(beganMs, restPerWork * this.#journal.flushSlack())
+  }
+
+  /** Resolves to whether there was anything to flush. */
+  async #flushRun(log: PartitionFlusher, bytesMax: number, pace: BackgroundWriteThrottle | null): Promise<boolean> {
     // Remove the partition from `#dirty` first. If the flush makes no progress, the partition is picked again only
     // after a change, and that change may arrive during the flush.
-    const since = this.#dirty.get(log) ?? beganMs
+    const since = this.#dirty.get(log) ?? this.#clock.monotonicMs()
     this.#dirty.delete(log)
-    const didSomething = await log.flushNext(bytesMax, isCalm && !isLong ? this.#pace : null).catch(error => {
+    const didSomething = await log.flushNext(bytesMax, pace).catch(error => {
       this.#dirty.set(log, since)
       throw error
     })
     // If the size limit left some batches unflushed, they are due at once.
     if (didSomething && log.needsFlush)
       this.#dirty.set(log, log.unflushedBytes >= bytesMax ? Number.NEGATIVE_INFINITY : this.#clock.monotonicMs())
-    if (isCalm && !isQuiet && didSomething) await this.#pace.rest(beganMs, restPerWork * this.#journal.flushSlack())
+    return didSomething
   }
 
   /**
@@ -273,7 +305,9 @@ export class Flusher {
       const score = scoreOf(log, since)
       if (score > 0) found.push({ log, score })
     }
-    const first = found.sort((a, b) => b.score - a.score).slice(0, Math.max(1, Math.floor(found.length * nextShare)))
+    const seals = Math.min(found.filter(({ log }) => log.awaitsSeal).length, togetherMax)
+    const count = Math.max(1, seals, Math.floor(found.length * nextShare))
+    const first = found.sort((a, b) => b.score - a.score).slice(0, count)
     this.#next = first.reverse().map(({ log }) => log)
     return this.#next.pop() ?? null
   }
