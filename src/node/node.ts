@@ -44,7 +44,15 @@ import { MetadataProposals } from './proposals.ts'
 import { RaftDriver } from './raft-driver.ts'
 import { NodeRegistration } from './registration.ts'
 import { type Request, requestError } from './requests.ts'
-import { backupsMs, catchUpMs, electionMsMax, handOverMs, proposeMs, slownessMsMax } from './settings.ts'
+import {
+  appliedAtOnceMax,
+  backupsMs,
+  catchUpMs,
+  electionMsMax,
+  handOverMs,
+  proposeMs,
+  slownessMsMax,
+} from './settings.ts'
 import { isDurableInStore, MetadataUploadTracker } from './stored-metadata.ts'
 import { type Pace, Ticker } from './ticker.ts'
 import { draw, type NodeView } from './view.ts'
@@ -101,6 +109,7 @@ export class Node implements NodeView {
       self: { nodeId: identity.nodeId, diskId: identity.diskId },
       settings: settings.raft,
       clock: ports.clock,
+      appliedAtOnceMax: settings.appliedAtOnceMax ?? appliedAtOnceMax,
       restored: raft,
       initialMembership,
       machine: {
@@ -600,6 +609,7 @@ export class Node implements NodeView {
   #tick(nowMs: number, raftTicks: number, lateMs: number): void {
     this.conditions.tick(nowMs, lateMs, this.chain)
     for (let i = 0; i < raftTicks && !this.#raft.isAlone; i++) this.#raft.tick(this.conditions.slowdown)
+    this.#raft.applyMore()
     this.#leases.tick(nowMs)
     if (!this.awaitsNewGeneration) this.#control.tick(nowMs)
     this.#registration.tick(nowMs)

@@ -178,6 +178,8 @@ export interface NodeSettings {
   readonly proposeTimeoutMs: number
   /** The number of metadata log entries between two snapshots. With 0, only `saveSnapshot` takes snapshots. */
   readonly snapshotEntries: number
+  /** Overrides how many metadata commands a Raft follower applies before it serves other events. */
+  readonly appliedAtOnceMax?: number
 }
 
 /** The state with which a node starts. */

@@ -61,6 +61,8 @@ export interface RaftMachine {
 export interface RaftDriverOptions extends Pick<RaftOptions, 'self' | 'settings' | 'restored' | 'initialMembership'> {
   readonly machine: RaftMachine
   readonly clock: Clock
+  /** A follower applies at most this many entries at once, and the rest in `applyMore`. */
+  readonly appliedAtOnceMax: number
   readonly save: (save: RaftSave) => void
   readonly send: (message: Message) => void
   /** Returns a new random election timeout, between the minimum and twice the minimum. */
@@ -98,6 +100,8 @@ export class RaftDriver {
   readonly #reads = new Map<Token, OnRead>()
   readonly #confirmed: ConfirmedLeadership
   #applied: LogIndex
+  /** Committed entries that wait for `applyMore`. */
+  #unapplied: readonly RaftEntry[] = []
 
   constructor(options: RaftDriverOptions) {
     this.#options = options
@@ -180,6 +184,7 @@ export class RaftDriver {
     }
     if (contradictsCommitted(this.#raft, message) && isValidMessage(message) && this.#isSelf(message.to)) {
       this.#applied = 0 as LogIndex
+      this.#unapplied = []
       this.feed({ type: 'forget', data: this.#options.machine.encodeEmpty() })
     }
     this.feed({ type: 'message', message })
@@ -245,11 +250,21 @@ export class RaftDriver {
     this.feed({ type: 'snapshotTaken', index, data })
   }
 
+  /** Applies the next of the entries that wait. Call it on every tick. */
+  applyMore(): void {
+    if (this.#unapplied.length > 0 && !this.#isStepping) this.#run({ do: 'apply', entries: [] })
+  }
+
   feed(event: RaftEvent): void {
     this.#events.push(event)
-    if (this.#isStepping) return
+    if (!this.#isStepping) this.#run()
+  }
+
+  /** Performs `first`, and then feeds the core its events. */
+  #run(first?: Effect): void {
     this.#isStepping = true
     try {
+      if (first !== undefined) this.#perform(first)
       for (let next = this.#events.shift(); next !== undefined; next = this.#events.shift()) {
         const effects = step(this.#raft, next)
         this.#confirmed.follow(this.#raft)
@@ -276,10 +291,10 @@ export class RaftDriver {
         break
       }
       case 'apply':
-        for (const entry of effect.entries) this.#apply(entry)
-        machine.afterApply()
+        this.#applyOrKeep(effect.entries)
         break
       case 'restore':
+        this.#unapplied = []
         this.#applied = effect.snapshot.index
         machine.restore(effect.snapshot)
         machine.afterApply()
@@ -311,6 +326,19 @@ export class RaftDriver {
       default:
         unreachable(effect)
     }
+  }
+
+  /**
+   * A returning node gets thousands of entries at once. If it applied them in one step, it would renew no lease
+   * meanwhile, and would count as down again.
+   */
+  #applyOrKeep(committed: readonly RaftEntry[]): void {
+    const isWaiting = this.#unapplied.length > 0 && committed.length > 0
+    const entries = this.#unapplied.concat(committed)
+    const count = this.isLeader ? entries.length : isWaiting ? 0 : this.#options.appliedAtOnceMax
+    this.#unapplied = entries.slice(count)
+    for (const entry of entries.slice(0, count)) this.#apply(entry)
+    if (count > 0) this.#options.machine.afterApply()
   }
 
   #apply(entry: RaftEntry): void {

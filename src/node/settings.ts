@@ -46,6 +46,9 @@ export const nodeSettings: NodeSettings = {
 export const electionMsMax = 2000
 export const slownessMsMax = 10_000
 
+/** Applying this many metadata commands takes some tens of milliseconds. */
+export const appliedAtOnceMax = 512
+
 export const proposeMs = 10_000
 /** How long `catchUp` waits for the Raft leader, for example before the node reports a topic as unknown. */
 export const catchUpMs = 1000

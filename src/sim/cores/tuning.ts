@@ -33,6 +33,7 @@ export interface ClusterTuning {
   readonly proposeTimeoutMs: number
   /** Entries of the metadata log between snapshots. */
   readonly snapshotEntries: number
+  readonly appliedAtOnceMax?: number
   readonly raft: RaftSettings
   readonly chain: ChainSettings
   readonly liveness: LivenessSettings

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isTooOld } from '../../cluster/outcome.ts'
 import type { PeerMessage } from '../../node/peer-messages.ts'
-import { nodeSettings } from '../../node/settings.ts'
+import { appliedAtOnceMax, nodeSettings } from '../../node/settings.ts'
 import type { SimProduceResponse } from '../cores/client-gateway.ts'
 import { Cluster } from '../cores/cluster.ts'
 import type { SimNode } from '../cores/node.ts'
@@ -80,6 +80,23 @@ describe('thousands of partitions', () => {
     // Each partition rolls twice, and a recovery has one more command.
     assert.ok(entries < 1.05 * (2 * 2400 + led), `${entries} commands`)
     assert.ok(appends < entries / 8, `${appends} appends for ${entries} commands`)
+  })
+
+  it('are caught up with in steps by a node that returns', () => {
+    const cluster = new LargeCluster({})
+    cluster.kill()
+    cluster.reach('all have left the dead node', () => cluster.isWithoutVictim)
+    const { referenceIndex } = cluster.witness
+    cluster.startNode(cluster.victim)
+    const node = cluster.host(cluster.victim).node as SimNode
+    let [applied, longestStep] = [node.appliedIndex, 0]
+    const isCurrent = () => {
+      longestStep = Math.max(longestStep, node.appliedIndex - applied)
+      applied = node.appliedIndex
+      return applied >= referenceIndex
+    }
+    assert.ok(cluster.until(isCurrent, 10_000))
+    assert.equal(longestStep, appliedAtOnceMax)
   })
 
   it('do not delay the roll of one that a producer writes to', () => {

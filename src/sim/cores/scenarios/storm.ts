@@ -15,6 +15,6 @@ export const stormInTurns: ClusterScenario = {
     const controller = { ...tuning.controller, inProgressMax: { urgent: 1, leaderless: 1, replicas: 1 } }
     // Long pauses, because only an idle writer waits for its roll.
     const quiet = { ...clients, producerPauseMs: 1000, readerPauseMs: 1000 }
-    return { ...drawn, tuning: { ...tuning, partitions: 12, chain, controller }, clients: quiet }
+    return { ...drawn, tuning: { ...tuning, partitions: 12, appliedAtOnceMax: 3, chain, controller }, clients: quiet }
   },
 }
