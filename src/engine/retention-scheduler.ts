@@ -1,8 +1,9 @@
 /** Periodically applies retention and expires the state of idempotent producers that have been idle for too long. */
 
 import { skewMsMax } from '../cluster/clock-agreement.ts'
-import { type Clock, deletionTimeMs, sleep, type Timer } from '../io/clock.ts'
+import { type Clock, deletionTimeMs, type Timer } from '../io/clock.ts'
 import { WorkSliceCounter } from '../io/steps.ts'
+import { nextTurn } from '../io/turns.ts'
 import type { Node } from '../node/node.ts'
 import { type Moment, momentOf } from './api/deadline.ts'
 import type { BrokerEvent } from './api/events.ts'
@@ -69,7 +70,7 @@ export class RetentionScheduler {
       let held: ReturnType<RetentionHold> | undefined
       for (const partition of topic.partitions) {
         const segments = node().metadata.partition({ topicId: topic.id, index: partition.index })?.chain.length ?? 1
-        if (meter.isFullWith(segments)) await sleep(clock, 0)
+        if (meter.isFullWith(segments)) await nextTurn(clock)
         if (this.#isStopped) return
         const producers = partition.expireProducers(expireBefore)
         if (producers > 0)

@@ -3,9 +3,11 @@
  * batches of the records that are deliverable. A record is read when the frontier passes it and for each delivery, but
  * never while it merely waits in the queue.
  */
+
 import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
-import { type Clock, sleep } from '../../io/clock.ts'
+import type { Clock } from '../../io/clock.ts'
+import { nextTurn } from '../../io/turns.ts'
 import type { RecordIterator } from '../../log/compaction/record-iterator.ts'
 import { keyHash } from '../../queues/key-order.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
@@ -81,7 +83,7 @@ export class QueueReader {
       const missing = recordsWanted - countOf(core.readyRanges(recordsWanted))
       if (missing <= 0) break
       if (work >= recordsPerStep) {
-        await sleep(clock, 0)
+        await nextTurn(clock)
         break
       }
       // The read size grows while reads yield no ready records, for example among delayed ones.

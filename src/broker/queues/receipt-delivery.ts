@@ -3,6 +3,7 @@
  * for acknowledging it. Each method handles one request of `messages.ts`. The sending node, which may be this one, has
  * already authorized the client.
  */
+
 import type { Offset } from '../../base/ids.ts'
 import type { QueueId } from '../../coordinator/groups/share/queue-store.ts'
 import { within } from '../../engine/api/deadline.ts'
@@ -11,7 +12,8 @@ import type { Refused } from '../../engine/api/refusals.ts'
 import { coded, failure, ok } from '../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
-import { type Clock, sleep } from '../../io/clock.ts'
+import type { Clock } from '../../io/clock.ts'
+import { nextTurn } from '../../io/turns.ts'
 import { receiptHolder } from '../../queues/handover.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
@@ -263,7 +265,7 @@ export class GatewayQueueDelivery {
         const bytes = decode(queue, locked, records)
         bytesMax -= bytes
         filled.bytes += bytes
-        if (records.length === before && attempt % undecodedPerStep === 0) await sleep(this.#clock, 0)
+        if (records.length === before && attempt % undecodedPerStep === 0) await nextTurn(this.#clock)
       }
       if (queue.takes.hasRecords) turn.push(queue)
       if (isAlone && records.length > 0) break

@@ -2,8 +2,9 @@
  * Tools name all groups or transactional ids in one request. Serving tens of thousands at once would take more memory
  * than a small node has, and block the event loop until the node's lease ends.
  */
+
 import { forEachConcurrently } from '../../base/concurrently.ts'
-import { sleep } from '../../io/clock.ts'
+import { nextTurn } from '../../io/turns.ts'
 import type { RequestContext } from './context.ts'
 
 const itemsAtOnce = 500
@@ -18,7 +19,7 @@ export async function mapPaced<T, R>(
   const results = new Array<R>(all.length)
   let pause: Promise<void> | null = null
   await forEachConcurrently(Math.min(itemsAtOnce, all.length), all.entries(), async ([at, item]) => {
-    if (at > 0 && at % itemsAtOnce === 0) pause = sleep(deps.clock, 0)
+    if (at > 0 && at % itemsAtOnce === 0) pause = nextTurn(deps.clock)
     if (pause !== null) await pause
     results[at] = await serve(item)
   })

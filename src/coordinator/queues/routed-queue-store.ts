@@ -2,11 +2,13 @@
  * The `QueueStore` of a node. It calls the coordinator directly if that is this node, and sends internal requests
  * otherwise. It also notifies partition leaders when this node, as a coordinator, has fenced their queues.
  */
+
 import { newGroups } from '../../engine/api/features.ts'
 import type { Answer, RequestForwarder } from '../../engine/api/forward.ts'
 import { hasErrorAmong } from '../../engine/api/forward.ts'
 import type { Storage } from '../../engine/api/storage.ts'
-import { type Clock, sleep } from '../../io/clock.ts'
+import type { Clock } from '../../io/clock.ts'
+import { nextTurn } from '../../io/turns.ts'
 import {
   decoded,
   decodeHandover,
@@ -169,7 +171,7 @@ export class RoutedQueueStore implements QueueStore {
       bytes += step.value
       if (bytes < decodedBytesPerStep) continue
       bytes = 0
-      await sleep(this.#deps.clock, 0)
+      await nextTurn(this.#deps.clock)
     }
   }
 

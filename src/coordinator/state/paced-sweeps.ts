@@ -2,7 +2,9 @@
  * Visits many entries of a shard, a few at a time. A visit unpacks its entry until its write has ended, so visiting all
  * at once would need the memory that packing saves, and fill the log's queue for clients.
  */
-import { type Clock, sleep } from '../../io/clock.ts'
+
+import type { Clock } from '../../io/clock.ts'
+import { nextTurn } from '../../io/turns.ts'
 import type { WriteCallback } from './state-log.ts'
 
 const visitsAtOnce = 32
@@ -39,7 +41,7 @@ export class PacedSweeps {
         if (++visits % visitsAtOnce === 0) {
           // A write without records ends with the writes before it. Refused writes end without leaving the event loop.
           await new Promise(resolve => log.write([], resolve))
-          await sleep(clock, 0)
+          await nextTurn(clock)
         }
         if (isClosed()) return
         sweep.visit(name)

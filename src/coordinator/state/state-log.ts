@@ -40,6 +40,7 @@ import type {
   TransactionMarker,
 } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
+import { nextTurn } from '../../io/turns.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readMarker } from '../../wire/control-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -261,7 +262,7 @@ export class CoordinatorStateLog<R> {
         hasLost = true
         lostFrom ??= at
         at = advance(at, 1)
-        if ((at - lostFrom) % offsetsPerStep === 0) await sleep(this.#deps.clock, 0)
+        if ((at - lostFrom) % offsetsPerStep === 0) await nextTurn(this.#deps.clock)
         continue
       }
       if (outcome.isLate === true) {
@@ -287,7 +288,7 @@ export class CoordinatorStateLog<R> {
       at = this.#replayBatches(outcome.records, at, replaying)
       outcome.release?.()
       // Yield, so that a long replay does not block the event loop.
-      await sleep(this.#deps.clock, 0)
+      await nextTurn(this.#deps.clock)
     }
     if (lostFrom !== null) this.#reportLoss(lostFrom, end)
     const gaps = store.segments().filter(one => isGivenUp(one) && one.state === 'sealed')

@@ -35,6 +35,7 @@ import type { LastOfProducer } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { WorkSliceCounter } from '../../io/steps.ts'
+import { nextTurn } from '../../io/turns.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
 import { type CompactedSegment, runRound, SegmentDeleted } from '../../log/compaction/round.ts'
 import type { LogStore } from '../../log/log-store.ts'
@@ -229,7 +230,7 @@ export class Compactor {
     let hasMerged = false
     for (const topic of this.#deps.topics().filter(mergesTiered)) {
       for (const partition of topic.partitions) {
-        if (meter.isFullWith(1)) await sleep(clock, 0)
+        if (meter.isFullWith(1)) await nextTurn(clock)
         if (this.#isClosed || !this.#planning.isStoreOpen) return false
         if ((this.#mergeAgainMs.get(partition) ?? 0) > clock.monotonicMs()) continue
         const id = { topicId: topic.id, index: partition.index }
@@ -300,7 +301,7 @@ export class Compactor {
           this.#leave({ topic, partition, id }, error),
         )
         const segments = this.#deps.node().metadata.partition(id)?.chain.length ?? 1
-        if (meter.isFullWith(segments)) await sleep(this.#deps.store.io.clock, 0)
+        if (meter.isFullWith(segments)) await nextTurn(this.#deps.store.io.clock)
         if (this.#isClosed) return null
         if (plan === null) continue
         if (dirtiest === null || plan.dirtyRatio > dirtiest.plan.dirtyRatio) dirtiest = { topic, partition, id, plan }

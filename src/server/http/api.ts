@@ -1,4 +1,5 @@
 /** `/api/v1`: topics, groups and the node as read-only JSON. docs/http.md guarantees the response formats. */
+
 import { topicIdText } from '../../base/ids.ts'
 import { accessRules } from '../../broker/access/api-permissions.ts'
 import { type ShownQueue, shownQueues } from '../../broker/queues/counts.ts'
@@ -8,16 +9,15 @@ import { consumerAssignment } from '../../coordinator/groups/model/assignment.ts
 import type { SegmentFacts, Topic } from '../../engine/api/storage.ts'
 import { viewCurrentCluster } from '../../engine/health/cluster-view.ts'
 import { survivalOf } from '../../engine/health/survival.ts'
+import { Turns } from '../../io/turns.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import type { GroupView } from '../../services/gateway/group-view.ts'
 import { loadOf, movesOf } from './balance.ts'
 import { pageByName, pageByNumber, parsePageParams } from './paging.ts'
 import { HttpProblem } from './problem.ts'
 import type { ReadCall } from './route.ts'
-import { type CallerView, yieldToEventLoop } from './subject.ts'
+import type { CallerView } from './subject.ts'
 
-/** The number of partitions processed before yielding to the event loop. */
-const stepMax = 500
 const segmentsMax = 1_000
 /**
  * Limits for one group's response: the committed offsets listed, and the timestamp lookups made to compute lag in
@@ -27,13 +27,13 @@ const groupBounds = { offsetsMax: 10_000, lookupsMax: 500 }
 /** The most names that an unknown name is compared with, for a "did you mean" hint. */
 const candidatesMax = 500
 
-export async function listTopics({ see }: CallerView, { query }: ReadCall) {
+export async function listTopics({ see, clock }: CallerView, { query }: ReadCall) {
   const ask = parsePageParams(query)
   const overview = see()
   const { items, next } = pageByName(overview.topics(), ({ name }) => name, ask)
   const views = (await overview.partitions(items.flatMap(({ partitions }) => partitions))).values()
   const topics = []
-  let steps = 0
+  const turns = new Turns(clock)
   for (const topic of items) {
     const partitions = topic.partitions.map(partition => views.next().value ?? partition)
     topics.push({
@@ -43,11 +43,7 @@ export async function listTopics({ see }: CallerView, { query }: ReadCall) {
       records: sumOf(partitions, ({ highWatermark, logStartOffset }) => highWatermark - logStartOffset),
       bytes: sumOf(partitions, ({ storedBytes }) => storedBytes),
     })
-    steps += partitions.length
-    if (steps >= stepMax) {
-      steps = 0
-      await yieldToEventLoop()
-    }
+    if (turns.isOver(partitions.length)) await turns.next()
   }
   return { topics, next }
 }
@@ -75,11 +71,11 @@ export async function describeTopic({ see }: CallerView, { params, query }: Read
   }
 }
 
-export async function describeSegments({ see }: CallerView, { params, query }: ReadCall) {
+export async function describeSegments({ see, clock }: CallerView, { params, query }: ReadCall) {
   const topic = topicOf(see, params.name)
   const { items, next } = pageByNumber(topic.partitions, parsePageParams(query))
   const partitions = []
-  let steps = 0
+  const turns = new Turns(clock)
   for (const partition of await see().partitions(items)) {
     const chain = partition.segments()
     const told = chain.slice(-segmentsMax)
@@ -88,11 +84,7 @@ export async function describeSegments({ see }: CallerView, { params, query }: R
       leftOut: chain.length - told.length,
       segments: told.map(segmentView),
     })
-    steps += told.length
-    if (steps >= stepMax) {
-      steps = 0
-      await yieldToEventLoop()
-    }
+    if (turns.isOver(told.length)) await turns.next()
   }
   return { name: topic.name, partitions, next }
 }
@@ -207,14 +199,10 @@ export async function describeNode(subject: CallerView) {
   const topics = engine.topics()
   const [disk] = await engine.logDirs()
   let storedBytes = 0
-  let steps = 0
+  const turns = new Turns(subject.clock)
   for (const { partitions } of topics) {
     storedBytes += sumOf(partitions, partition => partition.storedBytes)
-    steps += partitions.length
-    if (steps >= stepMax) {
-      steps = 0
-      await yieldToEventLoop()
-    }
+    if (turns.isOver(partitions.length)) await turns.next()
   }
   return {
     id: engine.nodeId,

@@ -152,7 +152,11 @@ class HttpReadService {
   async #metricsOfTenant(tenant: string, seen: CallerView): Promise<EncodedResponse> {
     const page = await this.#metrics.as('text')
     this.#options.pace.charge(Math.floor(page.length / searchedBytes))
-    return new EncodedResponse(this.#metrics.contentType, await partOfTenant(page, tenant, seen.gateway()), false)
+    return new EncodedResponse(
+      this.#metrics.contentType,
+      await partOfTenant(page, tenant, seen.gateway(), seen.clock),
+      false,
+    )
   }
 
   async #send(

@@ -2,7 +2,10 @@
  * Generates the Prometheus text for `/metrics`, yielding to the event loop as it goes. The text is cached for two
  * seconds, so any number of scrapers costs as much as one. It is then dropped, because it may be large.
  */
+
 import { accessRules } from '../../broker/access/api-permissions.ts'
+import type { Clock } from '../../io/clock.ts'
+import { nextTurn, Turns } from '../../io/turns.ts'
 import type { Gateway } from '../../services/gateway/gateway.ts'
 import { exporterMetrics } from './exporter-metrics.ts'
 import { gzipStream } from './gzip.ts'
@@ -10,7 +13,7 @@ import { linesOf, type Metric } from './metric.ts'
 import { nodeMetrics } from './node-metrics.ts'
 import { takeSnapshot } from './snapshot.ts'
 import type { Snapshot } from './snapshot-types.ts'
-import { type NodeAccess, yieldToEventLoop } from './subject.ts'
+import type { NodeAccess } from './subject.ts'
 
 const keptMsMax = 2_000
 /** The number of lines written before yielding to the event loop. */
@@ -58,7 +61,7 @@ async function* piecesOf(snapshot: Snapshot): AsyncGenerator<string> {
       if (++lines % linesMax > 0) continue
       yield text
       text = ''
-      await yieldToEventLoop()
+      await nextTurn(snapshot.subject.clock)
     }
   }
   yield text
@@ -68,7 +71,7 @@ async function* piecesOf(snapshot: Snapshot): AsyncGenerator<string> {
  * Selects the series that a tenant's client may see: those that name a topic, a group or the tenant, and nothing that
  * the client may not describe. It works on the shared page, so a scrape by each tenant gathers no data again.
  */
-export async function partOfTenant(page: Buffer, tenant: string, gateway: Gateway): Promise<Buffer> {
+export async function partOfTenant(page: Buffer, tenant: string, gateway: Gateway, clock: Clock): Promise<Buffer> {
   const maySee = ([, label, value = '']: RegExpExecArray): boolean | null => {
     const name = value.replace(/\\(.)/g, (_, escaped) => (escaped === 'n' ? '\n' : escaped))
     if (label === 'tenant') return name === tenant
@@ -78,7 +81,8 @@ export async function partOfTenant(page: Buffer, tenant: string, gateway: Gatewa
   }
   const kept: string[] = []
   let head = ''
-  for (let at = 0, lines = 1; at < page.length; lines++) {
+  const turns = new Turns(clock)
+  for (let at = 0; at < page.length; ) {
     const end = page.indexOf(0x0a, at) + 1
     const line = page.toString('utf8', at, end)
     at = end
@@ -90,7 +94,7 @@ export async function partOfTenant(page: Buffer, tenant: string, gateway: Gatewa
         head = ''
       }
     }
-    if (lines % linesMax === 0) await yieldToEventLoop()
+    if (turns.isOver()) await turns.next()
   }
   return Buffer.from(kept.join(''))
 }

@@ -7,10 +7,11 @@
 import type { AssembledBroker } from '../../assembly/broker.ts'
 import { peerConnection } from '../../broker/request/context.ts'
 import { within } from '../../engine/api/deadline.ts'
+import { Turns } from '../../io/turns.ts'
 import { queuesOf } from '../../services/queues/service.ts'
 import { labelText } from './metric.ts'
 import type { QueueSnapshot } from './snapshot-types.ts'
-import { type NodeAccess, yieldToEventLoop } from './subject.ts'
+import type { NodeAccess } from './subject.ts'
 
 /**
  * The metric lines that count against the series limit: per partition and per group at the coordinator, and per group's
@@ -41,6 +42,7 @@ export async function gatherQueues(
     else lines += more
     return !leftOut.has(groupId)
   }
+  const turns = new Turns(subject.clock)
   for (const groupId of groupIds.filter(hasGroup)) {
     const { error, queues } = await broker.queueStore.local.summaries(groupId)
     if (error !== 'NONE') continue
@@ -49,7 +51,7 @@ export async function gatherQueues(
     )
     const count = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
     if (fits(groupId, queueLines.group + count * queueLines.partition)) unknown.set(groupId, count)
-    await yieldToEventLoop()
+    if (turns.isOver(queueLines.group + count)) await turns.next()
   }
   const activity = broker.queues.loaded
     .activity()
@@ -67,6 +69,7 @@ async function count({ clock }: NodeAccess, broker: AssembledBroker, unknown: Ma
   const partitions: QueueSnapshot['partitions'][number][] = []
   const waiting = [...unknown.keys()].values()
   let isOver = false
+  const turns = new Turns(clock)
   const work = async () => {
     for (const group of waiting) {
       const described = await queues.describe(group, undefined, { waitMs: countMsMax / 2 })
@@ -75,7 +78,7 @@ async function count({ clock }: NodeAccess, broker: AssembledBroker, unknown: Ma
       unknown.set(group, described.partitions.filter(({ counts }) => counts === null).length)
       for (const { topic, partition, counts } of described.partitions)
         if (counts !== null) partitions.push({ labels: labelText({ group, topic, partition }), of: counts })
-      await yieldToEventLoop()
+      if (turns.isOver(queueLines.group + described.partitions.length)) await turns.next()
     }
   }
   await within(clock, countMsMax, Promise.all(Array.from({ length: groupsAtOnce }, work)))

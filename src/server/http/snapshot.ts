@@ -12,13 +12,14 @@
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { viewCluster } from '../../engine/health/cluster-view.ts'
 import type { Tiering } from '../../engine/tiering/tiering.ts'
+import { Turns } from '../../io/turns.ts'
 import type { GroupView } from '../../services/gateway/group-view.ts'
 import { measuredGroups } from '../../services/gateway/measured-groups.ts'
 import type { BrokerOverview } from '../../services/gateway/overview.ts'
 import { labelText } from './metric.ts'
 import { gatherQueues } from './queue-snapshot.ts'
 import type { ReportedTopic, Snapshot, TieringTotals } from './snapshot-types.ts'
-import { type NodeAccess, yieldToEventLoop } from './subject.ts'
+import type { NodeAccess } from './subject.ts'
 
 /**
  * The most record timestamps that one scrape looks up to compute lag in seconds. Each lookup costs at most one disk
@@ -29,19 +30,17 @@ export const lookupsMax = 200
 /** The approximate number of metric series that one partition, topic, group or committed offset adds to a scrape. */
 export const linesOfOne = { partition: 8, topic: 5, group: 3, offset: 3 }
 
-/** The number of partitions or offsets processed before yielding to the event loop. */
-const stepMax = 500
-
 type Partition = Topic['partitions'][number]
 
 export async function takeSnapshot(subject: NodeAccess): Promise<Snapshot> {
   const engine = subject.engine()
   const [disk] = await engine.logDirs()
   await engine.health.countReplicas()
+  const turns = new Turns(subject.clock)
   const all = engine.topics()
   const overview = subject.broker().ownOverview()
   const { seriesMax, hasTopic } = overview.shownMetrics
-  const { linesLeft, measured, rest, ...groups } = await gatherGroups(overview)
+  const { linesLeft, measured, rest, ...groups } = await gatherGroups(overview, turns)
   const shareGroups = measured.flatMap(({ type, groupId }) => (type === 'share' ? groupId : []))
   const queues = await gatherQueues(subject, shareGroups, linesLeft)
   const isToldHere = toldBy(engine)
@@ -56,12 +55,14 @@ export async function takeSnapshot(subject: NodeAccess): Promise<Snapshot> {
     disk: disk ?? { totalBytes: 0, usableBytes: 0 },
     topicCount: all.length,
     partitionCount: countPartitions(all),
-    storedBytes: await storedBytesOf(all),
+    storedBytes: await storedBytesOf(all, turns),
     tiering: engine.tiering,
     storeUse: engine.tiering && subject.broker().activity.storeUse,
     diskless: engine.diskless?.figures ?? null,
     tieringTotals:
-      engine.tiering === null ? null : await tieringTotalsOf(engine.tiering, all, isToldHere, subject.clock.nowMs()),
+      engine.tiering === null
+        ? null
+        : await tieringTotalsOf(engine.tiering, all, isToldHere, subject.clock.nowMs(), turns),
     storePrices: overview.storePrices,
     topics,
     partitions: topics.flatMap(({ name: topic, partitions }) =>
@@ -128,13 +129,12 @@ function countPartitions(topics: readonly Pick<Topic, 'partitions'>[]): number {
   return topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
 }
 
-async function storedBytesOf(topics: readonly Topic[]): Promise<number> {
+async function storedBytesOf(topics: readonly Topic[], turns: Turns): Promise<number> {
   let bytes = 0
-  let steps = 0
   for (const { partitions } of topics) {
     for (const { storedBytes } of partitions) {
       bytes += storedBytes
-      if (++steps % stepMax === 0) await yieldToEventLoop()
+      if (turns.isOver()) await turns.next()
     }
   }
   return bytes
@@ -145,11 +145,12 @@ async function tieringTotalsOf(
   topics: readonly Topic[],
   isToldHere: (partition: Partition) => boolean,
   nowMs: number,
+  turns: Turns,
 ): Promise<TieringTotals> {
-  let [bytes, waitingBytes, sinceMs, steps] = [0, 0, nowMs, 0]
+  let [bytes, waitingBytes, sinceMs] = [0, 0, nowMs]
   for (const { settings, partitions } of topics) {
     for (const partition of partitions) {
-      if (++steps % stepMax === 0) await yieldToEventLoop()
+      if (turns.isOver()) await turns.next()
       if (!isToldHere(partition)) continue
       const share = tiering.shareOf(partition)
       bytes += share.uploadedBytes
@@ -162,7 +163,7 @@ async function tieringTotalsOf(
   return { bytes, waitingBytes, waitingSeconds: (nowMs - sinceMs) / 1000 }
 }
 
-async function gatherGroups(overview: BrokerOverview) {
+async function gatherGroups(overview: BrokerOverview, turns: Turns) {
   const { seriesMax, hasGroup } = overview.shownMetrics
   const listed = (await overview.groups()).groups
   const groups: GroupView[] = []
@@ -181,7 +182,7 @@ async function gatherGroups(overview: BrokerOverview) {
     groups.push(group)
     linesLeft -= linesOfOne.group + group.offsets.length * linesOfOne.offset
     leftOut.offsets += group.leftOut
-    await yieldToEventLoop()
+    if (turns.isOver(linesOfOne.group + group.offsets.length)) await turns.next()
   }
   return { listed, measured, rest, groups, leftOut, linesLeft }
 }

@@ -7,7 +7,6 @@ import type { AssembledBroker } from '../../assembly/broker.ts'
 import type { Histogram } from '../../base/histogram.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
-import { setImmediate } from '../../platform/real-time.ts'
 import type { Gateway } from '../../services/gateway/gateway.ts'
 import type { BrokerOverview } from '../../services/gateway/overview.ts'
 import { type QueueService, queuesOf } from '../../services/queues/service.ts'
@@ -59,9 +58,4 @@ export function callerViewOf(subject: NodeAccess, caller: Caller): CallerView {
     see: () => subject.broker().overview(principal, clientHost, alias),
     queues: () => queuesOf(gateway()),
   }
-}
-
-/** Yields to the event loop. */
-export function yieldToEventLoop(): Promise<void> {
-  return new Promise(resolve => setImmediate(resolve))
 }

@@ -2,12 +2,14 @@
  * Measures the lag, in records, of the consumer groups that this node coordinates. It reads no records and sends one
  * request to each leader.
  */
+
 import { type NodeId, noTopicId, type TopicId } from '../../base/ids.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
-import { type Clock, sleep } from '../../io/clock.ts'
+import type { Clock } from '../../io/clock.ts'
 import { WorkSliceCounter } from '../../io/steps.ts'
+import { nextTurn } from '../../io/turns.ts'
 import { lagIn } from '../gateway/lag.ts'
 import type { GroupLag } from './ring.ts'
 
@@ -74,7 +76,7 @@ async function positionsOf({ storage, clock, groups }: LagDeps): Promise<Positio
       const isSame = partition !== undefined && (value.topicId === noTopicId || value.topicId === partition.topicId)
       if (isSame && value.offset >= 0) positions.push({ groupId, partition, offset: value.offset })
     }
-    if (steps.isFullWith(1 + committed.total)) await sleep(clock, 0)
+    if (steps.isFullWith(1 + committed.total)) await nextTurn(clock)
   }
   return positions
 }

@@ -3,17 +3,21 @@
 import type { TopicId } from '../../../base/ids.ts'
 import { amazonsReplicationPrices, type Load, monthlyCost } from '../../../config/monthly-cost.ts'
 import type { Topic } from '../../../engine/api/storage.ts'
+import { Turns } from '../../../io/turns.ts'
 import { storeUseApi } from '../../../services/activity/messages.ts'
 import { parametersIn } from '../query.ts'
 import type { ReadCall } from '../route.ts'
-import { type CallerView, yieldToEventLoop } from '../subject.ts'
+import type { CallerView } from '../subject.ts'
 import { costliestMax, type StoreCost } from './types.ts'
 
 type RequestRates = Record<keyof Load['requestsPerSecond'], number>
 
 const noRequests = (): RequestRates => ({ put: 0, get: 0, list: 0 })
 
-export async function describeStoreCost({ broker, engine, see }: CallerView, { query }: ReadCall): Promise<StoreCost> {
+export async function describeStoreCost(
+  { broker, engine, see, clock }: CallerView,
+  { query }: ReadCall,
+): Promise<StoreCost> {
   parametersIn(query, [])
   const { tiering } = engine()
   if (tiering === null) return { cost: null }
@@ -31,9 +35,11 @@ export async function describeStoreCost({ broker, engine, see }: CallerView, { q
       ofTopics.set(topicId, add(ofTopics.get(topicId) ?? noRequests(), operation, count))
   }
   const bytes = new Map<TopicId, number>()
+  const turns = new Turns(clock)
   for (const { id, partitions } of engine().topics()) {
     const uploaded = partitions.reduce((sum, partition) => sum + tiering.shareOf(partition).uploadedBytes, 0)
-    if (bytes.set(id, uploaded).size % 100 === 0) await yieldToEventLoop()
+    bytes.set(id, uploaded)
+    if (turns.isOver(partitions.length)) await turns.next()
   }
   const { storePrices } = see()
   const costOf = (storedBytes: number, requestsPerSecond: RequestRates) =>

@@ -9,6 +9,7 @@ import { isLinked } from '../../../config/topic-link.ts'
 import type { ListedGroup } from '../../../coordinator/groups/model/requests.ts'
 import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { Topic } from '../../../engine/api/storage.ts'
+import { Turns } from '../../../io/turns.ts'
 import { extentsOf, sizeOf, summaryOf } from '../../../services/gateway/admin/extents.ts'
 import { GroupLagCache } from '../../../services/gateway/admin/group-lag-cache.ts'
 import { groupLags, groupPositions, type LagDeps } from '../../../services/gateway/admin/group-lags.ts'
@@ -28,7 +29,7 @@ import type { ScheduleList } from '../../../services/schedules/types.ts'
 import type { Query } from '../paging.ts'
 import { HttpProblem } from '../problem.ts'
 import { choiceIn, flagIn, parametersIn } from '../query.ts'
-import { type CallerView, yieldToEventLoop } from '../subject.ts'
+import type { CallerView } from '../subject.ts'
 import { resultOf, windowIn, within } from './asked.ts'
 
 export const topicOrders = bothWays([
@@ -47,8 +48,6 @@ export const groupKinds = ['all', 'consumers', 'queues'] as const
 
 /** The most groups named in a topic's row, and the most topics named in a group's row. */
 const namedInRowMax = 3
-/** The number of partitions summed up before yielding to the event loop. */
-const stepMax = 500
 
 export function lagDepsOf(seen: CallerView): LagDeps {
   return { overview: seen.see(), queues: seen.queues(), clock: seen.clock, node: seen.engine() }
@@ -185,17 +184,14 @@ async function summarize(seen: CallerView, topics: readonly Topic[], acceptsRece
     readersOf(seen, acceptsRecent),
   ])
   const rows: TopicSummary[] = []
-  let steps = 0
+  const turns = new Turns(seen.clock)
   for (const topic of topics) {
     const groups = (readers.get(topic.name) ?? []).map(({ id, lag, lagSeconds }) => ({ id, lag, lagSeconds }))
     const { lag = null, lagSeconds = null } = groups.sort(byFigure<'lag'>('-lag'))[0] ?? {}
     const rates = activity.get(topic.id) ?? noActivity
     const named = groups.slice(0, namedInRowMax)
     rows.push({ ...sizeOf(topic, extents), ...rates, groups: named, groupCount: groups.length, lag, lagSeconds })
-    steps += topic.partitions.length
-    if (steps < stepMax) continue
-    steps = 0
-    await yieldToEventLoop()
+    if (turns.isOver(topic.partitions.length)) await turns.next()
   }
   return { rows, groupsComplete }
 }

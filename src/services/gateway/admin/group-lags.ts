@@ -2,6 +2,7 @@
  * Positions and lag of groups of every type. Only resources that the caller may describe are shown or counted. If a
  * partition's leader does not respond, every sum that includes the partition is unknown.
  */
+
 import { forEachConcurrently } from '../../../base/concurrently.ts'
 import type { DescribedQueue, Scrape } from '../../../broker/queues/api.ts'
 import { type ShownCounts, type ShownQueue, shownQueues } from '../../../broker/queues/counts.ts'
@@ -11,7 +12,8 @@ import type { DescribedGroup, ListedGroup } from '../../../coordinator/groups/mo
 import { within } from '../../../engine/api/deadline.ts'
 import type { Done } from '../../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
-import { type Clock, sleep } from '../../../io/clock.ts'
+import type { Clock } from '../../../io/clock.ts'
+import { nextTurn } from '../../../io/turns.ts'
 import type { GroupView } from '../group-view.ts'
 import { lagIn } from '../lag.ts'
 import { type ExtentDeps, type Extents, extentsOf, sumOf } from './extents.ts'
@@ -50,7 +52,7 @@ export async function groupLags(deps: LagDeps, listed: readonly ListedGroup[]): 
   let isOver = false
   const asking = forEachConcurrently(groupsAtOnce, listed.entries(), async ([i, { groupId }]) => {
     if (isOver) return
-    if (i % groupsPerPause >= groupsPerPause - groupsAtOnce) await sleep(deps.clock, 0)
+    if (i % groupsPerPause >= groupsPerPause - groupsAtOnce) await nextTurn(deps.clock)
     const reported = await report(deps, groupId, lookups)
     if (!isOver && reported !== null && reported !== 'LOADING') reports.set(groupId, reported)
   })
