@@ -20,7 +20,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
   // Whole engines and clusters in the test's process, through minutes of virtual time or seconds of real time.
   integration: [
     'src/**/cluster.test.ts',
-    'src/broker/{broker,elastic,admin/broker-config-changes,relay/relay,relay/retries,request/nearest-replica}.test.ts',
+    'src/broker/{broker,elastic,admin/broker-config-changes,relay/relay,relay/retries,request/long-responses,request/nearest-replica}.test.ts',
     'src/{config/min-insync,coordinator/groups/staged-offsets,link/differences,link/link}.test.ts',
     'src/services/{activity/activity,dedup/deduplicator,schedules/schedules,text/takes}.test.ts',
     'test/idle-entries.test.ts',

@@ -177,11 +177,17 @@ export class Broker implements AsyncDisposable {
     const beganMs = this.#handlerDeps.clock.monotonicMs()
     const context = this.#contextOf(header, connection, beganMs, frame.release)
     let busyMs = 0
+    let letLaterPass: (() => void) | null = null
     const encode = (answer: HandlerResponse<Api>) => {
       const plain = answer === null ? null : encodeOrFail(api, version, correlationId, answer)
       this.requests.note(api, answer, this.#handlerDeps.clock.monotonicMs() - beganMs)
       const hasQuota = this.#quotas.isOn && isOfClient(connection)
-      const usage = { api, busyMs, requestBytes: frame.length, answerBytes: plain?.length ?? 0 }
+      const usage = {
+        api,
+        busyMs: busyMs + (context.laterWork?.ms ?? 0),
+        requestBytes: frame.length,
+        answerBytes: plain?.length ?? 0,
+      }
       const quietMs = hasQuota ? this.#quotas.chargeRequest(context, usage) : 0
       if (quietMs === 0) return plain === null ? null : withReleases(plain, context.releases)
       if (answer === null) return { ...emptyRope, quietMs }
@@ -192,13 +198,14 @@ export class Broker implements AsyncDisposable {
       const verdict = this.#deps.intercept?.({ api, version, clientId: header.clientId, body, connection }) ?? null
       if (verdict !== null) return encode(await meet(verdict, handler, body, context))
       const turn = this.#deps.news.turn(connection, handler.topicsOf?.(body) ?? [])
+      if (handler.holdsLaterRequests?.(body) === true) letLaterPass = this.#deps.news.hold(connection)
       let workMs = beganMs
       if (turn !== null) {
         await turn
         workMs = this.#handlerDeps.clock.monotonicMs()
       }
       const answering = handler.handle(body, context)
-      // Only the handler's time up to its first `await` counts towards the quota; the rest is small.
+      // The handler's time up to its first `await` counts towards the quota. The rest is small, or in `laterWork`.
       if (this.#quotas.isOn) busyMs = this.#handlerDeps.clock.monotonicMs() - workMs
       return encode(await answering)
     } catch (error) {
@@ -217,6 +224,8 @@ export class Broker implements AsyncDisposable {
         for (const release of context.releases) release()
         throw isFatal(again) ? again : new ProtocolError(`${api.name} failed: ${asError(again).message}`)
       }
+    } finally {
+      letLaterPass?.()
     }
   }
 
@@ -267,6 +276,7 @@ export class Broker implements AsyncDisposable {
       deadlineMs: beganMs + requestMsMax,
       releases: [],
       releaseRequest,
+      laterWork: this.#quotas.isOn ? { ms: 0 } : undefined,
       deps: this.#depsFor(connection),
     }
   }

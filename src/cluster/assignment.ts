@@ -72,9 +72,11 @@ export function moveOf({ assignment, movedFrom }: Pick<Partition, 'assignment' |
  * from, and substitutes for nodes that are down. Without an assignment, the replicas of the last segment.
  */
 export function replicasOf({ assignment, movedFrom, chain }: Partition): readonly NodeId[] {
-  const written = chain.at(-1)?.replicas.map(({ nodeId }) => nodeId) ?? []
   const last = chain.at(-1)
   if (last !== undefined && isDiskless(last)) return [last.writer]
+  const written = last?.replicas.map(({ nodeId }) => nodeId) ?? []
+  // The usual case, which Metadata meets for every partition.
+  if (movedFrom.length === 0 && written.every(nodeId => assignment.includes(nodeId))) return assignment
   return assignment.length === 0 ? written : [...new Set([...assignment, ...movedFrom, ...written])]
 }
 

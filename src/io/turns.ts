@@ -13,7 +13,7 @@
 import type { Clock } from './clock.ts'
 
 /** A job of at most this many items never waits. An item is a few microseconds of work, such as one partition. */
-const freeItemsMax = 200
+export const freeItemsMax = 200
 /** Ends a turn in a simulation, where computing takes no time. */
 export const turnItemsMax = 2_000
 /** Ends a turn whose items are slower than expected. */

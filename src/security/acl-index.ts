@@ -1,6 +1,6 @@
 /**
- * All ACLs, indexed by resource. The cost of an authorization check depends on the number of ACLs for that resource,
- * not on the total. A deny overrides every allow. An allow for Read, Write, Delete or Alter implies Describe.
+ * All ACLs, indexed by resource and principal. The cost of an authorization check depends on the number of ACLs for
+ * both, not on the total. A deny overrides every allow. An allow for Read, Write, Delete or Alter implies Describe.
  */
 import { type Acl, everyResource, everywhere, operations, patternTypes, permissions, textOfAcl } from './acl.ts'
 import { everyone, type Identity } from './principal.ts'
@@ -22,11 +22,15 @@ const implying: ReadonlyMap<number, ReadonlySet<number>> = new Map<number, Reado
   [operations.DESCRIBE_CONFIGS, new Set([operations.ALTER_CONFIGS])],
 ])
 
+/** For each principal, its ACLs, each with a number that gives the order of insertion. */
+type ByPrincipal = Map<string, Map<Acl, number>>
+
 export class AclIndex {
   /** Incremented whenever an ACL is added or removed. */
   version = 0
   readonly #all = new Map<string, Acl>()
-  readonly #byResource = new Map<string, Acl[]>()
+  readonly #byResource = new Map<string, ByPrincipal>()
+  readonly #byPrincipal: ByPrincipal = new Map()
   /** For each resource type, the number of prefixed patterns of each length. */
   readonly #prefixLengths = new Map<number, Map<number, number>>()
 
@@ -46,11 +50,11 @@ export class AclIndex {
     this.version++
     this.#all.set(text, acl)
     const key = keyOf(acl.resourceType, acl.patternType, acl.resourceName)
-    const before = this.#byResource.get(key)
-    if (before === undefined) {
-      this.#byResource.set(key, [acl])
-      this.#countPrefix(acl, 1)
-    } else before.push(acl)
+    const rules = this.#byResource.get(key) ?? new Map()
+    if (rules.size === 0) this.#countPrefix(acl, 1)
+    this.#byResource.set(key, rules)
+    for (const index of [rules, this.#byPrincipal])
+      index.set(acl.principal, (index.get(acl.principal) ?? new Map()).set(acl, this.version))
     return true
   }
 
@@ -62,9 +66,13 @@ export class AclIndex {
     this.version++
     this.#all.delete(text)
     const key = keyOf(acl.resourceType, acl.patternType, acl.resourceName)
-    const rest = (this.#byResource.get(key) ?? []).filter(one => one !== known)
-    if (rest.length > 0) this.#byResource.set(key, rest)
-    else {
+    const rules = this.#byResource.get(key) as ByPrincipal
+    for (const index of [rules, this.#byPrincipal]) {
+      const own = index.get(acl.principal)
+      own?.delete(known)
+      if (own?.size === 0) index.delete(acl.principal)
+    }
+    if (rules.size === 0) {
       this.#byResource.delete(key)
       this.#countPrefix(acl, -1)
     }
@@ -84,9 +92,9 @@ export class AclIndex {
   deciding(question: AuthorizationRequest): Acl | 'unmatched' | 'silent' {
     let found: Acl | 'unmatched' | 'silent' = 'silent'
     for (const rules of this.#rulesFor(question.resourceType, question.resourceName)) {
-      for (const acl of rules) {
-        if (found === 'silent') found = 'unmatched'
-        if (!concerns(acl, question) || !covers(acl, question.operation)) continue
+      if (found === 'silent') found = 'unmatched'
+      for (const acl of concerning(rules, question)) {
+        if (!covers(acl, question.operation)) continue
         if (acl.permission === permissions.DENY) return acl
         if (found === 'unmatched') found = acl
       }
@@ -102,8 +110,8 @@ export class AclIndex {
     { operation, resourceType, ...client }: Omit<AuthorizationRequest, 'resourceName'>,
     isInReach: (acl: Acl) => boolean = () => true,
   ): boolean {
-    const concerned = [...this.#all.values()].filter(
-      acl => acl.resourceType === resourceType && concerns(acl, client) && covers(acl, operation),
+    const concerned = concerning(this.#byPrincipal, client).filter(
+      acl => acl.resourceType === resourceType && covers(acl, operation),
     )
     const denied = concerned.filter(({ permission }) => permission === permissions.DENY)
     const isDenied = ({ patternType, resourceName }: Acl) =>
@@ -116,7 +124,7 @@ export class AclIndex {
     return concerned.some(acl => acl.permission === permissions.ALLOW && isInReach(acl) && !isDenied(acl))
   }
 
-  *#rulesFor(type: number, name: string): Iterable<readonly Acl[]> {
+  *#rulesFor(type: number, name: string): Iterable<ByPrincipal> {
     const literal = this.#byResource.get(keyOf(type, patternTypes.LITERAL, name))
     if (literal !== undefined) yield literal
     const forAll =
@@ -141,9 +149,18 @@ export class AclIndex {
 
 const keyOf = (type: number, patternType: number, name: string) => `${type} ${patternType} ${name}`
 
-const concerns = (acl: Acl, { principal, alias, host }: Pick<AuthorizationRequest, 'principal' | 'alias' | 'host'>) =>
-  (acl.principal === principal || acl.principal === alias || acl.principal === everyone) &&
-  (acl.host === host || acl.host === everywhere)
+/** The ACLs that apply to a client, in insertion order. */
+function concerning(
+  rules: ByPrincipal,
+  { principal, alias, host }: Pick<AuthorizationRequest, 'principal' | 'alias' | 'host'>,
+): Acl[] {
+  const found: [Acl, number][] = []
+  for (const name of alias === undefined ? [principal, everyone] : [principal, alias, everyone]) {
+    for (const entry of rules.get(name) ?? [])
+      if (entry[0].host === host || entry[0].host === everywhere) found.push(entry)
+  }
+  return found.sort((a, b) => a[1] - b[1]).map(([acl]) => acl)
+}
 
 function covers({ operation: ruled, permission }: Acl, asked: number): boolean {
   if (ruled === asked || ruled === operations.ALL) return true

@@ -3,7 +3,9 @@
  * writes it, generated on first use and cached. The fields of a version, compact lengths and nullability are all
  * resolved here, once, so that the code that runs per request only reads and writes.
  */
+
 import { invariant } from '../base/invariant.ts'
+import { EncodedArray } from './encoded-array.ts'
 import {
   type Body,
   type Draft,
@@ -247,7 +249,11 @@ function writeFrom(code: CodecSourceBuilder, type: TypeNode, target: Target, val
   }
   code.add(`if (${value} === null) to.length32(-1, ${flexible}); else { to.length32(${value}.length, ${flexible})`)
   if (type.kind === 'array') {
-    code.add(`for (const ${value}e of ${value}) {`)
+    if (type.element.kind === 'struct')
+      code.add(
+        `if (${value} instanceof ${code.outside(EncodedArray)}) ${value}.writeTo(to); else for (const ${value}e of ${value}) {`,
+      )
+    else code.add(`for (const ${value}e of ${value}) {`)
     writeFrom(code, type.element, target, `${value}e`)
     code.add('}')
   } else code.add(`to.${type.kind === 'records' ? 'rope' : 'bytes'}(${value})`)
@@ -285,6 +291,18 @@ export function memberWriters(struct: StructNode, target: Target, name: string |
     return { before: structWriter(struct, target), after: (() => {}) as Write<StructValue>, element: null }
   const { first, element, rest } = splitAt(struct, target, name)
   return { before: structWriter(first, target, false), after: structWriter(rest, target), element }
+}
+
+const elementWriters = new WeakMap<StructNode, Write[]>()
+
+/** For `encoded-array.ts`: the type and the cached writer of the elements of the body's array `name`. */
+export function elementWriter(message: Message, version: number, name: string): { type: StructNode; write: Write } {
+  const target = { version, flexible: isFlexible(message, version) }
+  const type = splitAt(message.body, target, name).element
+  const versions = elementWriters.get(type) ?? []
+  elementWriters.set(type, versions)
+  versions[version] ??= writerOf(type, target)
+  return { type, write: versions[version] }
 }
 
 /** Like `memberWriters`, for reading. */

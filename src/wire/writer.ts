@@ -37,6 +37,13 @@ export class WireWriter {
     return { chunks: this.#chunks, length: this.#chunked, inFiles: this.#inFiles }
   }
 
+  /** Returns what was written since the last call. Later writes follow it in the same memory, while that lasts. */
+  take(): Rope {
+    this.#cut()
+    this.#chunked = 0
+    return ropeFrom(this.#chunks.splice(0))
+  }
+
   bool(value: boolean): void {
     this.#byte(value ? 1 : 0)
   }

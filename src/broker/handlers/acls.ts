@@ -3,11 +3,11 @@
  * as from Apache Kafka without an authorizer, which tools expect. A tenant's super user sees and changes only the
  * tenant's ACLs.
  */
+
 import {
   type Acl,
   type AclFilter,
   any,
-  matches,
   operations,
   patternTypes,
   permissions,
@@ -20,8 +20,10 @@ import type { DeleteAclsRequest, DeleteAclsResponse } from '../../wire/messages/
 import type { DescribeAclsRequest, DescribeAclsResponse } from '../../wire/messages/describe-acls.ts'
 import { type Managed, managedBy } from '../access/acl-authorizer.ts'
 import { type AccessRule, accessRules, clusterResource } from '../access/api-permissions.ts'
+import { searchAcls } from '../admin/acl-search.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { rowsInTurns, turnsOf } from '../request/long-responses.ts'
 
 export const describeAcls = handler({
   api: apis.describeAcls,
@@ -32,7 +34,16 @@ export const describeAcls = handler({
     const refusal = whyNoFilter(toFilter(request))
     if (refusal !== null) return { ...refusal, resources: [] }
     await context.deps.storage.catchUp()
-    return { ...refused('NONE'), resources: byResource(matching(context, managed, toFilter(request))) }
+    const [acls = []] = await matching(context, managed, [toFilter(request)])
+    const groups = await byResource(acls, context)
+    const resources = await rowsInTurns(
+      context,
+      [apis.describeAcls, 'resources'],
+      groups,
+      resourceOf,
+      one => one.length,
+    )
+    return { ...refused('NONE'), resources }
   },
 
   failed: (_request: DescribeAclsRequest, error): DescribeAclsResponse => ({ ...refused(error), resources: [] }),
@@ -65,26 +76,27 @@ export const createAcls = handler({
 
 export const deleteAcls = handler({
   api: apis.deleteAcls,
+  holdsLaterRequests: () => true,
 
   async handle({ filters }: DeleteAclsRequest, context): Promise<DeleteAclsResponse> {
     const managed = authorize(context, accessRules.deleteAcls)
     if ('errorCode' in managed) return { filterResults: filters.map(() => ({ ...managed, matchingAcls: [] })) }
     await context.deps.storage.catchUp()
-    const found = filters.map(filter => {
-      const problem = whyNoFilter(toFilter(filter))
-      return { problem, acls: problem === null ? matching(context, managed, toFilter(filter)) : [] }
-    })
-    const removals = found.flatMap(({ acls }) => acls)
+    const problems = filters.map(filter => whyNoFilter(toFilter(filter)))
+    const valid = filters.filter((_, at) => problems[at] === null).map(toFilter)
+    const matched = (await matching(context, managed, valid)).values()
+    const found = problems.map(problem => ({ problem, acls: problem === null ? (matched.next().value ?? []) : [] }))
+    const removals = [...new Set(found.flatMap(({ acls }) => acls))]
     const done =
       removals.length === 0
         ? deleted
         : toAnswer(await context.deps.storage.security.change({ do: 'changeAcls', removals, additions: [] }))
-    return {
-      filterResults: found.map(({ problem, acls }) => ({
-        ...(problem ?? deleted),
-        matchingAcls: acls.map(({ permission: permissionType, ...acl }) => ({ ...done, ...acl, permissionType })),
-      })),
-    }
+    const toRow = ({ problem, acls }: (typeof found)[number]) => ({
+      ...(problem ?? deleted),
+      matchingAcls: acls.map(acl => deletedAcl(acl, done)),
+    })
+    const itemsOf = ({ acls }: (typeof found)[number]) => 1 + acls.length
+    return { filterResults: await rowsInTurns(context, [apis.deleteAcls, 'filterResults'], found, toRow, itemsOf) }
   },
 
   failed: ({ filters }: DeleteAclsRequest, error): DeleteAclsResponse => ({
@@ -114,10 +126,25 @@ function refused(error: KafkaErrorName, errorMessage: string | null = error === 
 const toAnswer = ({ error, message }: { readonly error: KafkaErrorName; readonly message: string | null }) =>
   refused(error, message)
 
-function matching({ deps }: RequestContext, managed: Managed, filter: AclFilter): Acl[] {
-  return [...deps.storage.security.state.acls.all()].filter(
-    acl => matches(filter, acl) && managed.whyNotAcl(acl) === null,
-  )
+async function matching(context: RequestContext, managed: Managed, filters: readonly AclFilter[]): Promise<Acl[][]> {
+  const isManaged = (acl: Acl) => managed.whyNotAcl(acl) === null
+  return searchAcls(context.deps.storage.security.state.acls.all(), filters, isManaged, turnsOf(context))
+}
+
+/** Lists the fields, because spreading them is ten times slower. */
+function deletedAcl(acl: Acl, { errorCode, errorMessage }: Answer) {
+  const { resourceType, resourceName, patternType, principal, host, operation, permission: permissionType } = acl
+  return {
+    errorCode,
+    errorMessage,
+    resourceType,
+    resourceName,
+    patternType,
+    principal,
+    host,
+    operation,
+    permissionType,
+  }
 }
 
 type WrittenFilter = DeleteAclsRequest['filters'][number]
@@ -134,21 +161,25 @@ function toFilter(written: WrittenFilter): AclFilter {
   }
 }
 
-function byResource(acls: readonly Acl[]): DescribeAclsResponse['resources'] {
+async function byResource(acls: readonly Acl[], context: RequestContext): Promise<Acl[][]> {
+  const turns = turnsOf(context)
   const resources = new Map<string, Acl[]>()
   for (const acl of acls) {
+    if (turns.isOver(0.5)) await turns.next()
     const key = `${acl.resourceType} ${acl.patternType} ${acl.resourceName}`
     const others = resources.get(key)
     if (others === undefined) resources.set(key, [acl])
     else others.push(acl)
   }
-  return [...resources.values()].map(rules => {
-    const { resourceType, resourceName, patternType } = rules[0] as Acl
-    const acls = rules.map(({ principal, host, operation, permission: permissionType }) => {
-      return { principal, host, operation, permissionType }
-    })
-    return { resourceType, resourceName, patternType, acls }
+  return [...resources.values()]
+}
+
+function resourceOf(rules: readonly Acl[]): DescribeAclsResponse['resources'][number] {
+  const { resourceType, resourceName, patternType } = rules[0] as Acl
+  const acls = rules.map(({ principal, host, operation, permission: permissionType }) => {
+    return { principal, host, operation, permissionType }
   })
+  return { resourceType, resourceName, patternType, acls }
 }
 
 const isOneOf = (numbers: Readonly<Record<string, number>>, number: number) => Object.values(numbers).includes(number)

@@ -5,6 +5,7 @@
  *
  * In version 1+ the request states whether the replication factor may change.
  */
+
 import type { NodeId } from '../../base/ids.ts'
 import { byTopic } from '../../engine/api/by-topic.ts'
 import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
@@ -19,6 +20,8 @@ import type {
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { isLong } from '../request/long-responses.ts'
+import { itemsOfEntry, itemsOfTopic, startInTurns } from '../request/paced.ts'
 import { assignmentProblem, fewReplicasProblem } from '../request/replica-placement.ts'
 import { changeMsWithin } from '../request/timeouts.ts'
 
@@ -30,6 +33,8 @@ export const alterPartitionReassignments = handler({
 
   topicsOf: ({ topics }: AlterPartitionReassignmentsRequest) => topics.map(({ name }) => ({ name })),
 
+  holdsLaterRequests: ({ topics }) => isLong(topics, itemsOfTopic),
+
   async handle(request: AlterPartitionReassignmentsRequest, context): Promise<AlterPartitionReassignmentsResponse> {
     const { access } = context.deps
     const rule = accessRules.alterPartitionReassignments
@@ -39,12 +44,13 @@ export const alterPartitionReassignments = handler({
       ({ name }) => name,
       ({ partitions }) => partitions,
     )
-    const responses = [...asked].map(([name, partitions]) => reassign(name, partitions, request, context))
+    const start = ([name, partitions]: [string, readonly AskedPartition[]]) =>
+      reassign(name, partitions, request, context)
     return {
       allowReplicationFactorChange: request.allowReplicationFactorChange,
       errorCode: kafkaErrors.NONE,
       errorMessage: null,
-      responses: await Promise.all(responses),
+      responses: await startInTurns(context, asked, start, itemsOfEntry),
     }
   },
 

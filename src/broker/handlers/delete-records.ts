@@ -3,6 +3,7 @@
  * start offset, which Fetch and ListOffsets see from then on. The data before it is removed from disk in the
  * background. As in Apache Kafka, if a partition is listed twice, the last offset applies.
  */
+
 import { noTopicId, type Offset, offset } from '../../base/ids.ts'
 import { byTopic } from '../../engine/api/by-topic.ts'
 import { within } from '../../engine/api/deadline.ts'
@@ -15,6 +16,8 @@ import { logChange } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
+import { isLong } from '../request/long-responses.ts'
+import { itemsOfEntry, itemsOfTopic, startInTurns } from '../request/paced.ts'
 import { changeMsWithin } from '../request/timeouts.ts'
 
 type AskedPartition = DeleteRecordsRequest['topics'][number]['partitions'][number]
@@ -27,13 +30,15 @@ export const deleteRecords = handler({
 
   topicsOf: ({ topics }: DeleteRecordsRequest) => topics.map(({ name }) => ({ name })),
 
+  holdsLaterRequests: ({ topics }) => isLong(topics, itemsOfTopic),
+
   async handle(request: DeleteRecordsRequest, context): Promise<DeleteRecordsResponse> {
     const { timeoutMs } = request
-    const topics = [...partitionsByTopic(request)].map(async ([name, partitions]) => ({
+    const start = async ([name, partitions]: [string, readonly AskedPartition[]]) => ({
       name,
       partitions: await Promise.all(deleteFrom(name, partitions, timeoutMs, context)),
-    }))
-    return { topics: await Promise.all(topics) }
+    })
+    return { topics: await startInTurns(context, partitionsByTopic(request), start, itemsOfEntry) }
   },
 
   failed: (request: DeleteRecordsRequest, error): DeleteRecordsResponse => ({

@@ -33,11 +33,15 @@ import {
 } from '../admin/described-configs.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { rowsInTurns } from '../request/long-responses.ts'
 import { sharedBrokerOf } from '../request/nodes.ts'
 import { replicationFactorDefault, storageNodeCount } from '../request/replica-placement.ts'
 
 type Asked = DescribeConfigsRequest['resources'][number]
 type Result = DescribeConfigsResponse['results'][number]
+
+/** The cost of one resource, in the items of a turn. */
+const resourceItems = 20
 
 export const describeConfigs = handler({
   api: apis.describeConfigs,
@@ -49,7 +53,16 @@ export const describeConfigs = handler({
     // node's metadata.
     if (request.resources.some(needsCatchUp)) await context.deps.storage.catchUp()
     const once = new Map(request.resources.map(asked => [resourceKey(asked), asked]))
-    return { results: [...once.values()].map(asked => answer(asked, request, context)) }
+    const toRow = (asked: Asked) => answer(asked, request, context)
+    return {
+      results: await rowsInTurns(
+        context,
+        [apis.describeConfigs, 'results'],
+        [...once.values()],
+        toRow,
+        () => resourceItems,
+      ),
+    }
   },
 
   failed: (request: DescribeConfigsRequest, error): DescribeConfigsResponse => ({

@@ -6,12 +6,15 @@
  */
 
 import { byTopic } from '../../engine/api/by-topic.ts'
-import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import { mapInTurns } from '../../io/turns.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { DescribeLogDirsRequest, DescribeLogDirsResponse } from '../../wire/messages/describe-log-dirs.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
+import type { BrokerDeps } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { itemsOfTopic } from '../request/paced.ts'
 
 type TopicAnswer = DescribeLogDirsResponse['results'][number]['topics'][number]
 
@@ -23,7 +26,7 @@ export const describeLogDirs = handler({
     if (!deps.access.check(principal, rule, clusterResource)) {
       return { errorCode: kafkaErrors[rule.refusal], results: [] }
     }
-    const topics = request.topics === null ? allOf(deps.storage) : askedOf(deps.storage, request.topics)
+    const topics = await topicsOf(deps, request.topics)
     const directories = await deps.storage.logDirs()
     return {
       results: directories.map(({ path, totalBytes, usableBytes }, index) => ({
@@ -43,26 +46,30 @@ export const describeLogDirs = handler({
   },
 })
 
-function allOf(storage: Storage): TopicAnswer[] {
-  return storage
-    .topics()
-    .map(({ name, partitions }) => ({ name, partitions: partitions.filter(isIn(storage)).map(sizeOf) }))
-    .filter(({ partitions }) => partitions.length > 0)
-}
-
-function askedOf(storage: Storage, asked: NonNullable<DescribeLogDirsRequest['topics']>): TopicAnswer[] {
-  const indexes = byTopic(
-    asked,
-    ({ topic }) => topic,
-    ({ partitions }) => partitions,
-  )
-  return [...indexes]
-    .map(([name, wanted]) => {
-      const partitions = storage.topicByName(name)?.partitions.filter(isIn(storage)) ?? []
-      const isWanted = new Set(wanted)
-      return { name, partitions: partitions.filter(({ index }) => isWanted.has(index)).map(sizeOf) }
-    })
-    .filter(({ partitions }) => partitions.length > 0)
+async function topicsOf(
+  { storage, clock }: BrokerDeps,
+  asked: DescribeLogDirsRequest['topics'],
+): Promise<TopicAnswer[]> {
+  const indexes =
+    asked &&
+    byTopic(
+      asked,
+      ({ topic }) => topic,
+      ({ partitions }) => partitions,
+    )
+  const topics =
+    indexes === null ? storage.topics() : [...indexes.keys()].flatMap(name => storage.topicByName(name) ?? [])
+  const describe = ({ name, partitions }: Topic) => {
+    const wanted = indexes && new Set(indexes.get(name))
+    return {
+      name,
+      partitions: partitions
+        .filter(({ index }) => wanted?.has(index) ?? true)
+        .filter(isIn(storage))
+        .map(sizeOf),
+    }
+  }
+  return (await mapInTurns(clock, topics, describe, itemsOfTopic)).filter(({ partitions }) => partitions.length > 0)
 }
 
 /** A node reports only the partitions of which it is a replica. */

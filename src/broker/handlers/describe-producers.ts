@@ -1,8 +1,10 @@
 /** DescribeProducers: returns the idempotent producers in a partition's producer state, and their open transactions. */
+
 import { noTopicId } from '../../base/ids.ts'
 import { topicNameProblem } from '../../config/topic-names.ts'
 import { byTopic } from '../../engine/api/by-topic.ts'
 import type { Topic } from '../../engine/api/storage.ts'
+import { mapInTurns } from '../../io/turns.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { DescribeProducersRequest, DescribeProducersResponse } from '../../wire/messages/describe-producers.ts'
@@ -10,6 +12,7 @@ import { accessRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { confirmedFinder, findTopic, type PartitionFinder } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
+import { itemsOfEntry } from '../request/paced.ts'
 
 type PartitionAnswer = DescribeProducersResponse['topics'][number]['partitions'][number]
 
@@ -21,10 +24,15 @@ export const describeProducers = handler({
   async handle(request: DescribeProducersRequest, context): Promise<DescribeProducersResponse> {
     const named = request.topics.map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes }))
     const findLed = await confirmedFinder(context, named)
-    const topics = [...indexesByTopic(request)].map(([name, indexes]) => {
-      const topic = findNamed(name, context)
-      return { name, partitions: [...new Set(indexes)].map(index => producersOf(topic, index, findLed)) }
-    })
+    const topics = await mapInTurns(
+      context.deps.clock,
+      indexesByTopic(request),
+      ([name, indexes]) => {
+        const topic = findNamed(name, context)
+        return { name, partitions: [...new Set(indexes)].map(index => producersOf(topic, index, findLed)) }
+      },
+      itemsOfEntry,
+    )
     return { topics }
   },
 

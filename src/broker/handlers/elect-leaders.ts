@@ -15,6 +15,8 @@ import type { ElectLeadersRequest, ElectLeadersResponse } from '../../wire/messa
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { isLong } from '../request/long-responses.ts'
+import { itemsOfEntry, itemsOfTopic, startInTurns } from '../request/paced.ts'
 import { changeMsWithin } from '../request/timeouts.ts'
 
 type PartitionAnswer = ElectLeadersResponse['replicaElectionResults'][number]['partitionResult'][number]
@@ -25,6 +27,8 @@ export const electLeaders = handler({
   api: apis.electLeaders,
 
   topicsOf: ({ topicPartitions }: ElectLeadersRequest) => (topicPartitions ?? []).map(({ topic }) => ({ name: topic })),
+
+  holdsLaterRequests: ({ topicPartitions }) => topicPartitions === null || isLong(topicPartitions, itemsOfTopic),
 
   async handle(request: ElectLeadersRequest, context): Promise<ElectLeadersResponse | null> {
     const { electionType, topicPartitions } = request
@@ -37,13 +41,13 @@ export const electLeaders = handler({
       topicPartitions === null
         ? storage.topics().map(({ name, partitions }) => [name, partitions.map(({ index }) => index)] as const)
         : [...indexesByTopic(topicPartitions)]
-    const electing = asked.map(async ([topic, indexes]) => {
+    const electIn = async ([topic, indexes]: readonly [string, readonly number[]]) => {
       const results = await elect(storage.topicByName(topic), [...new Set(indexes)], request, context)
       const isNews = ({ errorCode }: PartitionAnswer) =>
         topicPartitions !== null || errorCode !== kafkaErrors.ELECTION_NOT_NEEDED
       return { topic, partitionResult: results.filter(isNews) }
-    })
-    return { replicaElectionResults: await Promise.all(electing) }
+    }
+    return { replicaElectionResults: await startInTurns(context, asked, electIn, itemsOfEntry) }
   },
 
   failed: failure,

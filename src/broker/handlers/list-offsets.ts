@@ -6,9 +6,11 @@
  * and earliest in all versions, the maximum timestamp in 7+, the earliest local offset in 8+, the latest tiered offset
  * in 9+, and the earliest offset pending upload in 11+.
  */
+
 import { type LeaderEpoch, noTopicId, type Offset } from '../../base/ids.ts'
 import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { FoundRecord, PartitionStore } from '../../engine/api/storage.ts'
+import { Turns } from '../../io/turns.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
@@ -41,8 +43,9 @@ export const listOffsets = handler({
 
   async handle(request: ListOffsetsRequest, context): Promise<ListOffsetsResponse> {
     const findLed = await confirmedFinder(context, topicsOf(request))
+    const turns = new Turns(context.deps.clock)
     const topics = []
-    for (const asked of request.topics) topics.push(await listTopic(asked, request, context, findLed))
+    for (const asked of request.topics) topics.push(await listTopic(asked, request, context, findLed, turns))
     return { topics }
   },
 
@@ -63,11 +66,13 @@ async function listTopic(
   { replicaId, isolationLevel }: ListOffsetsRequest,
   context: RequestContext,
   findLed: PartitionFinder,
+  turns: Turns,
 ) {
   const topic = findTopic(context, accessRules.listOffsets, false, name, noTopicId)
   const listed = []
   const seen = new Set<number>()
   for (const asked of partitions) {
+    if (turns.isOver()) await turns.next()
     const { partitionIndex, currentLeaderEpoch } = asked
     const partition = seen.has(partitionIndex)
       ? 'INVALID_REQUEST'
@@ -75,12 +80,12 @@ async function listTopic(
         ? accessRules.listOffsets.refusal
         : findLed(topic, partitionIndex, currentLeaderEpoch)
     seen.add(partitionIndex)
-    const { error, leaderEpoch, ...place } =
+    const { error, leaderEpoch, offset, timestamp } =
       typeof partition === 'string'
         ? failure(partition)
         : await list(partition, asked, isolationLevel === readCommitted, context.version)
     const epoch = context.version >= 4 ? { leaderEpoch } : {}
-    listed.push({ partitionIndex, errorCode: kafkaErrors[error], ...place, ...epoch })
+    listed.push({ partitionIndex, errorCode: kafkaErrors[error], offset, timestamp, ...epoch })
   }
   return { name, partitions: listed }
 }

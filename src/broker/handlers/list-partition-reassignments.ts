@@ -4,7 +4,8 @@
  */
 
 import { byTopic } from '../../engine/api/by-topic.ts'
-import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import { mapInTurns } from '../../io/turns.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type {
@@ -12,7 +13,9 @@ import type {
   ListPartitionReassignmentsResponse,
 } from '../../wire/messages/list-partition-reassignments.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
+import type { BrokerDeps } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { itemsOfTopic } from '../request/paced.ts'
 
 type TopicAnswer = ListPartitionReassignmentsResponse['topics'][number]
 type PartitionAnswer = TopicAnswer['partitions'][number]
@@ -22,16 +25,22 @@ export const listPartitionReassignments = handler({
 
   topicsOf: ({ topics }: ListPartitionReassignmentsRequest) => (topics ?? []).map(({ name }) => ({ name })),
 
-  handle({ topics }: ListPartitionReassignmentsRequest, { deps, principal }): ListPartitionReassignmentsResponse {
+  async handle(
+    { topics }: ListPartitionReassignmentsRequest,
+    { deps, principal },
+  ): Promise<ListPartitionReassignmentsResponse> {
     const rule = accessRules.listPartitionReassignments
     if (!deps.access.check(principal, rule, clusterResource)) return answer(rule.refusal)
-    return answer('NONE', moving(deps.storage, topics))
+    return answer('NONE', await moving(deps, topics))
   },
 
   failed: (_request: ListPartitionReassignmentsRequest, error) => answer(error),
 })
 
-function moving(storage: Storage, asked: ListPartitionReassignmentsRequest['topics']): TopicAnswer[] {
+async function moving(
+  { storage, clock }: BrokerDeps,
+  asked: ListPartitionReassignmentsRequest['topics'],
+): Promise<TopicAnswer[]> {
   const wanted =
     asked === null
       ? null
@@ -40,18 +49,18 @@ function moving(storage: Storage, asked: ListPartitionReassignmentsRequest['topi
           ({ name }) => name,
           ({ partitionIndexes }) => partitionIndexes,
         )
-  const isWanted = (name: string, index: number) => wanted === null || wanted.get(name)?.includes(index) === true
-  return storage
-    .topics()
-    .map(({ name, partitions }) => ({
-      name,
-      partitions: partitions.flatMap(one => (isWanted(name, one.index) ? moveOf(one) : [])),
-    }))
-    .filter(({ partitions }) => partitions.length > 0)
+  const topics = storage.topics().filter(({ name }) => wanted?.has(name) ?? true)
+  const describe = ({ name, partitions }: Topic) => {
+    const indexes = wanted && new Set(wanted.get(name))
+    return { name, partitions: partitions.filter(({ index }) => indexes?.has(index) ?? true).flatMap(moveOf) }
+  }
+  return (await mapInTurns(clock, topics, describe, itemsOfTopic)).filter(({ partitions }) => partitions.length > 0)
 }
 
-function moveOf({ index: partitionIndex, replicas, move }: PartitionStore): PartitionAnswer[] {
+function moveOf(partition: PartitionStore): PartitionAnswer[] {
+  const { index: partitionIndex, move } = partition
   if (move === null) return []
+  const { replicas } = partition
   return [{ partitionIndex, replicas, addingReplicas: move.adding, removingReplicas: move.removing }]
 }
 

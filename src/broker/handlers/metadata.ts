@@ -6,27 +6,36 @@
  * In version 0 an empty list requests all topics. From version 1 it requests none, and null requests all. Version 4+
  * states whether topics may be created. Version 8+ returns authorized operations on request. Version 10+ returns topic
  * ids, and 12+ also accepts them.
+ *
+ * A long response is built in turns, and shares its bytes with others (`request/shared-topics.ts`).
  */
+
 import { noTopicId, type TopicId } from '../../base/ids.ts'
 import { schedulesTopicName, transactionTopicName } from '../../cluster/commands.ts'
 import { isInternalTopic, topicNameProblem } from '../../config/topic-names.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { CreateOutcome, Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
+import { EncodedArray } from '../../wire/encoded-array.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type MetadataRequest, type MetadataResponse, operationsNotAsked } from '../../wire/messages/metadata.ts'
 import { type AccessRule, accessRules, authorizedOperations, clusterOperations } from '../access/api-permissions.ts'
 import { mayChange } from '../admin/mutation-quota.ts'
 import { logTopicCreation } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
-import { findTopic, partitionDescriber } from '../request/find-partition.ts'
+import { findTopic, partitionView } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
+import { isLong, turnsOf } from '../request/long-responses.ts'
 import { closeIfStale, controllerSeenBy, nodesSeenBy } from '../request/nodes.ts'
+import { itemsOfTopic } from '../request/paced.ts'
+import { SharedTopics } from '../request/shared-topics.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 import { TopicNameValidator } from '../request/topic-creation.ts'
 
 type AskedTopic = NonNullable<MetadataRequest['topics']>[number]
 type TopicAnswer = MetadataResponse['topics'][number]
+/** A topic to describe, or the entry with its error. */
+type Found = Topic | TopicAnswer
 
 /** How long a response waits for a topic that is being created. After that the client retries. */
 const makingMsMax = 5_000
@@ -46,8 +55,18 @@ export const metadata = handler({
     if (!all && context.version < 12 && asked.some(usesId)) return failure(request, 'INVALID_REQUEST', context)
     // A request for the brokers alone is served, because it shows the client where else to ask.
     if (all || asked.length > 0) closeIfStale(context)
-    const topics = all ? allTopics(request, context) : await askedTopics(asked, request, context)
-    return { ...clusterPart(request, context), topics }
+    const found = all ? context.deps.storage.topics() : await askedTopics(asked, request, context)
+    // The brokers and the view of the partitions are of one moment, so that every leader is among the brokers.
+    const cluster = clusterPart(request, context)
+    const view = partitionView(context)
+    if (isLong<Found>(found, itemsOfTopic))
+      return { ...cluster, topics: await encodeTopics(found, all, view, request, context) }
+    const topics: TopicAnswer[] = []
+    for (const one of found) {
+      if ('errorCode' in one) topics.push(one)
+      else if (!all || maySee(one, context)) topics.push(describe(one, view, operationsOn(one.name, request, context)))
+    }
+    return { ...cluster, topics }
   },
 
   failed(request: MetadataRequest, error, context): MetadataResponse | null {
@@ -76,53 +95,85 @@ function clusterPart(request: MetadataRequest, context: RequestContext) {
   }
 }
 
-function allTopics(request: MetadataRequest, context: RequestContext): TopicAnswer[] {
-  const { storage, access } = context.deps
-  const describePartition = partitionDescriber(context)
-  return storage
-    .topics()
-    .filter(({ name }) => access.check(context.principal, accessRules.metadata, name))
-    .map(topic => describe(topic, request, context, describePartition))
+type View = ReturnType<typeof partitionView>
+
+/** The cost of a topic that is hidden, or that another request has encoded. */
+const lookupItems = 0.25
+
+function maySee({ name }: Topic, { deps, principal }: RequestContext): boolean {
+  return deps.access.check(principal, accessRules.metadata, name)
+}
+
+/** `isAll` means that the client asked for all topics, and so `found` has not been authorized yet. */
+async function encodeTopics(
+  found: readonly Found[],
+  isAll: boolean,
+  view: View,
+  request: MetadataRequest,
+  context: RequestContext,
+): Promise<MetadataResponse['topics']> {
+  const turns = turnsOf(context)
+  const encoded = new EncodedArray()
+  const shared = new SharedTopics(context, view.key)
+  /** Returns the cost. */
+  const add = (one: Found): number => {
+    if ('errorCode' in one) {
+      encoded.push(shared.encode(one))
+      return 1
+    }
+    if (isAll && !maySee(one, context)) return lookupItems
+    // The topic may have changed during an earlier turn.
+    const topic = context.deps.storage.topicById(one.id)
+    if (topic === undefined)
+      return isAll ? lookupItems : add({ ...problem('UNKNOWN_TOPIC_OR_PARTITION', one.name), topicId: one.id })
+    const operations = operationsOn(topic.name, request, context)
+    const known = shared.find(topic, operations)
+    encoded.push(known ?? shared.add(topic, operations, describe(topic, view, operations)))
+    return known === null ? itemsOfTopic(topic) : lookupItems
+  }
+  try {
+    for (const one of found) if (turns.isOver(add(one))) await turns.next()
+  } finally {
+    shared.close()
+  }
+  return encoded as unknown as MetadataResponse['topics']
 }
 
 async function askedTopics(
   asked: readonly AskedTopic[],
   request: MetadataRequest,
   context: RequestContext,
-): Promise<TopicAnswer[]> {
+): Promise<Found[]> {
+  const turns = turnsOf(context)
   const making = new TopicAutoCreation(request, context)
-  const answers: (TopicAnswer | Promise<TopicAnswer>)[] = []
+  const answers: (Found | Promise<Found>)[] = []
   const names = new Set<string>()
   for (const { topicId, name } of asked) {
+    if (turns.isOver(lookupItems)) await turns.next()
     if (topicId !== noTopicId) {
-      answers.push(describeById(topicId, request, context))
+      answers.push(findById(topicId, context))
     } else if (name === null) {
       answers.push(problem('INVALID_REQUEST', null))
     } else if (!names.has(name)) {
       names.add(name)
-      answers.push(describeByName(name, request, context, making))
+      answers.push(findByName(name, context, making))
     }
   }
-  return Promise.all(answers)
+  return making.hasBegun ? Promise.all(answers) : (answers as Found[])
 }
 
-function describeById(id: TopicId, request: MetadataRequest, context: RequestContext): TopicAnswer {
+function findById(id: TopicId, context: RequestContext): Found {
   const topic = findTopic(context, accessRules.metadata, true, '', id)
   // An error never includes the name, which an unauthorized client must not learn.
-  return typeof topic === 'string' ? { ...problem(topic, null), topicId: id } : describe(topic, request, context)
+  return typeof topic === 'string' ? { ...problem(topic, null), topicId: id } : topic
 }
 
-function describeByName(
-  name: string,
-  request: MetadataRequest,
-  context: RequestContext,
-  making: TopicAutoCreation,
-): TopicAnswer | Promise<TopicAnswer> {
+function findByName(name: string, context: RequestContext, making: TopicAutoCreation): Found | Promise<Found> {
   const { storage, access } = context.deps
   const rule = accessRules.metadata
   if (!access.check(context.principal, rule, name)) return problem(rule.refusal, name)
   const topic = storage.topicByName(name)
-  if (topic !== undefined) return describe(topic, request, context)
+  if (topic !== undefined) return topic
   if (topicNameProblem(name) !== null) return making.problem('INVALID_TOPIC_EXCEPTION', name)
   return making.allowed ? making.make(name) : making.problem('UNKNOWN_TOPIC_OR_PARTITION', name)
 }
@@ -130,6 +181,7 @@ function describeByName(
 /** Creates the missing topics of one Metadata request. */
 class TopicAutoCreation {
   readonly allowed: boolean
+  hasBegun = false
   readonly #request: MetadataRequest
   readonly #context: RequestContext
   #newNames: TopicNameValidator | null = null
@@ -141,7 +193,15 @@ class TopicAutoCreation {
     this.allowed = request.allowAutoTopicCreation && context.deps.configs.settings.autoCreateTopics
   }
 
-  async make(name: string): Promise<TopicAnswer> {
+  make(name: string): Promise<Found> {
+    this.hasBegun = true
+    const making = this.#make(name)
+    // The request awaits it only after its last turn, and a failure before then must not count as unhandled.
+    making.catch(() => {})
+    return making
+  }
+
+  async #make(name: string): Promise<Found> {
     const { storage, access, topicMaker, clock } = this.#context.deps
     if (!access.check(this.#context.principal, mayMake, name)) return problem(mayMake.refusal, name)
     if (isInternalTopic(name)) return this.#makeInternal(name)
@@ -156,7 +216,7 @@ class TopicAutoCreation {
     mayChange(this.#context, apis.metadata, partitionsDefault)
     const making = topicMaker.ensure(name, logTopicCreation(this.#context))
     const outcome = await within(clock, waitMsWithin(this.#context, makingMsMax), making)
-    if (outcome?.error === 'NONE') return describe(outcome.topic, this.#request, this.#context)
+    if (outcome?.error === 'NONE') return outcome.topic
     return this.problem(toldOf(outcome), name)
   }
 
@@ -164,7 +224,7 @@ class TopicAutoCreation {
    * Lets the group or transaction coordinator create its internal topic, with that coordinator's settings. Monitors
    * such as Burrow request `__consumer_offsets` before any group exists.
    */
-  async #makeInternal(name: string): Promise<TopicAnswer> {
+  async #makeInternal(name: string): Promise<Found> {
     // Only the first schedule creates this one, because it needs a feature level.
     if (name === schedulesTopicName) return this.problem('UNKNOWN_TOPIC_OR_PARTITION', name)
     const { storage, groups, transactions, clock } = this.#context.deps
@@ -172,7 +232,7 @@ class TopicAutoCreation {
     await within(clock, waitMsWithin(this.#context, makingMsMax), coordinator.find(''))
     const topic = storage.topicByName(name)
     if (topic === undefined) return this.problem('UNKNOWN_TOPIC_OR_PARTITION', name)
-    return describe(topic, this.#request, this.#context)
+    return topic
   }
 
   /**
@@ -206,19 +266,14 @@ function operationsOn(name: string, request: MetadataRequest, { deps, principal 
   return authorizedOperations(deps.access, principal, 'topic', name)
 }
 
-function describe(
-  topic: Topic,
-  request: MetadataRequest,
-  context: RequestContext,
-  describePartition = partitionDescriber(context),
-): TopicAnswer {
+function describe(topic: Topic, view: View, topicAuthorizedOperations: number): TopicAnswer {
   return {
     errorCode: kafkaErrors.NONE,
     name: topic.name,
     topicId: topic.id,
     isInternal: topic.internal,
-    partitions: topic.partitions.map(describePartition),
-    topicAuthorizedOperations: operationsOn(topic.name, request, context),
+    partitions: topic.partitions.map(view.describe),
+    topicAuthorizedOperations,
   }
 }
 

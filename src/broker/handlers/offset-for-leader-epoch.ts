@@ -5,8 +5,10 @@
  *
  * Version 2+ checks the client's current leader epoch. Version 3+ has a replica id, which tidelog ignores.
  */
+
 import { noTopicId } from '../../base/ids.ts'
 import type { Topic } from '../../engine/api/storage.ts'
+import { mapInTurns } from '../../io/turns.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type {
@@ -16,6 +18,7 @@ import type {
 import { accessRules } from '../access/api-permissions.ts'
 import { confirmedFinder, findTopic, type PartitionFinder } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
+import { itemsOfTopic } from '../request/paced.ts'
 
 type AskedPartition = OffsetForLeaderEpochRequest['topics'][number]['partitions'][number]
 type PartitionAnswer = OffsetForLeaderEpochResponse['topics'][number]['partitions'][number]
@@ -28,10 +31,15 @@ export const offsetForLeaderEpoch = handler({
   async handle(request: OffsetForLeaderEpochRequest, context): Promise<OffsetForLeaderEpochResponse> {
     const named = request.topics.map(one => ({ name: one.topic, partitions: one.partitions.map(p => p.partition) }))
     const findLed = await confirmedFinder(context, named)
-    const topics = request.topics.map(({ topic: name, partitions }) => {
-      const topic = findTopic(context, accessRules.offsetForLeaderEpoch, false, name, noTopicId)
-      return { topic: name, partitions: partitions.map(asked => endOf(asked, topic, findLed)) }
-    })
+    const topics = await mapInTurns(
+      context.deps.clock,
+      request.topics,
+      ({ topic: name, partitions }) => {
+        const topic = findTopic(context, accessRules.offsetForLeaderEpoch, false, name, noTopicId)
+        return { topic: name, partitions: partitions.map(asked => endOf(asked, topic, findLed)) }
+      },
+      itemsOfTopic,
+    )
     return { topics }
   },
 

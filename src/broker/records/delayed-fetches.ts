@@ -2,11 +2,15 @@
  * Delayed fetches, which wait for more data. A change in a partition wakes the fetches that read it. Each fetch then
  * counts only the new bytes in the changed partitions, and counts them once however often it is woken. A waiting fetch
  * holds no records; it reads again when the wait ends.
+ *
+ * One record can wake thousands of fetches, so they continue in turns.
  */
+
 import type { Offset } from '../../base/ids.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
+import { Turns } from '../../io/turns.ts'
 import { isLedAsFound, type PartitionRead, type ReadResult, readableEnd, wholeBatches } from './fetch-read.ts'
 import type { IdlePartitions } from './idle-partitions.ts'
 
@@ -29,11 +33,19 @@ export interface WaitRequest {
 const watchedMaxDefault = 500_000
 /** While the limit on watched partitions is exceeded, a new fetch watches none, and waits at most this long. */
 const unwatchedWaitMs = 500
+/** With at most this many waiting fetches, all continue at once. */
+const unpacedMax = 200
+/** The fetches that end within this time count as one job, so a steady flow of them never waits for a turn. */
+const burstMs = 2
+/** The cost of a response, in the items of a turn. */
+const fetchItems = 10
 
 export class DelayedFetches {
   readonly #clock: Clock
   readonly #watchedMax: number
   #watched = 0
+  #waiting = 0
+  #burst: { readonly turns: Turns; readonly endMs: number } | null = null
 
   constructor(clock: Clock, watchedMax = watchedMaxDefault) {
     this.#clock = clock
@@ -58,16 +70,29 @@ export class DelayedFetches {
     const stopListening = onAbort(signal, end)
     const watching = crowded ? 0 : wanted.length
     this.#watched += watching
+    this.#waiting++
     try {
       if (signal.aborted) wait.end()
       if (!crowded) wait.watch(wanted, found, request.idle ?? null)
-      return await wait.ended
+      const changed = await wait.ended
+      if (this.#waiting <= unpacedMax) return changed
+      const turns = this.#turnsNow()
+      if (turns.isOver(fetchItems + wanted.length)) await turns.next()
+      return changed
     } finally {
+      this.#waiting--
       this.#watched -= watching
       timer.cancel()
       stopListening()
       wait.unwatch()
     }
+  }
+
+  #turnsNow(): Turns {
+    const nowMs = this.#clock.monotonicMs()
+    if (this.#burst === null || nowMs >= this.#burst.endMs)
+      this.#burst = { turns: new Turns(this.#clock), endMs: nowMs + burstMs }
+    return this.#burst.turns
   }
 }
 

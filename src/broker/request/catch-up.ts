@@ -35,12 +35,23 @@ export class MetadataCatchUp {
     const before = this.#lines.get(connection)
     if (before === undefined && news === null) return null
     const turn = Promise.all([before, news])
+    this.#lineUp(connection, turn)
+    return turn
+  }
+
+  /** Makes the connection's later requests wait until the returned function is called. */
+  hold(connection: ConnectionContext): () => void {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    if (connection !== peerConnection) this.#lineUp(connection, promise)
+    return resolve
+  }
+
+  #lineUp(connection: ConnectionContext, turn: Promise<unknown>): void {
     const pass = () => {
       if (this.#lines.get(connection) === line) this.#lines.delete(connection)
     }
     const line = turn.then(pass, pass)
     this.#lines.set(connection, line)
-    return turn
   }
 
   #knows(topics: Iterable<NamedTopic>): boolean {

@@ -70,6 +70,8 @@ export interface RequestContext {
   readonly releaseRequest?: (() => void) | undefined
   /** If set, this signal ends a fetch's wait instead of the connection's signal. */
   readonly endOfWait?: AbortSignal
+  /** The time that the handler worked after it first yielded. Only set while quotas are enforced. */
+  readonly laterWork?: { ms: number } | undefined
   readonly deps: BrokerDeps
 }
 

@@ -83,7 +83,10 @@ export type PartitionFinder = (
  * Returns a function that describes a partition's leader and replicas for Metadata and DescribeTopicPartitions. Use it
  * for one request only.
  */
-export function partitionDescriber(asker: ZonedRequester) {
+export const partitionDescriber = (asker: ZonedRequester) => partitionView(asker).describe
+
+/** With the same list of nodes, two views that have the same `key` describe every partition alike. */
+export function partitionView(asker: ZonedRequester) {
   const { deps } = asker
   const isShared = sharedListenerOf(asker) !== null
   const ownZone = ClientZoneView.shownTo(asker)
@@ -109,8 +112,9 @@ export function partitionDescriber(asker: ZonedRequester) {
       offlineReplicas: replicas.filter(isGone),
     }
   }
-  if (view === null) return describe
-  return (partition: PartitionStore) => {
+  const key = `${isShared} ${asksAgain}`
+  if (view === null) return { key, describe }
+  const describeInZone = (partition: PartitionStore) => {
     const plain = describe(partition)
     const relay = view.relayOf(partition)
     if (relay === null) return plain
@@ -119,4 +123,5 @@ export function partitionDescriber(asker: ZonedRequester) {
     const nodes = ownZone === null ? [partition.leader, relay] : [relay]
     return { ...plain, leaderId: nodes[0] as number, replicaNodes: nodes, isrNodes: nodes, offlineReplicas: [] }
   }
+  return { key: `${key} ${ownZone === null} ${asker.connection.listener} ${view.zone}`, describe: describeInZone }
 }

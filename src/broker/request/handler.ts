@@ -18,6 +18,8 @@ export interface Handler<A extends Api = Api> {
    * `await`.
    */
   handle(request: Body<A['request']>, context: RequestContext): HandlerResponse<A> | Promise<HandlerResponse<A>>
+  /** Whether the handler may yield before it makes a change. Later requests of the connection then wait for its response. */
+  holdsLaterRequests?(request: Body<A['request']>): boolean
   /**
    * The topics that the request refers to. If one is unknown on this node, the broker catches up with the metadata
    * before it calls `handle`.

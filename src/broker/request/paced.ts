@@ -4,7 +4,7 @@
  */
 
 import { forEachConcurrently } from '../../base/concurrently.ts'
-import { nextTurn } from '../../io/turns.ts'
+import { mapInTurns, nextTurn } from '../../io/turns.ts'
 import type { RequestContext } from './context.ts'
 
 const itemsAtOnce = 500
@@ -25,3 +25,25 @@ export async function mapPaced<T, R>(
   })
   return results
 }
+
+/** Like `Promise.all` over `start`, for changes that may all be in progress together. It starts them in turns. */
+export async function startInTurns<T, R>(
+  { deps }: RequestContext,
+  items: Iterable<T>,
+  start: (item: T) => Promise<R>,
+  itemsOf: (item: T) => number,
+): Promise<R[]> {
+  const begin = (item: T) => {
+    const started = start(item)
+    // It is awaited only after the last turn, and a failure before then must not count as unhandled.
+    started.catch(() => {})
+    return started
+  }
+  return Promise.all(await mapInTurns(deps.clock, items, begin, itemsOf))
+}
+
+/** The cost of a topic in a request, in the items of a turn. */
+export const itemsOfTopic = ({ partitions }: { readonly partitions: readonly unknown[] }) => 1 + partitions.length
+
+/** The same for an entry of `byTopic`. */
+export const itemsOfEntry = ([, partitions]: readonly [string, readonly unknown[]]) => 1 + partitions.length

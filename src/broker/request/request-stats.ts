@@ -2,8 +2,10 @@
  * Per-API request statistics: counts, latencies and errors. They are plain counters, updated for every request and read
  * for metrics and displays.
  */
+
 import { Histogram, latencyBoundsMs } from '../../base/histogram.ts'
 import type { Api } from '../../wire/api-keys.ts'
+import { addCounts, EncodedArray } from '../../wire/encoded-array.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { StructNode, TypeNode } from '../../wire/messages/schema.ts'
 
@@ -46,16 +48,17 @@ type CountErrors = (value: unknown, into: Map<string, number>) => void
  * fields that can contain one.
  */
 function errorsIn(api: Api): CountErrors {
-  return countIn(api.response.body) ?? (() => undefined)
+  return errorCounter(api.response.body) ?? (() => undefined)
 }
 
 /** Returns null for a type that contains no error code. */
-function countIn(type: TypeNode): CountErrors | null {
+export function errorCounter(type: TypeNode): CountErrors | null {
   if (type.kind === 'array') {
-    const count = countIn(type.element)
+    const count = errorCounter(type.element)
     if (count === null) return null
     return (value, into) => {
-      for (const item of (value as readonly unknown[] | null) ?? []) count(item, into)
+      if (value instanceof EncodedArray) addCounts(value.errors, into)
+      else for (const item of (value as readonly unknown[] | null) ?? []) count(item, into)
     }
   }
   return type.kind === 'struct' ? countInStruct(type) : null
@@ -66,7 +69,7 @@ const codeNames: ReadonlySet<string> = new Set(['errorCode', 'acknowledgeErrorCo
 function countInStruct({ fields }: StructNode): CountErrors | null {
   const codes = fields.filter(({ name, type }) => codeNames.has(name) && type.kind === 'int16').map(({ name }) => name)
   const nested = fields.flatMap(({ name, type }) => {
-    const count = countIn(type)
+    const count = errorCounter(type)
     return count === null ? [] : [{ name, count }]
   })
   if (codes.length === 0 && nested.length === 0) return null

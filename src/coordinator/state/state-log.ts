@@ -287,7 +287,6 @@ export class CoordinatorStateLog<R> {
       }
       at = this.#replayBatches(outcome.records, at, replaying)
       outcome.release?.()
-      // Yield, so that a long replay does not block the event loop.
       await nextTurn(this.#deps.clock)
     }
     if (lostFrom !== null) this.#reportLoss(lostFrom, end)

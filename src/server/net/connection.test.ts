@@ -14,6 +14,7 @@ import { FakeService, frameOf } from '../testing/fake-service.ts'
 import { type ConnectionLimits, defaultLimits } from './connection-limits.ts'
 import { kafkaFraming } from './framing.ts'
 import { Listener } from './listener.ts'
+import { shareMsMax } from './request-pacer.ts'
 
 const kibibyte = 1024
 const mebibyte = 1024 * kibibyte
@@ -101,6 +102,46 @@ describe('a connection', () => {
     for (const asked of service.asked) asked.resolve(null)
     await listener.close(0)
     assert.equal(listener.requestBytes, 0, 'every byte that was charged is released')
+  })
+
+  describe('beside many others', () => {
+    /** Connects a hundred clients, and returns a counter of events, each of which takes 2 ms. */
+    async function crowd() {
+      await open()
+      for (let count = 0; count < 100; count++) connect()
+      while (listener.connectionCount < 100) await settle()
+      const counts = { all: 0, inIteration: 0, most: 0 }
+      const count = () => {
+        clock.advance(2)
+        counts.all++
+        if (counts.inIteration++ === 0) setImmediate(() => Object.assign(counts, { inIteration: 0 }))
+        counts.most = Math.max(counts.most, counts.inIteration)
+      }
+      return { counts, count }
+    }
+
+    it('starts only a share of the requests in one iteration, and loses none whose client has closed', async () => {
+      const { counts, count } = await crowd()
+      service.immediate = () => {
+        count()
+        return null
+      }
+      for (const [at, { socket }] of clients.entries()) socket.end(frameOf(`r${at}`))
+      await service.untilBegun(100)
+      assert.ok(counts.most <= shareMsMax + 1, `${counts.most} requests in one iteration`)
+      await Promise.all(clients.map(({ closed }) => closed))
+    })
+
+    it('ends only a share of the connections in one iteration, and then all', async () => {
+      const { counts, count } = await crowd()
+      for (const client of clients) client.send('a')
+      await service.untilBegun(100)
+      for (const { connection } of service.asked) connection.signal.addEventListener('abort', count)
+      for (const { socket } of clients) socket.end()
+      await Promise.all(clients.map(({ closed }) => closed))
+      assert.equal(counts.all, 100)
+      assert.ok(counts.most <= shareMsMax + 1, `${counts.most} connections ended in one iteration`)
+    })
   })
 
   describe('pipelines', () => {

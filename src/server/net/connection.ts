@@ -26,6 +26,7 @@ import { descriptorOf, SendfileResponse } from './file-responses.ts'
 import type { Frame, Framing } from './framing.ts'
 import { ResponseOutbox } from './outbox.ts'
 import type { RequestBudget } from './request-budget.ts'
+import type { RequestPacer } from './request-pacer.ts'
 import { answerBytesMin, type ResponseBudget } from './response-budget.ts'
 import { UnsentBytes } from './unsent-bytes.ts'
 
@@ -56,6 +57,8 @@ export interface SentResponse extends ResponseFrame {
  * pipelined too.
  */
 const workMsMax = 5
+/** The reason of every abort. By default each makes an error with a stack, which is most of the cost of a close. */
+const noMoreResponses = new DOMException('the connection delivers no more responses', 'AbortError')
 /**
  * The delay between the last response and the close. If both arrive together, some clients notice only the close and
  * not the error.
@@ -80,6 +83,7 @@ export interface ConnectionHost<F extends Frame = Rope> {
   readonly limits: ConnectionLimits
   readonly budget: RequestBudget
   readonly answers: ResponseBudget
+  readonly pacer: RequestPacer
   readonly clock: Clock
   /** The advertised address. Null to advertise the address that the client connected to. */
   readonly advertise: Address | null
@@ -204,7 +208,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   /** Aborts when the connection closes. Created on demand, because most connections never have a request that waits. */
   get signal(): AbortSignal {
     this.#abort ??= new AbortController()
-    if (this.#state === 'closed' || this.#socket.readableEnded) this.#abort.abort()
+    if (this.#state === 'closed' || this.#socket.readableEnded) this.#abort.abort(noMoreResponses)
     return this.#abort.signal
   }
 
@@ -319,7 +323,10 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#arrivedBytes += chunk.length
     this.#host.budget.charge(chunk.length)
     this.#frames.push(chunk)
+    const { pacer, clock } = this.#host
+    if (pacer.isOver(nowMs) && !this.#resting) this.#rest(resume => pacer.postpone(resume))
     this.#work()
+    pacer.count(nowMs, clock.monotonicMs())
     this.#frames.keep?.()
     this.#chargeReserve()
   }
@@ -340,7 +347,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     try {
       while (this.#mayAnswerMore() && this.#beginNext()) {
         if (this.#host.clock.monotonicMs() < untilMs) continue
-        this.#rest()
+        this.#rest(setImmediate)
         return
       }
     } catch (error) {
@@ -354,10 +361,10 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   }
 
   /** Yields to the event loop before this connection's next request starts. */
-  #rest(): void {
+  #rest(later: (resume: () => void) => void): void {
     this.#resting = true
     this.#setPaused('own')
-    setImmediate(() => {
+    later(() => {
       this.#resting = false
       this.#work()
     })
@@ -603,8 +610,25 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
 
   /** The client has closed its side. */
   #onEnd(): void {
-    this.#abort?.abort()
-    if (this.#host.answersAfterEnd) this.#endInput()
+    // The socket may close before a postponed request resumes, and a producer with acks=0 does not send it again.
+    if (this.#resting) {
+      this.#resting = false
+      this.#work()
+    }
+    const { pacer, clock, answersAfterEnd } = this.#host
+    const nowMs = clock.monotonicMs()
+    if (!answersAfterEnd && pacer.isOver(nowMs)) {
+      // Thousands of clients may leave at once. Node would close each socket in this iteration.
+      this.#socket.allowHalfOpen = true
+      pacer.postpone(() => {
+        this.#abort?.abort(noMoreResponses)
+        this.#socket.end()
+      })
+      return
+    }
+    this.#abort?.abort(noMoreResponses)
+    if (answersAfterEnd) this.#endInput()
+    pacer.count(nowMs, clock.monotonicMs())
   }
 
   #endStalled(): void {
@@ -640,7 +664,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
 
   #closeWhenAnswered(): void {
     // If no requests other than fetches are in flight, abort the fetches' wait for new records.
-    if (this.#inFlight === this.#inFlightBySize.large) this.#abort?.abort()
+    if (this.#inFlight === this.#inFlightBySize.large) this.#abort?.abort(noMoreResponses)
     if (this.#pending.length > this.#firstPending || this.#isSending) return
     this.#outbox.flush()
     this.#socket.destroySoon()
@@ -649,7 +673,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   #onClose(): void {
     if (this.#state === 'closed') return
     this.#state = 'closed'
-    this.#abort?.abort()
+    this.#abort?.abort(noMoreResponses)
     this.#host.budget.release(this.#arrivedBytes + this.#reservedBytes)
     this.#host.budget.forget(this)
     this.#arrivedBytes = 0

@@ -3,6 +3,7 @@
  * it to either. It accepts connections within the limits, checks their timeouts once a second, and closes them when the
  * node stops.
  */
+
 import * as net from 'node:net'
 import type { Rope } from '../../base/rope.ts'
 import type { ConnectionQuotas } from '../../config/dynamic-configs.ts'
@@ -24,6 +25,7 @@ import { ConnectionRate, unbounded } from './connection-rate.ts'
 import type { Frame, Framing } from './framing.ts'
 import { disconnectGracefully } from './parting.ts'
 import { RequestBudget } from './request-budget.ts'
+import { RequestPacer } from './request-pacer.ts'
 import { ResponseBudget } from './response-budget.ts'
 import { ConnectionTimeoutChecker } from './sweeper.ts'
 import { type UnauthenticatedConnection, UnauthenticatedConnections } from './unauthenticated.ts'
@@ -159,6 +161,7 @@ export class Listener<F extends Frame = Rope> {
       limits: options.limits,
       budget: this.#budget,
       answers: this.#answers,
+      pacer: beside === null ? new RequestPacer(clock) : beside.#host.pacer,
       clock: options.clock,
       advertise: options.advertise,
       listenerName: options.name,

@@ -1,0 +1,78 @@
+/**
+ * Finds the ACLs that match the filters of a request, in turns. All filters see the ACLs of one moment, and a filter
+ * that names a resource, a principal or a host examines only the ACLs that have it.
+ */
+import type { Turns } from '../../io/turns.ts'
+import { type Acl, type AclFilter, everyResource, matches, patternTypes } from '../../security/acl.ts'
+
+/** With so few filters, grouping the ACLs costs more than it saves. */
+const scansMax = 8
+/** A comparison is much less work than an item of a turn. */
+const matchItems = 0.05
+
+/** Returns the matches of each filter, in the order of `acls`. */
+export async function searchAcls(
+  acls: Iterable<Acl>,
+  filters: readonly AclFilter[],
+  isWanted: (acl: Acl) => boolean,
+  turns: Turns,
+): Promise<Acl[][]> {
+  const all = [...acls]
+  const groups = filters.length > scansMax ? new AclGroups() : null
+  for (let at = 0; groups !== null && at < all.length; at++) {
+    if (turns.isOver(0.5)) await turns.next()
+    groups.add(all[at] as Acl, at)
+  }
+  const results: Acl[][] = []
+  for (const filter of filters) {
+    if (turns.isOver()) await turns.next()
+    const found: Acl[] = []
+    for (const at of groups?.candidatesOf(filter) ?? all.keys()) {
+      if (turns.isOver(matchItems)) await turns.next()
+      const acl = all[at] as Acl
+      if (matches(filter, acl) && isWanted(acl)) found.push(acl)
+    }
+    results.push(found)
+  }
+  return results
+}
+
+/** The positions of ACLs, by the values of their fields. */
+class AclGroups {
+  readonly #byName = new Map<string, number[]>()
+  readonly #byPrincipal = new Map<string, number[]>()
+  readonly #byHost = new Map<string, number[]>()
+  readonly #prefixLengths = new Set<number>()
+
+  add({ resourceName, patternType, principal, host }: Acl, at: number): void {
+    append(this.#byName, resourceName, at)
+    append(this.#byPrincipal, principal, at)
+    append(this.#byHost, host, at)
+    if (patternType === patternTypes.PREFIXED) this.#prefixLengths.add(resourceName.length)
+  }
+
+  /** The fewest positions that include every match, in ascending order. Null if any ACL may match. */
+  candidatesOf({ resourceName, patternType, principal, host }: AclFilter): readonly number[] | null {
+    const choices: number[][][] = []
+    if (principal !== null) choices.push([this.#byPrincipal.get(principal) ?? []])
+    if (host !== null) choices.push([this.#byHost.get(host) ?? []])
+    if (resourceName !== null) {
+      const names = patternType === patternTypes.MATCH ? this.#patternsOf(resourceName) : [resourceName]
+      choices.push(names.map(name => this.#byName.get(name) ?? []))
+    }
+    const sizeOf = (lists: number[][]) => lists.reduce((sum, { length }) => sum + length, 0)
+    const [fewest] = choices.sort((a, b) => sizeOf(a) - sizeOf(b))
+    if (fewest === undefined) return null
+    return fewest.length === 1 ? (fewest[0] as number[]) : fewest.flat().sort((a, b) => a - b)
+  }
+
+  #patternsOf(name: string): string[] {
+    return [...new Set([name, everyResource, ...Array.from(this.#prefixLengths, length => name.slice(0, length))])]
+  }
+}
+
+function append(groups: Map<string, number[]>, key: string, at: number): void {
+  const group = groups.get(key)
+  if (group === undefined) groups.set(key, [at])
+  else group.push(at)
+}
