@@ -150,3 +150,25 @@ test('a standalone node states its ends, also right after its process was suspen
   assert.deepEqual(await fetch(node, 0), ['NONE', 1, 1, true])
   assert.equal((await fetch(node, 2))[0], 'OFFSET_OUT_OF_RANGE')
 })
+
+test('a node tells the controller of a topic without a leader only when a client names that topic', async () => {
+  await using all = await EngineCluster.start(3)
+  await createTopic(all.node(1), [3])
+  await all.stop(3)
+  const controller = () => all.running.find(id => all.node(id).engine.node.isLeader)
+  await all.until('there is a controller', () => controller() !== undefined)
+  const follower = all.node(all.running.find(id => id !== controller()) as number)
+  const renewals: (readonly string[])[] = []
+  all.drops = (_, message) => {
+    if (message.type === 'renew') renewals.push(message.awaited)
+    return false
+  }
+  const awaitedAfter = async (topics: { name: string }[] | null) => {
+    renewals.length = 0
+    await follower.ask(apis.metadata, 12, { topics, allowAutoTopicCreation: false })
+    await all.until('it has renewed its lease', () => renewals.length >= 3)
+    return renewals.flat()
+  }
+  assert.deepEqual(await awaitedAfter(null), [])
+  assert.deepEqual(await awaitedAfter([{ name: 't' }]), [follower.engine.topicByName('t')?.id])
+})

@@ -159,6 +159,12 @@ async function askedTopics(
       answers.push(findByName(name, context, making))
     }
   }
+  // A client names the topics that it uses, so their missing leaders are replaced before those of other topics.
+  for (const found of answers) {
+    if (!('id' in found)) continue
+    if (turns.isOver(lookupItems * found.partitions.length)) await turns.next()
+    for (const partition of found.partitions) partition.expedite()
+  }
   return making.hasBegun ? Promise.all(answers) : (answers as Found[])
 }
 
