@@ -155,3 +155,36 @@ test('the replication factor is compared rightly while a node is down', async ()
   await all.third.start()
   assert.match(await apply(cli, file(3, 'min.insync.replicas: 3'), '--wait', '1m'), /Factor 2 -> 3\n.*insync/)
 })
+
+test('many topics share their requests, and keep their own errors and their order', async () => {
+  await using dir = await tempDir()
+  await using broker = await Tidelog.start({ dataDir: dir.path, httpPort: 0 })
+  const cli = cliAt(broker)
+  const names = Array.from({ length: 300 }, (_, at) => `t${at}`)
+  const file = (topic: (at: number) => object) =>
+    `topics:\n${names.map((name, at) => `- ${JSON.stringify({ name, ...topic(at) })}\n`).join('')}`
+  const tiered = file(at => (at === 7 || at === 260 ? { configs: { 'remote.storage.enable': true } } : {}))
+  assert.match(await refusal(cli, tiered), /line 9: topic t7: .*\n.*line 262: topic t260: .*\n.* 2 problems/)
+  assert.equal(
+    await apply(
+      cli,
+      file(() => ({})),
+    ),
+    names.map(name => `+ topic ${name}\n`).join(''),
+  )
+  const changed = file(() => ({ partitions: 2, configs: { 'segment.ms': 604800000 } }))
+  const lines = (await apply(cli, changed, '--allow', 'more-partitions')).match(/(?<=^~ topic )\w+: \w+/gm)
+  assert.deepEqual(
+    lines,
+    names.flatMap(name => [`${name}: segment`, `${name}: partitions`]),
+  )
+  const metrics = await (await fetch(`http://127.0.0.1:${broker.httpPort}/metrics`)).text()
+  const countOf = (api: string) => Number(metrics.match(`tidelog_request_seconds_count{.*api="${api}".*} (\\d+)`)?.[1])
+  const apis = ['CreateTopics', 'DescribeConfigs', 'IncrementalAlterConfigs', 'CreatePartitions']
+  assert.deepEqual(apis.map(countOf), [6, 2, 4, 4])
+})
+
+test("topics with the broker's partition count may exceed the limit of one request", async () => {
+  await using broker = await started({ set: { 'num.partitions': '6000' } })
+  assert.equal(await apply(broker.as(''), 'topics: [{ name: a }, { name: b }]', '--dry-run'), '+ topic a\n+ topic b\n')
+})

@@ -25,6 +25,8 @@ export interface Step {
   readonly changes: readonly Change[]
   /** The step changes how the command itself must log in. */
   readonly endsConnection?: boolean
+  /** Steps with the same number run simultaneously, except that those of one topic stay in order. */
+  readonly batch?: number
   run(cluster: ClusterConnection): Promise<unknown>
 }
 

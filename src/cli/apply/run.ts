@@ -26,7 +26,6 @@ interface ApplyFlags extends BrokerFlags, OutputFlags {
 }
 
 const againMs = 1_000
-const togetherMax = 20
 
 export async function applyFile(path: string, flags: ApplyFlags): Promise<void> {
   const { brokers, dryRun = false, wait = 0 } = flags
@@ -103,24 +102,27 @@ function refuse(place: string, problems: readonly Problem[]): void {
 }
 
 async function runSteps(brokers: string, steps: readonly Step[], done: Change[]): Promise<void> {
-  const runSome = async (cluster: ClusterConnection, some: readonly Step[]) => {
-    const runs = some.map(async step => {
-      await step.run(cluster)
-      done.push(...step.changes)
-      left.delete(step)
+  const runTogether = async (cluster: ClusterConnection, some: readonly Step[]) => {
+    const byName = Map.groupBy(some, ({ changes }) => changes[0]?.name)
+    const runs = [...byName.values()].map(async ofName => {
+      for (const step of ofName) {
+        await step.run(cluster)
+        left.delete(step)
+      }
     })
-    for (const run of await Promise.allSettled(runs)) if (run.status === 'rejected') throw run.reason
+    const results = await Promise.allSettled(runs)
+    for (const step of some) if (!left.has(step)) done.push(...step.changes)
+    for (const run of results) if (run.status === 'rejected') throw run.reason
   }
-  // With diskless topics, each change waits for an upload of the metadata, which simultaneous ones share.
-  const newTopics = steps.filter(({ changes: [change] }) => change?.kind === 'topic' && change.action === 'create')
-  const left = new Set([...newTopics, ...steps])
+  const isNewTopic = ({ changes: [change] }: Step) => change?.kind === 'topic' && change.action === 'create'
+  const left = new Set([...steps.filter(isNewTopic), ...steps])
+  const keyOf = (step: Step) => (step.batch === undefined ? step : `${isNewTopic(step)} ${step.batch}`)
   try {
     while (left.size > 0) {
       await withCluster(brokers, async cluster => {
-        while (newTopics.length > 0) await runSome(cluster, newTopics.splice(0, togetherMax))
-        for (const step of left) {
-          await runSome(cluster, [step])
-          if (step.endsConnection) break
+        for (const some of Map.groupBy(left, keyOf).values()) {
+          await runTogether(cluster, some)
+          if (some[0]?.endsConnection) break
         }
       })
     }

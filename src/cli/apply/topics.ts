@@ -1,36 +1,56 @@
 /** Plans the topics of `tidelog apply`. The broker validates each request before any is sent for real. */
 import { exitCodes } from '../../base/errors.ts'
-import { keepsFactor, replicateTopicApi } from '../../broker/internal/messages.ts'
-import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { allNodes } from '../client/all-nodes.ts'
-import { type BrokerConnection, withBroker } from '../client/broker-connection.ts'
 import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
 import { CliError, kafkaErrorName } from '../terminal/failure.ts'
-import { changeOf, configsOf, type ShownConfig } from '../topic/config.ts'
-import { replicateTopic } from '../topic/replicas.ts'
+import { changeOf, type ShownConfig } from '../topic/config.ts'
 import type { Setting, WantedTopic } from './file.ts'
 import { type Change, classified, Plan } from './plan.ts'
 import { type Risk, riskOfConfig } from './risks.ts'
+import { type ChangeApi, TopicRequests } from './topic-requests.ts'
 
-const changeMsMax = 20_000
-
-type Request = (cluster: ClusterConnection, validateOnly: boolean) => Promise<unknown>
+/** The topics of a batch share their requests, which must end within the timeout. */
+const batchMax = { topics: 250, partitions: 2000 }
 
 export async function planTopics(
   plan: Plan,
   cluster: ClusterConnection,
   wanted: readonly WantedTopic[],
 ): Promise<void> {
-  const found = await cluster.topics(wanted.map(({ name }) => name))
-  const existing = new Map(found.map(topic => [topic.name, topic]))
-  const factors = await factorsOf(cluster, found)
-  for (const topic of wanted) {
-    const planner = new TopicPlanner(plan, cluster, topic)
-    const facts = existing.get(topic.name)
-    await plan.check(topic.line, `topic ${topic.name}`, () =>
-      facts === undefined ? planner.create() : planner.update(facts, factors.get(topic.name)),
-    )
+  for (const [batch, topics] of batchesOf(wanted).entries()) {
+    for (const result of await Promise.allSettled(topics.map(topic => planTopic(cluster, topic)))) {
+      if (result.status === 'rejected') throw result.reason
+      plan.steps.push(...result.value.steps.map(step => ({ ...step, batch })))
+      plan.problems.push(...result.value.problems)
+    }
   }
+}
+
+function batchesOf(wanted: readonly WantedTopic[]): WantedTopic[][] {
+  const batches: WantedTopic[][] = []
+  let partitions = 0
+  for (const topic of wanted) {
+    const last = batches.at(-1)
+    const own = topic.partitions?.value ?? 1
+    partitions += own
+    if (last !== undefined && last.length < batchMax.topics && partitions <= batchMax.partitions) last.push(topic)
+    else {
+      batches.push([topic])
+      partitions = own
+    }
+  }
+  return batches
+}
+
+async function planTopic(cluster: ClusterConnection, topic: WantedTopic): Promise<Plan> {
+  const plan = new Plan()
+  const requests = TopicRequests.of(cluster)
+  const facts = await requests.facts(topic.name)
+  const factor = facts && (await requests.factor(topic.name))
+  const planner = new TopicPlanner(plan, cluster, topic)
+  await plan.check(topic.line, `topic ${topic.name}`, () =>
+    facts === undefined ? planner.create() : planner.update(facts, factor),
+  )
+  return plan
 }
 
 class TopicPlanner {
@@ -50,14 +70,15 @@ class TopicPlanner {
     const detail = [partitions, replicationFactor, ...configs]
       .flatMap(one => (one ? `${one.name}=${one.value}` : []))
       .join(', ')
-    await this.#add([{ line, action: 'create', kind: 'topic', name, detail, needs: null }], (cluster, validateOnly) =>
-      cluster.call('CreateTopics', null, [{ name, ...size, assignments: [], configs }], changeMsMax, validateOnly),
-    )
+    const change: Change = { line, action: 'create', kind: 'topic', name, detail, needs: null }
+    await this.#add([change], 'CreateTopics', { name, ...size, assignments: [], configs })
   }
 
   /** `factor` is undefined if the broker does not tell it to this user. */
   async update(topic: TopicFacts, factor: number | undefined): Promise<void> {
-    const known = new Map((await configsOf(this.#cluster, topic.name)).map(config => [config.name, config]))
+    const known = new Map(
+      (await TopicRequests.of(this.#cluster).configs(topic.name)).map(config => [config.name, config]),
+    )
     const { configs, replicationFactor } = this.#wanted
     const after = (name: string) => (configs.find(one => one.name === name) ?? known.get(name))?.value
     const isDiskless = after('tidelog.flush') === 'store'
@@ -94,38 +115,31 @@ class TopicPlanner {
       differing.map(({ name, value }) => [name, value]),
       [],
     )
-    await this.#add(changes, (cluster, validateOnly) =>
-      cluster.call('IncrementalAlterConfigs', null, [resource], validateOnly),
-    )
+    await this.#add(changes, 'IncrementalAlterConfigs', resource)
   }
 
   async #grow({ name, partitions: { length } }: TopicFacts): Promise<void> {
     const { partitions } = this.#wanted
     if (partitions === null || partitions.value === length) return
     if (partitions.value < length) return this.#refuse(partitions, `it has ${length} partitions, and cannot have fewer`)
-    await this.#add([this.#changeOf(partitions, length, 'more-partitions')], (cluster, validateOnly) =>
-      cluster.call(
-        'CreatePartitions',
-        null,
-        [{ name, count: partitions.value, assignments: null }],
-        changeMsMax,
-        validateOnly,
-      ),
-    )
+    const growth = { name, count: partitions.value, assignments: null }
+    await this.#add([this.#changeOf(partitions, length, 'more-partitions')], 'CreatePartitions', growth)
   }
 
   async #replicate(topic: TopicFacts, factor: Setting<number>, from: number): Promise<void> {
     const { value: count } = factor
-    const nodes = (await allNodes(this.#cluster.addresses))?.nodes.filter(({ role }) => role !== 'broker').length
+    const nodes = await TopicRequests.of(this.#cluster).storageNodeCount()
     if (nodes === undefined)
       return this.#refuse(factor, `it has ${from} replicas now, and this user may not change that`, exitCodes.denied)
     if (count > nodes)
       return this.#refuse(factor, `${count} replicas need as many running nodes, not ${nodes}`, exitCodes.unhealthy)
     const changes = [this.#changeOf(factor, from, count < from ? 'less-durability' : null)]
-    this.#plan.steps.push({ changes, run: cluster => replicateTopic(cluster, topic, { count, unassigns: false }) })
+    this.#plan.steps.push({ changes, run: cluster => TopicRequests.of(cluster).replicate(topic, count) })
   }
 
-  async #add(changes: Change[], request: Request): Promise<void> {
+  async #add(changes: Change[], api: ChangeApi, item: object): Promise<void> {
+    const request = (cluster: ClusterConnection, validateOnly: boolean) =>
+      TopicRequests.of(cluster).change(api, item, validateOnly)
     try {
       await request(this.#cluster, true)
     } catch (error) {
@@ -150,8 +164,7 @@ class TopicPlanner {
     const { name, partitions } = this.#wanted
     const topic = await cluster.createdTopic(name)
     if ((partitions?.value ?? topic.partitions.length) === topic.partitions.length) {
-      const again = new Plan()
-      await planTopics(again, cluster, [this.#wanted])
+      const again = await planTopic(cluster, this.#wanted)
       if (again.steps.length + again.problems.length === 0) return
     }
     throw new CliError(exitCodes.unhealthy, `another client has just created or changed topic ${name}`)
@@ -174,25 +187,3 @@ class TopicPlanner {
 }
 
 const minInsyncConfig = 'min.insync.replicas'
-
-/** Metadata does not have the replication factor: it lists fewer replicas while a node is down. */
-async function factorsOf(
-  { addresses }: ClusterConnection,
-  topics: readonly TopicFacts[],
-): Promise<Map<string, number>> {
-  const factors = new Map<string, number>()
-  const ask = async (broker: BrokerConnection) => {
-    for (const { name } of topics) {
-      const told = await broker.ask(replicateTopicApi, 0, { name, replicationFactor: keepsFactor, unassigns: false })
-      if (told.errorCode === kafkaErrors.CLUSTER_AUTHORIZATION_FAILED) break
-      if (told.errorCode !== kafkaErrors.NONE) return false
-      if (told.factorBefore > 0) factors.set(name, told.factorBefore)
-    }
-    return true
-  }
-  for (const address of addresses) if (await withBroker(address, ask, changeMsMax).catch(() => false)) return factors
-  throw new CliError(
-    exitCodes.unhealthy,
-    'no broker tells the replication factors: it has no controller, or is not tidelog',
-  )
-}

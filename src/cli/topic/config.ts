@@ -85,17 +85,33 @@ async function refuseUnknown(names: readonly string[], known: readonly ShownConf
 }
 
 export async function configsOf(cluster: ClusterConnection, name: string): Promise<ShownConfig[]> {
-  const [described] = await cluster.admin.describeConfigs({
-    resources: [{ resourceType: ConfigResourceTypes.TOPIC, resourceName: name, configurationKeys: null }],
+  return (await configsOfAll(cluster, [name])).get(name) ?? []
+}
+
+export async function configsOfAll(
+  cluster: ClusterConnection,
+  names: readonly string[],
+): Promise<Map<string, ShownConfig[]>> {
+  const described = await cluster.admin.describeConfigs({
+    resources: names.map(resourceName => ({
+      resourceType: ConfigResourceTypes.TOPIC,
+      resourceName,
+      configurationKeys: null,
+    })),
   })
-  return (described?.configs ?? [])
-    .map(config => ({
-      name: config.name,
-      value: config.value ?? null,
-      source: sourceOf(config.configSource),
-      readOnly: config.readOnly,
-    }))
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
+  return new Map(
+    described.map(({ resourceName, configs }) => [
+      resourceName,
+      configs
+        .map(config => ({
+          name: config.name,
+          value: config.value ?? null,
+          source: sourceOf(config.configSource),
+          readOnly: config.readOnly,
+        }))
+        .sort((a, b) => (a.name < b.name ? -1 : 1)),
+    ]),
+  )
 }
 
 function sourceOf(source: number): ShownConfig['source'] {

@@ -1,0 +1,131 @@
+/** The requests of `tidelog apply` about topics. Each call is about one topic, and simultaneous calls share a request. */
+import { setImmediate as nextIteration } from 'node:timers/promises'
+import { exitCodes } from '../../base/errors.ts'
+import { keepsFactor, replicateTopicApi } from '../../broker/internal/messages.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import { allNodes } from '../client/all-nodes.ts'
+import { type BrokerConnection, withBroker } from '../client/broker-connection.ts'
+import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
+import { CliError, everyError, kafkaErrorName } from '../terminal/failure.ts'
+import { configsOf, configsOfAll, type ShownConfig } from '../topic/config.ts'
+import { replicateTopic } from '../topic/replicas.ts'
+
+const changeMsMax = 20_000
+/** ReplicateTopic names one topic, and waits for the controller. Several connections share that wait. */
+const namesPerConnection = 64
+
+export type ChangeApi = 'CreateTopics' | 'CreatePartitions' | 'IncrementalAlterConfigs'
+
+const ofCluster = new WeakMap<ClusterConnection, TopicRequests>()
+
+export class TopicRequests {
+  readonly #cluster: ClusterConnection
+  /** The items of each kind of request that wait for the next iteration of the event loop. */
+  readonly #batches = new Map<string, { readonly items: unknown[]; readonly response: Promise<unknown> }>()
+  #replicating: Promise<unknown> = Promise.resolve()
+
+  private constructor(cluster: ClusterConnection) {
+    this.#cluster = cluster
+  }
+
+  static of(cluster: ClusterConnection): TopicRequests {
+    const requests = ofCluster.get(cluster) ?? new TopicRequests(cluster)
+    ofCluster.set(cluster, requests)
+    return requests
+  }
+
+  /** Undefined if the topic does not exist. */
+  async facts(name: string): Promise<TopicFacts | undefined> {
+    const { response } = this.#join('facts', name, names => this.#cluster.topics(names))
+    return (await response).find(topic => topic.name === name)
+  }
+
+  /** Undefined if the broker does not tell it to this user. */
+  async factor(name: string): Promise<number | undefined> {
+    return (await this.#join('factors', name, names => this.#factors(names)).response).get(name)
+  }
+
+  async configs(name: string): Promise<ShownConfig[]> {
+    // One refused topic fails the whole call, so each is then asked for by itself.
+    const ask = (names: string[]) =>
+      configsOfAll(this.#cluster, names).catch(error => (kafkaErrorName(error) ? null : Promise.reject(error)))
+    return (await this.#join('configs', name, ask).response)?.get(name) ?? (await configsOf(this.#cluster, name))
+  }
+
+  /** Undefined if the broker does not tell it to this user. */
+  async storageNodeCount(): Promise<number | undefined> {
+    const all = await this.#join('nodes', null, () => allNodes(this.#cluster.addresses)).response
+    return all?.nodes.filter(({ role }) => role !== 'broker').length
+  }
+
+  /** Rejects with the error of this item, or of the whole request. */
+  async change(api: ChangeApi, item: object, validateOnly: boolean): Promise<void> {
+    const timeout = api === 'IncrementalAlterConfigs' ? [] : [changeMsMax]
+    const send = (items: object[]) => this.#cluster.call(api, null, items, ...timeout, validateOnly)
+    const { index, response } = this.#join(`${api} ${validateOnly}`, item, items =>
+      send(items).then(none, errorsByIndex),
+    )
+    const error = (await response).get(index)
+    if (error === undefined) return
+    // With the broker's default partition count, a batch can exceed the limit of partitions in one request.
+    if (index === 0 || kafkaErrorName(error) !== 'POLICY_VIOLATION') throw error
+    await send([item])
+  }
+
+  /** One at a time, because each opens a connection. */
+  replicate(topic: TopicFacts, count: number): Promise<unknown> {
+    this.#replicating = this.#replicating.then(() => replicateTopic(this.#cluster, topic, { count, unassigns: false }))
+    return this.#replicating
+  }
+
+  #join<T, R>(kind: string, item: T, send: (items: T[]) => Promise<R>) {
+    const items: T[] = []
+    const batch = this.#batches.get(kind) ?? {
+      items,
+      response: nextIteration().then(() => {
+        this.#batches.delete(kind)
+        return send(items)
+      }),
+    }
+    this.#batches.set(kind, batch)
+    return { index: batch.items.push(item) - 1, response: batch.response as Promise<R> }
+  }
+
+  /** Metadata does not have the replication factor: it lists fewer replicas while a node is down. */
+  async #factors(names: readonly string[]): Promise<Map<string, number>> {
+    const factors = new Map<string, number>()
+    for (const address of this.#cluster.addresses) {
+      const left = names.values()
+      const ask = async (broker: BrokerConnection) => {
+        for (const name of left) {
+          const body = { name, replicationFactor: keepsFactor, unassigns: false }
+          const told = await broker.ask(replicateTopicApi, 0, body)
+          if (told.errorCode === kafkaErrors.CLUSTER_AUTHORIZATION_FAILED) break
+          if (told.errorCode !== kafkaErrors.NONE) return false
+          if (told.factorBefore > 0) factors.set(name, told.factorBefore)
+        }
+        return true
+      }
+      const length = Math.ceil(names.length / namesPerConnection)
+      const runs = Array.from({ length }, () => withBroker(address, ask, changeMsMax).catch(() => false))
+      if (!(await Promise.all(runs)).includes(false)) return factors
+    }
+    throw new CliError(
+      exitCodes.unhealthy,
+      'no broker tells the replication factors: it has no controller, or is not tidelog',
+    )
+  }
+}
+
+const none = () => new Map<number, Error>()
+
+/** The client library throws if any item is refused, and gives each refusal a path such as `/topics/3`. */
+function errorsByIndex(error: unknown): Map<number, Error> {
+  const errors = new Map<number, Error>()
+  for (const each of everyError(error)) {
+    const index = /^\/\w+\/(\d+)$/.exec((each as { path?: string }).path ?? '')?.[1]
+    if (index !== undefined) errors.set(Number(index), each)
+  }
+  if (errors.size === 0) throw error
+  return errors
+}
