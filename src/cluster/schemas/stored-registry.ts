@@ -49,6 +49,8 @@ export class StoredRegistry {
   bytes = 0
   versionCount = 0
   nextId = 1
+  /** Called for each schema that is added (1) or removed (-1), to update an index that is built on first use. */
+  onSchema: (id: number, schema: StoredSchema, sign: 1 | -1) => void = () => {}
   readonly #schemas = new Map<number, StoredSchema>()
   readonly #subjects = new Map<string, Subject>()
   /** The hashes of permanently deleted schemas, by id, oldest first. */
@@ -56,6 +58,8 @@ export class StoredRegistry {
   /** Only an import gives equal schemas several ids. */
   readonly #idsByHash = new Map<string, number[]>()
   readonly #subjectsById = new Map<number, string[]>()
+  /** For each subject, the ids of the schemas that refer to it, once for each reference. */
+  readonly #referrersBySubject = new Map<string, number[]>()
   readonly #account: (entry: string, sign: 1 | -1) => void
 
   /** `account` is called for each part that is added (1) or removed (-1), to update the metadata checksum. */
@@ -93,10 +97,11 @@ export class StoredRegistry {
   ): number[] {
     const refers = (id: number) =>
       this.#schemas.get(id)?.references.some(one => one.subject === subject && versions.has(one.version))
-    const ids = new Set<number>()
-    for (const [name, other] of this.#subjects)
-      for (const one of other.versions) if (refers(one.id) && counts(name, one)) ids.add(one.id)
-    return [...ids].sort((a, b) => a - b)
+    const isCounted = (id: number) =>
+      this.subjectsOf(id).some(name => this.subject(name).versions.some(one => one.id === id && counts(name, one)))
+    return [...new Set(this.#referrersBySubject.get(subject))]
+      .filter(id => refers(id) && isCounted(id))
+      .sort((a, b) => a - b)
   }
 
   /** The command after which no id below `nextId` is issued. */
@@ -225,6 +230,8 @@ export class StoredRegistry {
   #countSchema(id: number, schema: StoredSchema, sign: 1 | -1): void {
     this.bytes += sign * bytesOf(schema)
     index(this.#idsByHash, schema.hash, id, sign)
+    for (const { subject } of schema.references) index(this.#referrersBySubject, subject, id, sign)
+    this.onSchema(id, schema, sign)
     this.#account(`schema ${id} ${schema.hash} ${schema.text.length}${schema.guid ?? ''}`, sign)
   }
 
@@ -278,7 +285,7 @@ export function bytesOf({
 }
 
 /** Adds a value to the list of a key, or removes it once. An empty list is removed. */
-function index<K, V>(lists: Map<K, V[]>, key: K, value: V, sign: 1 | -1): void {
+export function index<K, V>(lists: Map<K, V[]>, key: K, value: V, sign: 1 | -1): void {
   const list = lists.get(key)
   if (list === undefined) lists.set(key, [value])
   else if (sign > 0) list.push(value)

@@ -2,13 +2,14 @@
  * The GUIDs by which record headers name schemas. As in Confluent's registry, a GUID is the MD5 of a schema's text and
  * references. So it needs no place in the metadata, and the schemas of earlier releases have one too.
  */
-import type { StoredRegistry } from '../../cluster/schemas/stored-registry.ts'
+import { index, type StoredRegistry } from '../../cluster/schemas/stored-registry.ts'
 import type { StoredSchema } from '../../cluster/schemas/types.ts'
 import { guidText } from '../../io/schemas.ts'
+import type { Turns } from '../../io/turns.ts'
 import { md5Of } from '../../security/digest.ts'
 
 const guids = new WeakMap<StoredSchema, string>()
-const indexes = new WeakMap<StoredRegistry, { revision: number; ids: Map<string, number[]> }>()
+const indexes = new WeakMap<StoredRegistry, GuidIndex>()
 
 export function guidOf(schema: StoredSchema): string {
   const guid = schema.guid || guids.get(schema) || computed(schema)
@@ -16,13 +17,47 @@ export function guidOf(schema: StoredSchema): string {
   return guid
 }
 
-/** Oldest first. An import can give one schema several ids. */
-export function idsOfGuid(registry: StoredRegistry, guid: string): readonly number[] {
-  const { revision, schemas } = registry
-  if (indexes.get(registry)?.revision !== revision)
-    indexes.set(registry, { revision, ids: Map.groupBy(schemas.keys(), id => guidOf(schemas.get(id)!)) })
-  return indexes.get(registry)?.ids.get(guid) ?? []
+export function guidIndexOf(registry: StoredRegistry): GuidIndex {
+  const known = indexes.get(registry) ?? new GuidIndex(registry)
+  indexes.set(registry, known)
+  return known
 }
+
+/** Hashes the schemas only when a client first names one by its GUID. */
+class GuidIndex {
+  readonly #ids = new Map<string, number[]>()
+  readonly #unhashed: Map<number, StoredSchema>
+
+  constructor(registry: StoredRegistry) {
+    this.#unhashed = new Map(registry.schemas)
+    registry.onSchema = (id, schema, sign) => {
+      if (sign > 0) this.#unhashed.set(id, schema)
+      else if (!this.#unhashed.delete(id)) index(this.#ids, guidOf(schema), id, -1)
+    }
+  }
+
+  /** Does the hashing of the next `idsOf` in turns. */
+  async prepare(turns: Turns): Promise<void> {
+    for (const [id, schema] of this.#unhashed) {
+      this.#add(id, schema)
+      if (turns.isOver(itemsOfText(schema.text))) await turns.next()
+    }
+  }
+
+  /** Oldest first. An import can give one schema several ids. */
+  idsOf(guid: string): readonly number[] {
+    for (const [id, schema] of this.#unhashed) this.#add(id, schema)
+    return this.#ids.get(guid) ?? []
+  }
+
+  #add(id: number, schema: StoredSchema): void {
+    this.#unhashed.delete(id)
+    index(this.#ids, guidOf(schema), id, 1)
+  }
+}
+
+/** The cost of hashing or sending a schema, in the items of `Turns`. */
+export const itemsOfText = (text: string) => 1 + (text.length >> 10)
 
 function computed({ type, text, references }: StoredSchema): string {
   const parts = references.flatMap(({ name, subject, version }) => [

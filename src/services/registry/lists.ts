@@ -1,6 +1,8 @@
 /** The registry's lists are made while they are sent, so that a request holds only a small part of one. */
 import { withinBudget } from '../../base/memory-budget.ts'
+import type { Turns } from '../../io/turns.ts'
 import { RegistryError } from './errors.ts'
+import { itemsOfText } from './guids.ts'
 import { type Fields, numberIn } from './request.ts'
 
 export type List = AsyncIterable<unknown>
@@ -23,6 +25,15 @@ export function paged<T>(
   return (async function* () {
     for (const one of page) yield describe(one)
   })()
+}
+
+/** A reader that keeps up never makes the list wait, so it must yield by itself. */
+export async function* inTurns(list: List, turns: Turns): List {
+  for await (const one of list) {
+    yield one
+    const { schema } = one as Fields
+    if (turns.isOver(typeof schema === 'string' ? itemsOfText(schema) : 1)) await turns.next()
+  }
 }
 
 /** The list as JSON. Only the last chunk is shorter than `chunkChars`. */

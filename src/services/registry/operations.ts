@@ -11,7 +11,7 @@ import { Candidate } from './candidate.ts'
 import { configure, deleteVersions, importVersion, register, requireMode, reserveIds } from './changes.ts'
 import { RegistryError, registryErrors } from './errors.ts'
 import { guidOf } from './guids.ts'
-import { collected, isList, type List, paged } from './lists.ts'
+import { collected, inTurns, isList, type List, paged } from './lists.ts'
 import {
   choiceIn,
   type Fields,
@@ -50,7 +50,7 @@ export async function serveRegistry(
       const operation: Operation = operations[key as OperationKey]
       const view = new RegistryView(context, gateway.schemaWork)
       const made = await operation(view, fieldsIn(given, 'The parameters'), fieldsIn(body, 'The body'))
-      const result = isList(made) ? await send(made) : made
+      const result = isList(made) ? await send(inTurns(made, view.turns)) : made
       view.isStreaming = true
       return { error: 'NONE', response: { result } } as const
     } catch (error) {
@@ -109,9 +109,11 @@ export const restOperations = {
   'GET /schemas/ids/:id/versions': onRegistry(async (view, _, given) => paged(await usesOf(view, given), given)),
   'GET /schemas/guids/:guid': async (view, { guid, format }) =>
     view.described(await view.schemaById(guidIn(guid, 'unknownSchema')), textIn(format)),
-  'GET /schemas/guids/:guid/ids': onRegistry(async (view, _, given) =>
-    paged(view.readableIds(guidIn(given['guid'], 'unknownSchema')), given, id => ({ context: '.', id })),
-  ),
+  'GET /schemas/guids/:guid/ids': onRegistry(async (view, _, given) => {
+    const guid = guidIn(given['guid'], 'unknownSchema')
+    await view.prepare([guid])
+    return paged(view.readableIds(guid), given, id => ({ context: '.', id }))
+  }),
 
   'GET /subjects': onRegistry(listSubjects),
   'POST /subjects/:subject': onSubject('DESCRIBE', findVersion),
@@ -148,7 +150,7 @@ const operations = {
   ...restOperations,
   /** One line for each subject, without the texts. */
   summaries: onRegistry(async (view, _, { subjectPrefix, after, limit }) => {
-    const subjects = view.subjects(textIn(subjectPrefix)).filter(subject => subject > textIn(after))
+    const subjects = await view.subjects(textIn(subjectPrefix), subject => subject > textIn(after))
     const all = subjects.values().flatMap((subject): SubjectSummary[] => {
       const versions = view.versions(subject)
       const latest = versions.at(-1)
@@ -175,6 +177,7 @@ const operations = {
   /** Of these ids and GUIDs, those that the caller may read. */
   readable: async (view, { ids }) => {
     const all: SchemaKey[] = Array.isArray(ids) ? ids : []
+    await view.prepare(all)
     if (!all.every(id => view.isReadable(id))) await view.catchUp()
     return all.filter(id => view.isReadable(id))
   },
@@ -188,8 +191,8 @@ const operations = {
     const { stored, limits } = view
     const has = (Array.isArray(versions) ? versions : []).map(one => {
       const { id, subject } = fieldsIn(one, 'A version')
-      const subjects = stored.subjectsOf(Number(id))
-      return { schema: subjects.length > 0, version: subjects.includes(textIn(subject)) }
+      const version = stored.subject(textIn(subject)).versions.some(own => own.id === Number(id))
+      return { schema: stored.schemas.has(Number(id)), version }
     })
     return { ...limits, bytes: stored.bytes, versions: stored.versionCount, has }
   }),
@@ -241,13 +244,10 @@ async function usesOf(view: RegistryView, given: Fields) {
 }
 
 async function listSchemas(view: RegistryView, _: string, given: Fields) {
-  const all = view
-    .subjects(prefixIn(given))
-    .values()
-    .flatMap(subject => {
-      const versions = view.versions(subject, isSet(given['deleted'])).slice(isSet(given['latestOnly']) ? -1 : 0)
-      return versions.values().map(({ id, version }) => ({ subject, version, id }))
-    })
+  const all = (await view.subjects(prefixIn(given))).values().flatMap(subject => {
+    const versions = view.versions(subject, isSet(given['deleted'])).slice(isSet(given['latestOnly']) ? -1 : 0)
+    return versions.values().map(({ id, version }) => ({ subject, version, id }))
+  })
   // Schemas are deleted and added while the list is sent.
   const present = all.filter(({ id }) => view.stored.schemas.has(id))
   return paged(present, given, async one => {
@@ -261,7 +261,7 @@ async function listSubjects(view: RegistryView, _: string, given: Fields) {
   const has = (subject: string, withDeleted: boolean) => view.versions(subject, withDeleted).length > 0
   const isListed = (subject: string) =>
     isSet(given['deletedOnly']) ? has(subject, true) && !has(subject, false) : has(subject, isSet(given['deleted']))
-  return paged(view.subjects(prefixIn(given)).filter(isListed), given)
+  return paged(await view.subjects(prefixIn(given), isListed), given)
 }
 
 async function listVersions(view: RegistryView, subject: string, given: Fields) {

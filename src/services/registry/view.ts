@@ -23,8 +23,9 @@ import {
   type SchemaSource,
   type SchemaWork,
 } from '../../io/schemas.ts'
+import { Turns } from '../../io/turns.ts'
 import { RegistryError } from './errors.ts'
-import { guidOf, idsOfGuid } from './guids.ts'
+import { guidIndexOf, guidOf } from './guids.ts'
 
 /** Counts direct and indirect references. */
 export const referencesMax = 100
@@ -36,14 +37,18 @@ export type Setting = keyof typeof builtIn
 
 const topicOf = (subject: string) => subject.replace(/-(?:key|value)$/, '')
 
+const sortedNames = new WeakMap<StoredRegistry, { readonly revision: number; readonly names: readonly string[] }>()
+
 export class RegistryView {
   readonly context: RequestContext
+  readonly turns: Turns
   readonly #work: SchemaWork | undefined
   /** A list is made at its reader's pace, which the deadline of the request does not bound. */
   isStreaming = false
 
   constructor(context: RequestContext, work?: SchemaWork) {
     this.context = context
+    this.turns = new Turns(context.deps.clock)
     this.#work = work
   }
 
@@ -103,8 +108,18 @@ export class RegistryView {
   }
 
   /** The subjects that the caller may describe, in order. */
-  subjects(prefix: string): string[] {
-    return [...this.stored.subjects.keys()].filter(name => name.startsWith(prefix) && this.may('DESCRIBE', name)).sort()
+  async subjects(prefix: string, isWanted: (subject: string) => boolean = () => true): Promise<string[]> {
+    const { stored, turns } = this
+    const { revision } = stored
+    const known = sortedNames.get(stored)
+    const names = known?.revision === revision ? known.names : [...stored.subjects.keys()].sort()
+    sortedNames.set(stored, { revision, names })
+    const found = []
+    for (const name of names) {
+      if (turns.isOver()) await turns.next()
+      if (name.startsWith(prefix) && isWanted(name) && this.may('DESCRIBE', name)) found.push(name)
+    }
+    return found
   }
 
   versions(subject: string, withDeleted = false): readonly SubjectVersion[] {
@@ -130,7 +145,12 @@ export class RegistryView {
   }
 
   #idsOf(key: SchemaKey): readonly number[] {
-    return typeof key === 'string' ? idsOfGuid(this.stored, key) : this.stored.schemas.has(key) ? [key] : []
+    return typeof key === 'string' ? guidIndexOf(this.stored).idsOf(key) : this.stored.schemas.has(key) ? [key] : []
+  }
+
+  /** Call this before a lookup of these keys, so that the first lookup of a GUID does not stall other requests. */
+  async prepare(keys: readonly SchemaKey[]): Promise<void> {
+    if (keys.some(key => typeof key === 'string')) await guidIndexOf(this.stored).prepare(this.turns)
   }
 
   readableIds(key: SchemaKey): number[] {
@@ -150,6 +170,7 @@ export class RegistryView {
 
   /** Calls no other node if this one knows the id. */
   async schemaById(id: SchemaKey): Promise<StoredSchema> {
+    await this.prepare([id])
     if (!this.isReadable(id)) await this.catchUp()
     const [found] = this.readableIds(id)
     if (found !== undefined) return this.schemaOf({ id: found })

@@ -27,6 +27,7 @@ export class ScanSchemas {
     return this.#gateway.withContext('schemas', async context => {
       const { RegistryView } = await import('../../registry/view.ts')
       const view = new RegistryView(context)
+      await view.prepare(ids)
       if (!ids.every(id => view.isReadable(id))) this.#isCurrent ??= await context.deps.storage.catchUp()
       const found = ids.filter(id => view.isReadable(id))
       for (const id of found) {
