@@ -15,7 +15,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/sim/large/restarts.test.ts',
     'src/sim/search/*-model.test.ts',
     'src/**/{walk,random-walk,soundness}.test.ts',
-    'src/{raft/core,log/recovery}.test.ts',
+    'src/{raft/core,log/recovery,cluster/control/sickness}.test.ts',
   ],
   // Whole engines and clusters in the test's process, through minutes of virtual time or seconds of real time.
   integration: [

@@ -137,8 +137,9 @@ export class TopicAdmin {
   }
 
   get #view(): PlacementView {
-    const { metadata, freeSpaceOf, lacksStore, isSick } = this.#deps.node()
-    return { metadata, isLive: nodeId => metadata.nodes.get(nodeId)?.isUp === true, freeSpaceOf, lacksStore, isSick }
+    const { metadata, freeSpaceOf, lacksStore, isSick, conditions } = this.#deps.node()
+    const isLive = (nodeId: NodeId) => metadata.nodes.get(nodeId)?.isUp === true
+    return { metadata, isLive, freeSpaceOf, lacksStore, isSick, isRelapsing: conditions.isRelapsing }
   }
 }
 

@@ -36,7 +36,7 @@ const drainCheckMs = 1000
 const stuckMsMax = 5000
 
 export interface ControlPorts {
-  readonly conditions: Pick<ClusterConditions, 'slowdown' | 'isSick' | 'leadsLast'>
+  readonly conditions: Pick<ClusterConditions, 'slowdown' | 'isSick' | 'leadsLast' | 'isRelapsing' | 'cutPeersOf'>
   readonly isLeaving: (nodeId: NodeId) => boolean
   /** Delivers a controller order to this node's own replication state machine. */
   readonly onOrder: (order: ChainOrder) => void
@@ -190,8 +190,8 @@ export class ControllerLoop {
     const { isLeaving } = this.#ports
     const freeSpaceOf = (nodeId: NodeId) => this.#leases.freeSpaceOf(nodeId)
     const wallMs = ports.clock.nowMs()
-    const { leadsLast: isSick, slowdown } = this.#ports.conditions
-    const ofNodes = { isLeaving, freeSpaceOf, spaceOf, lacksStore, isSick, slowdown }
+    const { leadsLast: isSick, isRelapsing, cutPeersOf, slowdown } = this.#ports.conditions
+    const ofNodes = { isLeaving, freeSpaceOf, spaceOf, lacksStore, isSick, isRelapsing, cutPeersOf, slowdown }
     const orders = control(this.#controller, { metadata, grantor, nowMs, wallMs, ...ofNodes })
     if (orders.length > 0) this.#busyMs = nowMs
     for (const order of orders) {

@@ -6,7 +6,7 @@ import type { NodeId } from '../base/ids.ts'
 import type { PartitionId, Placement, SealReason, Segment } from '../chain/segment.ts'
 import { segmentWriterConfig } from '../cluster/control/controller.ts'
 import type { FreeSpace } from '../cluster/control/free-space.ts'
-import { placeNext } from '../cluster/control/placement.ts'
+import { type PlacementView, placeNext } from '../cluster/control/placement.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import { mayWrite } from '../cluster/eligibility.ts'
 import type { NodeView } from './view.ts'
@@ -19,6 +19,7 @@ export interface PlacementContext extends Pick<NodeView, 'metadata' | 'settings'
   readonly freeSpaceOf: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
   readonly isSick?: (nodeId: NodeId) => boolean
+  readonly conditions?: Pick<PlacementView, 'isRelapsing' | 'cutPeersOf'>
 }
 
 /**
@@ -33,7 +34,8 @@ export function placeNextSegment(
   preferred: NodeId | null = rotatesTo(node, partition, reason),
 ): Placement | null {
   const { metadata, isStaying: isLive, freeSpaceOf, lacksStore, isSick } = node
-  const wish = { metadata, partition, isLive, freeSpaceOf, lacksStore, isSick, avoid, reason }
+  const { isRelapsing, cutPeersOf } = node.conditions ?? {}
+  const wish = { metadata, partition, isLive, freeSpaceOf, lacksStore, isSick, isRelapsing, cutPeersOf, avoid, reason }
   return placeNext(preferred === null ? wish : { ...wish, preferred })
 }
 

@@ -356,6 +356,7 @@ export class Node implements NodeView {
       this.#witnesses.gainPeer(peer)
       this.ports.clusterClock?.gainPeer(peer.nodeId, version)
       this.#peers.gain(peer)
+      this.conditions.noteConnection(peer)
       this.#greet()
       if (this.leader === null) this.#proposals.askAgain(peer.nodeId)
       this.#ticker.stir()

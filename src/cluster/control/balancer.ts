@@ -22,7 +22,7 @@ import type { Topic } from '../metadata.ts'
 import { addLoad, loadOf } from '../node-load.ts'
 import { bytesTolerance, isUneven, meanOf, planWriters, type WrittenPartition } from './balance-plan.ts'
 import { type BalanceStatus, type BusyPartition, type LoadReport, reportMs } from './load-reports.ts'
-import { placeNext } from './placement.ts'
+import { isCutOffFromLog, placeNext } from './placement.ts'
 import type { ControllerSettings, Round } from './round.ts'
 import { planZones } from './zone-moves.ts'
 
@@ -230,14 +230,14 @@ function* openSegments({ metadata }: Round) {
 /**
  * Rolls open segments off draining nodes. This covers all partitions, including assigned ones, and ignores the
  * balancer's pauses. A replica stays as long as no other node can take its place. A sick writer hands over
- * too, unless it has the only replica.
+ * too, unless it has the only replica, and so does a writer that is cut off from the producer state.
  */
 function drain(balancer: Balancer, round: Round, { changed }: BalanceView): void {
-  const { metadata, isLive, isSick } = round
+  const { metadata, isLive, isSick, cutPeersOf } = round
   const { underWay, toDrain } = balancer
   const isDraining = (nodeId: NodeId) => metadata.nodes.get(nodeId)?.state === 'draining'
   const hasWork = [...metadata.loads].some(
-    ([nodeId, { writers }]) => isDraining(nodeId) || (isSick(nodeId) && writers > 0),
+    ([nodeId, { writers }]) => isDraining(nodeId) || (writers > 0 && (isSick(nodeId) || cutPeersOf?.(nodeId).length)),
   )
   if (!hasWork) toDrain.clear()
   else for (const partition of changed) toDrain.set(partitionKey(partition), partition)
@@ -249,11 +249,13 @@ function drain(balancer: Balancer, round: Round, { changed }: BalanceView): void
     const { writer, writerIncarnation, replicas } = segment
     const isDrained = isDraining(writer) || replicas.some(({ nodeId }) => isDraining(nodeId))
     const hasOthers = isDiskless(segment) || replicas.some(({ nodeId }) => nodeId !== writer)
-    if (!isDrained && !(isSick(writer) && hasOthers)) continue
+    const isCutOff = (nodeId: NodeId) => isCutOffFromLog(round, partition, nodeId)
+    if (!isDrained && !(isSick(writer) && hasOthers) && !isCutOff(writer)) continue
     const isWriting = isLive(writer) && metadata.nodes.get(writer)?.incarnation === writerIncarnation
     if (!isWriting || underWay.has(key)) continue
     const next = place(round, partition, isDraining(writer) || !isDrained ? undefined : writer)
-    if (next === null || isDraining(next.writer) || (!isDrained && isSick(next.writer))) continue
+    if (next === null || isDraining(next.writer) || (!isDrained && isCutOff(next.writer))) continue
+    if (!isDrained && isSick(next.writer)) continue
     const others = next.replicas.filter(({ nodeId }) => !isDraining(nodeId))
     const isReplaced = others.length >= replicas.filter(({ nodeId }) => isLive(nodeId)).length
     if (isDraining(writer) || !isDrained || isReplaced) start(balancer, round, partition, segment, next)

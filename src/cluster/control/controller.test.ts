@@ -46,8 +46,19 @@ function run(ms: number, roundMs = 100): Order[] {
 }
 
 const round = () =>
-  control(controller, { metadata: cluster.metadata, grantor, nowMs, wallMs: 1_600_000_000_000 + nowMs, freeSpaceOf })
+  control(controller, {
+    metadata: cluster.metadata,
+    grantor,
+    nowMs,
+    wallMs: 1_600_000_000_000 + nowMs,
+    freeSpaceOf,
+    isRelapsing,
+    cutPeersOf: nodeId => cuts.get(nodeId) ?? [],
+  })
 
+const cuts = new Map<number, NodeId[]>()
+const relapsing = new Set<number>()
+const isRelapsing = (nodeId: NodeId) => relapsing.has(nodeId)
 const full = new Set<number>()
 const passing = new Set<number>()
 const freeSpaceOf = (nodeId: NodeId) => (full.has(nodeId) ? 'none' : passing.has(nodeId) ? 'passing' : 'lasting')
@@ -93,6 +104,8 @@ beforeEach(() => {
   nowMs = 0
   full.clear()
   passing.clear()
+  relapsing.clear()
+  cuts.clear()
 })
 
 describe('a healthy cluster', () => {
@@ -101,6 +114,44 @@ describe('a healthy cluster', () => {
     const { partition } = topic()
     cluster.roll(partition)
     assert.deepEqual(run(20_000), [])
+  })
+})
+
+describe('an assigned node that relapses', () => {
+  it('causes no roll until it is well', () => {
+    start(['', '', '', ''])
+    const { partition, writer, others } = topic()
+    const spare = [1, 2, 3, 4].find(nodeId => nodeId !== writer && !others.includes(nodeId))!
+    const assignments = [{ partition: 0, nodes: [writer, others[0]!, spare].map(node) }]
+    cluster.apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
+    cluster.apply({ do: 'assignReplicas', topicId: partition.topicId, version: 0, assignments })
+    relapsing.add(spare)
+    assert.deepEqual(run(5000), [])
+    relapsing.clear()
+    assert.deepEqual(run(200).map(show), [`${writer}: reassignment, next on ${assignments[0]!.nodes}`])
+  })
+})
+
+describe('a node that is cut off from all complete replicas of the last sealed segment', () => {
+  function cutOff(isWriter: boolean): { orders: string; writer: number; follower: number } {
+    start(['', '', '', ''])
+    const { partition, writer, others } = topic()
+    const [follower, nodeId] = [others[0]!, isWriter ? writer : others[0]!]
+    const complete = [writer, ...others].filter(one => one !== nodeId).map(node)
+    cluster.roll(partition, complete)
+    cuts.set(nodeId, complete)
+    const orders = run(100).map(order => (order.do === 'order' ? `${order.to}: ${order.event.type}` : ''))
+    return { orders: orders.join(), writer, follower }
+  }
+
+  it('hands over if it is the writer', () => {
+    const { orders, writer } = cutOff(true)
+    assert.match(orders, new RegExp(`${writer}: placement`))
+  })
+
+  it('leaves the repair of that segment to another node', () => {
+    const { orders, follower } = cutOff(false)
+    assert.match(orders, new RegExp(`^[^${follower}]: repair$`))
   })
 })
 

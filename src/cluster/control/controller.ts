@@ -134,6 +134,8 @@ export interface ControlInput extends Spaces {
   readonly freeSpaceOf?: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: (nodeId: NodeId) => boolean
   readonly isSick?: (nodeId: NodeId) => boolean
+  readonly isRelapsing?: (nodeId: NodeId) => boolean
+  readonly cutPeersOf?: (nodeId: NodeId) => readonly NodeId[]
   readonly slowdown?: number
 }
 
@@ -161,7 +163,7 @@ function place(round: Round, wish: Pick<PlacementRequest, 'partition' | 'reason'
  */
 export function control(controller: Controller, input: ControlInput): Order[] {
   const { metadata, grantor, nowMs, wallMs, isLeaving = none, freeSpaceOf = everywhere, lacksStore = none } = input
-  const { isSick = none, slowdown = 1 } = input
+  const { isSick = none, isRelapsing = none, cutPeersOf, slowdown = 1 } = input
   for (const [nodeId, { incarnation }] of metadata.nodes) watch(grantor, nodeId, incarnation, nowMs)
   const live = (nodeId: NodeId) => metadata.nodes.get(nodeId)?.isUp === true && isLive(grantor, nodeId)
   const isStaying = (nodeId: NodeId) => live(nodeId) && !isLeaving(nodeId)
@@ -170,7 +172,18 @@ export function control(controller: Controller, input: ControlInput): Order[] {
     id => isStaying(id) && freeSpaceOf(id) !== 'none' && mayStore(metadata.nodes.get(id)),
   ).length
   const view = { spaceOf: input.spaceOf, isLive: live, isStaying, freeSpaceOf, lacksStore, withRoom }
-  const round: Round = { metadata, nowMs, wallMs, ...view, isSick, slowdown, loads, orders: [] }
+  const round: Round = {
+    metadata,
+    nowMs,
+    wallMs,
+    ...view,
+    isSick,
+    isRelapsing,
+    cutPeersOf,
+    slowdown,
+    loads,
+    orders: [],
+  }
   forget(controller, round)
   tellLeases(controller, round, grantor)
   const changes = controller.changes.take(metadata, factsOf(round))
@@ -186,11 +199,13 @@ export function control(controller: Controller, input: ControlInput): Order[] {
 }
 
 /** A fingerprint of all that the checks of a partition read about the nodes. */
-function factsOf({ metadata, isLive, isStaying, freeSpaceOf, lacksStore = none, isSick }: Round): string {
+function factsOf(round: Round): string {
+  const { metadata, isLive, isStaying, freeSpaceOf, lacksStore = none, isSick, isRelapsing, cutPeersOf } = round
   let facts = ''
   for (const [id, { diskId, incarnation, state, role }] of metadata.nodes) {
     facts += `${id} ${diskId} ${incarnation} ${state} ${role} `
-    facts += `${isLive(id)} ${isStaying(id)} ${freeSpaceOf(id)} ${lacksStore(id)} ${isSick(id)},`
+    facts += `${isLive(id)} ${isStaying(id)} ${freeSpaceOf(id)} ${lacksStore(id)} ${isSick(id)} `
+    facts += `${isRelapsing?.(id)} ${cutPeersOf?.(id)};`
   }
   return facts
 }
@@ -333,7 +348,8 @@ function isAsWanted(round: Round, segment: Segment, { config, assignment }: Part
 const mayGetRoom = ({ freeSpaceOf, withRoom }: Round, { writer }: Segment, { minInsync }: Partition['config']) =>
   freeSpaceOf(writer) === 'none' && withRoom >= Math.max(1, minInsync)
 
-const hasReplica = ({ replicas }: Segment, id: NodeId) => replicas.some(({ nodeId }) => nodeId === id)
+const hasReplica = ({ replicas }: Pick<Placement, 'replicas'>, id: NodeId) =>
+  replicas.some(({ nodeId }) => nodeId === id)
 
 /**
  * Whether the unsealed segment needs a failover. It needs none while its writer is live, has not restarted since
@@ -460,12 +476,15 @@ function sparesOf({ metadata, isLive, loads }: Round, segment: Segment, next: Pl
  * changed, or the writer's disk is full.
  */
 function grow(controller: Controller, round: Round, id: PartitionId, record: Partition, segment: Segment): boolean {
-  const { config, assignment } = record
+  const { config } = record
+  const next = place(round, { partition: id, reason: 'reassignment' })
+  if (next === null) return false
+  // A roll would not give a replica to an assigned node that the placement leaves out for its relapses.
+  const assignment = record.assignment.filter(nodeId => hasReplica(next, nodeId) || !round.isRelapsing?.(nodeId))
+  if (isAsWanted(round, segment, { ...record, assignment })) return false
   const isShort = segment.replicas.length < config.replicas
   const isElsewhere = assignment.some(nodeId => !hasReplica(segment, nodeId) && isWelcome(round, nodeId))
   const reason = isElsewhere ? 'reassignment' : isShort ? 'replica joined' : 'replicas wanted'
-  const next = place(round, { partition: id, reason })
-  if (next === null) return false
   // Do not count new replicas on full disks, because they would drop out at once.
   const replicaCount = next.replicas.filter(
     ({ nodeId }) => hasReplica(segment, nodeId) || round.freeSpaceOf(nodeId) !== 'none',

@@ -12,6 +12,7 @@ import { machineOf, type Node } from '../metadata.ts'
 import { addLoad, loadOf } from '../node-load.ts'
 import { DiskUsageBalancer } from './disk-relief.ts'
 import type { ControllerSettings, Round } from './round.ts'
+import { withoutSick } from './sickness.ts'
 
 /**
  * A segment copy times out only if it is slower than this. Large segments take long, especially many at once, and
@@ -204,9 +205,10 @@ export function eligibleTargets(
     return others.filter(nodeId => (addsRack(nodeId) || !addsRack(from)) && relief.fits(nodeId, segment.bytes))
   }
   // Prefer a node with an incomplete replica. After a roll, one replica often lacks only the last batches, whereas any
-  // other node would have to copy the whole segment.
-  const behind = others.filter(nodeId => isReplica(segment, { nodeId, diskId: (nodes.get(nodeId) as Node).diskId }))
-  return behind.length > 0 ? behind : others
+  // other node would have to copy the whole segment. A node that is cut off from all sources could copy nothing.
+  const reaching = withoutSick(others, nodeId => sources.every(source => round.cutPeersOf?.(nodeId).includes(source)))
+  const behind = reaching.filter(nodeId => isReplica(segment, { nodeId, diskId: (nodes.get(nodeId) as Node).diskId }))
+  return behind.length > 0 ? behind : [...reaching]
 }
 
 /**

@@ -188,3 +188,45 @@ describe('whatever the cluster looks like', () => {
     assert.equal(cluster.metadata.loads.size, 0)
   })
 })
+
+describe('a relapsing node', () => {
+  /** The replicas and the quorum of a partition that node 1 writes, if the given nodes relapse. */
+  function placed(racks: string[], relapsing: number[], replication = {}): string {
+    const { next } = withTopic(new TestCluster().withNodes(...racks), replication)
+    const placement = next({ preferred: node(1), isRelapsing: nodeId => relapsing.includes(nodeId) })
+    return `${nodesOf(placement)?.sort().join('')} ${placement?.ackQuorum}`
+  }
+
+  it('gets no replica', () => {
+    assert.equal(placed(['', '', ''], [3]), '12 2')
+    assert.equal(placed(['a', 'b', 'c'], [3]), '12 2')
+    assert.equal(placed(['', '', '', '', ''], [2, 3]), '145 2')
+  })
+
+  it('gets one if fewer disks would confirm a write without it', () => {
+    assert.equal(placed(['', '', ''], [2, 3]), '13 2')
+    assert.equal(placed(['', '', ''], [3], { minInsync: 3 }), '123 3')
+    assert.equal(placed(['', ''], [2], { replicas: 2, minInsync: 1 }), '12 2')
+    assert.equal(placed(['', '', '', ''], [4], { replicas: 4 }), '1234 3')
+  })
+
+  it('gets one if fewer racks would confirm a write without it', () => {
+    assert.equal(placed(['a', 'b', 'c', 'a'], [3]), '123 2')
+  })
+})
+
+describe('a new writer', () => {
+  it('is not cut off from all complete replicas of the last sealed segment', () => {
+    const cluster = new TestCluster().withNodes('', '', '', '', '')
+    const { partition, next } = withTopic(cluster)
+    const { writer, replicas } = cluster.last(partition)
+    const west = replicas.slice(0, 2).map(({ nodeId }) => nodeId)
+    const east = [1, 2, 3, 4, 5].map(node).filter(id => !replicas.some(({ nodeId }) => nodeId === id))
+    const cutPeersOf = (nodeId: number) => (east.includes(node(nodeId)) ? west : [])
+    const chosen = () => next({ reason: 'rotation', preferred: east[0]!, cutPeersOf })?.writer
+    cluster.roll(partition, west)
+    assert.ok(west.includes(writer) && !east.includes(chosen()!))
+    cluster.roll(partition)
+    assert.equal(chosen(), east[0])
+  })
+})

@@ -11,7 +11,8 @@
  *   replica if it may.
  * - The writer stays as long as it can, so that clients need not find a new leader. A rotation moves it to the node
  *   that writes the fewest partitions, or that is first in the assignment. A sick node becomes the writer only if
- *   it is preferred, or no other can.
+ *   it is preferred, or no other can. A new writer must reach the replicas that have the producer state.
+ * - A relapsing node gets no replica, unless fewer disks or racks would then have to confirm a write.
  * - The other replicas are spread over racks, then over machines, and then go to the least loaded nodes. On a tie they
  *   stay where they are.
  */
@@ -31,6 +32,7 @@ import { hasBrokerRole, mayStore, mayWrite } from '../eligibility.ts'
 import { type Metadata, machineOf } from '../metadata.ts'
 import { addLoad, type LoadByNode, loadOf, type NodeLoad } from '../node-load.ts'
 import { type FreeSpace, withMostFreeSpace } from './free-space.ts'
+import { withoutSick } from './sickness.ts'
 
 /** A node that could become the writer or a replica. */
 interface Candidate extends Replica, NodeLoad {
@@ -55,6 +57,10 @@ export interface PlacementView {
   /** Whether a node cannot reach the object store. If absent, all nodes can. */
   readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
   readonly isSick?: ((nodeId: NodeId) => boolean) | undefined
+  /** Whether a node keeps dropping out. */
+  readonly isRelapsing?: ((nodeId: NodeId) => boolean) | undefined
+  /** The live nodes that a node cannot reach. */
+  readonly cutPeersOf?: ((nodeId: NodeId) => readonly NodeId[]) | undefined
   /**
    * Each node's count of led partitions and replicas. Overrides the metadata's counts, to include placements that are
    * not committed yet.
@@ -122,19 +128,18 @@ function place(wish: PlacementRequest, { config, assignment }: Wanted, current: 
   const writers = writersOf(wish, live, candidates)
   const replicaCount = Math.min(config.replicas, candidates.length)
   if (replicaCount < config.minInsync || replicaCount === 0 || writers.length === 0) return null
-  const writer = chooseWriter(writers, wish, assignment, current)
+  const writer = chooseWriter(withinReachOfLog(wish, writers, current), wish, assignment, current)
   // If only storage nodes are assigned, the writer is a broker outside the assignment. It gets no replica, because it
   // would permanently displace an assigned node.
   const isForStorageNodes = assignment.length > 0 && assignment.every(id => isStorageOnly(wish.metadata, id))
   const isAssignedEnough = isForStorageNodes && candidates.some(({ rank }) => rank < assignment.length)
   const mayCache = !writer.mayStore || isAssignedEnough
-  const chosen = mayCache ? [] : [writer]
-  while (chosen.length < replicaCount) chosen.push(chooseReplica(candidates, chosen))
+  const chosen = chooseSteadyReplicas(wish, candidates, mayCache ? [] : [writer], config)
   return {
     writer: writer.nodeId,
     writerIncarnation: writer.incarnation,
     replicas: chosen.map(({ nodeId, diskId, incarnation }) => ({ nodeId, diskId, incarnation })),
-    ackQuorum: ackQuorumOf(replicaCount, config.minInsync),
+    ackQuorum: ackQuorumOf(chosen.length, config.minInsync),
   }
 }
 
@@ -167,6 +172,32 @@ function writersOf(view: PlacementView, live: Candidate[], storing: readonly Can
   const brokers = ableOf(view, all, 1).filter(one => !one.mayStore)
   const able = [...storing.filter(one => one.mayWrite), ...brokers]
   return able.length > 0 ? able : all
+}
+
+/** Leaves out the nodes that could not continue the log, unless no other is left. A recoverer needs no other node. */
+function withinReachOfLog(wish: PlacementRequest, writers: readonly Candidate[], current: Segment | null) {
+  if (current === null || wish.reason === 'recovery') return writers
+  return withoutSick(
+    writers,
+    ({ nodeId }) => nodeId !== current.writer && isCutOffFromLog(wish, wish.partition, nodeId),
+  )
+}
+
+/**
+ * Whether the node is cut off from the partition's producer state, without which a new writer appends nothing. That
+ * state comes from a replica of the open segment, or of the one before it if the open one is empty.
+ */
+export function isCutOffFromLog(
+  { cutPeersOf, metadata }: PlacementView,
+  partition: PartitionId,
+  nodeId: NodeId,
+): boolean {
+  const cut = cutPeersOf?.(nodeId) ?? []
+  if (cut.length === 0) return false
+  return (metadata.partition(partition)?.chain.slice(-2) ?? []).some(({ complete, replicas }) => {
+    const sources = (complete ?? replicas.map(one => one.nodeId)).filter(id => metadata.nodes.get(id)?.isUp)
+    return sources.length > 0 && sources.every(source => cut.includes(source))
+  })
 }
 
 const isStorageOnly = ({ nodes }: Metadata, nodeId: NodeId) => nodes.has(nodeId) && !hasBrokerRole(nodes.get(nodeId))
@@ -230,6 +261,36 @@ function chooseWriter(
 
 function nextInTurn(able: readonly Candidate[], { nodeId }: Candidate): Candidate {
   return least(able, (a, b) => +(a.nodeId < nodeId) - +(b.nodeId < nodeId) || a.nodeId - b.nodeId)
+}
+
+/** Adds replicas to `first`, and does without each relapsing node that the safety of a write does not depend on. */
+function chooseSteadyReplicas(
+  { isRelapsing }: PlacementView,
+  candidates: readonly Candidate[],
+  first: readonly Candidate[],
+  { replicas, minInsync }: ReplicationConfig,
+): readonly Candidate[] {
+  const chooseAmong = (nodes: readonly Candidate[]) => {
+    const chosen = [...first]
+    while (chosen.length < Math.min(replicas, nodes.length)) chosen.push(chooseReplica(nodes, chosen))
+    return chosen
+  }
+  let [left, chosen] = [candidates, chooseAmong(candidates)]
+  for (const relapsing of candidates.filter(one => isRelapsing?.(one.nodeId) && !first.includes(one))) {
+    const others = left.filter(one => one !== relapsing)
+    const without = chooseAmong(others)
+    const quorum = ackQuorumOf(chosen.length, minInsync)
+    const hasDisks = without.length >= quorum && ackQuorumOf(without.length, minInsync) === quorum
+    if (hasDisks && fewestRacks(without, quorum) >= fewestRacks(chosen, quorum)) [left, chosen] = [others, without]
+  }
+  return chosen
+}
+
+/** The smallest number of racks that hold `count` of the replicas. */
+function fewestRacks(replicas: readonly Candidate[], count: number): number {
+  const sizeOf = ({ rack }: Candidate) => replicas.filter(one => one.rack === rack).length
+  const crowded = replicas.toSorted((a, b) => sizeOf(b) - sizeOf(a) || +(a.rack > b.rack) - +(a.rack < b.rack))
+  return new Set(crowded.slice(0, count).map(({ rack }) => rack)).size
 }
 
 function chooseReplica(candidates: readonly Candidate[], chosen: readonly Candidate[]): Candidate {

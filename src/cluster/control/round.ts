@@ -61,8 +61,10 @@ export interface Round extends Spaces {
   readonly isStaying: (nodeId: NodeId) => boolean
   readonly freeSpaceOf: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: (nodeId: NodeId) => boolean
-  /** Whether the node should not lead (`sickness.ts`). It still gets replicas. */
+  /** Whether the node should not lead (`sickness.ts`). It still gets replicas, unless it is relapsing. */
   readonly isSick: (nodeId: NodeId) => boolean
+  readonly isRelapsing?: (nodeId: NodeId) => boolean
+  readonly cutPeersOf?: ((nodeId: NodeId) => readonly NodeId[]) | undefined
   /** The factor on timeouts. */
   readonly slowdown: number
   /** The number of storing nodes that are live, are not shutting down, and have free disk space. */

@@ -1,16 +1,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Symptom, sickNodes } from './sickness.ts'
+import type { NodeId } from '../../base/ids.ts'
+import { Prng } from '../../base/prng.ts'
+import { overloadedNodes, type Symptom, sickNodes, slowNodes, withRecentlySick } from './sickness.ts'
 
 /** `lag 1 2` means that node 1 sees node 2 lag. */
-function sickOf(count: number, ...reports: string[]): number[] | null {
-  const symptoms = reports.map(report => {
-    const [kind, nodeId, peerId = nodeId] = report.split(' ')
-    return { kind, nodeId: Number(nodeId), peerId: Number(peerId) } as Symptom
-  })
-  const sick = sickNodes(symptoms, count)
-  return sick && [...sick].sort()
+function symptomOf(report: string): Symptom {
+  const [kind, nodeId, peerId = nodeId] = report.split(' ')
+  return { kind, nodeId: Number(nodeId), peerId: Number(peerId) } as Symptom
 }
+
+const idsUpTo = (count: number) => Array.from({ length: count }, (_, at) => (at + 1) as NodeId)
+const cut = (a: number, b: number) => [`cut ${a} ${b}`, `cut ${b} ${a}`]
+const sickOf = (count: number, ...reports: string[]): number[] =>
+  [...sickNodes(reports.map(symptomOf), { count, able: idsUpTo(count) })].sort()
 
 test('the node that all bad links have in common is sick, whichever end reports them', () => {
   assert.deepEqual(sickOf(3, 'lag 1 3', 'breaks 2 3'), [3])
@@ -30,8 +33,8 @@ test('a slow disk makes a node sick only if it lags behind others', () => {
 })
 
 test('nothing moves if most nodes are slow', () => {
-  assert.equal(sickOf(3, 'cpu 1', 'lag 1 3', 'lag 2 3'), null)
-  assert.equal(sickOf(3, 'disk 1', 'disk 2', 'lag 3 2'), null)
+  assert.deepEqual(sickOf(3, 'cpu 1', 'lag 1 3', 'lag 2 3'), [])
+  assert.deepEqual(sickOf(3, 'disk 1', 'disk 2', 'lag 3 2'), [])
 })
 
 test("silences are the link's, unless one of its ends stalls", () => {
@@ -41,9 +44,131 @@ test("silences are the link's, unless one of its ends stalls", () => {
 })
 
 test('one end of a cut link is sick, if both report it and neither leads last already', () => {
-  const cut = (a: number, b: number) => [`cut ${a} ${b}`, `cut ${b} ${a}`]
   assert.deepEqual(sickOf(3, ...cut(3, 2)), [3])
   assert.deepEqual(sickOf(3, 'cut 2 1', 'cut 3 1'), [])
   assert.deepEqual(sickOf(5, ...cut(2, 3), ...cut(2, 4)), [2])
   assert.deepEqual(sickOf(3, ...cut(2, 3), 'dns 2'), [])
+})
+
+test('a cut counts although most nodes are slow', () => {
+  assert.deepEqual(sickOf(3, ...cut(2, 3), 'cpu 1'), [3])
+  assert.deepEqual(sickOf(3, ...cut(2, 3), 'cpu 1', 'cpu 2', 'cpu 3'), [3])
+})
+
+test('crashes count against the nodes that crashed, unless hardly another is left', () => {
+  assert.deepEqual(sickOf(3, 'crashes 2 1', 'crashes 2 3'), [1, 3])
+  assert.deepEqual(sickOf(3, 'crashes 2 1', 'cpu 2', 'cpu 3'), [1])
+  assert.deepEqual(sickOf(5, ...[1, 2, 3, 4].map(id => `crashes 5 ${id}`)), [])
+})
+
+test('load explains the lags of a node, but neither its breaks nor the lags of a follower', () => {
+  assert.deepEqual(sickOf(3, 'lag 1 2', 'lag 1 3', 'load 1'), [])
+  assert.deepEqual(sickOf(3, 'breaks 1 2', 'breaks 1 3', 'load 1'), [1])
+  assert.deepEqual(sickOf(3, 'lag 1 3', 'lag 2 3', 'load 1'), [3])
+})
+
+test('a node is overloaded only if no node with better links serves as much', () => {
+  const overloaded = (kilobytes: number[], before: number[] = []) => {
+    const traffic = new Map(kilobytes.map((size, at) => [(at + 1) as NodeId, size << 10]))
+    return overloadedNodes(['lag 3 1', 'lag 3 2'].map(symptomOf), traffic, new Set(before as NodeId[]))
+  }
+  assert.deepEqual(overloaded([10, 2000, 3000]), [3])
+  assert.deepEqual(overloaded([10, 3000, 3000]), [])
+  assert.deepEqual(overloaded([0, 0, 100]), [])
+  assert.deepEqual([overloaded([0, 0]), overloaded([0, 0], [3])], [[], [3]])
+})
+
+// ── the rules in the first comment of sickness.ts
+
+const pairsOf = (nodeIds: readonly NodeId[]) =>
+  nodeIds.flatMap(a => nodeIds.filter(b => b > a).map(b => [a, b] as const))
+const subsetsOf = <T>(items: readonly T[]): T[][] =>
+  items.reduce<T[][]>((sets, item) => sets.flatMap(set => [set, [...set, item]]), [[]])
+
+/** Every list that has one of the `choices` for each item. */
+const combinations = <T>(items: readonly T[], choices: (item: T) => string[][]): string[][] =>
+  items.reduce<string[][]>((lists, item) => lists.flatMap(list => choices(item).map(one => [...list, ...one])), [[]])
+
+const linkStates = ([a, b]: readonly [NodeId, NodeId]) => [
+  [],
+  cut(a, b),
+  [`lag ${a} ${b}`],
+  [`lag ${b} ${a}`],
+  [`breaks ${a} ${b}`],
+  [`silences ${b} ${a}`],
+  [`cut ${a} ${b}`],
+]
+const nodeStates = (id: NodeId) => [
+  [],
+  [`cpu ${id}`],
+  [`crashes ${id === 1 ? 2 : 1} ${id}`],
+  [`disk ${id}`, `lag ${id}`],
+  [`load ${id}`],
+]
+
+function checkRules(count: number, reports: readonly string[], prng: Prng, able = idsUpTo(count)): void {
+  const holds = (isTrue: boolean, rule: string) =>
+    isTrue || assert.fail(`${rule}: ${reports.join(', ')}; able: ${able}`)
+  const reported = new Set(reports)
+  const isCut = (a: NodeId, b: NodeId) => cut(a, b).every(report => reported.has(report))
+  const areConnected = (nodeIds: readonly NodeId[]) => !pairsOf(nodeIds).some(([a, b]) => isCut(a, b))
+  const shuffled = <T>(items: readonly T[]) =>
+    items
+      .map(item => ({ item, lot: prng.float() }))
+      .sort((a, b) => a.lot - b.lot)
+      .map(({ item }) => item)
+  const symptoms = reports.map(symptomOf)
+  const sick = sickNodes(symptoms, { count, able })
+  const leaders = able.filter(id => !sick.has(id))
+  const recent = idsUpTo(count).filter(() => prng.chance(0.3))
+  const barred = withRecentlySick(sick, recent, symptoms, { count, able })
+  holds(able.some(id => !barred.has(id)) && [...sick].every(id => barred.has(id)), 'some node leads')
+  holds(areConnected(leaders), 'the leaders reach each other')
+  const crashing = symptoms.flatMap(({ kind, peerId }) => (kind === 'crashes' ? peerId : []))
+  const slow = [...(slowNodes(symptoms, count) ?? [])]
+  const faulty = [...new Set([...crashing, ...slow])]
+  for (const nodeIds of [crashing, faulty]) {
+    const leavesEnough = 3 * (count - nodeIds.length) >= count && able.some(id => !nodeIds.includes(id))
+    holds(!leavesEnough || nodeIds.every(id => sick.has(id)), 'a faulty node does not lead')
+  }
+  const hasReason = (id: NodeId) => faulty.includes(id) || leaders.some(leader => isCut(id, leader))
+  holds([...sick].every(hasReason), 'every other node leads')
+  if (faulty.length === 0 && count <= 5)
+    holds(!subsetsOf(able).some(set => set.length > leaders.length && areConnected(set)), 'as many as possible lead')
+  const again = sickNodes(shuffled(symptoms), { count, able: shuffled(able) })
+  holds(again.size === sick.size && [...again].every(id => sick.has(id)), 'the order does not matter')
+}
+
+/** For each count of nodes, how many of the states above each link and each node goes through. */
+const searches = [
+  { count: 3, ofLinks: 7, ofNodes: 5 },
+  { count: 4, ofLinks: 2, ofNodes: 5 },
+  { count: 4, ofLinks: 5, ofNodes: 1 },
+  { count: 5, ofLinks: 3, ofNodes: 1 },
+  { count: 5, ofLinks: 2, ofNodes: 3 },
+]
+
+for (const { count, ofLinks, ofNodes } of searches) {
+  test(`the rules hold for ${count} nodes, with all combinations of ${ofLinks} states of links and ${ofNodes} of nodes`, () => {
+    const prng = new Prng(count)
+    const ofAllNodes = combinations(idsUpTo(count), id => nodeStates(id).slice(0, ofNodes))
+    for (const links of combinations(pairsOf(idsUpTo(count)), pair => linkStates(pair).slice(0, ofLinks)))
+      for (const nodes of ofAllNodes) checkRules(count, [...links, ...nodes], prng)
+  })
+}
+
+test('the rules hold for seeded clusters of five and seven nodes, of which some cannot lead', () => {
+  for (let seed = 1; seed <= 10_000; seed++) {
+    const prng = new Prng(seed)
+    const [count, share] = [prng.pick([5, 7]), prng.float()]
+    const draw = (states: string[][]) => (prng.chance(share) ? prng.pick([...states, states[1]!, states[1]!]) : [])
+    const reports = [...pairsOf(idsUpTo(count)).map(linkStates), ...idsUpTo(count).map(nodeStates)].flatMap(draw)
+    const sure = prng.pick(idsUpTo(count))
+    checkRules(
+      count,
+      reports,
+      prng,
+      idsUpTo(count).filter(id => id === sure || prng.chance(0.8)),
+    )
+  }
 })

@@ -1,6 +1,15 @@
 /**
- * Decides from the nodes' reports which nodes are sick, and should not lead (decision 112). Both ends of a bad link
- * blame each other, so a node is sick if it has more bad links than its peers have.
+ * Decides from the nodes' reports which nodes are sick, and should not lead. The choice satisfies these rules, of which
+ * an earlier one wins (decision 125):
+ *
+ * 1. Some node leads, because a sick leader is better than none.
+ * 2. The nodes that lead can reach each other, because queues and transactions need every leader to reach every
+ *    coordinator.
+ * 3. A node that keeps crashing does not lead, as long as a third of the nodes are left.
+ * 4. A node that is slower than the others does not lead, unless most nodes are slow. Load is not slowness.
+ * 5. Every other node leads.
+ *
+ * The result does not depend on the order of the reports or on earlier choices, so all nodes reach the same one.
  */
 import type { NodeId } from '../../base/ids.ts'
 
@@ -8,55 +17,132 @@ import type { NodeId } from '../../base/ids.ts'
 export interface Symptom {
   /**
    * Of `nodeId` itself: its process stalls (`cpu`), its writes are slow (`disk`), a default lease keeps ending
-   * before it is renewed (`lease`), or its name does not lead to it yet (`dns`). Of `peerId`, which may be the same
-   * node: it keeps lagging behind another replica (`lag`), or its connection keeps breaking (`breaks`), or would
-   * with the base timeout (`silences`), or it counts as up but has no connection (`cut`).
+   * before it is renewed (`lease`), its name does not lead to it yet (`dns`), or its traffic explains its lags (`load`,
+   * which the controller adds). Of `peerId`, which may be the same node: it keeps lagging behind another replica
+   * (`lag`), or its process keeps ending without notice (`crashes`), or its connection keeps breaking (`breaks`), or
+   * would with the base timeout (`silences`), or it counts as up but has no connection (`cut`).
    */
-  readonly kind: 'cpu' | 'disk' | 'lease' | 'dns' | 'lag' | 'breaks' | 'silences' | 'cut'
+  readonly kind: 'cpu' | 'disk' | 'lease' | 'dns' | 'load' | 'lag' | 'crashes' | 'breaks' | 'silences' | 'cut'
   readonly nodeId: NodeId
   readonly peerId: NodeId
+}
+
+export interface JudgedCluster {
+  readonly count: number
+  /** The nodes that are up, and whose role and state let them lead. */
+  readonly able: readonly NodeId[]
+}
+
+/** For each node, the peers at the other ends of some of its links. */
+export type Links = Map<NodeId, Set<NodeId>>
+
+/** Less traffic than this fills no healthy link. */
+const loadBytesPerSecondMin = 256 << 10
+
+export function sickNodes(symptoms: readonly Symptom[], { count, able }: JudgedCluster): Set<NodeId> {
+  const crashing = [...peersWith(symptoms, 'crashes')]
+  const slow = [...(slowNodes(symptoms, count) ?? [])]
+  const leavesEnough = (faulty: ReadonlySet<NodeId>) => 3 * faulty.size <= 2 * count && able.some(id => !faulty.has(id))
+  const sick = [new Set([...crashing, ...slow]), new Set(crashing), new Set(slow)].find(leavesEnough) ?? new Set()
+  const well = able.filter(nodeId => !sick.has(nodeId))
+  return new Set([...sick, ...cutOff(well, cutLinks(symptoms))])
+}
+
+/** Adds the nodes that were sick recently, unless that would leave too few leaders or most nodes are slow. */
+export function withRecentlySick(
+  sick: ReadonlySet<NodeId>,
+  recent: readonly NodeId[],
+  symptoms: readonly Symptom[],
+  { count, able }: JudgedCluster,
+): ReadonlySet<NodeId> {
+  const all = new Set([...sick, ...recent])
+  return 2 * all.size <= count && able.some(id => !all.has(id)) && slowNodes(symptoms, count) !== null ? all : sick
+}
+
+/**
+ * Returns the nodes without which the others all reach each other. The node with the fewest cuts stays first, so the
+ * larger of two zones leads. On a tie, the lowest id stays.
+ */
+function cutOff(nodeIds: readonly NodeId[], cuts: Links): NodeId[] {
+  const undecided = new Set(nodeIds.filter(nodeId => cuts.has(nodeId)))
+  const found: NodeId[] = []
+  while (undecided.size > 0) {
+    const [staying, lost] = [...undecided]
+      .map(nodeId => [nodeId, [...(cuts.get(nodeId) ?? [])].filter(peerId => undecided.has(peerId))] as const)
+      .reduce((best, next) => ((next[1].length - best[1].length || next[0] - best[0]) < 0 ? next : best))
+    for (const nodeId of [staying, ...lost]) undecided.delete(nodeId)
+    found.push(...lost)
+  }
+  return found
+}
+
+/** The nodes that are slower than the others. Null if most of the `count` nodes are slow, so that no move would help. */
+export function slowNodes(symptoms: readonly Symptom[], count: number): Set<NodeId> | null {
+  const [slowDisks, overloaded] = [nodesWith(symptoms, 'disk'), nodesWith(symptoms, 'load')]
+  const withoutLags = worstLinked(symptoms.filter(({ kind }) => kind !== 'lag'))
+  const slow = new Set([
+    ...[...peersWith(symptoms, 'lag')].filter(nodeId => slowDisks.has(nodeId)),
+    ...worstLinked(symptoms).filter(nodeId => !overloaded.has(nodeId) || withoutLags.includes(nodeId)),
+  ])
+  return 2 * new Set([...slow, ...nodesWith(symptoms, 'cpu', 'disk')]).size > count ? null : slow
+}
+
+/**
+ * The nodes whose links are bad while they serve more traffic than any node with better links. Nothing shows that
+ * another node would do better. `traffic` has each node's bytes per second; `before` decides for a node that it lacks.
+ */
+export function overloadedNodes(
+  symptoms: readonly Symptom[],
+  traffic: ReadonlyMap<NodeId, number>,
+  before: ReadonlySet<NodeId>,
+): NodeId[] {
+  const suspects = worstLinked(symptoms)
+  const ofOthers = [...traffic].flatMap(([nodeId, bytes]) => (suspects.includes(nodeId) ? [] : bytes))
+  const provenBytes = Math.max(loadBytesPerSecondMin, ...ofOthers)
+  return suspects.filter(nodeId => (traffic.has(nodeId) ? traffic.get(nodeId)! > provenBytes : before.has(nodeId)))
+}
+
+/** Both ends of a bad link blame each other, so the fault is with a node that has more of them than two such peers. */
+function worstLinked(symptoms: readonly Symptom[]): NodeId[] {
+  const links = badLinks(symptoms)
+  const isWorse = (peers: Set<NodeId>) => [...peers].filter(id => (links.get(id)?.size ?? 0) < peers.size).length >= 2
+  return [...links].flatMap(([nodeId, peers]) => (isWorse(peers) ? nodeId : []))
+}
+
+/** The links that are slow, keep breaking or are cut. A slow disk explains a lag, and a stall explains a silence. */
+export function badLinks(symptoms: readonly Symptom[]): Links {
+  const slowDisks = nodesWith(symptoms, 'disk')
+  const stalling = nodesWith(symptoms, 'cpu')
+  const links = cutLinks(symptoms)
+  for (const symptom of symptoms) {
+    const { kind, nodeId, peerId } = symptom
+    const lags = kind === 'lag' && peerId !== nodeId && !slowDisks.has(peerId)
+    const isSilent = kind === 'silences' && !stalling.has(nodeId) && !stalling.has(peerId)
+    if (kind === 'breaks' || lags || isSilent) addLink(links, symptom)
+  }
+  return links
+}
+
+/** A link is cut only if both ends report it. Nodes whose DNS name does not resolve yet are ignored. */
+export function cutLinks(symptoms: readonly Symptom[]): Links {
+  const unresolved = nodesWith(symptoms, 'dns')
+  const cuts = symptoms.filter(({ kind, nodeId }) => kind === 'cut' && !unresolved.has(nodeId))
+  const reported = new Set(cuts.map(({ nodeId, peerId }) => `${nodeId} ${peerId}`))
+  const links: Links = new Map()
+  for (const cut of cuts) if (reported.has(`${cut.peerId} ${cut.nodeId}`)) addLink(links, cut)
+  return links
+}
+
+function addLink(links: Links, { nodeId, peerId }: Symptom): void {
+  links.set(nodeId, (links.get(nodeId) ?? new Set<NodeId>()).add(peerId))
+  links.set(peerId, (links.get(peerId) ?? new Set<NodeId>()).add(nodeId))
 }
 
 export const nodesWith = (symptoms: readonly Symptom[], ...kinds: Symptom['kind'][]): Set<NodeId> =>
   new Set(symptoms.filter(({ kind }) => kinds.includes(kind)).map(({ nodeId }) => nodeId))
 
-/** A cut counts if both ends report it, which shows that both run. A name that does not resolve yet explains it. */
-function cutLinks(symptoms: readonly Symptom[]): Set<Symptom> {
-  const unresolved = nodesWith(symptoms, 'dns')
-  const cuts = symptoms.filter(({ kind, nodeId }) => kind === 'cut' && !unresolved.has(nodeId))
-  const reported = new Set(cuts.map(({ nodeId, peerId }) => `${nodeId} ${peerId}`))
-  return new Set(cuts.filter(({ nodeId, peerId }) => reported.has(`${peerId} ${nodeId}`)))
-}
-
-/** For each node, the peers to which it has a bad link. A slow disk explains a lag, and a stall explains a silence. */
-export function badLinks(symptoms: readonly Symptom[]): Map<NodeId, Set<NodeId>> {
-  const slowDisks = nodesWith(symptoms, 'disk')
-  const stalling = nodesWith(symptoms, 'cpu')
-  const links = new Map<NodeId, Set<NodeId>>()
-  const cuts = cutLinks(symptoms)
-  for (const symptom of symptoms) {
-    const { kind, nodeId, peerId } = symptom
-    const lags = kind === 'lag' && peerId !== nodeId && !slowDisks.has(peerId)
-    const isSilent = kind === 'silences' && !stalling.has(nodeId) && !stalling.has(peerId)
-    if (kind !== 'breaks' && !lags && !isSilent && !cuts.has(symptom)) continue
-    links.set(nodeId, (links.get(nodeId) ?? new Set<NodeId>()).add(peerId))
-    links.set(peerId, (links.get(peerId) ?? new Set<NodeId>()).add(nodeId))
-  }
-  return links
-}
-
-/** The nodes that are worse than the others. Null if most of the `count` nodes are slow, so that no move would help. */
-export function sickNodes(symptoms: readonly Symptom[], count: number): Set<NodeId> | null {
-  const slowDisks = nodesWith(symptoms, 'disk')
-  const sick = new Set(symptoms.flatMap(({ kind, peerId }) => (kind === 'lag' && slowDisks.has(peerId) ? peerId : [])))
-  const links = badLinks(symptoms)
-  for (const [nodeId, peers] of links) {
-    if ([...peers].filter(peerId => (links.get(peerId)?.size ?? 0) < peers.size).length >= 2) sick.add(nodeId)
-  }
-  // Queues and transactions need every leader to reach every coordinator, so one end of a cut link must hand over.
-  for (const { nodeId, peerId } of cutLinks(symptoms)) if (nodeId > peerId && !sick.has(peerId)) sick.add(nodeId)
-  return 2 * new Set([...sick, ...nodesWith(symptoms, 'cpu', 'disk')]).size > count ? null : sick
-}
+export const peersWith = (symptoms: readonly Symptom[], ...kinds: Symptom['kind'][]): Set<NodeId> =>
+  new Set(symptoms.filter(({ kind }) => kinds.includes(kind)).map(({ peerId }) => peerId))
 
 /** Leaves out the sick nodes, unless no other is left: a sick leader is better than none. */
 export function withoutSick<Node>(nodes: readonly Node[], isSick: (node: Node) => boolean): readonly Node[] {

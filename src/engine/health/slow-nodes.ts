@@ -1,6 +1,6 @@
 /** Names what makes a cluster slow. These are notes, so that a node's quiet time holds up no rolling restart. */
 import type { NodeId } from '../../base/ids.ts'
-import { badLinks, nodesWith } from '../../cluster/control/sickness.ts'
+import { badLinks, nodesWith, peersWith, type Symptom } from '../../cluster/control/sickness.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { ClusterConditions } from '../../node/conditions/conditions.ts'
 import { type ClusterNote, nodesText } from '../api/cluster-findings.ts'
@@ -17,8 +17,15 @@ export function slownessNotes(
   for (const nodeId of sorted(stalling))
     say(`node ${nodeId} keeps stalling: it lacks CPU time, or its machine swaps or pauses`)
   for (const nodeId of sorted(nodesWith(symptoms, 'disk'))) say(`the disk of node ${nodeId} is slow`)
+  for (const nodeId of sorted(peersWith(symptoms, 'crashes')))
+    say(`node ${nodeId} keeps crashing: check its log and its memory limit`)
+  const overloaded = nodesWith(symptoms, 'load')
+  for (const nodeId of sorted(overloaded))
+    say(`the clients of node ${nodeId} fill its network link: spread their load over more partitions, or set a quota`)
   // A node that is down renews no lease, so it cannot report that its disk explains its lag.
-  const known = symptoms.filter(({ kind, peerId }) => kind !== 'lag' || nodes.get(peerId)?.isUp !== false)
+  const isExplained = ({ nodeId, peerId }: Symptom) =>
+    nodes.get(peerId)?.isUp === false || overloaded.has(nodeId) || overloaded.has(peerId)
+  const known = symptoms.filter(symptom => symptom.kind !== 'lag' || !isExplained(symptom))
   const links = badLinks(known.filter(({ nodeId, peerId }) => !stalling.has(nodeId) && !stalling.has(peerId)))
   // Each link is named once, with the end that has more bad links.
   for (const [nodeId, peers] of [...links].sort((a, b) => b[1].size - a[1].size || a[0] - b[0])) {

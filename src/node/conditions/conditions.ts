@@ -8,7 +8,18 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { Chain } from '../../chain/core.ts'
 import type { Peer } from '../../chain/messages.ts'
-import { nodesWith, type Symptom, sickNodes } from '../../cluster/control/sickness.ts'
+import type { Throughput } from '../../cluster/control/load-reports.ts'
+import {
+  cutLinks,
+  type Links,
+  nodesWith,
+  overloadedNodes,
+  peersWith,
+  type Symptom,
+  sickNodes,
+  withRecentlySick,
+} from '../../cluster/control/sickness.ts'
+import { mayWrite } from '../../cluster/eligibility.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { RaftSettings } from '../../raft/events.ts'
@@ -41,6 +52,8 @@ export interface ConditionReport {
   readonly symptoms: readonly Symptom[]
 }
 
+type QuietTimes = Map<NodeId, RelapseBackoff>
+
 const calm: ConditionReport = { slowdown: 1, symptoms: [] }
 /** A report counts for this long, which bridges an election. */
 const reportLifetimeMs = 10_000
@@ -60,7 +73,13 @@ export class ClusterConditions {
   readonly #links = new LinkHistory()
   readonly #delays = new RecentDelays()
   readonly #reports = new Map<NodeId, ConditionReport & { readonly atMs: number }>()
-  readonly #quietTimes = new Map<NodeId, RelapseBackoff>()
+  /** The bytes per second that each node has reported to this controller. */
+  readonly #traffic = new Map<NodeId, number>()
+  readonly #quietTimes: QuietTimes = new Map()
+  /** The quiet times after crashes and broken connections alone. */
+  readonly #dropOutTimes: QuietTimes = new Map()
+  #relapsing: readonly NodeId[] = []
+  #cuts: Links = new Map()
   readonly #heartbeats = new Map<NodeId, { incarnation: number; term: number; atMs: number }>()
   #granted = { ...calm, atMs: 0 }
   #awaitsDns = false
@@ -89,6 +108,12 @@ export class ClusterConditions {
 
   /** Whether a node should lead only the partitions that no other can. */
   readonly leadsLast = (nodeId: NodeId): boolean => this.isSick(nodeId) || this.#unresolved.has(nodeId)
+
+  /** Whether a sick node keeps dropping out. Each time it is given a replica again, the partition rolls twice. */
+  readonly isRelapsing = (nodeId: NodeId): boolean => this.#relapsing.includes(nodeId)
+
+  /** The nodes that are up, but that the given node cannot reach. */
+  readonly cutPeersOf = (nodeId: NodeId): readonly NodeId[] => [...(this.#cuts.get(nodeId) ?? [])].sort((a, b) => a - b)
 
   /** Set it before the node registers, so that its first renewal reports it. */
   setAwaitsDns(awaitsDns: boolean): void {
@@ -142,11 +167,15 @@ export class ClusterConditions {
     else if (isCandidate && ++this.#campaigns > 2) this.#noteDelay(this.slowdown * this.#electionMs)
   }
 
-  noteBreak(nodeId: NodeId): void {
-    this.#monitor.noteBreak(nodeId, this.#nowMs)
+  noteConnection(peer: Peer): void {
+    this.#monitor.failures.noteConnection(peer, this.#nowMs)
   }
 
-  readonly noteSilence = (nodeId: NodeId): void => this.#monitor.noteBreak(nodeId, this.#nowMs, 'silences')
+  noteBreak(nodeId: NodeId): void {
+    this.#monitor.failures.noteBreak(nodeId, this.#nowMs)
+  }
+
+  readonly noteSilence = (nodeId: NodeId): void => this.#monitor.failures.noteBreak(nodeId, this.#nowMs, 'silences')
 
   /** `ageMs` is how long this node's previous lease had to last until the next one took effect. */
   noteLease(ageMs: number): void {
@@ -154,7 +183,11 @@ export class ClusterConditions {
     if (isLate) this.#monitor.lateLeases.note(ageMs, this.#nowMs)
   }
 
-  takeRenewal(nodeId: NodeId, { slowdown, symptoms }: ConditionReport): void {
+  takeRenewal(
+    nodeId: NodeId,
+    { slowdown, symptoms, load }: ConditionReport & { readonly load: Throughput | null },
+  ): void {
+    if (load !== null) this.#traffic.set(nodeId, load.bytesIn + load.bytesOut)
     // The controller could hand partitions back before the next sample.
     if (symptoms.some(({ kind }) => kind === 'dns')) this.#unresolved.add(nodeId)
     if (slowdown <= 1 && symptoms.length === 0) this.#reports.delete(nodeId)
@@ -172,7 +205,8 @@ export class ClusterConditions {
     const isMissed = (nodeId: NodeId) =>
       !connected.has(nodeId) && metadata.nodes.get(nodeId)?.isUp && !isLeaving(nodeId)
     this.#monitor.noteUnconnected([...metadata.nodes.keys()].filter(isMissed))
-    return this.#monitor.sample(chain, nowMs, isStarved, isLeaving)
+    const isDown = (nodeId: NodeId) => metadata.nodes.get(nodeId)?.isUp === false
+    return this.#monitor.sample(chain, nowMs, isStarved, { isLeaving, isDown })
   }
 
   #report(slowdown: number, symptoms: readonly Symptom[]): void {
@@ -193,29 +227,42 @@ export class ClusterConditions {
     const isFresh = ({ atMs }: { atMs: number }) => nowMs - atMs < reportLifetimeMs
     for (const [nodeId, report] of this.#reports) if (!isFresh(report)) this.#reports.delete(nodeId)
     const granted = isFresh(this.#granted) ? this.#granted : null
+    for (const nodeId of this.#traffic.keys())
+      if (!this.#node.isLeader || !this.#node.metadata.nodes.get(nodeId)?.isUp) this.#traffic.delete(nodeId)
     if (!this.#node.isLeader) this.all = granted ?? this.own
     else {
       const slowdowns = Array.from(this.#reports, ([nodeId, { slowdown }]) => (this.isSick(nodeId) ? 1 : slowdown))
       const reported = [...this.#reports.values()].flatMap(report => report.symptoms)
       const symptoms = this.#links.complete(reported, this.#node.metadata.nodes.size, nowMs)
-      this.all = { slowdown: Math.max(granted?.slowdown ?? 1, ...slowdowns), symptoms }
+      const overloaded = overloadedNodes(symptoms, this.#traffic, nodesWith(this.all.symptoms, 'load'))
+      for (const nodeId of overloaded) this.#links.forget(nodeId)
+      const loads = overloaded.map(nodeId => ({ kind: 'load', nodeId, peerId: nodeId }) as const)
+      this.all = { slowdown: Math.max(granted?.slowdown ?? 1, ...slowdowns), symptoms: [...symptoms, ...loads] }
     }
   }
 
   #judge(nowMs: number): void {
     const { metadata, ports } = this.#node
-    const found = sickNodes(this.all.symptoms, metadata.nodes.size)
-    const sick = new Set<NodeId>()
-    for (const nodeId of found ?? [])
-      if (!this.#quietTimes.has(nodeId)) this.#quietTimes.set(nodeId, new RelapseBackoff())
-    for (const [nodeId, quietTime] of this.#quietTimes) {
-      if (!metadata.nodes.has(nodeId)) this.#quietTimes.delete(nodeId)
-      else if (!quietTime.check(found?.has(nodeId) === true, nowMs) && found !== null) sick.add(nodeId)
-    }
+    const { symptoms } = this.all
+    const able = [...metadata.nodes].flatMap(([id, one]) =>
+      one.isUp && mayWrite(one) && !this.#unresolved.has(id) ? id : [],
+    )
+    const cluster = { count: metadata.nodes.size, able }
+    const found = sickNodes(symptoms, cluster)
     const before = this.sick
-    // Nodes in their quiet time must lead again if too few others are left.
-    this.sick = found !== null && 2 * sick.size > metadata.nodes.size ? found : sick
-    if (this.all.symptoms.length + before.size > 0) ports.hooks.onSymptoms?.()
+    this.sick = withRecentlySick(found, this.#waiting(this.#quietTimes, [...found], nowMs), symptoms, cluster)
+    const failing = new Set([...peersWith(symptoms, 'crashes', 'breaks'), ...nodesWith(symptoms, 'breaks')])
+    const droppingOut = [...found].filter(nodeId => failing.has(nodeId))
+    this.#relapsing = this.#waiting(this.#dropOutTimes, droppingOut, nowMs).filter(this.isSick)
+    this.#cuts = cutLinks(symptoms)
+    if (symptoms.length + before.size > 0) ports.hooks.onSymptoms?.()
+  }
+
+  /** Returns the nodes that are faulty now, or whose quiet time has not ended. */
+  #waiting(times: QuietTimes, faulty: readonly NodeId[], nowMs: number): NodeId[] {
+    for (const nodeId of faulty) if (!times.has(nodeId)) times.set(nodeId, new RelapseBackoff())
+    for (const nodeId of times.keys()) if (!this.#node.metadata.nodes.has(nodeId)) times.delete(nodeId)
+    return [...times].flatMap(([nodeId, time]) => (time.check(faulty.includes(nodeId), nowMs) ? [] : nodeId))
   }
 
   get #heartbeatMs(): number {

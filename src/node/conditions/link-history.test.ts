@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Symptom, sickNodes } from '../../cluster/control/sickness.ts'
+import { type Symptom, slowNodes } from '../../cluster/control/sickness.ts'
 import { LinkHistory } from './link-history.ts'
 
 /** Each step has the bad links of one moment, such as `13`. Returns the sick nodes of each. */
@@ -8,7 +8,7 @@ function sickAfter(stepMs: number, ...steps: string[][]): string[] {
   const history = new LinkHistory()
   return steps.map((links, i) => {
     const symptoms = links.map(([a, b]) => ({ kind: 'lag', nodeId: Number(a), peerId: Number(b) }) as Symptom)
-    return [...(sickNodes(history.complete(symptoms, 3, i * stepMs), 3) ?? [])].join()
+    return [...(slowNodes(history.complete(symptoms, 3, i * stepMs), 3) ?? [])].join()
   })
 }
 

@@ -2,7 +2,8 @@
  * The controller's memory of the last minute's bad links. The links of a node that loses packets are bad in turns, and
  * one bad link alone does not say which end is sick.
  */
-import { badLinks, type Symptom, sickNodes } from '../../cluster/control/sickness.ts'
+import type { NodeId } from '../../base/ids.ts'
+import { badLinks, cutLinks, type Symptom, slowNodes } from '../../cluster/control/sickness.ts'
 import { memoryMs } from './recent-delays.ts'
 
 export class LinkHistory {
@@ -14,13 +15,20 @@ export class LinkHistory {
     if (links.size === 0) return symptoms
     for (const [key, { atMs }] of this.#seen) if (nowMs - atMs >= memoryMs) this.#seen.delete(key)
     for (const symptom of symptoms) {
-      const { nodeId, peerId } = symptom
-      if (links.get(nodeId)?.has(peerId)) this.#seen.set(`${nodeId} ${peerId}`, { symptom, atMs: nowMs })
+      const { kind, nodeId, peerId } = symptom
+      if (kind !== 'cut' && kind !== 'crashes' && links.get(nodeId)?.has(peerId))
+        this.#seen.set(`${nodeId} ${peerId}`, { symptom, atMs: nowMs })
     }
-    if (sickNodes(symptoms, nodeCount)?.size !== 0) return symptoms
+    if (slowNodes(symptoms, nodeCount)?.size !== 0 || cutLinks(symptoms).size > 0) return symptoms
     const earlier = [...this.#seen.values()].filter(({ atMs }) => atMs !== nowMs).map(({ symptom }) => symptom)
-    const sick = sickNodes([...symptoms, ...earlier], nodeCount)
+    const sick = slowNodes([...symptoms, ...earlier], nodeCount)
     const ofSick = earlier.filter(({ nodeId, peerId }) => [nodeId, peerId].some(id => sick?.has(id) && links.has(id)))
     return [...symptoms, ...ofSick]
+  }
+
+  /** Forgets the bad links of a node, because something else has explained them. */
+  forget(nodeId: NodeId): void {
+    for (const [key, { symptom }] of this.#seen)
+      if (symptom.nodeId === nodeId || symptom.peerId === nodeId) this.#seen.delete(key)
   }
 }

@@ -2,7 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
 import type { Chain } from '../../chain/core.ts'
+import type { Peer } from '../../chain/messages.ts'
 import { SymptomMonitor, sampleMs } from './symptom-monitor.ts'
+
+const running = { isLeaving: () => false, isDown: () => false }
 
 /** What node 1 reports after node 2 has stayed behind it for five seconds. */
 function reported({ isStarved = false, isLeaving = false, bytesPerSample = 1000 }): string[] {
@@ -22,7 +25,10 @@ function reported({ isStarved = false, isLeaving = false, bytesPerSample = 1000 
       watched: [7],
       writers: new Map([[7, { replicas }]]),
     }
-    return monitor.sample(chain as unknown as Chain, at * sampleMs, isStarved, () => isLeaving)
+    return monitor.sample(chain as unknown as Chain, at * sampleMs, isStarved, {
+      ...running,
+      isLeaving: () => isLeaving,
+    })
   })
   return samples.at(-1)!.map(({ kind, peerId }) => `${kind} ${peerId}`)
 }
@@ -38,19 +44,68 @@ test('a lag counts, unless the observer is starved, or the peer is saturated or 
 function afterBreak(next: (monitor: SymptomMonitor, nowMs: number) => void): string[] {
   const monitor = new SymptomMonitor()
   const chain = { self: { nodeId: 1 }, full: [], durableWrite: 0, nextWrite: 1, watched: [] } as unknown as Chain
-  monitor.noteBreak(2 as NodeId, 0)
-  monitor.sample(chain, sampleMs, false, () => false)
+  monitor.failures.noteBreak(2 as NodeId, 0)
+  monitor.sample(chain, sampleMs, false, running)
   next(monitor, 10_000)
-  return monitor.sample(chain, 10_000 + sampleMs, false, () => false).map(({ kind }) => kind)
+  return monitor.sample(chain, 10_000 + sampleMs, false, running).map(({ kind }) => kind)
 }
 
 test('a second break or silence counts, unless a stall of this node explains it', () => {
   for (const kind of ['breaks', 'silences'] as const) {
     const withStall = (agoMs: number) =>
       afterBreak((monitor, nowMs) => {
-        monitor.noteBreak(2 as NodeId, nowMs, kind)
+        monitor.failures.noteBreak(2 as NodeId, nowMs, kind)
         monitor.stalls.note(2000, nowMs - agoMs)
       })
     assert.deepEqual([5000, 10, -10].map(withStall), [[kind], [], []])
   }
+})
+
+const idle = {
+  self: { nodeId: 1, incarnation: 1 },
+  full: [],
+  durableWrite: 0,
+  nextWrite: 1,
+  watched: [],
+} as unknown as Chain
+
+/** What node 1 reports about node 2 after each of these events, which are 15 s apart. */
+function afterEach(...events: ('crash' | 'break' | 'restart')[]): string[] {
+  const monitor = new SymptomMonitor()
+  let incarnation = 1
+  const connect = (nowMs: number) => monitor.failures.noteConnection({ nodeId: 2, incarnation } as Peer, nowMs)
+  connect(0)
+  return events.map((event, at) => {
+    const nowMs = 15_000 * (at + 1)
+    if (event !== 'restart') monitor.failures.noteBreak(2 as NodeId, nowMs)
+    monitor.sample(idle, nowMs + 500, false, running)
+    if (event !== 'break') incarnation++
+    connect(nowMs + 900)
+    return monitor
+      .sample(idle, nowMs + 1000, false, running)
+      .map(({ kind }) => kind)
+      .join()
+  })
+}
+
+test('a break is a crash if the peer returns with a new incarnation', () => {
+  assert.deepEqual(afterEach('crash', 'crash'), ['', 'crashes'])
+  assert.deepEqual(afterEach('break', 'break'), ['', 'breaks'])
+  assert.deepEqual(afterEach('break', 'crash'), ['', ''])
+  assert.deepEqual(afterEach('crash', 'restart', 'restart'), ['', '', ''])
+})
+
+test('the breaks of the first minute after a restart do not count', () => {
+  assert.deepEqual(afterEach('restart', ...Array(6).fill('break')), ['', '', '', '', '', '', 'breaks'])
+})
+
+test('other symptoms do not displace the report of a cut', () => {
+  const monitor = new SymptomMonitor()
+  const peers = [2, 3, 4, 5, 6, 7] as NodeId[]
+  const samples = Array.from({ length: 6 }, (_, at) => {
+    for (const peerId of peers) monitor.failures.noteBreak(peerId, at * sampleMs)
+    monitor.noteUnconnected(peers)
+    return monitor.sample(idle, at * sampleMs, false, running)
+  })
+  assert.equal(samples.at(-1)!.filter(({ kind }) => kind === 'cut').length, peers.length)
 })

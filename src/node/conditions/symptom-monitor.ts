@@ -5,6 +5,7 @@
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { Chain } from '../../chain/core.ts'
 import type { Symptom } from '../../cluster/control/sickness.ts'
+import { PeerFailures } from './peer-failures.ts'
 import { RecentDelays } from './recent-delays.ts'
 
 export const sampleMs = 500
@@ -12,40 +13,35 @@ export const sampleMs = 500
 const score = { slow: 6, max: 10 }
 /** A replica that takes this much between two samples is saturated, not sick. One of them is always the slowest. */
 const saturatedBytes = 8 << 20
-/** A second break or silence of a connection within `againMs` is a symptom for `lastsMs`. */
-const breaks = { againMs: 60_000, lastsMs: 10_000 }
 /** Peers close the connections of a node that stalls for this long, and it notices that within the same time. */
 const breakingStallMs = 1000
 /** The stalls of a minute are a symptom if they add up to this, without the longest. */
 const stalledMsMin = 1500
 const lateLeasesMin = 3
-/** The most symptoms of peers that a node reports, because every grant repeats those of all nodes. */
-const ofPeersMax = 8
+/** A peer is cut off after this many samples without a connection. A node that starts is slow to connect. */
+const cutSamples = { running: 6, starting: 20 }
+/** The most cuts, and other symptoms of peers, that a node reports, because every grant repeats those of all nodes. */
+const reportedMax = { cuts: 16, others: 8 }
 
 /** A node's replicas, or this node's own disk or process. */
 type Subject = NodeId | 'disk' | 'cpu'
 
-interface Break {
-  readonly kind: 'breaks' | 'silences'
-  readonly atMs: number
+export interface PeerStatus {
+  isLeaving(nodeId: NodeId): boolean
+  /** Whether the controller has declared the node dead. */
+  isDown(nodeId: NodeId): boolean
 }
 
 export class SymptomMonitor {
   readonly stalls = new RecentDelays()
   readonly lateLeases = new RecentDelays()
+  readonly failures = new PeerFailures()
   readonly #scores = new Map<Subject, number>()
-  readonly #breaks = new Map<NodeId, Break & { readonly isAgain: boolean }>()
-  /** Those since the last sample. A node can notice a break before it has measured the stall that caused it. */
-  readonly #newBreaks = new Map<NodeId, Break>()
   /** At the last sample: the end of each segment's quickest replica, and the durable bytes of all its replicas. */
   #segments = new Map<SegmentId, { readonly end: number; readonly bytes: readonly number[] }>()
   #lastWrite = 0
   /** For how many samples in a row each peer has counted as up without a connection. */
   #unconnected = new Map<NodeId, number>()
-
-  noteBreak(peerId: NodeId, atMs: number, kind: Break['kind'] = 'breaks'): void {
-    this.#newBreaks.set(peerId, { kind, atMs })
-  }
 
   /** Call it before each sample. */
   noteUnconnected(peerIds: readonly NodeId[]): void {
@@ -53,11 +49,12 @@ export class SymptomMonitor {
   }
 
   /** Call it every `sampleMs`. `isStarved` means that this process has stalled for much of the time since the last call. */
-  sample(chain: Chain, nowMs: number, isStarved: boolean, isLeaving: (nodeId: NodeId) => boolean): Symptom[] {
+  sample(chain: Chain, nowMs: number, isStarved: boolean, { isLeaving, isDown }: PeerStatus): Symptom[] {
     const { nodeId } = chain.self
     const own = (kind: Symptom['kind']) => ({ kind, nodeId, peerId: nodeId })
+    const isStarting = (peerId: NodeId) => this.failures.isStarting(chain.self, peerId, nowMs)
     // A node that shuts down stops replicating some time before it disconnects.
-    const lagging = [...this.#lagging(chain)].filter(peerId => !isLeaving(peerId))
+    const lagging = [...this.#lagging(chain)].filter(peerId => !isLeaving(peerId) && !isStarting(peerId))
     // To a starved node everything seems late, so it blames only itself.
     const late = new Set<Subject>(isStarved ? ['cpu'] : lagging)
     if (!isStarved && !chain.full.includes(nodeId) && chain.durableWrite < this.#lastWrite) late.add('disk')
@@ -69,20 +66,16 @@ export class SymptomMonitor {
       else this.#scores.set(peerId, next)
       if (next >= score.slow) ofPeers.push(typeof peerId === 'string' ? own(peerId) : { kind: 'lag', nodeId, peerId })
     }
-    for (const [peerId, one] of this.#newBreaks) {
-      if (!this.stalls.has(breakingStallMs, one.atMs - breakingStallMs))
-        this.#breaks.set(peerId, { ...one, isAgain: this.#breaks.has(peerId) })
-    }
-    this.#newBreaks.clear()
-    for (const [peerId, { kind, atMs, isAgain }] of this.#breaks) {
-      if (nowMs - atMs >= breaks.againMs) this.#breaks.delete(peerId)
-      else if (isAgain && nowMs - atMs < breaks.lastsMs) ofPeers.push({ kind, nodeId, peerId })
-    }
+    const isExcused = (peerId: NodeId, atMs: number) =>
+      isStarting(peerId) || this.stalls.has(breakingStallMs, atMs - breakingStallMs)
+    for (const failure of this.failures.sample(nowMs, isExcused, isDown)) ofPeers.push({ ...failure, nodeId })
+    const cuts: Symptom[] = []
     for (const [peerId, count] of this.#unconnected)
-      if (count >= score.slow) ofPeers.push({ kind: 'cut', nodeId, peerId })
+      if (count >= cutSamples[isStarting(peerId) ? 'starting' : 'running']) cuts.push({ kind: 'cut', nodeId, peerId })
     // Each node begins with the ids that follow its own, so that the limit puts no blame on low ids.
     const distance = ({ peerId }: Symptom) => (peerId - nodeId) >>> 0
-    const symptoms = ofPeers.sort((a, b) => distance(a) - distance(b)).slice(0, ofPeersMax)
+    const nearest = (all: Symptom[], max: number) => all.sort((a, b) => distance(a) - distance(b)).slice(0, max)
+    const symptoms = [...nearest(cuts, reportedMax.cuts), ...nearest(ofPeers, reportedMax.others)]
     const [, ...stalls] = this.stalls.lengths(nowMs)
     if (stalls.reduce((sum, ms) => sum + ms, 0) >= stalledMsMin) symptoms.push(own('cpu'))
     if (this.lateLeases.lengths(nowMs).length >= lateLeasesMin) symptoms.push(own('lease'))

@@ -307,6 +307,9 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('one-thin-link', 'lets a sick node lead', 1, [
     meta('control/balancer.ts', 'isSick(writer) && hasOthers', 'false'),
   ]),
+  planted('two-zones', 'hands over to a node that cannot reach the producer state', 5, [
+    meta('control/placement.ts', 'if (cut.length === 0) return false', 'if (cut.length >= 0) return false'),
+  ]),
   planted('quiet-hand-overs', 'a new leader takes everybody for dead', 21, [
     meta(
       'control/liveness.ts',

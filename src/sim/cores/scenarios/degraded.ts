@@ -2,8 +2,9 @@
 import type { NodeId } from '../../../base/ids.ts'
 import type { PeerMessage } from '../../../node/peer-messages.ts'
 import { nodeSettings } from '../../../node/settings.ts'
+import { steadyStyle } from '../producer.ts'
 import { slowDown } from './slowness.ts'
-import { type Stage, story } from './stage.ts'
+import { isChain, type Stage, story } from './stage.ts'
 
 const partitions = 6
 const { resendMs, replicaTimeoutMs, appendBytesMax, inflightBytesMax } = nodeSettings.chain
@@ -19,6 +20,7 @@ const segmentsOf = ({ cluster }: Stage) => cluster.partitions.map(({ index }) =>
 const leaderChanges = (stage: Stage) => segmentsOf(stage).reduce((sum, { leaderEpoch }) => sum + leaderEpoch, 0)
 const leads = (stage: Stage, nodeId: NodeId) => segmentsOf(stage).some(({ writer }) => writer === nodeId)
 const termOf = ({ cluster }: Stage) => Math.max(...cluster.live.map(({ node }) => node.raft.term))
+const isSick = ({ cluster }: Stage, nodeId: NodeId) => cluster.live.some(({ node }) => node.isSick(nodeId))
 
 /** Messages keep their order from now on, as they do on a connection. */
 function begin(stage: Stage): void {
@@ -215,6 +217,141 @@ const oneCutLink = story(
   },
 )
 
+const twoZones = story(
+  'two-zones',
+  'two zones of two nodes lose their links in any order: the leaders reach each other, and idle partitions stay writable',
+  prng => ({
+    ...likeProduction,
+    tuning: { ...likeProduction.tuning, nodes: 5, partitions: 15, replicas: prng.pick([2, 3]) },
+    clients: { ...likeProduction.clients, producerPauseMs: 6000 },
+  }),
+  stage => {
+    const { cluster, prng, run } = stage
+    stage.wait(20_000)
+    const others = stage.allBut(stage.leadAmong(stage.allNodes))
+    const west = [0, 1].flatMap(() => others.splice(prng.between(0, others.length), 1))
+    const heals = west.flatMap(nodeId => {
+      stage.wait(prng.pick([0, 1000]))
+      // A link is silent for a while before its ends notice that.
+      cluster.cut([nodeId], others)
+      stage.wait(1500)
+      cluster.heal([nodeId], others)
+      return others.map(peerId => stage.disconnect(nodeId, peerId))
+    })
+    stage.wait(20_000)
+    const leading = [west, others].filter(zone => zone.some(nodeId => leads(stage, nodeId)))
+    stage.promise(leading.length === 1, 'one of the zones leads')
+    for (const { index } of cluster.partitions) run.clients.addProducer(index, steadyStyle(prng, 500))
+    stage.wait(10_000)
+    endure(stage, 20_000, cluster.partitions.length)
+    for (const heal of heals) heal()
+  },
+)
+
+/** Delays the appends that `isMeant` selects, as a long queue does. Returns a function that ends that. */
+function queueAppends({ cluster }: Stage, isMeant: (from: number, to: number) => boolean): () => void {
+  cluster.network.interceptors.push((from, to, message, deliver) => {
+    const isQueued = isChain(message as PeerMessage, 'append') && isMeant(from, to)
+    if (isQueued) cluster.timeline.after(1200, null, deliver)
+    return isQueued
+  })
+  return () => cluster.network.healAll()
+}
+
+const bulkProducer = story(
+  'bulk-producer',
+  'a producer fills the link of whichever node leads its partition: no node is sick',
+  likeProduction,
+  stage => {
+    begin(stage)
+    const end = queueAppends(stage, from => from === stage.writer)
+    const mustBeWell = () => stage.promise(!stage.allNodes.some(nodeId => isSick(stage, nodeId)), 'load is no sickness')
+    endure(stage, 40_000, partitions, () => {
+      const traffic = stage.node(stage.writer)?.trafficOf(0)
+      if (traffic !== undefined) traffic.bytesIn += 3000 * stepMs
+      mustBeWell()
+    })
+    end()
+    endure(stage, 30_000, partitions, mustBeWell)
+  },
+)
+
+function restart(stage: Stage, nodeId: NodeId, end: 'stop' | 'crash'): void {
+  const { cluster } = stage
+  cluster[end](nodeId)
+  stage.until('others lead', () => stage.node(nodeId) === null && !leads(stage, nodeId))
+  // A simulated crash may go unnoticed, whereas a real connection times out.
+  for (const { node } of cluster.live) node.losePeer(nodeId)
+  stage.wait(500)
+  cluster.startNode(nodeId)
+}
+
+const busyStart = story(
+  'busy-start',
+  'a node lags after a graceful restart: it is sick only if that outlasts its start',
+  likeProduction,
+  stage => {
+    begin(stage)
+    const nodeId = stage.prng.pick(stage.allNodes)
+    restart(stage, nodeId, 'stop')
+    const end = queueAppends(stage, (_, to) => to === nodeId)
+    endure(stage, 40_000, 2 * partitions, () => {
+      const symptoms = stage.cluster.live.flatMap(({ node }) => node.conditions.all.symptoms)
+      stage.promise(symptoms.length === 0, 'a start has no symptoms')
+    })
+    stage.promise(
+      stage.cluster.until(() => isSick(stage, nodeId), 40_000),
+      'a lasting lag counts',
+    )
+    end()
+  },
+)
+
+const crashesInTurn = story(
+  'crashes-in-turn',
+  'two of three nodes crash twice each: they are sick, and the third is not',
+  likeProduction,
+  stage => {
+    begin(stage)
+    const well = stage.prng.pick(stage.allNodes)
+    const crashing = stage.allBut(well)
+    for (const [at, nodeId] of [...crashing, ...crashing].entries()) {
+      restart(stage, nodeId, 'crash')
+      endure(stage, 4000, 2 * partitions, () => stage.promise(!isSick(stage, well), 'a crash blames no other node'))
+      stage.promise(isSick(stage, nodeId) === at >= crashing.length, 'the second crash makes a node sick')
+    }
+  },
+)
+
+const dropOuts = story(
+  'drop-outs',
+  'a node crashes or loses its links every 9 s: it gets no replicas until it is well, so segments stop rolling',
+  likeProduction,
+  stage => {
+    const { cluster, prng } = stage
+    begin(stage)
+    const nodeId = prng.pick(stage.allNodes)
+    const isCrash = prng.chance(0.5)
+    const dropOut = (times: number) => {
+      for (let i = 0; i < times; i++) {
+        if (isCrash) restart(stage, nodeId, 'crash')
+        const heals = isCrash ? [] : stage.allBut(nodeId).map(peerId => stage.disconnect(nodeId, peerId))
+        stage.wait(2000)
+        for (const heal of heals) heal()
+        stage.wait(7000)
+      }
+      return segmentsOf(stage).map(({ id }) => id)
+    }
+    const [before, after] = [dropOut(3), dropOut(5)]
+    const rolled = after.filter(id => !before.includes(id)).length
+    stage.promise(rolled === 0, `${rolled} partitions have rolled`)
+    stage.promise(
+      cluster.until(() => segmentsOf(stage).every(({ replicas }) => replicas.length === 3), 30_000),
+      'it gets replicas again',
+    )
+  },
+)
+
 const relapses = story(
   'relapses',
   'a node that keeps crashing waits longer each time until it leads again, and one that restarts as planned does not',
@@ -225,12 +362,7 @@ const relapses = story(
     const nodeId = stage.writer
     const waitAfter = (end: 'stop' | 'crash') => {
       stage.wait(1000)
-      cluster[end](nodeId)
-      stage.until('others lead', () => stage.node(nodeId) === null && !leads(stage, nodeId))
-      // A simulated crash may go unnoticed, whereas a real connection times out.
-      for (const { node } of cluster.live) node.losePeer(nodeId)
-      stage.wait(500)
-      cluster.startNode(nodeId)
+      restart(stage, nodeId, end)
       const sinceMs = cluster.nowMs
       stage.promise(
         cluster.until(() => leads(stage, nodeId), 60_000),
@@ -246,7 +378,8 @@ const relapses = story(
 )
 
 export const degradedStories = [
-  ...[allStall, slowProcessors, allDisksSlow, oneCutLink, relapses],
+  ...[allStall, slowProcessors, allDisksSlow, oneCutLink, twoZones, relapses],
+  ...[bulkProducer, busyStart, crashesInTurn, dropOuts],
   ...[
     sickNode('one-thin-link', thinLink),
     sickNode('one-loses-packets', lostPackets),
