@@ -12,10 +12,37 @@ const cannotSync: ReadonlySet<string | undefined> = new Set([
   ...cannotOpen,
 ])
 
+/** Each sync holds a descriptor, and retention may delete more segments at once than the process may open files. */
+const runningMax = 32
+let running = 0
+/** The syncs that wait for a place, by folder. Callers can share one of them, because it has not begun yet. */
+const waiting = new Map<string, PromiseWithResolvers<string | null>>()
+
 /** Resolves to null, or to the system's error message if it cannot sync folders. */
 export async function syncFolder(path: string): Promise<string | null> {
   // The Windows file system journals names on its own.
   if (process.platform === 'win32') return null
+  const sync = waiting.get(path) ?? Promise.withResolvers<string | null>()
+  waiting.set(path, sync)
+  startWaiting()
+  return sync.promise
+}
+
+function startWaiting(): void {
+  for (const [path, { resolve, reject }] of waiting) {
+    if (running === runningMax) return
+    waiting.delete(path)
+    running++
+    syncNow(path)
+      .finally(() => {
+        running--
+        startWaiting()
+      })
+      .then(resolve, reject)
+  }
+}
+
+async function syncNow(path: string): Promise<string | null> {
   const [refusal, fd] = await new Promise<[NodeJS.ErrnoException | null, number]>(resolve => {
     fs.open(path, fs.constants.O_RDONLY, (error, opened) => resolve([error, opened]))
   })
