@@ -73,8 +73,13 @@ export interface PartitionStore {
    * Counted since the node started. `bytesOut` includes the broker's own reads, such as those of `__consumer_offsets`.
    */
   readonly traffic: Traffic
-  /** The segment chain, oldest first. */
-  segments(): readonly SegmentFacts[]
+  /** The size of the sealed segments that have retained records, on whichever node or in the object store. */
+  readonly sealedBytes: number
+  /**
+   * The segment chain, oldest first. A chain may be long, so a caller can ask for only the newest `countMax` of the
+   * segments that begin below the offset `before`.
+   */
+  segments(countMax?: number, before?: number): readonly SegmentFacts[]
   /** The approximate timestamp of the record at an offset. Null if there is no such record or its time is unknown. */
   timeOf(offset: Offset): Promise<number | null>
   /**

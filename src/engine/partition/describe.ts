@@ -20,6 +20,12 @@ export function storedBytesOf(state: PartitionState): number {
   return bytes
 }
 
+export function sealedBytesOf({ record, logStartOffset }: PartitionState): number {
+  let total = 0
+  for (const { end, bytes } of record?.chain ?? []) if (end !== null && end > logStartOffset) total += bytes
+  return total
+}
+
 export function tiersOf(state: PartitionState): Tiers | null {
   const chain = state.record?.chain ?? []
   const storedEnd = chain.findLast(({ archive }) => archive.length > 0)
@@ -48,12 +54,18 @@ export function activeProducersOf(state: PartitionState): readonly ActiveProduce
   }))
 }
 
-export function segmentsOf(partition: PartitionState, times: LegacySegmentTimestamps): readonly SegmentFacts[] {
+export function segmentsOf(
+  partition: PartitionState,
+  times: LegacySegmentTimestamps,
+  countMax: number,
+  before: number,
+): readonly SegmentFacts[] {
   const { nodes } = partition.node.metadata
-  const here = new Map(partition.log.replicas.map(segment => [segment.id, segment]))
-  return (partition.record?.chain ?? []).map(segment => {
+  const chain = partition.record?.chain ?? []
+  const count = chain.findLastIndex(({ base }) => base < before) + 1
+  return chain.slice(Math.max(count - countMax, 0), count).map(segment => {
     const { id, base, end, state, writer, writeEpoch, createdAtMs, sealReason } = segment
-    const stored = end === null ? (here.get(id) ?? segment) : segment
+    const stored = end === null ? (partition.log.replicas.findLast(replica => replica.id === id) ?? segment) : segment
     const { bytes } = stored
     const maxTimestamp = times.maxTimestampOf(stored)
     const place = placeOf(segment)

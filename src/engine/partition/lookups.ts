@@ -5,6 +5,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { isGivenUp, type PartitionId, type Partition as PartitionRecord, uploadedEnd } from '../../chain/segment.ts'
+import { Turns } from '../../io/turns.ts'
 import type { Node } from '../../node/node.ts'
 import { canWait } from '../api/faults.ts'
 import { otherReplicas } from '../api/segment-place.ts'
@@ -48,6 +49,9 @@ export class PartitionLookups {
   }
 
   async #withLookup<T>(within: Offset | undefined, find: (lookup: TimeLookup) => Promise<T>) {
+    // A lookup visits every segment, and a request may ask for many partitions.
+    const turns = new Turns(this.#state.deps.clock)
+    if (turns.isOver(this.#state.record?.chain.length)) await turns.next()
     for (let check = 0; check < checksMax; check++) {
       const segments = this.#segments(within)
       const searched = [...segments]

@@ -30,7 +30,7 @@ import type {
   TransactionMarker,
 } from '../api/storage.ts'
 import { PartitionAppends } from './appends.ts'
-import { activeProducersOf, segmentsOf, storedBytesOf, tiersOf } from './describe.ts'
+import { activeProducersOf, sealedBytesOf, segmentsOf, storedBytesOf, tiersOf } from './describe.ts'
 import { endOfEpoch, epochOf, hasRecentTakeover } from './leader-epochs.ts'
 import { LegacySegmentTimestamps } from './legacy-timestamps.ts'
 import { PartitionLookups } from './lookups.ts'
@@ -262,8 +262,12 @@ export class Partition implements PartitionStore {
     return this.#transactions.abortedIn(from, to)
   }
 
-  segments(): readonly SegmentFacts[] {
-    return segmentsOf(this.#state, this.#times)
+  get sealedBytes(): number {
+    return sealedBytesOf(this.#state)
+  }
+
+  segments(countMax = Number.POSITIVE_INFINITY, before = Number.POSITIVE_INFINITY): readonly SegmentFacts[] {
+    return segmentsOf(this.#state, this.#times, countMax, before)
   }
 
   // ── appends

@@ -84,7 +84,7 @@ export async function describeSegments({ see, clock }: CallerView, { params, que
       leftOut: chain.length - told.length,
       segments: told.map(segmentView),
     })
-    if (turns.isOver(told.length)) await turns.next()
+    if (turns.isOver(chain.length)) await turns.next()
   }
   return { name: topic.name, partitions, next }
 }

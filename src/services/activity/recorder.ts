@@ -153,7 +153,8 @@ export class NodeMetricsRecorder {
     let newestMs = -1
     for (const partition of partitions) {
       if (partition.leader !== engine.nodeId || partition.highWatermark === 0) continue
-      newestMs = Math.max(newestMs, partition.segments().findLast(one => one.maxTimestamp >= 0)?.maxTimestamp ?? -1)
+      const timed = (countMax?: number) => partition.segments(countMax).findLast(one => one.maxTimestamp >= 0)
+      newestMs = Math.max(newestMs, (timed(2) ?? timed())?.maxTimestamp ?? -1)
     }
     return Math.min(newestMs, clock.nowMs())
   }

@@ -22,6 +22,7 @@ export type PartitionView = Pick<
   | 'logStartOffset'
   | 'highWatermark'
   | 'storedBytes'
+  | 'sealedBytes'
   | 'segments'
 >
 
@@ -82,7 +83,7 @@ export function factsHandler(storage: Storage, times: RecordTimestampCache): Han
           continue
         }
         const { logStartOffset: start, highWatermark: end, storedBytes: bytes } = partition
-        const open = partition.segments().at(-1)
+        const open = partition.segments(1)[0]
         const first = Math.max(timeOf, start) as Offset
         const writtenMs = timeOf < 0 || first >= end ? null : await times.of(partition, first, partition, lookups)
         const ofOpen = { openBytes: open?.bytes ?? 0, newestMs: open?.maxTimestamp ?? -1 }
@@ -140,9 +141,10 @@ export function viewOf(partition: PartitionStore, facts: LeaderFacts | null): Pa
   if (facts === null) return partition
   const { index, leader, leaderEpoch, replicas, inSyncReplicas } = partition
   const { start: logStartOffset, end: highWatermark, bytes: storedBytes, openBytes: bytes, newestMs } = facts
-  const segments = () =>
+  const segments: PartitionView['segments'] = (countMax, before) =>
     partition
-      .segments()
+      .segments(countMax, before)
       .map(segment => (segment.end === null ? { ...segment, bytes, maxTimestamp: newestMs } : segment))
-  return { index, leader, leaderEpoch, replicas, inSyncReplicas, logStartOffset, highWatermark, storedBytes, segments }
+  const placement = { index, leader, leaderEpoch, replicas, inSyncReplicas }
+  return { ...placement, logStartOffset, highWatermark, storedBytes, sealedBytes: partition.sealedBytes, segments }
 }

@@ -194,7 +194,7 @@ export class LinkedPartition {
   /** Rolls the segment if the batch would make it span too many offsets. Returns whether the batch fits. */
   async #makeSpace({ header }: StoredBatch, untilMs: number): Promise<boolean> {
     const fits = () => {
-      const base = this.#store.segments().at(-1)?.base ?? 0
+      const base = this.#store.segments(1)[0]?.base ?? 0
       return base === header.baseOffset || endOf(header) - base <= fillerOffsetsMax
     }
     if (fits()) return true

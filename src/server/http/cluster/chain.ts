@@ -78,7 +78,7 @@ function chainOf(
   const isOfLeader = view !== partition || leader === engine.nodeId
   const openBytes = ({ replicas }: Segment) => {
     const isKnown = isOfLeader || replicas.some(({ nodeId }) => nodeId === engine.nodeId)
-    return isKnown ? ((hasRolled ? partition : view).segments().at(-1)?.bytes ?? null) : null
+    return isKnown ? ((hasRolled ? partition : view).segments(1)[0]?.bytes ?? null) : null
   }
   // The segment chain keeps its newest sealed segment even below the log start offset, for its producer state. Omit
   // that segment.

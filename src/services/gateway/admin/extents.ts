@@ -76,6 +76,6 @@ export function sumOf(figures: readonly (number | null)[]): number | null {
  * omit segments that are on other nodes or in the object store.
  */
 function bytesOf(view: PartitionView): number {
-  const retained = view.segments().filter(({ end }) => end === null || end > view.logStartOffset)
-  return retained.reduce((sum, { bytes }) => sum + bytes, 0)
+  const [newest] = view.segments(1)
+  return view.sealedBytes + (newest?.end === null ? newest.bytes : 0)
 }

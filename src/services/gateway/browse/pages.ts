@@ -212,6 +212,6 @@ const isOpen = ({ place, scan, waiting }: Lane) => place.problem === null && (wa
  * a newest-first page need not read partitions without recent records.
  */
 function newestBefore({ view }: PartitionPosition, position: number): number {
-  const { maxTimestamp = -1 } = view.segments().findLast(({ base }) => base < position) ?? {}
+  const { maxTimestamp = -1 } = view.segments(1, position)[0] ?? {}
   return maxTimestamp < 0 ? Number.POSITIVE_INFINITY : maxTimestamp
 }

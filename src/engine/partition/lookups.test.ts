@@ -1,0 +1,18 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { TestStorage } from '../../broker/testing/test-storage.ts'
+import { brokerConfigs } from '../../config/configs.ts'
+import { Turns, turnItemsMax } from '../../io/turns.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
+
+test('lookups by time in a long segment chain take turns with other requests', async t => {
+  const [segments, lookups] = [201, 20]
+  const clock = new ManualClock()
+  const storage = await TestStorage.open(clock, brokerConfigs({}))
+  const partition = (await storage.add('tides', 1, { 'tidelog.segment.records': '1' })).partitions[0]!
+  for (let i = 0; i < segments; i++) await partition.add(['x'])
+  const waits = t.mock.method(Turns.prototype, 'next').mock
+  const found = await Promise.all(Array.from({ length: lookups }, () => partition.findByTime(clock.nowMs() + 60_000)))
+  assert.deepEqual(found, Array(lookups).fill(null))
+  assert.ok((lookups - waits.callCount()) * segments <= turnItemsMax, `${waits.callCount()} lookups waited`)
+})
