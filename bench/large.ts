@@ -43,8 +43,9 @@ for (const [name, probe] of Object.entries(probes)) {
   if (positionals.length > 0 && !positionals.includes(name)) continue
   for (const system of values.systems.split(',')) {
     if (system === 'kafka' && probe !== cluster) continue
+    const larger = (values.judge ? probe.judgedSize : undefined) ?? probe.size
     const runs: Measurement[][] = []
-    for (const size of values.sizes?.split(',').map(Number) ?? [probe.size / 10, probe.size])
+    for (const size of values.sizes?.split(',').map(Number) ?? [larger / 10, larger])
       runs.push(await measure(name, probe, system, size))
     problems.push(
       ...problemsOf(runs[0] ?? [], runs.length > 1 ? (runs.at(-1) ?? []) : []).map(
@@ -74,11 +75,11 @@ async function measure(name: string, probe: Probe, system: string, size: number)
 
 function print({ name, cpuMs, units, tookMs, stallMs, notes, failure }: Measurement): void {
   const parts = [
-    `CPU ${(cpuMs / 1000).toFixed(2).padStart(6)} s, ${(cpuMs / units).toFixed(3).padStart(7)} ms each`,
+    `CPU ${(cpuMs / 1000).toFixed(2).padStart(6)} s, ${(cpuMs / units).toFixed(4).padStart(8)} ms each`,
     ...(stallMs === undefined ? [] : [`longest stall ${stallMs.toFixed(0)} ms`]),
     `took ${(tookMs / 1000).toFixed(1)} s`,
     ...notes,
     ...(failure === undefined ? [] : [failure]),
   ]
-  console.log(`  ${name.padEnd(24)}${parts.join('; ')}`)
+  console.log(`  ${name.padEnd(27)}${parts.join('; ')}`)
 }

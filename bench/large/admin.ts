@@ -82,7 +82,7 @@ export const acls = brokerProbe({ counts: 'ACLs', size: 20_000, set: authorizing
 export const subjects = brokerProbe({ counts: 'subjects', size: 10_000 }, async function* (broker, size) {
   const registry = registryAt(broker.url)
   yield await broker.measure('register', size, () =>
-    inLanes(names('subject', size), 8, subject => registry.add(subject, avroOf(subject.replace('-', '_')))),
+    inLanes(names('subject', size), 8, subject => registry.add(subject, avroOf(subject.replaceAll(/\W/g, '_')))),
   )
   yield await broker.measure('list with schemas', size, async () => {
     assert.equal((await registry.ok('GET /subjects')).length, size)

@@ -70,11 +70,16 @@ export class MeasuredBroker implements AsyncDisposable {
   }
 
   /** Includes what the broker does after its last response. The work may add notes. */
-  async measure(name: string, units: number, work: (notes: string[]) => Promise<unknown>): Promise<Measurement> {
+  async measure(
+    name: string,
+    units: number,
+    work: (notes: string[]) => Promise<unknown>,
+    waitMs = stepMsMax,
+  ): Promise<Measurement> {
     await this.#longestStallMs()
     const [beganMs, cpuBeforeMs] = [performance.now(), cpuMs(this.process.pid)]
     const notes: string[] = []
-    const failure = await attempt(() => within(stepMsMax, 'the end of the work', work(notes)))
+    const failure = await attempt(() => within(waitMs, 'the end of the work', work(notes)))
     const tookMs = performance.now() - beganMs
     await this.settled()
     const stallMs = await this.#longestStallMs()

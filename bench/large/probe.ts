@@ -5,6 +5,8 @@ export interface Probe {
   readonly counts: string
   /** The larger of its two sizes. */
   readonly size: number
+  /** In its place with `--judge`, if that would take minutes. */
+  readonly judgedSize?: number
   readonly run: (setup: Setup) => AsyncIterable<Measurement>
 }
 
@@ -26,7 +28,7 @@ export interface Measurement {
   readonly units: number
   readonly tookMs: number
   /** The most CPU time that the event loop used without a break. */
-  readonly stallMs?: number
+  readonly stallMs?: number | undefined
   readonly notes: readonly string[]
   /** Why the work was not done. */
   readonly failure?: string | undefined

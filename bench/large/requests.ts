@@ -14,7 +14,8 @@ const topicsPerRequest = 50
 export const timeoutMs = 60_000
 
 export const range = (length: number) => Array.from({ length }, (_, n) => n)
-export const names = (prefix: string, count: number) => range(count).map(n => `${prefix}-${n}`)
+/** Not in alphabetical order, which would hide the cost of sorting them. */
+export const names = (prefix: string, count: number) => range(count).map(n => `${prefix}-${(n * 7919) % 1000}.${n}`)
 export const chunks = <T>(all: readonly T[], each: number) =>
   range(Math.ceil(all.length / each)).map(n => all.slice(n * each, (n + 1) * each))
 
