@@ -17,7 +17,6 @@ import type { SegmentId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
 import { isStuck, uncommittedBytes } from './backpressure.ts'
 import type { ChainEffect, ChainEvent, ProposalOutcome, RestoredSegment } from './events.ts'
-import { paceIdleRolls } from './idle-rolls.ts'
 import { onProducers, onRead, onSummary } from './local-replicas.ts'
 import type { ChainMessage, Peer } from './messages.ts'
 import { publish } from './publication.ts'
@@ -58,6 +57,7 @@ import {
   resumeRoll,
   watchRoll,
 } from './roll.ts'
+import { paceIdleRolls } from './roll-requests.ts'
 import { partitionKey } from './segment.ts'
 import { type ChainSettings, defaultChainSettings } from './settings.ts'
 import { isSound } from './soundness.ts'

@@ -13,6 +13,7 @@ import { fitRepair } from './repair.ts'
 import { learnEpoch, markRelaxed, noteCommit, segmentRecord, stateOf } from './replica.ts'
 import { isLeaseBound, isPerhapsLost, producersBefore, resumeWriting } from './resume.ts'
 import { askProducers, beginWriting, type Carried, endWriting, refuseWaiting, stopWriting } from './roll.ts'
+import { requestPlacement } from './roll-requests.ts'
 import {
   hasChecksum,
   isDiskless,
@@ -31,7 +32,7 @@ import {
 import { type Chain, halt, type LocalSegment, type PartitionState, type StepContext, send } from './state.ts'
 import { later } from './store.ts'
 import { highWatermarkOf } from './watermark.ts'
-import { isFrozen, requestPlacement } from './writer.ts'
+import { isFrozen } from './writer.ts'
 
 export function onRecord(context: StepContext, partition: PartitionId, record: Partition | null): void {
   if (record === null) {

@@ -16,10 +16,10 @@ import { invariant } from '../base/invariant.ts'
 import { type ProducerState, withLoss } from '../log/producers.ts'
 import { isCompleting, uncommittedBytes } from './backpressure.ts'
 import type { ChainCommand, ChainEvent, ProposalOutcome } from './events.ts'
-import { rollWithoutLost } from './idle-rolls.ts'
 import type { Batch, MessageOf, Peer } from './messages.ts'
 import { onRecover } from './recoverer.ts'
 import { learnEpoch, learnProducers, openLocal, segmentRecord, stateOf } from './replica.ts'
+import { requestPlacement, rollWithoutLost } from './roll-requests.ts'
 import {
   isDiskless,
   isGivenUp,
@@ -59,7 +59,6 @@ import {
   probe,
   probeLost,
   releaseBufferedBytes,
-  requestPlacement,
   sendCarried,
 } from './writer.ts'
 

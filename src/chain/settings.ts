@@ -53,7 +53,7 @@ export interface ChainSettings {
    * refused.
    */
   readonly placeRetryMs: number
-  /** How many idle writers roll at a time after they have lost a replica. The others wait (`idle-rolls.ts`). */
+  /** How many idle writers roll at a time after they have lost a replica. The others wait (`roll-requests.ts`). */
   readonly idleRollsMax: number
   /** Minimum interval between two messages with commit offsets to a peer. */
   readonly publishMs: number

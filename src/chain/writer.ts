@@ -19,10 +19,10 @@ import {
   uncommittedBytes,
 } from './backpressure.ts'
 import type { Acks, ChainEvent, NewBatch, ProduceError } from './events.ts'
-import { rollWithoutLost, startWaitingRoll } from './idle-rolls.ts'
 import type { Batch, MessageOf, Peer } from './messages.ts'
 import { learnCommit, stateOf, takeBatch } from './replica.ts'
-import { type PartitionId, partitionKey, type SealReason } from './segment.ts'
+import { requestPlacement, rollWithoutLost, startWaitingRoll } from './roll-requests.ts'
+import { type PartitionId, partitionKey } from './segment.ts'
 import {
   type Chain,
   type Entry,
@@ -679,17 +679,3 @@ export function probe(context: StepContext, writer: Writer, progress: Progress):
   progress.toldCommit = writer.commit
   send(context, progress.nodeId, 'data', message)
 }
-
-export function requestPlacement(context: StepContext, writer: Writer, reason: SealReason): void {
-  // The next segment avoids only the nodes of lost replicas. A node whose replica of this segment is dirty or corrupt
-  // can still hold the next one.
-  const avoid = writer.replicas.filter(({ state }) => state === 'lost').map(({ nodeId }) => nodeId)
-  const { place } = writer
-  if (place !== null && place.reason === reason && isEqual(place.avoid, avoid)) return
-  writer.place = { reason, avoid, askedMs: context.chain.pacedMs }
-  context.chain.watched.add(writer.segment)
-  context.effects.push({ do: 'place', partition: writer.partition, reason, avoid })
-}
-
-const isEqual = (a: readonly NodeId[], b: readonly NodeId[]) =>
-  a.length === b.length && a.every((value, i) => value === b[i])

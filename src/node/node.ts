@@ -44,15 +44,7 @@ import { MetadataProposals } from './proposals.ts'
 import { RaftDriver } from './raft-driver.ts'
 import { NodeRegistration } from './registration.ts'
 import { type Request, requestError } from './requests.ts'
-import {
-  appliedAtOnceMax,
-  backupsMs,
-  catchUpMs,
-  electionMsMax,
-  handOverMs,
-  proposeMs,
-  slownessMsMax,
-} from './settings.ts'
+import { backupsMs, catchUpMs, electionMsMax, handOverMs, proposeMs, slownessMsMax } from './settings.ts'
 import { isDurableInStore, MetadataUploadTracker } from './stored-metadata.ts'
 import { type Pace, Ticker } from './ticker.ts'
 import { draw, type NodeView } from './view.ts'
@@ -109,7 +101,7 @@ export class Node implements NodeView {
       self: { nodeId: identity.nodeId, diskId: identity.diskId },
       settings: settings.raft,
       clock: ports.clock,
-      appliedAtOnceMax: settings.appliedAtOnceMax ?? appliedAtOnceMax,
+      appliedAtOnceMax: settings.appliedAtOnceMax ?? Number.POSITIVE_INFINITY,
       restored: raft,
       initialMembership,
       machine: {
@@ -298,9 +290,7 @@ export class Node implements NodeView {
   }
 
   /** Tells the controller that a client waits for a leader of this topic, so that it recovers the topic first. */
-  expedite(topicId: TopicId): void {
-    this.#leases.noteAwaited(topicId)
-  }
+  readonly expedite = (topicId: TopicId): void => this.#leases.noteAwaited(topicId)
 
   // ── lifecycle
 

@@ -178,7 +178,7 @@ export interface NodeSettings {
   readonly proposeTimeoutMs: number
   /** The number of metadata log entries between two snapshots. With 0, only `saveSnapshot` takes snapshots. */
   readonly snapshotEntries: number
-  /** Overrides how many metadata commands a Raft follower applies before it serves other events. */
+  /** How many metadata commands a Raft follower applies before it serves other events. No limit if absent. */
   readonly appliedAtOnceMax?: number
 }
 

@@ -37,6 +37,8 @@ export const nodeSettings: NodeSettings = {
   controlMs: 50,
   proposeTimeoutMs: 500,
   snapshotEntries: 0,
+  // Some tens of milliseconds of work.
+  appliedAtOnceMax: 512,
 }
 
 /**
@@ -45,9 +47,6 @@ export const nodeSettings: NodeSettings = {
  */
 export const electionMsMax = 2000
 export const slownessMsMax = 10_000
-
-/** Applying this many metadata commands takes some tens of milliseconds. */
-export const appliedAtOnceMax = 512
 
 export const proposeMs = 10_000
 /** How long `catchUp` waits for the Raft leader, for example before the node reports a topic as unknown. */

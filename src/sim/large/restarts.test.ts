@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isTooOld } from '../../cluster/outcome.ts'
 import type { PeerMessage } from '../../node/peer-messages.ts'
-import { appliedAtOnceMax, nodeSettings } from '../../node/settings.ts'
+import { nodeSettings } from '../../node/settings.ts'
 import type { SimProduceResponse } from '../cores/client-gateway.ts'
 import { Cluster } from '../cores/cluster.ts'
 import type { SimNode } from '../cores/node.ts'
@@ -96,7 +96,7 @@ describe('thousands of partitions', () => {
       return applied >= referenceIndex
     }
     assert.ok(cluster.until(isCurrent, 10_000))
-    assert.equal(longestStep, appliedAtOnceMax)
+    assert.equal(longestStep, nodeSettings.appliedAtOnceMax)
   })
 
   it('do not delay the roll of one that a producer writes to', () => {

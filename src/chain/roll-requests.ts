@@ -1,13 +1,29 @@
 /**
- * Paces the rolls of idle writers that have lost a replica. When a node stops, every partition that it replicated needs
- * a roll, and thousands of rolls at once would delay the few for which producers wait.
+ * Starts a writer's rolls, and paces those of idle writers that have lost a replica. When a node stops, every partition
+ * that it replicated needs a roll, and thousands of rolls at once would delay the few for which producers
+ * wait.
  *
  * At most `idleRollsMax` such rolls run at a time, and the other writers wait in `Chain.waitingRolls`. A waiting writer
  * has fixed nothing and has no uncommitted batch, so its wait is like a placement that arrives late. It rolls at once
  * when a batch arrives, and not at all if its replica returns first.
  */
+import type { SealReason } from './segment.ts'
 import { type Chain, isDue, type StepContext, type Writer } from './state.ts'
-import { requestPlacement } from './writer.ts'
+
+/** Asks the driver for the next segment's writer and replicas. The roll begins when they arrive. */
+export function requestPlacement(context: StepContext, writer: Writer, reason: SealReason): void {
+  // The next segment avoids only the nodes of lost replicas. A node whose replica of this segment is dirty or corrupt
+  // can still hold the next one.
+  const avoid = writer.replicas.filter(({ state }) => state === 'lost').map(({ nodeId }) => nodeId)
+  const { place } = writer
+  if (place !== null && place.reason === reason && isEqual(place.avoid, avoid)) return
+  writer.place = { reason, avoid, askedMs: context.chain.pacedMs }
+  context.chain.watched.add(writer.segment)
+  context.effects.push({ do: 'place', partition: writer.partition, reason, avoid })
+}
+
+const isEqual = (a: readonly NodeId[], b: readonly NodeId[]) =>
+  a.length === b.length && a.every((value, i) => value === b[i])
 
 const isIdle = ({ phase, commit, next, buffer }: Writer) =>
   phase === 'writing' && commit === next && buffer.length === 0
