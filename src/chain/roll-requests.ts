@@ -7,6 +7,7 @@
  * has fixed nothing and has no uncommitted batch, so its wait is like a placement that arrives late. It rolls at once
  * when a batch arrives, and not at all if its replica returns first.
  */
+import type { NodeId } from '../base/ids.ts'
 import type { SealReason } from './segment.ts'
 import { type Chain, isDue, type StepContext, type Writer } from './state.ts'
 

@@ -5,7 +5,7 @@
  *
  *     produce ──► append locally and on the other replicas ──► acks ──► commit ──► responses, consumers
  */
-import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
+import type { Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { checkBatch, withoutCopied } from '../log/producers.ts'
 import {
