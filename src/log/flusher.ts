@@ -322,8 +322,9 @@ export class Flusher {
     const mayGrow = this.#inflow.isSteady && this.#pressure() < steadyPressure
     const waitingBefore = this.#clock.monotonicMs() - (mayGrow ? steadyIdleTimes * idleMs : idleMs)
     return (log, since) => {
-      const bytes = log.unflushedBytes
       const { awaitsSeal } = log
+      // Counting the bytes visits every unflushed replica, and a partition may have thousands that wait for seal files.
+      const bytes = awaitsSeal ? 0 : log.unflushedBytes
       if (bytes === 0 && !awaitsSeal) return 0
       if (isLong && this.#journal.holdsOldest(log)) return 4e15
       if (awaitsSeal) return 3e15
