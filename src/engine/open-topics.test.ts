@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startNode, type TestNode } from '../broker/testing/engine-broker.ts'
 import { batchOf, errorIn } from '../broker/testing/test-broker.ts'
+import { ManualClock } from '../sim/testing/clock.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
 import { apis } from '../wire/api-keys.ts'
 
@@ -58,4 +59,26 @@ test('a name collides until the last topic that it collides with is deleted', as
   assert.deepEqual(await create(node, 'a.b_c'), ['INVALID_TOPIC_EXCEPTION'])
   await remove(node, 'a_b_c')
   assert.deepEqual(await create(node, 'a.b_c'), ['NONE'])
+})
+
+test('the files of many deleted topics are removed a few at a time', async t => {
+  const disk = new MemoryDisk()
+  const clock = new ManualClock()
+  await using node = await startNode(disk, { clock })
+  const names = Array.from({ length: 100 }, (_, i) => `t${i}`)
+  for (const name of names) {
+    await create(node, name)
+    await roll(node, name)
+  }
+  for (const name of names) await remove(node, name)
+  await clock.run(0)
+  const { promise: resumed, resolve: resume } = Promise.withResolvers<void>()
+  const removeFile = disk.remove.bind(disk)
+  const removals = t.mock.method(disk, 'remove', (path: string) => resumed.then(() => removeFile(path)))
+  const logs = () => removals.mock.calls.filter(({ arguments: [path] }) => path?.endsWith('.log')).length
+  await clock.run(60_000)
+  const atOnce = logs()
+  resume()
+  assert.ok(atOnce > 0 && atOnce <= 64, `${atOnce} removals at once`)
+  while (logs() < names.length) await clock.run(1000)
 })

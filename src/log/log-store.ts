@@ -3,7 +3,9 @@
  * checkpoint table that allows journal files to be freed. Opening the store replays the journal once. The results are
  * kept until each partition has taken its part (`PartitionLog.recover`).
  */
+
 import { BufferPool } from '../base/buffer-pool.ts'
+import { limitConcurrency } from '../base/concurrently.ts'
 import { isDiskFull, TidelogError } from '../base/errors.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { Rope } from '../base/rope.ts'
@@ -115,6 +117,8 @@ export class LogStore {
   readonly hooks: LogStoreHooks
   readonly cache: LogCache
   readonly room: DiskFullTracker
+  /** The files of thousands of deleted topics are due together, and their removal must not crowd out other I/O. */
+  readonly removing = limitConcurrency(64)
   readonly descriptors: FileDescriptorCache
   readonly readBuffers: BufferPool
   /** Bytes appended to cache copies since the start. They reach the flusher without the journal. */

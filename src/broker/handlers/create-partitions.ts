@@ -14,6 +14,7 @@ import type { CreatePartitionsRequest, CreatePartitionsResponse } from '../../wi
 import { accessRules } from '../access/api-permissions.ts'
 import { mayChange, tooManyChanges } from '../admin/mutation-quota.ts'
 import { logChange } from '../request/audit.ts'
+import { isMany } from '../request/change-queue.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
@@ -28,6 +29,8 @@ const partitionsPerRequestMax = 10_000
 
 export const createPartitions = handler({
   api: apis.createPartitions,
+
+  holdsLaterRequests: ({ topics }) => isMany(topics),
 
   topicsOf: ({ topics }: CreatePartitionsRequest) => topics,
 

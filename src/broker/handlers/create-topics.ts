@@ -18,8 +18,10 @@ import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { describeTopicConfigs } from '../admin/described-configs.ts'
 import { mayChange, tooManyChanges } from '../admin/mutation-quota.ts'
 import { logTopicCreation } from '../request/audit.ts'
+import { isMany } from '../request/change-queue.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { rowsInTurns } from '../request/long-responses.ts'
 import {
   assignmentProblem,
   assignmentsOf,
@@ -32,28 +34,36 @@ import { alreadyExists, TopicNameValidator } from '../request/topic-creation.ts'
 
 type AskedTopic = CreateTopicsRequest['topics'][number]
 type TopicAnswer = CreateTopicsResponse['topics'][number]
+/** `spec` is set on success. */
+type Outcome = TopicAnswer & { readonly spec?: TopicSpec }
 type Checked<T> = { readonly error: 'NONE'; readonly value: T } | Refusal
 type Refusal = Exclude<CreateOutcome, { readonly error: 'NONE' }>
 
 /** Maximum number of partitions that one request may create; the same as in Kafka. */
 export const partitionsPerRequestMax = 10_000
 
+/** The cost of describing one topic's configs, in the items of a turn. */
+const topicItems = 20
+
 export const createTopics = handler({
   api: apis.createTopics,
 
-  handle: createRequestedTopics,
+  holdsLaterRequests: ({ topics }) => isMany(topics),
+
+  async handle(request: CreateTopicsRequest, context): Promise<CreateTopicsResponse> {
+    const outcomes = await createRequestedTopics(request, context)
+    const toRow = ({ spec, ...row }: Outcome) => ({ ...row, ...(spec && detailsOf(spec, context)) })
+    return { topics: await rowsInTurns(context, [apis.createTopics, 'topics'], outcomes, toRow, () => topicItems) }
+  },
 
   failed: (request: CreateTopicsRequest, error): CreateTopicsResponse => ({
     topics: request.topics.map(({ name }) => ({ ...noDetails, name, errorCode: kafkaErrors[error] })),
   }),
 })
 
-export async function createRequestedTopics(
-  request: CreateTopicsRequest,
-  context: RequestContext,
-): Promise<CreateTopicsResponse> {
+export async function createRequestedTopics(request: CreateTopicsRequest, context: RequestContext): Promise<Outcome[]> {
   const check = new CreateTopicsValidator(context, repeated(request.topics.map(({ name }) => name)))
-  const topics = await context.deps.adminChanges.run(context.connection, {
+  return context.deps.adminChanges.run<AskedTopic, Outcome>(context.connection, {
     items: [...new Map(request.topics.map(topic => [topic.name, topic])).values()],
     waitMs: changeMsWithin(context, request.timeoutMs),
     outlastsWait: request.timeoutMs <= 0,
@@ -69,17 +79,16 @@ export async function createRequestedTopics(
     timedOut: ({ name }) =>
       refused(name, refuse('REQUEST_TIMED_OUT', 'Creating the topic timed out; it may still be created.')),
   })
-  return { topics }
 }
 
-function validated(spec: TopicSpec, context: RequestContext): TopicAnswer {
+function validated(spec: TopicSpec, context: RequestContext): Outcome {
   const why = context.deps.storage.security.state.tenants.whyNoPartitions(spec.name, spec.partitions)
-  return why === null ? made(spec, undefined, context) : refused(spec.name, refuse('POLICY_VIOLATION', why))
+  return why === null ? made(spec, undefined) : refused(spec.name, refuse('POLICY_VIOLATION', why))
 }
 
-async function make(spec: TopicSpec, context: RequestContext): Promise<TopicAnswer> {
+async function make(spec: TopicSpec, context: RequestContext): Promise<Outcome> {
   const outcome = await context.deps.topicMaker.create(spec, logTopicCreation(context))
-  return outcome.error === 'NONE' ? made(spec, outcome.topic.id, context) : refused(spec.name, outcome)
+  return outcome.error === 'NONE' ? made(spec, outcome.topic.id) : refused(spec.name, outcome)
 }
 
 /** Validates the topics of one CreateTopics request. */
@@ -182,14 +191,8 @@ function refused(name: string, { error, message }: { error: KafkaErrorName; mess
 }
 
 /** Builds the result for a created topic. `topicId` is undefined for a `validateOnly` request. */
-function made(spec: TopicSpec, topicId: TopicId | undefined, context: RequestContext): TopicAnswer {
-  return {
-    name: spec.name,
-    topicId,
-    errorCode: kafkaErrors.NONE,
-    errorMessage: null,
-    ...detailsOf(spec, context),
-  }
+function made(spec: TopicSpec, topicId: TopicId | undefined): Outcome {
+  return { name: spec.name, topicId, errorCode: kafkaErrors.NONE, errorMessage: null, spec }
 }
 
 /** Returns the topic details of version 5+, if the client may describe the topic's configs. */

@@ -16,6 +16,7 @@ import {
   configOperations as operations,
 } from '../admin/config-changes.ts'
 import { type ConfigRefusal, type ConfigRules, invalid, topicsAmong } from '../admin/config-resources.ts'
+import { isMany } from '../request/change-queue.ts'
 import { handler } from '../request/handler.ts'
 
 type AskedResource = IncrementalAlterConfigsRequest['resources'][number]
@@ -23,6 +24,8 @@ type AskedConfig = AskedResource['configs'][number]
 
 export const incrementalAlterConfigs = handler({
   api: apis.incrementalAlterConfigs,
+
+  holdsLaterRequests: ({ resources }) => isMany(resources),
 
   topicsOf: ({ resources }: IncrementalAlterConfigsRequest) => topicsAmong(resources),
 

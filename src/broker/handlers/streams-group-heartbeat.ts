@@ -114,8 +114,8 @@ async function create(missing: readonly InternalTopic[], context: RequestContext
   }))
   // Use the latest CreateTopics version, in which a request over the `controller_mutation_rate` quota is refused.
   const asked = { ...context, version: apis.createTopics.versions[1] }
-  const response = await createRequestedTopics({ topics, timeoutMs: 0, validateOnly: false }, asked)
-  return response.topics
+  const outcomes = await createRequestedTopics({ topics, timeoutMs: 0, validateOnly: false }, asked)
+  return outcomes
     .filter(({ errorCode }) => errorCode !== kafkaErrors.NONE && errorCode !== kafkaErrors.TOPIC_ALREADY_EXISTS)
     .map(({ name, errorMessage }) => `${name} (${errorMessage?.slice(0, 500)})`)
 }

@@ -81,6 +81,14 @@ test("a connection's later request is applied after its earlier large one", asyn
   assert.equal(broker.storage.topicByName('t99')?.settings.retentionMs, 2000)
 })
 
+test("a connection's Metadata request does not create a topic that its large request is about to create", async () => {
+  const broker = await testBroker()
+  const large = broker.ask(apis.createTopics, 7, creation(namesOf(100), 2))
+  const asked = broker.ask(apis.metadata, 4, { topics: [{ name: 't99' }], allowAutoTopicCreation: true })
+  await inTurns(broker, Promise.all([large, asked]))
+  assert.equal(broker.storage.topicByName('t99')?.partitions.length, 2)
+})
+
 test("a large request has the client's timeout, and starts no topic after it", async () => {
   const broker = await testBroker()
   const resume = broker.storage.stallDisk()

@@ -16,6 +16,9 @@ const partitionsPerChange = 8
 /** The cost of validating and proposing one change, in the items of `Turns`. */
 const itemsPerChange = 2
 
+/** Later requests of the connection wait for a request with so many items, so that they cannot overtake one. */
+export const isMany = (items: readonly unknown[]) => items.length > changesInFlightMax
+
 export interface Changes<T, R> {
   readonly items: readonly T[]
   /** An item that has not started by then is not started any more. One that has started runs to completion. */
