@@ -116,7 +116,7 @@ async function changeConfigs<A extends RequestedChange>(
       twice.has(resourceKey(asked))
         ? outcomeOf(asked, invalid('The resource is named twice in the request.'))
         : changeResource(asked, change, validateOnly, context).then(refusal => outcomeOf(asked, refusal)),
-    timedOut: asked => outcomeOf(asked, tooLate),
+    timedOut: (asked, cause) => outcomeOf(asked, { ...tooLate, message: cause ?? tooLate.message }),
   })
 }
 

@@ -49,7 +49,8 @@ export const createPartitions = handler({
         if (!mayChange(context, apis.createPartitions, count - checked.partitions.length)) return tooManyChanges
         return grow(checked, { count, assignments }, context)
       },
-      timedOut: () => refuse('REQUEST_TIMED_OUT', 'Creating the partitions timed out; they may still be created.'),
+      timedOut: (_, cause = 'Creating the partitions timed out; they may still be created.') =>
+        refuse('REQUEST_TIMED_OUT', cause),
     })
     return { results: results.map((outcome, index) => topicAnswer(asked[index]!.name, outcome)) }
   },

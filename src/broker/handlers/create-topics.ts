@@ -76,8 +76,8 @@ export async function createRequestedTopics(request: CreateTopicsRequest, contex
       if (!mayChange(context, apis.createTopics, checked.value.partitions)) return refused(asked.name, tooManyChanges)
       return make(checked.value, context)
     },
-    timedOut: ({ name }) =>
-      refused(name, refuse('REQUEST_TIMED_OUT', 'Creating the topic timed out; it may still be created.')),
+    timedOut: ({ name }, cause = 'Creating the topic timed out; it may still be created.') =>
+      refused(name, refuse('REQUEST_TIMED_OUT', cause)),
   })
 }
 

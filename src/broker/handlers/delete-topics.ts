@@ -50,7 +50,7 @@ export const deleteTopics = handler({
         twice.has(keyOf(topic))
           ? refused(topic, 'INVALID_REQUEST', 'The topic is named twice in the request.')
           : remove(topic, context),
-      timedOut: topic => refused(topic, 'REQUEST_TIMED_OUT', null),
+      timedOut: (topic, cause) => refused(topic, 'REQUEST_TIMED_OUT', cause ?? null),
     })
     return { responses }
   },

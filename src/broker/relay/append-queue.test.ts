@@ -19,7 +19,7 @@ function queueAt(leader: number) {
     listeners.add(listener)
     return () => listeners.delete(listener)
   }
-  const partition = { leader, onChange }
+  const partition = { leader, onChange, expedite() {} }
   const node = { mayWait: true }
   let rounds = 0
   const deps = { clock, nextRoundId: () => ++rounds, mayWait: () => node.mayWait }

@@ -28,8 +28,8 @@ export interface Changes<T, R> {
   partitionsOf(item: T): number
   /** Validates and makes one change. A result that needs no command is returned synchronously. */
   change(item: T): R | Promise<R>
-  /** The result of an item whose outcome is not known in time. */
-  timedOut(item: T): R
+  /** The result of an item whose outcome is not known in time. `cause` is the reason that a command failed with. */
+  timedOut(item: T, cause: string | undefined): R
 }
 
 export class AdminChangeQueue {
@@ -56,6 +56,7 @@ export class AdminChangeQueue {
     this.#started.set(connection, started.promise)
     let isOver = false
     let hasFailed = false
+    let cause: string | undefined
 
     const finish = async (index: number, work: Promise<R>, weight: number) => {
       this.#inFlight += weight
@@ -63,7 +64,8 @@ export class AdminChangeQueue {
         results[index] = await work
       } catch (error) {
         hasFailed = true
-        if (!isUndecided(error)) failed.reject(error)
+        if (isUndecided(error)) cause = error.message
+        else failed.reject(error)
       }
       this.#inFlight -= weight
       void this.#resume()
@@ -93,7 +95,7 @@ export class AdminChangeQueue {
     } finally {
       isOver = true
     }
-    return items.map((item, index) => results[index] ?? changes.timedOut(item))
+    return items.map((item, index) => results[index] ?? changes.timedOut(item, cause))
   }
 
   get #isFull(): boolean {

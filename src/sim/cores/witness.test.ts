@@ -85,6 +85,9 @@ test('only a batch beyond the end of a sealed segment is excused as taken by a c
   }
   assert.ok(cluster.until(() => writer.host.disk.durable.segments.has(segment), 10_000))
   assert.deepEqual(excused(batch.end), [], 'the segment is open')
+  // A young cluster has few voters, and would lose its majority with the writer.
+  const voters = () => cluster.leader?.membership.filter(({ role }) => role === 'voter').length ?? 0
+  assert.ok(cluster.until(() => voters() >= 3 && cluster.leader?.isMembershipCommitted === true, 10_000))
   cluster.crash(writer.host.nodeId)
   assert.ok(cluster.until(() => cluster.openSegment(0).id !== segment, 60_000))
   const sealedEnd = cluster.openSegment(0).base
