@@ -75,8 +75,10 @@ export const jobHistory = 15
 export const lostObjects = 15
 /** The feature level for choosing among restored replicas that are all incomplete. */
 export const longestReplicas = 15
+/** The feature level for the cuts of partitions that have lost their tails, and for commits that name a cut. */
+export const recordedCuts = 16
 /** The highest feature level of which this release knows every command. */
-export const newestFeatureLevel = longLeases
+export const newestFeatureLevel = recordedCuts
 
 /** The error for metadata that a newer release wrote. `what` is the start of the message. */
 export function tooNew(what: string): TidelogError {

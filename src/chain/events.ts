@@ -180,6 +180,8 @@ export type ChainCommand =
        */
       readonly complete: readonly Replica[]
       readonly next: Placement
+      /** True if no fence quorum of clean replicas chose `end`, so consumers may have read beyond it. */
+      readonly isCut?: boolean | undefined
     }
   | {
       readonly do: 'addReplica'

@@ -160,9 +160,10 @@ export function onFenceReply(context: StepContext, from: Peer, message: MessageO
   if (recorded === undefined || message.end < recovery.base) return
   // CLEAN: the reply comes from the same disk that acknowledged the appends, and that disk has lost none of them.
   const isClean = vouches(recovery, message.standing) && recorded.diskId === from.diskId
+  const isDirty = message.standing === 'dirty'
   const isUndamaged = isClean || (message.standing === 'dirty' && recorded.diskId === from.diskId)
   if (isUndamaged) recovery.commit = Math.max(recovery.commit, message.commit) as Offset
-  recovery.replies.set(from.nodeId, { replica: replicaOf(from), isClean, isUndamaged, end: message.end })
+  recovery.replies.set(from.nodeId, { replica: replicaOf(from), isClean, isDirty, isUndamaged, end: message.end })
   if (recovery.phase === 'fencing') decide(context, recovery, false)
   else if (isUndamaged && recovery.phase === 'copying') addLate(context, recovery, from, message.end)
   checkCommit(context, recovery)
@@ -399,10 +400,15 @@ function proposeCompletion(
     checksum,
     complete: holders.map(({ replica }) => replica),
     next,
+    ...(mayBeCut(recovery) && { isCut: true }),
   }
   recovery.phase = 'completing'
   recovery.proposal = propose(context, command)
 }
+
+/** A dirty sole replica counts towards the fence quorum, but may lack records that consumers have read. */
+const mayBeCut = ({ replies, fenceQuorum, end }: Recovery): boolean =>
+  [...replies.values()].filter(one => one.isClean && !one.isDirty && one.end <= end).length < fenceQuorum
 
 // ── timeouts
 

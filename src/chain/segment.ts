@@ -134,6 +134,14 @@ export interface Partition {
   readonly assignment: readonly NodeId[]
   /** During a reassignment, the previous replica nodes, which are restored if it is cancelled. Otherwise empty. */
   readonly movedFrom: readonly NodeId[]
+  /** Where the partition has lost its tail, oldest first (`chain/cuts.ts`). Absent if it never has. */
+  readonly cuts?: readonly Cut[]
+}
+
+export interface Cut {
+  /** Identifies the cut: the first leader epoch after it. */
+  readonly leaderEpoch: LeaderEpoch
+  readonly offset: Offset
 }
 
 export interface PartitionId {

@@ -401,6 +401,7 @@ export interface Recovery {
 export interface FenceReply {
   readonly replica: Replica
   readonly isClean: boolean
+  readonly isDirty: boolean
   /** Whether the replica still has everything that it synced. A dirty one does. */
   readonly isUndamaged: boolean
   readonly end: Offset

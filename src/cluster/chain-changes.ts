@@ -16,6 +16,7 @@
 
 import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
+import { withCutDecided } from '../chain/cuts.ts'
 import type { ChainCommand } from '../chain/events.ts'
 import {
   hasChecksum,
@@ -388,7 +389,7 @@ function open(
   const chain = [...partition.chain, journal === undefined ? segment : { ...segment, journal }]
   return {
     ok: true,
-    partition: { ...partition, nextEpoch: writeEpoch, leaderEpoch, chain },
+    partition: withCutDecided({ ...partition, nextEpoch: writeEpoch, leaderEpoch, chain }),
     value: segment.id,
     takesSegmentId: true,
   }

@@ -86,7 +86,7 @@ describe('what the chain proposes', () => {
   const commands: readonly ChainCommand[] = [
     { do: 'sealAndOpen', ...about, epoch: 1, ...sealed, complete: [replica.nodeId], reason: 'replica lost' },
     { do: 'beginRecovery', ...about, epoch: 1, recoverer: replica.nodeId },
-    { do: 'completeRecovery', ...about, epoch: 1, ...sealed, complete: [replica] },
+    { do: 'completeRecovery', ...about, epoch: 1, ...sealed, complete: [replica], isCut: true },
     { do: 'addReplica', ...about, replica },
     { do: 'removeReplica', ...about, nodeId: replica.nodeId },
   ]

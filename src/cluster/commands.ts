@@ -246,6 +246,8 @@ export const commandTables = {
     complete: array(replica),
     next: placement,
     nowMs: int64,
+    /** Records a cut (`chain/cuts.ts`). Below feature level 16 it has no effect, so earlier releases may skip it. */
+    isCut: tagged(0, 0, bool, false),
   }),
   /** Records another complete replica of a sealed segment. */
   addReplica: row(12, 'AddReplica', { ...partition, segment: segmentId, replica }),
@@ -375,13 +377,20 @@ export const commandTables = {
    * Recovers from the permanent loss of a majority of nodes (`losses.ts`), and raises the feature level to 10. The
    * command belongs to level 1, so that an older release halts when it reads the command instead of refusing it.
    */
-  recoverCluster: row(36, 'RecoverCluster', {
-    survivors: array(replica),
-    partitions: array(struct({ ...partition, remnants })),
-    skippedIds: int64,
-    leaderEpoch: int32,
-    nowMs: int64,
-  }),
+  recoverCluster: row(
+    36,
+    'RecoverCluster',
+    {
+      survivors: array(replica),
+      partitions: array(struct({ ...partition, remnants })),
+      skippedIds: int64,
+      leaderEpoch: int32,
+      nowMs: int64,
+      /** Raises the feature level to 16 instead. */
+      recordsCuts: essential(since(1, bool, false)),
+    },
+    1,
+  ),
   /** After a loss of replicas, continues one partition with the records that the surviving nodes hold. */
   recoverPartition: row(
     37,
@@ -624,6 +633,8 @@ function versionOf(command: Command): number {
     case 'createTopic':
     case 'createPartitions':
       return hasAssignments(command) ? newest : newest - 1
+    case 'recoverCluster':
+      return command.recordsCuts === true ? newest : newest - 1
     case 'replaceSealed':
       return hasOwnId(command) ? newest : isUploadedWhole(command) ? newest - 1 : newest - 2
     default:

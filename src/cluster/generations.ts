@@ -13,7 +13,9 @@
  * does. So a generation starts with a leader epoch derived from the current time. It seals the segments that it finds
  * open, because a segment has only one leader epoch.
  */
+
 import type { LeaderEpoch, TopicId } from '../base/ids.ts'
+import { withCut } from '../chain/cuts.ts'
 import { leaderEpochsPerGeneration } from '../chain/segment.ts'
 import type { CommandOf } from './commands.ts'
 import type { Metadata } from './metadata.ts'
@@ -124,9 +126,8 @@ export function beginGeneration(
   metadata.nextSegmentId += skippedIds
   metadata.nextProducerId += skippedIds
   forgetPeerAddresses(metadata)
-  metadata.changeAllPartitions(one => ({
-    ...one,
-    leaderEpoch: leaderEpochInGeneration(one.leaderEpoch, from, era, least),
-  }))
+  metadata.changeAllPartitions(one =>
+    withCut({ ...one, leaderEpoch: leaderEpochInGeneration(one.leaderEpoch, from, era, least) }, metadata),
+  )
   return done()
 }

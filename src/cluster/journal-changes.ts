@@ -2,7 +2,9 @@
  * The metadata commands for the journals that diskless topics keep in the object store: trimming, closing, and
  * recording a takeover by another node. Also applies the effects of all other commands on those journals.
  */
+
 import type { Offset } from '../base/ids.ts'
+import { withCut } from '../chain/cuts.ts'
 import {
   isInJournal,
   type Partition,
@@ -81,8 +83,9 @@ export function takeIn(metadata: Metadata, { journal, segments, nowMs }: Command
     const partition = changes.get(at)
     const segment = partition?.chain.findLast(({ id }) => id === taken.segment)
     if (partition === null || segment?.journal !== journal || !isInJournal(segment)) continue
-    const after = withTaken(partition, segment, taken)
-    if ('ok' in after) return after
+    const sealed = withTaken(partition, segment, taken)
+    if ('ok' in sealed) return sealed
+    const after = taken.isCut && segment.end === null ? withCut(sealed, metadata) : sealed
     count++
     const [next] = segment.end === null ? taken.next : []
     const first = next && ({ do: 'openFirst', version: after.version, next } as const)

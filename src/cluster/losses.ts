@@ -7,8 +7,9 @@
  *     sealed, no complete replica        a replica with all records becomes complete; else the longest part is kept and the rest given up
  */
 
-import { rejoins, repairs } from '../base/feature-levels.ts'
+import { recordedCuts, rejoins, repairs } from '../base/feature-levels.ts'
 import type { LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
+import { withCut } from '../chain/cuts.ts'
 import {
   isDiskless,
   isGivenUp,
@@ -24,7 +25,7 @@ import {
   uploadedEnd,
 } from '../chain/segment.ts'
 import { type ChangeContext, type Changed, givenUp, isLost, withSegment } from './chain-changes.ts'
-import type { CommandOf } from './commands.ts'
+import { type Command, type CommandOf, offsetsTopicName } from './commands.ts'
 import { whyNotSameIncarnation } from './eligibility.ts'
 import { beginGeneration } from './generations.ts'
 import type { Metadata } from './metadata.ts'
@@ -55,6 +56,7 @@ const skippedEpochs = 1000
 export function recoverCluster(metadata: Metadata, command: CommandOf<'recoverCluster'>): Outcome {
   const { skippedIds, leaderEpoch } = command
   const { era } = metadata
+  if (command.recordsCuts === true) metadata.featureLevel = Math.max(metadata.featureLevel, recordedCuts)
   const begun = beginGeneration(metadata, { do: 'beginLife', from: era, era, skippedIds, leaderEpoch })
   if (begun.ok) keepSurvivors(metadata, command)
   return begun
@@ -100,9 +102,10 @@ export function recoverPartition(
   if (version !== partition.version) return refused('STALE', `the partition is at version ${partition.version}`)
   const nodes = new Map([...metadata.nodes].filter(([nodeId]) => survivors.includes(nodeId)))
   const context = { nodes, nowMs, takeId: () => takeSegmentId(metadata) }
-  return changed(
-    withRemnants(withRejoinedReplica(metadata, withNewLeaderEpochs(partition), remnants), remnants, context),
-  )
+  const after = withRemnants(withRejoinedReplica(metadata, withNewLeaderEpochs(partition), remnants), remnants, context)
+  // Lost parts of sealed segments only leave gaps.
+  const endsOpen = remnants.some(({ segment }) => segment === unsealed(partition)?.id)
+  return changed(endsOpen ? withCut(after, metadata) : after)
 }
 
 /**
@@ -165,9 +168,8 @@ export function takeBack(
     const exists = segment.replicas.some(({ nodeId, diskId }) => metadata.nodes.get(nodeId)?.diskId === diskId)
     if (exists) return refused('STALE', 'the segment has a replica')
     const remnant = { segment: id, end, bytes, nodes: [replica.nodeId] }
-    return changed(
-      endOpenSegment(withNewLeaderEpochs(partition), { ...segment, replicas: [replica] }, remnant, segment.createdAtMs),
-    )
+    const open = { ...segment, replicas: [replica] }
+    return changed(withCut(endOpenSegment(withNewLeaderEpochs(partition), open, remnant, open.createdAtMs), metadata))
   }
   const isGap = segment.state === 'sealed' && (isGivenUp(segment) || isLost(segment, metadata))
   if (!isGap || end <= uploadedEnd(segment)) return refused('STALE', 'the segment is not lost')
@@ -197,6 +199,24 @@ export function giveUpObjects(partition: Partition, { base, object }: CommandOf<
   if (!isDiskless(segment) && (segment.complete ?? []).length > 0)
     return refused('INVALID', 'the segment has a replica')
   return changed(withSegment(partition, givenUpFrom(segment, base)))
+}
+
+/** Whether the command may record a cut. `recoverCluster` raises the feature level itself. */
+export function mayCut(command: Command): boolean {
+  if (command.do === 'takeIn') return command.segments.some(({ isCut }) => isCut)
+  return command.do === 'beginLife' || command.do === 'recoverPartition' || command.do === 'takeBack'
+}
+
+/**
+ * Whether to raise the feature level before a loss is recorded. Without groups no offset can fall back, so a downgrade
+ * stays possible. A recovery never waits for an upgrade: if one of `nodeIds` runs an earlier release, it has no cut.
+ */
+export function needsLevelForCuts(metadata: Metadata, nodeIds: Iterable<NodeId> = metadata.nodes.keys()): boolean {
+  if (metadata.featureLevel >= recordedCuts || !metadata.byName.has(offsetsTopicName)) return false
+  return [...nodeIds].every(nodeId => {
+    const node = metadata.nodes.get(nodeId)
+    return node === undefined || node.diskId === noDisk || node.featureLevel >= recordedCuts
+  })
 }
 
 export const givenUpFrom = (segment: Segment, from: Offset): Segment =>

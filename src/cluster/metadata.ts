@@ -17,6 +17,7 @@
 import { firstFeatureLevel, tooNew } from '../base/feature-levels.ts'
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
+import { withCut } from '../chain/cuts.ts'
 import {
   type Partition,
   type PartitionId,
@@ -473,8 +474,12 @@ export class Metadata {
         )
       case 'openFirst':
       case 'sealAndOpen':
-      case 'completeRecovery':
         return this.#changePartition(command, command, command.nowMs)
+      case 'completeRecovery':
+        return this.#change(command, partition => {
+          const changed = changePartition(partition, command, changeContext(this, command.nowMs))
+          return changed.ok && command.isCut ? { ...changed, partition: withCut(changed.partition, this) } : changed
+        })
       case 'beginRecovery':
       case 'addReplica':
       case 'markIncomplete':

@@ -150,6 +150,7 @@ const topicTable = struct({
       /** These are tagged fields, so that older releases can still read partitions without an assignment. */
       assignment: tagged(0, 1, array(nodeId), []),
       movedFrom: tagged(1, 1, array(nodeId), []),
+      cuts: tagged(2, 1, array(struct({ leaderEpoch, offset })), []),
     }),
   ),
 })
@@ -544,7 +545,10 @@ function toTopic(row: StateBody['topics'][number]): Topic {
 }
 
 function toPartition(row: StateBody['topics'][number]['partitions'][number], config: ReplicationConfig): Partition {
-  return { ...row, chain: row.chain.map(toSegment), config }
+  const { version, nextEpoch, leaderEpoch, logStartOffset, assignment, movedFrom, cuts } = row
+  const chain = row.chain.map(toSegment)
+  const partition = { version, nextEpoch, leaderEpoch, logStartOffset, chain, config, assignment, movedFrom }
+  return cuts.length === 0 ? partition : { ...partition, cuts }
 }
 
 function toOutcome({ ok, value, error, message }: StateBody['outcomes'][number]): Outcome {

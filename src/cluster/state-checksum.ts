@@ -197,6 +197,7 @@ function digestOfPartition({ topicId, index }: PartitionId, partition: Partition
   for (const segment of chain) digest = mixSegment(digest, segment)
   // Releases without assignments compute the same checksum as long as there are none.
   if (assignment.length > 0) digest = mixAll(mixAll(digest, assignment), [-1, ...movedFrom])
+  for (const cut of partition.cuts ?? []) digest = mixAll(digest, [cut.leaderEpoch, cut.offset])
   return digest
 }
 

@@ -63,7 +63,7 @@ function begin(...restored: RestoredSegment[]) {
     ticker: { isResting: false, hurry: () => {} },
     settings: defaultChainSettings,
     ports,
-    metadata: () => new Metadata(),
+    node: { metadata: new Metadata(), request: fail },
     propose: fail,
     place: fail,
     onHalt: fail,

@@ -3,6 +3,7 @@
  * performs its effects in order. Produce requests come with a callback that receives their result. All other effects go
  * to the disk, to peers, or to the metadata as proposals.
  */
+import { recordedCuts } from '../base/feature-levels.ts'
 import type { NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
 import {
@@ -26,6 +27,8 @@ import type { ChainMessage, Peer } from '../chain/messages.ts'
 import type { PartitionId, Placement, SealReason } from '../chain/segment.ts'
 import type { ChainSettings } from '../chain/settings.ts'
 import type { ThrottleSide } from '../cluster/broker-configs.ts'
+import type { Command } from '../cluster/commands.ts'
+import { needsLevelForCuts } from '../cluster/losses.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { HeldPeerMessages } from './held-messages.ts'
 import type { NodeObserver, NodePorts } from './ports.ts'
@@ -38,8 +41,11 @@ export interface ChainDriverOptions {
   readonly settings: ChainSettings
   readonly isRestored: boolean
   readonly ports: NodePorts
-  /** Returns the current metadata, which holds the configs of the replication throttles. */
-  readonly metadata: () => Metadata
+  readonly node: {
+    /** The current metadata, which holds the configs of the replication throttles. */
+    readonly metadata: Metadata
+    request(command: Command, timeoutMs: number, onEnd: () => void): void
+  }
   /**
    * Proposes a metadata command. A repeated `proposal` number is a retry of the same request. The outcome is fed back
    * to the state machine as an event.
@@ -52,6 +58,7 @@ export interface ChainDriverOptions {
 
 /** The request id of produce requests with acks=0, which have no callback. Their results are discarded. */
 const noToken = 0
+const raiseLevelMs = 5000
 
 export class ChainDriver {
   readonly #options: ChainDriverOptions
@@ -62,6 +69,7 @@ export class ChainDriver {
   readonly #held: HeldPeerMessages
   readonly #events: ChainEvent[] = []
   #isStepping = false
+  #isRaisingLevel = false
   #token = noToken
   readonly #waiting = new Map<number, OnResult>()
 
@@ -94,7 +102,8 @@ export class ChainDriver {
     start: Pick<ChainOptions, 'mayHaveLost' | 'isStandalone'>,
   ): void {
     invariant(this.#chain === null, 'a boot is registered once')
-    const { settings, ports, metadata, isRestored } = this.#options
+    const { settings, ports, node, isRestored } = this.#options
+    const metadata = () => node.metadata
     const deps = { nodeId: self.nodeId, clock: ports.clock, metadata, resendMs: settings.resendMs }
     this.#throttles = {
       leader: new ReplicationThrottle({ ...deps, side: 'leader' }),
@@ -262,12 +271,22 @@ export class ChainDriver {
 
   /**
    * Proposes a metadata command. `removeReplica` is held back until the segment's files are deleted, because on a
-   * standalone broker only the metadata records that they exist. The state machine gets no outcome meanwhile, and
-   * retries.
+   * standalone broker only the metadata records that they exist. A recovery with a cut waits until the feature level
+   * lets the metadata record it. The state machine gets no outcome meanwhile, and retries.
    */
   #propose(proposal: number, command: ChainCommand): void {
     const hasFiles = command.do === 'removeReplica' && this.#ports.store.hasFiles(command.segment)
-    if (!hasFiles) this.#options.propose(proposal, command)
+    const isCut = command.do === 'completeRecovery' && command.isCut === true
+    if (isCut && needsLevelForCuts(this.#options.node.metadata)) this.#raiseLevelForCuts()
+    else if (!hasFiles) this.#options.propose(proposal, command)
+  }
+
+  #raiseLevelForCuts(): void {
+    if (this.#isRaisingLevel) return
+    this.#isRaisingLevel = true
+    this.#options.node.request({ do: 'setFeatureLevel', level: recordedCuts }, raiseLevelMs, () => {
+      this.#isRaisingLevel = false
+    })
   }
 
   #answer(token: number, result: ProduceResult): void {

@@ -134,7 +134,7 @@ export class Node implements NodeView {
       isRestored: start.isRestored === true,
       ticker: this.#ticker,
       ports,
-      metadata: () => this.metadata,
+      node: this,
       propose: (proposal, command) => {
         this.#ticker.stir()
         const onOutcome = (outcome: ProposalOutcome) => this.#chain.feed({ type: 'outcome', proposal, outcome })

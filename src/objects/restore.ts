@@ -8,8 +8,9 @@
  * node still uploads, or that an abandoned restore left, are never mistaken for objects of the new cluster generation.
  */
 
-import { tieredStorage } from '../base/feature-levels.ts'
+import { recordedCuts, tieredStorage } from '../base/feature-levels.ts'
 import { type DiskId, type NodeId, noTopicId, type Offset } from '../base/ids.ts'
+import { withCut } from '../chain/cuts.ts'
 import {
   isGivenUp,
   isInJournal,
@@ -18,10 +19,12 @@ import {
   type PartitionId,
   type Segment,
   type UploadedRange,
+  unsealed,
   uploadedBytes,
   uploadedEnd,
   writtenAs,
 } from '../chain/segment.ts'
+import { offsetsTopicName } from '../cluster/commands.ts'
 import { leaderEpochInGeneration, leastLeaderEpoch, skippedBetween } from '../cluster/generations.ts'
 import { Metadata, type Topic } from '../cluster/metadata.ts'
 import { folderOfObjects, forgottenObjects, hasObjects } from '../cluster/uploaded-segments.ts'
@@ -171,13 +174,20 @@ export interface RestoreOptions {
   readonly kept: (id: PartitionId) => Kept
   /** The partition's high watermark when the snapshot was taken. */
   readonly highWatermark: (id: PartitionId) => number
+  /** True if the store has every acknowledged record, as at the restart of a stateless cluster. */
+  readonly isLossless?: boolean
 }
 
 /** Record counts of one topic, over all its partitions. */
 export interface TopicLoss {
   readonly name: string
   readonly restored: number
+  /** Counted up to the high watermarks in the metadata snapshot, which may be old. So this is a lower bound. */
   readonly missing: number
+  /** True if the store had each record before it was acknowledged. */
+  readonly isDiskless?: true
+  /** True if the store has none of the topic's records, or the topic has stopped its uploads. */
+  readonly lacksUploads?: true
 }
 
 export interface RestoredMetadata {
@@ -193,11 +203,12 @@ export const restoredIncarnation = (snapshot: Metadata, nodeId: NodeId, era: num
 
 /** Builds metadata with only this node and no replicas on disk. Other nodes join anew, with empty disks. */
 export function restoredMetadata(snapshot: Metadata, options: RestoreOptions): RestoredMetadata {
-  const { era, nowMs, nodeId, diskId, kept, highWatermark } = options
+  const { era, nowMs, nodeId, diskId, kept, highWatermark, isLossless = false } = options
   const epochIn = (newest: number) => leaderEpochInGeneration(newest, snapshot.era, era, leastLeaderEpoch(era, nowMs))
   const skipped = skippedBetween(snapshot.era, era)
   const metadata = new Metadata()
-  metadata.featureLevel = Math.max(snapshot.featureLevel, tieredStorage)
+  const needsCuts = !isLossless && snapshot.byName.has(offsetsTopicName)
+  metadata.featureLevel = Math.max(snapshot.featureLevel, needsCuts ? recordedCuts : tieredStorage)
   metadata.applied = snapshot.applied + 1
   metadata.nextSegmentId = snapshot.nextSegmentId + skipped
   metadata.nextProducerId = snapshot.nextProducerId + skipped
@@ -228,9 +239,11 @@ export function restoredMetadata(snapshot: Metadata, options: RestoreOptions): R
         if (hasObjects(topic.partitions[i] as Partition)) metadata.condemn(folderOfObjects(id), metadata.applied)
       return []
     }
-    const partitions = topic.partitions.map((partition, i) =>
-      restoredPartition(partition, kept(ids[i] as PartitionId), epochIn),
-    )
+    const partitions = topic.partitions.map((partition, i) => {
+      const one = restoredPartition(partition, kept(ids[i] as PartitionId), epochIn)
+      // The takeover of a journal records its own cut, if it has one.
+      return needsCuts && unsealed(one) === null ? withCut(one, metadata) : one
+    })
     for (const [i, id] of ids.entries()) {
       const forgotten = forgottenObjects(id, topic.partitions[i] as Partition, partitions[i] as Partition)
       for (const key of forgotten) metadata.condemn(key, metadata.applied)
@@ -273,7 +286,10 @@ function restoredPartition(
   }
 }
 
-function lossOf({ name, partitions }: Topic, highWatermark: (index: number) => number): TopicLoss {
+function lossOf(
+  { name, configs, replication, partitions }: Topic,
+  highWatermark: (index: number) => number,
+): TopicLoss {
   let [restored, missing] = [0, 0]
   for (const [index, partition] of partitions.entries()) {
     if (partition.chain.some(isInJournal)) {
@@ -286,7 +302,10 @@ function lossOf({ name, partitions }: Topic, highWatermark: (index: number) => n
     restored += end - partition.logStartOffset - lost
     missing += Math.max(0, highWatermark(index) - end) + lost
   }
-  return { name, restored, missing }
+  const isOff = configs.get('remote.log.copy.disable')?.toLowerCase() === 'true'
+  const lacksUploads = isOff || partitions.every(({ chain }) => chain.length === 0)
+  if (replication.flush === 'store') return { name, restored, missing, isDiskless: true }
+  return { name, restored, missing, ...(lacksUploads && { lacksUploads }) }
 }
 
 const endOf = ({ chain, logStartOffset }: Partition): number => Math.max(chain.at(-1)?.end ?? 0, logStartOffset)

@@ -30,7 +30,7 @@ async function loseAndRestore(options: TidelogOptions, store: string): Promise<v
     await admin.connect()
     const configEntries = [{ name: 'remote.storage.enable', value: 'true' }]
     await admin.createTopics({ topics: [{ topic: 'clicks', numPartitions: 2, configEntries }] })
-    await admin.createTopics({ topics: [{ topic: 'on-disk-only' }] })
+    await admin.createTopics({ topics: [{ topic: 'on-disk-only' }, { topic: 'uncounted' }] })
     // In two segments each.
     for (const partition of [0, 1]) await send(tidelog, 'clicks', values.slice(0, 200), partition)
     await whenStored(store, { clicks: 400 })
@@ -45,8 +45,12 @@ async function loseAndRestore(options: TidelogOptions, store: string): Promise<v
   await rm(options.dataDir, { recursive: true })
 
   await using tidelog = await Tidelog.start({ ...options, flags: [...(options.flags ?? []), '--restore'] })
-  assert.match(tidelog.stderr, /topic on-disk-only is restored with 0 records; 2 that were not uploaded are lost/)
-  assert.match(tidelog.stderr, /topic clicks is restored with 1000 records/)
+  assert.match(
+    tidelog.stderr,
+    /topic on-disk-only is restored with 0 records; at least 2 that were not uploaded are lost/,
+  )
+  assert.match(tidelog.stderr, /warn.*topic uncounted is restored with 0 records; it was not tiered.*lower bound/i)
+  assert.match(tidelog.stderr, /topic clicks is restored with 1000 records.*lower bound/)
   const all = [0, 1].flatMap(partition => values.map(value => `${partition}:${value}`)).sort()
   assert.deepEqual(await readAs(tidelog, 'new', 'clicks', 1000), all)
   await send(tidelog, 'clicks', ['after'], 1)

@@ -65,6 +65,11 @@ export async function giveUp(flags: Flags): Promise<void> {
   if (waiting.some(({ corrupt }) => corrupt)) {
     note('a corrupt segment is given up whole, with its valid records: first read those that you need')
   }
+  if (rows.some(({ compacted }) => !compacted)) {
+    note(
+      'if a transaction was open where lost offsets begin, its earlier records may count as aborted; they are not listed',
+    )
+  }
   if (hasCompacted) {
     note('a compacted range keeps the records that compaction has left; keys that changed after the backup may be gone')
   }

@@ -19,6 +19,7 @@
  *     repair      (repair.ts) sealed segments: missing and surplus replicas, deleted replicas on lost disks
  *     follow-up   marks nodes up and down, opens first segments that had no nodes, purges deleted topics
  */
+
 import type { NodeId, SegmentId, TopicId } from '../../base/ids.ts'
 import {
   ackQuorumOf,
@@ -34,6 +35,7 @@ import {
   type Segment,
   unsealed,
 } from '../../chain/segment.ts'
+import { defaultChainSettings } from '../../chain/settings.ts'
 import { type Command, internalTopicNames } from '../commands.ts'
 import { hasStorageRole, mayStore, mayWrite } from '../eligibility.ts'
 import type { Metadata, Topic } from '../metadata.ts'
@@ -392,7 +394,9 @@ function recover(controller: Controller, round: Round, id: PartitionId, record: 
   const before = controller.recoveries.get(key)
   const isOurs = before?.segment === segment.id
   const { nowMs } = round
-  const isUnderWay = isOurs && isSameIncarnation(round, before) && !isOverdue(controller, round, before)
+  // Before an unclean seal the recovering node waits for the only replica, and each successor would wait anew.
+  const waitsMs = record.config.uncleanSeal && segment.replicas.length === 1 ? defaultChainSettings.uncleanWaitMs : 0
+  const isUnderWay = isOurs && isSameIncarnation(round, before) && !isOverdue(controller, round, before, waitsMs)
   if (isUnderWay && nowMs - before.orderedMs < controller.settings.repeatMs) return true
   const recoverer = isUnderWay ? before.recoverer : chooseRecoverer(round, record, segment, before?.recoverer)
   if (recoverer === null) return false
@@ -416,8 +420,16 @@ function recover(controller: Controller, round: Round, id: PartitionId, record: 
 }
 
 /** A node that keeps finishing other recoveries is busy, and another node would only repeat its work. */
-function isOverdue({ recoveredMs, settings }: Controller, round: Round, { recoverer, sinceMs }: Recovery): boolean {
-  return round.nowMs - Math.max(sinceMs, recoveredMs.get(recoverer) ?? sinceMs) >= settings.recoveryMs * round.slowdown
+function isOverdue(
+  { recoveredMs, settings }: Controller,
+  round: Round,
+  { recoverer, sinceMs }: Recovery,
+  waitsMs: number,
+): boolean {
+  return (
+    round.nowMs - Math.max(sinceMs + waitsMs, recoveredMs.get(recoverer) ?? sinceMs) >=
+    settings.recoveryMs * round.slowdown
+  )
 }
 
 function isSameIncarnation({ metadata, isLive }: Round, { recoverer, incarnation }: Recovery): boolean {

@@ -6,6 +6,7 @@
  * Every call resolves, either with a response or, after a bounded wait, with an error that clients retry. A rejection
  * means a broken invariant or a disk failure, and the process must stop.
  */
+
 import { bytesText } from '../../base/bytes-text.ts'
 import { type NodeId, noTopicId, type TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -30,6 +31,7 @@ import { describe, type FirstOffsets, fetchOffsets, firstOffsets, view } from '.
 import { type Group, type GroupSettings, groupDefaults, newGroup } from './classic/state.ts'
 import { startStep } from './classic/step-context.ts'
 import { decodeRecord } from './kinds.ts'
+import { LostTails } from './lost-tails.ts'
 import type { GroupRecord } from './model/group-record.ts'
 import { isInternalGroup, retryGroupPrefix } from './model/internal-groups.ts'
 import {
@@ -128,6 +130,7 @@ export class GroupCoordinator implements AsyncDisposable {
   readonly #deps: CoordinatorDeps
   readonly #settings: GroupSettings
   readonly #bounds: CoordinatorBounds
+  readonly #tails: LostTails
   readonly #requests: PendingRequests<GroupResponse>
   readonly #topicManager: StateTopicManager<GroupShard>
   /** The cluster's topics at the last check for deleted topics. The next check compares against this list. */
@@ -142,6 +145,7 @@ export class GroupCoordinator implements AsyncDisposable {
   constructor(deps: CoordinatorDeps) {
     this.#deps = deps
     this.#requests = new PendingRequests(error => deps.onFatal?.(error))
+    this.#tails = new LostTails(deps)
     this.#settings = groupSettings(deps.configs)
     this.#bounds = { ...boundsDefault, ...deps.bounds }
     this.#topics = deps.storage.topics()
@@ -336,8 +340,8 @@ export class GroupCoordinator implements AsyncDisposable {
 
   /** Resolves when the offsets are durable. */
   async commit(request: CommitRequest): Promise<OffsetCommitResult> {
-    const { groupId } = request
-    return this.#commit(this.#topicManager.current(await this.#shard(groupId, true)), request)
+    const found = await this.#tails.whenCurrent(request, () => this.#shard(request.groupId, true))
+    return this.#commit(this.#topicManager.current(found), request)
   }
 
   /**
@@ -351,7 +355,7 @@ export class GroupCoordinator implements AsyncDisposable {
     verify: (partition: number) => Promise<KafkaErrorName>,
   ): Promise<OffsetCommitResult> {
     const { groupId, producer } = request
-    const shard = this.#topicManager.current(await this.#shard(groupId, true))
+    const shard = this.#topicManager.current(await this.#tails.whenCurrent(request, () => this.#shard(groupId, true)))
     if (shard === null || typeof shard === 'string') return refusedCommit(request, shard ?? 'COORDINATOR_NOT_AVAILABLE')
     if (shard.hasTransaction(producer)) return this.#commit(shard, request)
     return shard.verifications.ask(
@@ -371,7 +375,7 @@ export class GroupCoordinator implements AsyncDisposable {
     // Skip topics that were deleted while this request waited for the `__consumer_offsets` partition. The group has
     // already handled their deletion, so an offset committed now would never be removed.
     const isThere = request.offsets.map(({ topic, topicId }) => !this.#isTopicGone(topic, topicId))
-    const commit = { ...request, offsets: request.offsets.filter((_, i) => isThere[i]) }
+    const commit = { ...request, offsets: request.offsets.filter((_, i) => isThere[i]).map(this.#tails.stamped) }
     for (const { topicId } of commit.offsets) this.noteUse(topicId)
     const ask = (number: number): UntimedGroupEvent => ({ do: 'commit', request: number, commit })
     const { errors } = (await this.#ask(shard, groupId, ask)) as OffsetCommitResult
@@ -387,7 +391,8 @@ export class GroupCoordinator implements AsyncDisposable {
     const group = this.#peek(shard, groupId)
     const error = group.membership?.fetchError(request) ?? 'NONE'
     if (error !== 'NONE') return { error, partitions: [] }
-    return fetchOffsets(group, partitions, (...topic) => this.#isTopicGone(...topic), requireStable)
+    const result = fetchOffsets(group, partitions, (...topic) => this.#isTopicGone(...topic), requireStable)
+    return this.#tails.fetched(group, result, request, offsets => shard?.tell(groupId, { do: 'fallBack', offsets }))
   }
 
   /**
@@ -401,7 +406,7 @@ export class GroupCoordinator implements AsyncDisposable {
   ): Promise<FirstOffsets | Refusal> {
     const shard = this.#topicManager.current(await this.#shard(groupId, false))
     if (typeof shard === 'string') return shard
-    return firstOffsets({ offsets: shard?.offsetsOf(groupId) ?? new Map() }, isWanted, max)
+    return this.#tails.shown(firstOffsets({ offsets: shard?.offsetsOf(groupId) ?? new Map() }, isWanted, max))
   }
 
   /** DescribeGroups, which knows only classic groups and groups with classic members. */

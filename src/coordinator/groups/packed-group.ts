@@ -46,6 +46,7 @@ const value = struct({
   topicId: uuid,
   expireMs: tagged(0, 0, float64, -1),
   isCopied: tagged(1, 0, bool, false),
+  cutEpoch: tagged(2, 0, int32, -1),
 })
 const offsetsPart = part('PackedGroupOffsets', {
   topics: array(struct({ topic: string, partitions: array(struct({ partition: int32, value })) })),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { noTopicId, type Offset, type TopicId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
-import type { Topic } from '../../engine/api/storage.ts'
+import type { Storage, Topic } from '../../engine/api/storage.ts'
 import type { GroupRecord } from './model/group-record.ts'
 import { restoredOffsetAdjuster } from './restored-offsets.ts'
 
@@ -11,6 +11,7 @@ const clicks = 'cc'.repeat(16) as TopicId
 
 /** The offsets' partition came back up to 100, and each partition of `clicks` up to ten times its number. */
 const restored = {
+  metadata: { current: null } as Storage['metadata'],
   topicByName: (name: string) => (name === 'clicks' ? ({ id: clicks } as Topic) : undefined),
   history: {
     restoredEnd: ({ topicId, index }: PartitionId) => (topicId === clicks ? index * 10 : 100) as Offset,

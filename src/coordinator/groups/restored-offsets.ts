@@ -1,9 +1,11 @@
 /**
  * Handles committed offsets that lie beyond a partition's end after a restore. New records reuse those offsets, so a
  * group that resumed from its committed offset would skip some. The offset is therefore reset to the partition's
- * restored end until the group commits again.
+ * restored end until the group commits again. This serves queues, and restores that recorded no cut (`lost-tails.ts`).
  */
+
 import type { Offset } from '../../base/ids.ts'
+import { undecided } from '../../chain/cuts.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { kindOfRecord } from './kinds.ts'
@@ -15,7 +17,7 @@ import type { GroupRecord } from './model/group-record.ts'
  * partition.
  */
 export function restoredOffsetAdjuster(
-  storage: Pick<Storage, 'history' | 'topicByName'>,
+  storage: Pick<Storage, 'history' | 'topicByName' | 'metadata'>,
   own: PartitionId,
 ): (record: GroupRecord, at: Offset) => GroupRecord {
   const { history } = storage
@@ -29,8 +31,12 @@ export function restoredOffsetAdjuster(
       return setBack?.(record, (topicId, index) => history.restoredEnd({ topicId, index })) ?? record
     }
     const topicId = storage.topicByName(record.topic)?.id
-    const end = topicId === undefined ? null : history.restoredEnd({ topicId, index: record.partition })
+    if (topicId === undefined) return record
+    const id = { topicId, index: record.partition }
+    const end = history.restoredEnd(id)
     if (end === null || record.value.offset <= end) return record
+    const cuts = storage.metadata.current?.partition(id)?.cuts ?? []
+    if (cuts.some(({ offset }) => offset !== undecided && offset <= end)) return record
     return { ...record, value: { ...record.value, offset: end } }
   }
 }

@@ -139,6 +139,16 @@ export type GroupNews =
       readonly protocol: string | null
     }
   | { readonly of: 'refused'; readonly what: 'member' | 'assignment'; readonly why: string }
+  /** Committed offsets were beyond the point at which their partitions lost records. */
+  | {
+      readonly of: 'fell back'
+      readonly offsets: readonly {
+        readonly topic: string
+        readonly partition: number
+        readonly from: number
+        readonly to: number
+      }[]
+    }
   /** Offsets have expired. `isEnd` is true if the group was deleted with its last offsets. */
   | { readonly of: 'expired'; readonly offsets: number; readonly isEnd: boolean }
 

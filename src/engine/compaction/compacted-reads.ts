@@ -20,15 +20,14 @@ type Read = (request: ReadRequest) => ReadOutcome | Promise<ReadOutcome>
 export function readWithRecords(record: Partition | null, request: ReadRequest, read: Read): ReturnType<Read> {
   const isCompacted = record !== null && segmentAt(record, request.from)?.sealReason === 'compaction'
   if (!isCompacted || request.isOfReplica === true || request.keepsEmpty === true) return read(request)
-  const seen = { ...request, isUnseen: false }
-  return withoutEmpty(read(seen), from => read({ ...seen, from }))
+  return readPastEmpty(record, request, read)
 }
 
 /**
- * Like `readWithRecords`, for batches that a link has copied. These may end in a gap. The consumer then gets an empty
- * batch, or it would never reach the end of the log.
+ * Skips empty batches. A log can end with them: a link copies gaps, and a loss can take all records after an emptied
+ * segment. The consumer then gets one empty batch, or it would never reach the end of the log.
  */
-export async function readCopied(request: ReadRequest, read: Read): Promise<ReadOutcome> {
+export async function readPastEmpty(record: Partition | null, request: ReadRequest, read: Read): Promise<ReadOutcome> {
   const seen = { ...request, isUnseen: false }
   let end = request.from
   const outcome = await withoutEmpty(read(seen), from => {
@@ -38,7 +37,8 @@ export async function readCopied(request: ReadRequest, read: Read): Promise<Read
   const isAtEnd = outcome.error === 'NONE' && outcome.records.length === 0 && outcome.isLate !== true
   if (!isAtEnd || end === request.from || !request.minOne) return outcome
   const lastOffsetDelta = Math.min(end - request.from, 0x7fff_ffff) - 1
-  const empty = buildBatch([], { baseOffset: request.from, baseTimestamp: -1, lastOffsetDelta })
+  const { leaderEpoch = -1 } = (record && segmentAt(record, (request.from + lastOffsetDelta) as Offset)) ?? {}
+  const empty = buildBatch([], { baseOffset: request.from, leaderEpoch, baseTimestamp: -1, lastOffsetDelta })
   return { ...outcome, records: ropeOf(empty) }
 }
 

@@ -7,7 +7,7 @@ import { segmentAt } from '../../chain/segment.ts'
 import { isLinked } from '../../config/topic-link.ts'
 import type { SegmentRead } from '../../log/read.ts'
 import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
-import { readCopied, readWithRecords, watchedForReplacement } from '../compaction/compacted-reads.ts'
+import { readPastEmpty, readWithRecords, watchedForReplacement } from '../compaction/compacted-reads.ts'
 import { isInGap, readAfterGap } from './gaps.ts'
 import { nextRecordTime, type Readable } from './next-record-time.ts'
 import { type Miss, readRemote } from './remote-reads.ts'
@@ -30,7 +30,7 @@ export class PartitionReads {
     const { record, deps } = this.#state
     const readOnce = (one: ReadRequest) => this.#readOnce(one)
     const outcome = this.#hidesGaps(request)
-      ? readCopied(request, readOnce)
+      ? readPastEmpty(record, request, readOnce)
       : readWithRecords(record, request, readOnce)
     // Only `read_committed` fetches set `to`.
     if (request.to === undefined || !deps.settings().compacts) return outcome

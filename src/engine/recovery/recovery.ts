@@ -11,6 +11,7 @@ import type { Partition, PartitionId } from '../../chain/segment.ts'
 import { type CommandOf, encodeCommand } from '../../cluster/commands.ts'
 import { beginGenerationCommand } from '../../cluster/generations.ts'
 import { randomId } from '../../cluster/identity.ts'
+import { needsLevelForCuts } from '../../cluster/losses.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { noDisk } from '../../cluster/peer-records.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -18,7 +19,7 @@ import type { Random } from '../../io/random.ts'
 import type { Node } from '../../node/node.ts'
 import { isVoter, majorityOf, membershipEntryOf } from '../../raft/membership.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { outdatedNodes, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
+import { outdatedNodes, proposeAtLevel, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import {
   type RecoverRequest,
   type RecoverResponse,
@@ -178,6 +179,7 @@ export class DisasterRecovery implements RecoveryService {
       skippedIds,
       leaderEpoch,
       nowMs,
+      recordsCuts: needsLevelForCuts(metadata, response.survivors),
     }
     // Only this node votes at first. The controller promotes as many of the others as are needed once they have caught
     // up.
@@ -248,7 +250,12 @@ export class DisasterRecovery implements RecoveryService {
     for (const { id, remnants, losses } of plans) {
       const about = { topicId: id.topicId, partition: id.index, version: before(id).version, remnants }
       const nowMs = this.#deps.clock.nowMs()
-      const outcome = await node.propose({ do: 'recoverPartition', ...about, survivors: response.survivors, nowMs })
+      const outcome = await proposeAtLevel(node, {
+        do: 'recoverPartition',
+        ...about,
+        survivors: response.survivors,
+        nowMs,
+      })
       if (!outcome.ok) return refusalOf(`${name}-${id.index}: ${changedMeanwhile}`)
       const end = losses.find(({ to }) => to < 0)?.from
       this.#deps.warn(

@@ -19,7 +19,7 @@ import { syncFile, syncFolder } from '../../log/whole-file.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
+import { proposeAtLevel, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import { untilDecided } from '../api/until-decided.ts'
 import { lacksFenceQuorum } from './plan.ts'
 import { listOf } from './restored-node.ts'
@@ -53,7 +53,7 @@ export async function takeBack(deps: TakeBackDeps): Promise<void> {
   if (offers.some(({ offer }) => offer === 'for recovery' || offer.do === 'takeBack')) await raiseLevel(deps)
   for (let from = 0; from < offers.length; from += proposalsMax) {
     const some = offers.slice(from, from + proposalsMax).map(async ({ replica: restored, offer }) => {
-      const isTaken = offer !== 'for recovery' && (await untilDecided(clock, () => node.propose(offer))).ok
+      const isTaken = offer !== 'for recovery' && (await untilDecided(clock, () => proposeAtLevel(node, offer))).ok
       if (isTaken && restored.end > restored.base)
         taken.push(`offsets ${restored.base} to ${restored.end - 1} of ${nameOf(restored)}`)
     })

@@ -296,7 +296,7 @@ async function restart(deps: Deps, stored: ClusterId | null): Promise<NodeIdenti
   const missing = topics.reduce((sum, topic) => sum + topic.missing, 0)
   const whole =
     volumes.length > 0 ? `the newest records follow from the volumes ${volumes.join(', ')}` : 'nothing missing'
-  const loss = missing > 0 ? `${missing} records missing` : isWhole ? whole : 'see the warnings above'
+  const loss = missing > 0 ? `at least ${missing} records missing` : isWhole ? whole : 'see the warnings above'
   const count = `${topics.length} ${topics.length === 1 ? 'topic' : 'topics'}`
   info(stored === null ? 'founded a stateless cluster in the object store' : `back from the store: ${count}, ${loss}`)
   return (await statelessIdentity(disk)) as NodeIdentity

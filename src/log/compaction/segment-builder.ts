@@ -1,7 +1,7 @@
 /**
  * Builds a compacted segment in memory: emits its bytes in order as they are produced, and collects the contents of its
  * seal file. Empty batches cover offsets of which no record is left, so that the segment has no gaps. If a producer's
- * last batch is emptied, it keeps its header. Consumers never receive empty batches.
+ * last batch is emptied, it keeps its header. Consumers receive empty batches only at the end of a log.
  */
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset, Position } from '../../base/ids.ts'

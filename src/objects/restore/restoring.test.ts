@@ -355,7 +355,7 @@ describe('a lost disk', () => {
     await again.copy(0)
     // The heir has nothing from offset 0 on; the old node had, in segments of its own.
     const { topics } = await restoreDisk(ioOf(lost.store, new MemoryDisk(), 2), clusterId, null)
-    assert.deepEqual(topics, [{ name: 'topic-7', restored: 0, missing: 0 }])
+    assert.deepEqual(topics, [{ name: 'topic-7', restored: 0, missing: 0, lacksUploads: true }])
   })
 })
 

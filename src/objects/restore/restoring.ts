@@ -73,6 +73,7 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
     nowMs: io.nowMs,
     kept: id => kept.get(partitionKey(id)) as Kept,
     highWatermark: copy.highWatermark,
+    isLossless: io.isStateless === true && io.acceptDataLoss !== true,
   })
   if (io.isStateless === true) {
     metadata.isStateless = true

@@ -194,14 +194,19 @@ async function newestWrites(store: ObjectStore, clusterId: string) {
 
 function report(log: Logger, clusterId: string, { nodeId, era, topics, volumes }: Restored): void {
   const about = { component: 'restore', cluster: topicIdText(clusterId as TopicId), node: nodeId as NodeId, era }
-  for (const { name: topic, restored, missing } of topics) {
-    const fields = { component: 'restore', topic, restored, missing }
-    if (missing === 0) log.info(fields, `topic ${topic} is restored with ${restored} records`)
-    else
+  for (const { name: topic, restored, missing, isDiskless, lacksUploads } of topics) {
+    const isLowerBound = !isDiskless || missing > 0
+    const fields = { component: 'restore', topic, restored, missing, ...(isLowerBound && { isLowerBound }) }
+    const text = `topic ${topic} is restored with ${restored} records`
+    const count = 'the count of missing records is a lower bound'
+    if (missing > 0) log.warn(fields, `${text}; at least ${missing} that were not uploaded are lost, and ${count}`)
+    else if (isDiskless) log.info(fields, text)
+    else if (lacksUploads)
       log.warn(
         fields,
-        `topic ${topic} is restored with ${restored} records; ${missing} that were not uploaded are lost`,
+        `${text}; it was not tiered or its uploads are behind, so all other records are lost, and ${count}`,
       )
+    else log.info(fields, `${text}; any that followed its last upload are lost, so ${count}`)
   }
   if (volumes.length > 0)
     log.warn(about, `some partitions wait for nodes that have these volumes as --journal-store: ${volumes.join(', ')}`)

@@ -4,6 +4,7 @@
  */
 
 import type { BrokerEvent, ClusterEvent, MemberRemovalReason, TransactionNews } from '../../engine/api/events.ts'
+import { listOf } from '../../engine/recovery/restored-node.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Logger } from './log.ts'
 
@@ -162,6 +163,11 @@ function groupLine(group: string, news: Extract<BrokerEvent, { event: 'group' }>
     }
     case 'refused':
       return { ...line(refusals[news.what], { reason: news.why }), level: 'warn' }
+    case 'fell back': {
+      const offsets = listOf(news.offsets.map(one => `${one.topic}-${one.partition} from ${one.from} to ${one.to}`))
+      const message = 'committed offsets fell back, because their partitions lost records and reuse those offsets'
+      return { ...line(message, { offsets }), level: 'warn' }
+    }
     case 'expired':
       return line(news.isEnd ? 'an empty group expired' : 'offsets expired', { offsets: news.offsets })
   }

@@ -15,6 +15,7 @@
  * - After every step, the driver forgets a group for which `exists` is false. The next request then creates a new
  *   group.
  */
+
 import type { TopicId } from '../../../base/ids.ts'
 import type { Moment } from '../../../engine/api/deadline.ts'
 import type { GroupNews } from '../../../engine/api/events.ts'
@@ -26,6 +27,7 @@ import type {
   ClassicHeartbeatResult,
   CommitRequest,
   DeleteOffsetsResult,
+  FallenOffset,
   HeartbeatRequest,
   JoinRequest,
   JoinResult,
@@ -75,6 +77,7 @@ export type GroupEvent = { readonly at: Moment } & (
       readonly request: RequestNumber
       readonly partitions: readonly TopicPartition[]
     }
+  | { readonly do: 'fallBack'; readonly offsets: readonly FallenOffset[] }
   /** Deletes the offsets of this topic id. Offsets of a recreated topic with the same name stay. */
   | { readonly do: 'topicDeleted'; readonly topic: string; readonly topicId: TopicId }
   /**

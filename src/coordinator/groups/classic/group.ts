@@ -10,7 +10,7 @@ import type { GroupEffect, GroupEvent } from './events.ts'
 import { join } from './join.ts'
 import { restore } from './load.ts'
 import { storedGroup } from './members.ts'
-import { commit, deleteGroup, deleteOffsets, expire, topicDeleted } from './offsets.ts'
+import { commit, deleteGroup, deleteOffsets, expire, fallBack, topicDeleted } from './offsets.ts'
 import { dispatchToMembership, joinOtherKind, leaveOtherKind, loadOtherKind, stepOf } from './other-kinds.ts'
 import { onJoinTimer, onSyncTimer } from './rebalance.ts'
 import { endSessions, heartbeat, leave } from './sessions.ts'
@@ -90,6 +90,9 @@ function perform(context: StepContext, event: GroupEvent): void {
     case 'deleteOffsets':
       deleteOffsets(context, event.request, event.partitions)
       return
+    case 'fallBack':
+      fallBack(context, event.offsets)
+      return
     case 'topicDeleted':
       topicDeleted(context, event.topic, event.topicId)
       membership?.topicDeleted?.(stepOf(context, membership), event.topic, event.topicId)
@@ -141,6 +144,7 @@ function refusalOf(group: Group, event: GroupEvent): KafkaErrorName {
       return 'COORDINATOR_NOT_AVAILABLE'
     case 'delete':
     case 'deleteOffsets':
+    case 'fallBack':
       return 'GROUP_ID_NOT_FOUND'
     case 'topicDeleted':
     case 'loaded':
@@ -179,6 +183,7 @@ function refuseRequest(context: StepContext, event: GroupEvent, error: KafkaErro
     case 'deleteOffsets':
       respond(context, event.request, { error, partitions: [] })
       return
+    case 'fallBack':
     case 'topicDeleted':
     case 'loaded':
     case 'written':

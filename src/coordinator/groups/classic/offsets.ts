@@ -6,7 +6,7 @@
 import { noTopicId, type TopicId } from '../../../base/ids.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { CommittedOffset, GroupRecord } from '../model/group-record.ts'
-import type { CommitRequest, OffsetToCommit, TopicPartition } from '../model/requests.ts'
+import type { CommitRequest, FallenOffset, OffsetToCommit, TopicPartition } from '../model/requests.ts'
 import { eachOffset, isUnstable } from './durable.ts'
 import type { Moment, RequestNumber } from './events.ts'
 import { consumerProtocol, expiryMs, isSubscribed, mayExpireGroup } from './expiry.ts'
@@ -65,13 +65,33 @@ function stagingError(group: Group, asked: CommitRequest): KafkaErrorName {
 
 function offsetRecord(
   group: Group,
-  { topic, partition, topicId, offset, leaderEpoch, metadata, isCopied }: OffsetToCommit,
+  { topic, partition, topicId, offset, leaderEpoch, metadata, isCopied, cutEpoch }: OffsetToCommit,
   retentionMs: number,
   at: Moment,
 ): GroupRecord {
   const expireMs = retentionMs === -1 ? -1 : at.nowMs + retentionMs
-  const value = { offset, leaderEpoch, metadata, commitMs: at.nowMs, expireMs, topicId }
+  const plain = { offset, leaderEpoch, metadata, commitMs: at.nowMs, expireMs, topicId }
+  const value = cutEpoch === undefined ? plain : { ...plain, cutEpoch }
   return { of: 'offset', groupId: group.groupId, topic, partition, value: isCopied ? { ...value, isCopied } : value }
+}
+
+/**
+ * Stores offsets that have fallen back to a cut. It skips partitions with a write in flight or a staged offset, because
+ * this record would follow that write or the transaction's marker, and replace a newer offset.
+ */
+export function fallBack(context: StepContext, fallen: readonly FallenOffset[]): void {
+  const { group } = context
+  const busy = keysUnderWay(group)
+  const offsets = fallen.filter(({ topic, partition }) => {
+    const isBusy = busy.get(topic)?.has(partition) || isUnstable(group, topic, partition)
+    addKey(busy, topic, partition)
+    return !isBusy
+  })
+  const { groupId } = group
+  const records = offsets.map(
+    ({ topic, partition, value }) => ({ of: 'offset', groupId, topic, partition, value }) as const,
+  )
+  if (records.length > 0) write(context, records, { of: 'fallBack', offsets })
 }
 
 /**

@@ -8,11 +8,12 @@
  * rest exists only in this coordinator's memory. A new coordinator starts from the stored generation, and members of
  * another generation rejoin.
  */
+
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { ProducerIdentity } from '../../state/state-log.ts'
 import type { CommittedOffset, GroupRecord, StoredGroup } from '../model/group-record.ts'
 import type { Membership, Step } from '../model/membership.ts'
-import type { ClassicState, GroupProtocol, LeaveResult } from '../model/requests.ts'
+import type { ClassicState, FallenOffset, GroupProtocol, LeaveResult } from '../model/requests.ts'
 import type { RequestNumber } from './events.ts'
 
 /** The settings of classic groups. Comments give the names of the corresponding Kafka configs. */
@@ -104,6 +105,7 @@ export type AfterWrite =
   | { readonly of: 'membership'; readonly membership: Membership; readonly done: Parameters<Step['write']>[1] }
   /** The write deletes expired offsets. */
   | { readonly of: 'expiry' }
+  | { readonly of: 'fallBack'; readonly offsets: readonly FallenOffset[] }
   /** `errors` has NONE for each partition whose offset is in the write. */
   | {
       readonly of: 'commit'

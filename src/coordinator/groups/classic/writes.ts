@@ -47,6 +47,11 @@ function stored(context: StepContext, { records, producer, then }: PendingWrite)
     case 'leave':
       respond(context, then.request, then.answer)
       return
+    case 'fallBack': {
+      const offsets = then.offsets.map(({ value, ...one }) => ({ ...one, to: value.offset }))
+      reportNews(context, { of: 'fell back', offsets })
+      return
+    }
     case 'expiry':
       reportNews(context, { of: 'expired', offsets: offsetsIn(records), isEnd: false })
       return
@@ -71,6 +76,7 @@ function failed(context: StepContext, then: AfterWrite, error: KafkaErrorName): 
   switch (then.of) {
     case 'nothing':
     case 'expiry':
+    case 'fallBack':
       return
     case 'membership':
       then.done(stepOf(context, then.membership), error)
@@ -103,6 +109,7 @@ export function refuse(context: StepContext, then: AfterWrite, error: KafkaError
   switch (then.of) {
     case 'nothing':
     case 'expiry':
+    case 'fallBack':
     case 'assignment':
     case 'staticMember':
     case 'membership':

@@ -36,6 +36,8 @@ export interface CommittedOffset {
   readonly topicId: TopicId
   /** True if a link committed it. */
   readonly isCopied?: boolean
+  /** The leader epoch of the partition's latest cut at the time of the commit. Absent or -1 if it had none. */
+  readonly cutEpoch?: number
 }
 
 /** One generation of a classic group, as its members agreed on it. `members` is empty for an empty group. */

@@ -62,10 +62,15 @@ const offsetValueTable = {
   },
 } as const
 export const offsetCommitValue = message(offsetValueTable)
-/** With tidelog's own tag, far from those of Kafka, whose readers skip it. */
+/** With tidelog's own tags, far from those of Kafka, whose readers skip it. */
 export const storedOffsetValue = message({
   ...offsetValueTable,
-  body: { ...offsetValueTable.body, isCopied: tagged(10_000, 4, bool, false) },
+  body: {
+    ...offsetValueTable.body,
+    isCopied: tagged(10_000, 4, bool, false),
+    cutEpoch: tagged(10_001, 4, int32, -1),
+    ownExpiry: tagged(10_002, 4, int64, -1),
+  },
 })
 
 export const groupMetadataKey = message({
@@ -102,7 +107,7 @@ export const groupMetadataValue = message({
   },
 })
 
-/** The value versions that are written. An offset with its own expiry time needs version 1. */
+/** The value versions that are written. An offset with its own expiry time needs version 1, unless it names a cut. */
 export const writtenVersions = { offset: 4, offsetWithExpiry: 1, group: 3 } as const
 
 export function encodeGroupRecord(record: GroupRecord): KeyAndValue {
@@ -167,8 +172,9 @@ function encodeOffset({
   expireMs,
   topicId,
   isCopied = false,
+  cutEpoch = -1,
 }: CommittedOffset): Buffer {
-  const version = expireMs >= 0 ? writtenVersions.offsetWithExpiry : writtenVersions.offset
+  const version = expireMs >= 0 && cutEpoch < 0 ? writtenVersions.offsetWithExpiry : writtenVersions.offset
   const commitTimestamp = commitMs
   // An absurdly long retention is clamped to the largest safe integer.
   const expireTimestamp = Math.min(expireMs, Number.MAX_SAFE_INTEGER)
@@ -180,13 +186,17 @@ function encodeOffset({
     expireTimestamp,
     topicId,
     isCopied,
+    cutEpoch,
+    ownExpiry: Math.max(expireTimestamp, -1),
   })
 }
 
 function decodeOffset(value: Buffer): CommittedOffset {
   const body = decodeRecordPart(storedOffsetValue, versionOf(value), value)
-  const { offset, leaderEpoch, metadata, commitTimestamp, expireTimestamp, topicId } = body
-  const committed = { offset, leaderEpoch, metadata, commitMs: commitTimestamp, expireMs: expireTimestamp, topicId }
+  const { offset, leaderEpoch, metadata, commitTimestamp, topicId, cutEpoch } = body
+  const expireMs = body.ownExpiry >= 0 ? body.ownExpiry : body.expireTimestamp
+  const plain = { offset, leaderEpoch, metadata, commitMs: commitTimestamp, expireMs, topicId }
+  const committed = cutEpoch < 0 ? plain : { ...plain, cutEpoch }
   return body.isCopied ? { ...committed, isCopied: true } : committed
 }
 

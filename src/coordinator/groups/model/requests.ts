@@ -3,9 +3,11 @@
  * format, the group's core (`coordinator/groups/classic/group.ts`) decides the response, and the coordinator
  * (`coordinator/groups/coordinator.ts`) stores the state.
  */
+
 import type { TopicId } from '../../../base/ids.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { ProducerIdentity } from '../../state/state-log.ts'
+import type { CommittedOffset } from './group-record.ts'
 
 /** A protocol that a client supports, such as an assignor, with the client's opaque subscription metadata for it. */
 export interface GroupProtocol {
@@ -133,6 +135,14 @@ export interface OffsetToCommit extends TopicPartition {
   readonly metadata: string
   /** True if a link commits it. */
   readonly isCopied?: boolean
+  /** Set by the coordinator. */
+  readonly cutEpoch?: number
+}
+
+/** A committed offset that was beyond a cut of its partition, and the `value` that replaces it. */
+export interface FallenOffset extends TopicPartition {
+  readonly from: number
+  readonly value: CommittedOffset
 }
 
 export interface TopicPartition {

@@ -1,15 +1,20 @@
 /** A cluster is restored from backups whose objects it has replaced or deleted since. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId, Offset, SegmentId } from '../../../base/ids.ts'
+import { Prng } from '../../../base/prng.ts'
 import { flattenRope } from '../../../base/rope.ts'
 import { giveUpApi } from '../../../broker/internal/messages.ts'
+import { readInOrder, wantedFrom } from '../../../broker/records/fetch-read.ts'
 import { isDiskless, isReleased, isUploaded } from '../../../chain/segment.ts'
 import { viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
+import { endOf } from '../../../log/read.ts'
 import { loadDirectory } from '../../../objects/directory.ts'
-import { partitionObjectKey, partitionRef } from '../../../objects/keys.ts'
+import { parsePartitionKey, partitionObjectKey, partitionRef } from '../../../objects/keys.ts'
 import { PartitionObjectWriter } from '../../../objects/object-format.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
+import { type BatchHeader, readBatchHeader } from '../../../wire/record-batch.ts'
 import { KafkaClient } from '../kafka-client.ts'
 import { allServe } from '../scenarios/losses.ts'
 import { type Backups, backUpAll, restoreDisks, startTakingOver } from '../scenarios/old-backups.ts'
@@ -108,6 +113,15 @@ class BackedUp extends Cluster {
     assert.match(await this.health(), /OBJECTS_MISSING/)
     assert.deepEqual(await this.giveUp(true), listed)
     return listed
+  }
+
+  async batchesFrom(from: number): Promise<BatchHeader[]> {
+    const want = wantedFrom(this.partition, from as Offset, 1 << 20, { isCommitted: false })
+    const [found] = await this.finish(readInOrder([want], 1 << 20, new Set([0])))
+    const bytes = flattenRope(found!.records)
+    const headers = []
+    for (let at = 0; at < bytes.length; at += headers.at(-1)!.bytes) headers.push(readBatchHeader(bytes, at))
+    return headers
   }
 
   keyOf(base: number, object: string): string {
@@ -235,6 +249,64 @@ for (const [kind, configs] of Object.entries({ released, diskless })) {
     await cluster.restore()
     assert.deepEqual(await cluster.giveUpAsAdvised(), ['2-4 compacted', '4-6 compacted'])
     assert.equal(await cluster.whenHealthy(), 'a=1 b=1 c=1 f=1 g=1')
+  })
+}
+
+test('a consumer reaches the end of a log of which giving up has left only emptied segments', async () => {
+  using cluster = new BackedUp()
+  await cluster.begin(diskless)
+  await cluster.segments('ab', 'cd')
+  await cluster.backUp()
+  await cluster.segments('abcd', 'z')
+  await cluster.until('all is uploaded', () => cluster.sealed.every(isUploaded))
+  await cluster.configure(compacted)
+  await cluster.untilDeleted()
+  await cluster.run.pass(180_000)
+  await cluster.restore()
+  await cluster.giveUpAsAdvised()
+  await cluster.untilHealthSays(/^healthy/)
+  await cluster.until('it has a leader', () => true)
+  const ends = []
+  for (let from = 0; from < 4; from++)
+    ends.push((await cluster.batchesFrom(from)).map(one => [one.recordCount, endOf(one)]))
+  assert.deepEqual(ends, Array(4).fill([[0, 4]]))
+})
+
+for (const seed of [1, 2]) {
+  test(`giving up hides no key of a compacted topic whose newest record is outside the listed ranges (${seed})`, async () => {
+    using cluster = new BackedUp()
+    const prng = new Prng(seed)
+    const newest = new Map<string, number>()
+    const writeRounds = async (count: number, offsets: Map<string, number>) => {
+      for (let round = 0; round < count; round++) {
+        for (let left = prng.between(1, 6); left > 0; left--) {
+          const key = `k${prng.between(0, 25)}`
+          offsets.set(key, await cluster.write(key, String(cluster.partition.highWatermark)))
+        }
+        await (prng.chance(0.3) ? cluster.moveLeader() : cluster.seal())
+        await cluster.run.pass(prng.pick([0, 2000]))
+      }
+    }
+    await cluster.begin({ ...released, ...compacted })
+    await writeRounds(8, newest)
+    await cluster.run.pass(5000)
+    await cluster.backUp()
+    await writeRounds(5, new Map())
+    await cluster.untilDeleted(1)
+    // Without one of the newer objects, some ranges have no compacted version.
+    const keys = [...cluster.bucket.objects.keys()].filter(key => parsePartitionKey(key) !== null)
+    if (seed % 2 === 0) cluster.bucket.objects.delete(prng.pick(keys))
+    await cluster.restore()
+    const listed = (await cluster.giveUpAsAdvised()).map(row => row.split(/[- ]/, 2).map(Number) as [number, number])
+    await cluster.whenHealthy()
+    await cluster.segments('y', 'z')
+    await cluster.run.pass(5000)
+    const shown = (await cluster.committed()).split(' ')
+    const unlisted = [...newest].filter(([, offset]) => !listed.some(([from, to]) => from <= offset && offset < to))
+    assert.deepEqual(
+      unlisted.filter(([key, offset]) => !shown.includes(`${key}=${offset}`)),
+      [],
+    )
   })
 }
 

@@ -301,7 +301,11 @@ function checkNewGeneration(run: NodesRun, ledger: Ledger, used: ReturnType<type
  * Runs `cluster recover` as an operator would: requests the plan, then accepts it. Sometimes the power fails during the
  * recovery, which is then repeated if needed.
  */
-async function recoverCluster(run: NodesRun, survivors: readonly number[], lost: readonly number[]): Promise<void> {
+export async function recoverCluster(
+  run: NodesRun,
+  survivors: readonly number[],
+  lost: readonly number[],
+): Promise<void> {
   const { prng } = run
   const nodeId = prng.pick(survivors)
   const plan = await ask(run, nodeId, {})

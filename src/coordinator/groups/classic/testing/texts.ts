@@ -28,6 +28,8 @@ export function newsText(news: GroupNews): string {
       return `generation ${news.generation}: ${news.members} by ${news.protocol ?? '-'}`
     case 'refused':
       return `${news.what} refused: ${news.why}`
+    case 'fell back':
+      return `${news.offsets.length} offsets fell back`
     case 'expired':
       return `${news.offsets} offsets expired${news.isEnd ? ' with the group' : ''}`
   }

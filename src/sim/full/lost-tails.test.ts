@@ -1,0 +1,211 @@
+/** Each way in which a partition loses its tail, with a group whose committed offset is beyond the cut. */
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { NodeId, Offset } from '../../base/ids.ts'
+import { ropeOf } from '../../base/rope.ts'
+import { beginGenerationCommand } from '../../cluster/generations.ts'
+import { loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
+import { restoreDisk } from '../../objects/restore/restoring.ts'
+import { buildBatch } from '../../wire/build-batch.ts'
+import { readBatchHeader } from '../../wire/record-batch.ts'
+import { MemoryDisk } from '../testing/disk.ts'
+import { FileSystem } from '../testing/file-system.ts'
+import { startLimitMs } from './cluster.ts'
+import type { ScenarioOptions } from './plan.ts'
+import { takeBackup } from './restore.ts'
+import { NodesRun } from './run.ts'
+import { allServe, recoverCluster, recoverPartitions } from './scenarios/losses.ts'
+import { finisherOf } from './testing/finish.ts'
+
+async function begin(replicationFactor: number, configs: Record<string, string> = {}, wishes: ScenarioOptions = {}) {
+  const run = new NodesRun(1, { isUnhurried: true, ...wishes })
+  const finish = finisherOf(run)
+  const news: unknown[] = []
+  run.eventListeners.push((_, event) => {
+    if (event.event === 'group' && event.news.of === 'fell back') news.push(...event.news.offsets)
+  })
+  await run.begin(true)
+  const topic = { name: 't', partitions: 1, replicationFactor, configs: new Map(Object.entries(configs)) }
+  await finish(run.engines[0]!.createTopic(topic))
+  await run.pass(500)
+  const gateway = () => run.machine(run.engines[0]!.nodeId).incarnation!.broker!.gateway('User:test')
+  const leader = () => run.engines.map(engine => engine.topicByName('t')?.partitions[0]).find(one => one?.isReady)
+  /** Repeats a request until it succeeds, as a client does. */
+  const retried = async <T extends { error: string }>(ask: () => Promise<T>) => {
+    for (let attempts = 0; ; attempts++) {
+      const result = await finish(ask())
+      if (result.error === 'NONE') return result as Extract<T, { error: 'NONE' }>
+      assert.ok(attempts < 100, result.error)
+      await run.pass(200)
+    }
+  }
+  const write = async (count: number) => {
+    assert.ok(await run.until(() => leader() !== undefined, startLimitMs))
+    const bytes = () => buildBatch(Array(count).fill({ value: 'a' }), { baseTimestamp: run.scheduler.wallMs })
+    const append = (batch: Buffer) => leader()!.append({ header: readBatchHeader(batch), bytes: ropeOf(batch) }, -1)
+    await retried(async () => append(bytes()))
+    return leader()!.highWatermark
+  }
+  const commit = (group: string, offset: number) => retried(() => gateway().commit(group, 't', 0, offset as Offset))
+  const committed = async (group: string) => (await retried(() => gateway().committed(group, 't'))).offsets[0]
+  await commit('behind', await write(10))
+  /** New records take the lost offsets before the groups return. */
+  const expectCut = async (from: number, cut: number) => {
+    assert.equal(await write(50), cut + 50)
+    await commit('later', cut + 1000)
+    const expected = { ahead: cut, behind: Math.min(10, cut), later: cut + 1000 }
+    for (let round = 0; round < 2; round++) {
+      for (const [group, offset] of Object.entries(expected)) assert.equal(await committed(group), offset, group)
+      await run.pass(1000)
+      for (const nodeId of run.nodeIds) await run.stop(nodeId)
+      for (const nodeId of run.nodeIds) run.start(nodeId)
+      await allServe(run)
+    }
+    const fallen = cut < 10 ? [from, 10] : [from]
+    assert.deepEqual(
+      news,
+      fallen.map(from => ({ topic: 't', partition: 0, from, to: cut })),
+    )
+    run.end()
+    assert.deepEqual(run.anomalies, [])
+  }
+  return { run, finish, leader, write, commit, committed, expectCut }
+}
+
+test('an offset falls back after a restore from backups that are seconds apart', async () => {
+  const { run, finish, leader, write, commit, expectCut } = await begin(1)
+  const backUp = async (nodeId: number) => {
+    const files = await finish(takeBackup(run.machine(nodeId).incarnation!.engine!.backups))
+    return [nodeId, typeof files === 'string' ? assert.fail(files) : files] as const
+  }
+  const backups = new Map([await backUp(leader()!.leader)])
+  await commit('ahead', await write(10))
+  for (const nodeId of run.nodeIds) if (!backups.has(nodeId)) backups.set(...(await backUp(nodeId)))
+  for (const nodeId of run.nodeIds) run.kill(nodeId)
+  run.forgetMetadata()
+  for (const [nodeId, files] of backups) await run.machine(nodeId).restore(files)
+  for (const nodeId of run.nodeIds) run.start(nodeId)
+  await allServe(run)
+  await expectCut(20, 10)
+})
+
+test('an offset falls back after a restore from the object store', async () => {
+  const { run, finish, write, commit, expectCut } = await begin(
+    3,
+    { 'remote.storage.enable': 'false' },
+    { storeShare: 1 },
+  )
+  await commit('ahead', await write(10))
+  const offsets = { topicId: run.metadata!.topicNamed('__consumer_offsets')!.id, index: 0 }
+  const coordinator = run.engines.find(engine => engine.topicById(offsets.topicId)!.partitions[0]!.isReady)!
+  assert.ok(await finish(coordinator.history.whenStored(offsets)))
+  for (const nodeId of run.nodeIds) run.kill(nodeId)
+  const files = new FileSystem()
+  const disk = new MemoryDisk({ files })
+  const io = { store: run.bucket!.connect(), disk, random: run.prng, nowMs: run.scheduler.wallMs, warn: () => {} }
+  await finish(restoreDisk(io, run.clusterId, 1 as NodeId))
+  run.forgetMetadata()
+  run.machine(1).adopt(files, (await loadIdentity(disk)) as NodeIdentity)
+  for (const nodeId of [2, 3]) await run.format(nodeId, 'joins')
+  for (const nodeId of run.nodeIds) run.start(nodeId)
+  await allServe(run)
+  await expectCut(20, 0)
+})
+
+test('an offset falls back after `cluster recover`', async () => {
+  const { run, leader, write, commit, expectCut } = await begin(1)
+  await commit('ahead', await write(10))
+  await run.pass(1000)
+  const survivor = run.nodeIds.find(nodeId => nodeId !== leader()!.leader)!
+  const lost = run.nodeIds.filter(nodeId => nodeId !== survivor)
+  for (const nodeId of lost) run.kill(nodeId)
+  await run.pass(20_000)
+  await recoverCluster(run, [survivor], lost)
+  for (const nodeId of lost) await run.format(nodeId, 'joins')
+  for (const nodeId of lost) run.start(nodeId)
+  await allServe(run)
+  await expectCut(20, 0)
+})
+
+test('an offset falls back after `cluster recover --topic`', async () => {
+  const { run, leader, write, commit, expectCut } = await begin(1)
+  await commit('ahead', await write(10))
+  const lost = leader()!.leader
+  run.kill(lost)
+  await run.format(lost, 'joins')
+  run.start(lost)
+  await allServe(run)
+  await run.pass(4000)
+  await recoverPartitions(run, run.nodeIds)
+  await expectCut(20, 0)
+})
+
+test('an offset falls back after an unclean election, for which the consumer waits', async () => {
+  const { run, leader, write, commit, committed, expectCut } = await begin(1, {
+    'unclean.leader.election.enable': 'true',
+  })
+  await commit('ahead', await write(10))
+  const lost = leader()!.leader
+  run.kill(lost)
+  const segment = () => run.metadata?.topicNamed('t')?.partitions[0]?.chain.at(-1)
+  assert.ok(await run.until(() => segment()?.state === 'sealing', startLimitMs))
+  assert.equal(await committed('ahead'), 0)
+  run.start(lost)
+  await allServe(run)
+  await expectCut(20, 0)
+})
+
+for (const replicationFactor of [1, 3]) {
+  test(`an offset falls back after a power loss under a relaxed topic with ${replicationFactor} replicas`, async () => {
+    const { run, commit, expectCut } = await begin(replicationFactor, { 'tidelog.flush': 'relaxed' })
+    await run.pass(3000)
+    // This leaves the disks as if the offset had been synced, and records 10 to 19 had not.
+    await commit('ahead', 20)
+    for (const nodeId of run.nodeIds) run.losePower(nodeId)
+    for (const nodeId of run.nodeIds) run.start(nodeId)
+    await allServe(run)
+    await expectCut(20, 10)
+  })
+}
+
+test('an offset that a transaction staged before a loss falls back, and the fallback never replaces a later one', async () => {
+  const { run, finish, write, commit, committed } = await begin(3)
+  const producer = { producerId: 7, producerEpoch: 0 }
+  const groups = () => {
+    const { leader } = run.engines[0]!.topicByName('__consumer_offsets')!.partitions[0]!
+    return run.machine(leader).incarnation!.broker!.groups
+  }
+  const stage = async (groupId: string, offset: number) => {
+    const topicId = run.metadata!.topicNamed('t')!.id
+    const offsets = [{ topic: 't', topicId, partition: 0, offset, leaderEpoch: 0, metadata: '' }]
+    const request = { groupId, generation: -1, memberId: '', instanceId: null, retentionMs: -1, producer, offsets }
+    assert.deepEqual(await finish(groups().stage(request, async () => 'NONE')), { errors: ['NONE'] })
+  }
+  await stage('before', 20)
+  await commit('after', 20)
+  await finish(run.engines[0]!.metadata.propose(beginGenerationCommand(run.metadata!, 0, run.scheduler.wallMs)))
+  await run.pass(2000)
+  await write(50)
+  await stage('after', 30)
+  const marking = groups().appendMarker(0, { ...producer, coordinatorEpoch: 0, isCommit: true })
+  await run.pass(0)
+  const fetching = groups().fetchOffsets({ groupId: 'after', memberId: null, memberEpoch: -1, partitions: null })
+  assert.deepEqual([(await finish(fetching)).partitions[0]?.offset, await finish(marking)], [10, 'NONE'])
+  await run.pass(1000)
+  assert.deepEqual([await committed('before'), await committed('after')], [10, 30])
+  run.end()
+})
+
+for (const flush of ['sync', 'relaxed']) {
+  test(`an ordinary failover with tidelog.flush=${flush} moves no offset, and raises no feature level`, async () => {
+    const { run, leader, write, commit, committed } = await begin(3, { 'tidelog.flush': flush })
+    await commit('ahead', 1000)
+    const { featureLevel } = run.metadata!
+    run.losePower(leader()!.leader)
+    assert.equal(await write(10), 20)
+    assert.deepEqual([await committed('ahead'), run.metadata!.featureLevel], [1000, featureLevel])
+    run.end()
+    assert.deepEqual(run.anomalies, [])
+  })
+}
