@@ -83,7 +83,8 @@ test('no Metadata response is older than its request, and none lists a topic tha
   const { result } = await inTurns(broker, Promise.all([first, broker.ask(apis.metadata, 12, all, {}), named]))
   assert.deepEqual(
     result.map(({ topics }) => topics[0]?.partitions[0]?.leaderEpoch),
-    [0, 9, 0],
+    // The request that names its topics has spent its first turn on finding them.
+    [0, 9, 9],
   )
   assert.deepEqual(
     result.map(({ topics }) => topics.length),
