@@ -30,18 +30,24 @@ const partitionId = struct({ topicId: uuid, index: int32 })
 
 const producers = nullableArray(producerTable as Type<ProducerState>)
 
-/** The origins of a message's forwarded batches, each with the batch's index in the message. */
+/** The origins of a message's batches, each with the batch's index in the message. */
 const origins = tagged(1, 0, array(struct({ index: int32, ...originFields })))
-type Origins = readonly (BatchOrigin & { readonly index: number })[]
-const noOrigins: Origins = []
+type Origin = BatchOrigin & { readonly index: number }
 
-function originsOf(batches: readonly Batch[]): Origins {
-  if (batches.every(({ origin }) => origin === undefined)) return noOrigins
-  return batches.flatMap(({ origin }, index) => (origin === undefined ? [] : { index, ...origin }))
+function originsOf(batches: readonly Batch[]): Origin[] {
+  const origins: Origin[] = []
+  for (let index = 0; index < batches.length; index++) {
+    const { origin } = batches[index]!
+    if (origin !== undefined) origins.push({ index, receiver: origin.receiver, fingerprint: origin.fingerprint })
+  }
+  return origins
 }
 
-function batchesOf(stored: readonly StoredBatch[], origins: Origins): Batch[] {
-  for (const { index, ...origin } of origins) Object.assign(stored[index]?.header ?? {}, { origin })
+function batchesOf(stored: readonly StoredBatch[], origins: readonly Origin[]): Batch[] {
+  for (const { index, receiver, fingerprint } of origins) {
+    const header: { origin?: BatchOrigin | undefined } | undefined = stored[index]?.header
+    if (header !== undefined) header.origin = { receiver, fingerprint }
+  }
   return stored.map(batchOf)
 }
 

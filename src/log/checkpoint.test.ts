@@ -42,8 +42,8 @@ const producer = fc.record(
     coordinatorEpoch: int32,
     transactionStart: fc.oneof(fc.constant(-1), count),
     unsequencedEnd: count,
-    forwarded: fc.subarray([
-      { firstSequence: 1, lastSequence: 2, base: 3 as never, end: 5 as never, relay: 6, fingerprint: 2 ** 53 - 1 },
+    fingerprinted: fc.subarray([
+      { firstSequence: 1, lastSequence: 2, base: 3 as never, end: 5 as never, receiver: 6, fingerprint: 2 ** 53 - 1 },
     ]),
   },
   plain,

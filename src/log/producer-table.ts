@@ -1,10 +1,10 @@
 /** The format of an idempotent producer's state in checkpoints, seal files, replica entries and messages between nodes. */
 import type { Offset } from '../base/ids.ts'
 import { array, int16, int32, int64, struct, type Type, tagged } from '../wire/messages/schema.ts'
-import type { ForwardedBatch, ProducerState } from './producers.ts'
+import type { FingerprintedBatch, ProducerState } from './producers.ts'
 
 const batchFields = { firstSequence: int32, lastSequence: int32, base: int64, end: int64 }
-export const originFields = { relay: int32, fingerprint: int64 }
+export const originFields = { receiver: int32, fingerprint: int64 }
 
 export const producerTable = struct({
   producerId: int64,
@@ -16,7 +16,7 @@ export const producerTable = struct({
   transactionStart: tagged(1, 0, int64, -1),
   unsequencedEnd: tagged(2, 0, int64, 0),
   // Release 0.5.0 wrote tags 3 and 4, which must not be used again.
-  forwarded: tagged(5, 0, array(struct({ ...batchFields, ...originFields }) as Type<ForwardedBatch>)),
+  fingerprinted: tagged(5, 0, array(struct({ ...batchFields, ...originFields }) as Type<FingerprintedBatch>)),
 })
 
 interface ProducerRow extends Omit<ProducerState, 'batches' | 'transactionStart'> {

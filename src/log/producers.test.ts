@@ -37,14 +37,14 @@ interface Sent {
   readonly epoch: number
   readonly first: number
   readonly count: number
-  readonly relay?: number | undefined
+  readonly receiver?: number | undefined
   /** Stands for the fingerprint. */
   readonly contents?: number
 }
 
 const template = readBatchHeader(buildBatch([{ value: 'x' }]))
 
-function header({ producerId, epoch, first, count, relay, contents = 0 }: Sent): BatchHeader {
+function header({ producerId, epoch, first, count, receiver, contents = 0 }: Sent): BatchHeader {
   return {
     ...template,
     producerId,
@@ -52,7 +52,7 @@ function header({ producerId, epoch, first, count, relay, contents = 0 }: Sent):
     baseSequence: first,
     lastOffsetDelta: count - 1,
     recordCount: count,
-    origin: relay === undefined ? undefined : { relay, fingerprint: contents },
+    origin: receiver === undefined ? undefined : { receiver, fingerprint: contents },
   }
 }
 
@@ -69,13 +69,13 @@ class Model {
     const window = mine.filter(({ epoch }) => epoch === newest.epoch).slice(-5)
     const original = window.find(({ first, count }) => first === sent.first && count === sent.count)
     if (original !== undefined) return `duplicate of ${original.base}`
-    const forwarded = mine.filter(({ epoch, relay }) => epoch === newest.epoch && relay !== undefined)
+    const fingerprinted = mine.filter(({ epoch, receiver }) => epoch === newest.epoch && receiver !== undefined)
     const isRecent = (one: (typeof mine)[number]) =>
-      forwarded
-        .filter(({ relay }) => relay === one.relay)
+      fingerprinted
+        .filter(({ receiver }) => receiver === one.receiver)
         .slice(-5)
         .includes(one)
-    const same = forwarded.find(one => one.contents === sent.contents && isRecent(one))
+    const same = fingerprinted.find(one => one.contents === sent.contents && isRecent(one))
     if (same !== undefined) return `duplicate of ${same.base}`
     let next = newest.first
     for (let i = 0; i < newest.count; i++) next = next === sequences - 1 ? 0 : next + 1
@@ -92,7 +92,7 @@ function told(verdict: Verdict): string {
 const step = fc.record({
   producerId: fc.integer({ min: 0, max: 2 }),
   count: fc.integer({ min: 1, max: 9 }),
-  relay: fc.constantFrom(undefined, 1, 1, 1, 2, 3),
+  receiver: fc.constantFrom(undefined, 1, 1, 1, 2, 3),
   move: fc.oneof(
     { weight: 6, arbitrary: fc.constant({ kind: 'next' as const, by: 0 }) },
     { weight: 3, arbitrary: fc.record({ kind: fc.constantFrom('retry' as const, 'reuse' as const), by: fc.nat(7) }) },
@@ -112,7 +112,7 @@ function play(
   const model = new Model()
   const sentBy = new Map<number, Sent[]>()
   let offset = 0
-  for (const { producerId, count, relay, move } of script) {
+  for (const { producerId, count, receiver, move } of script) {
     const before = sentBy.get(producerId) ?? []
     const last = before.at(-1)
     const next = last === undefined ? start : (last.first + last.count) % sequences
@@ -127,7 +127,7 @@ function play(
             : next
     const retried = move.kind === 'retry' || move.kind === 'reuse' ? before.at(-1 - move.by) : undefined
     const contents = move.kind === 'retry' ? (retried?.contents ?? offset) : offset
-    const sent = { ...(retried ?? { producerId, epoch, first, count }), relay, contents }
+    const sent = { ...(retried ?? { producerId, epoch, first, count }), receiver, contents }
     const expected = model.judge(sent)
     assert.equal(told(check(producers, header(sent), null, contents)), expected)
     if (expected === 'append') {
@@ -157,10 +157,10 @@ describe('an idempotent producer', () => {
     fc.assert(fc.property(script, start, (steps, first) => void play(steps, first, copy)))
   })
 
-  it('has the last five forwarded batches of three relays confirmed, also from checkpoint entries', () => {
+  it('has the last five batches of three nodes confirmed, also from checkpoint entries', () => {
     const sent = Array.from({ length: 60 }, (_, first) => {
-      const relay = first < 40 ? Math.floor(first / 10) : undefined
-      return { producerId: 1, epoch: 0, first, count: 1, relay, contents: first }
+      const receiver = first < 40 ? Math.floor(first / 10) : undefined
+      return { producerId: 1, epoch: 0, first, count: 1, receiver, contents: first }
     })
     const [whole, merged] = [tableOf([]), tableOf([])]
     for (const one of sent) {

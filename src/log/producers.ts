@@ -5,8 +5,9 @@
  * checkpoints and seal files, and is replayed with the journal.
  *
  * The rules are those of KIP-98, with one addition (decision 96). A Java producer has five batches in flight for each
- * connection, so a forwarded batch can be retried after many later ones. The state therefore also has the fingerprints
- * of the latest forwarded batches. Sequence numbers alone prove nothing, because clients reuse them for new records.
+ * connection, so a batch that went to a former leader can be retried after many later ones. In a cluster the state
+ * therefore also has the fingerprints of the latest batches that each node received from the producer. Sequence numbers
+ * alone prove nothing, because clients reuse them for new records.
  */
 import type { Offset } from '../base/ids.ts'
 import type { TransactionPart } from '../wire/control-batch.ts'
@@ -19,7 +20,7 @@ export interface ProducerBatch {
   readonly end: Offset
 }
 
-export interface ForwardedBatch extends ProducerBatch, BatchOrigin {}
+export interface FingerprintedBatch extends ProducerBatch, BatchOrigin {}
 
 export interface ProducerState {
   readonly producerId: number
@@ -40,16 +41,16 @@ export interface ProducerState {
    * group has staged); 0 if there was none.
    */
   readonly unsequencedEnd: number
-  /** The last five batches of this epoch that each relay has forwarded, oldest first; `forwardedMax` at most. */
-  readonly forwarded: readonly ForwardedBatch[]
+  /** The last five batches of this epoch that each node has received, oldest first; `fingerprintedMax` at most. */
+  readonly fingerprinted: readonly FingerprintedBatch[]
 }
 
-/** The field values of a producer that has never been in a transaction, and has no forwarded batch. */
+/** The field values of a producer that has never been in a transaction, and has no fingerprints. */
 export const noHistory = {
   coordinatorEpoch: -1,
   transactionStart: -1,
   unsequencedEnd: 0,
-  forwarded: [],
+  fingerprinted: [],
 } as const
 
 export type Verdict =
@@ -68,7 +69,7 @@ export type Verdict =
 
 const windowBatches = 5
 const sequenceCount = 0x8000_0000
-const forwardedMax = 3 * windowBatches
+const fingerprintedMax = 3 * windowBatches
 /**
  * The most producers remembered per partition. Beyond that, the one idle for longest is forgotten as if it had expired.
  * Kafka has no such limit, so a client that invents ids could fill its memory. Producers with an open transaction are
@@ -213,25 +214,44 @@ export function noteBatch(
   const known = ofEpoch?.batches ?? []
   const isSequenced = header.baseSequence >= 0
   const { coordinatorEpoch, transactionStart, unsequencedEnd } = state ?? noHistory
-  const { forwarded } = ofEpoch ?? noHistory
+  const { fingerprinted } = ofEpoch ?? noHistory
   const { origin } = header
+  const batch = batchAt(header, base, end)
   putProducer(table, {
     producerId: header.producerId,
     epoch: header.producerEpoch,
     seenAtMs,
-    batches: isSequenced ? windowWith(known, batchAt(header, base, end)) : known,
+    batches: isSequenced ? windowWith(known, batch) : known,
     coordinatorEpoch: isMarker ? part.coordinatorEpoch : coordinatorEpoch,
     transactionStart: isMarker ? -1 : part === 'records' && transactionStart < 0 ? base : transactionStart,
     unsequencedEnd: isSequenced ? unsequencedEnd : end,
-    forwarded:
-      origin === undefined ? forwarded : forwardedWith(forwarded, Object.assign(batchAt(header, base, end), origin)),
+    fingerprinted: origin === undefined ? fingerprinted : fingerprintedWith(fingerprinted, withOrigin(batch, origin)),
   })
 }
 
-/** A producer has one connection to a relay, so it has the response to every batch before that relay's last five. */
-function forwardedWith(known: readonly ForwardedBatch[], batch: ForwardedBatch): readonly ForwardedBatch[] {
-  const oldest = known.filter(({ relay }) => relay === batch.relay).at(-windowBatches) ?? known.at(-forwardedMax)
-  return [...known.filter(one => one !== oldest), batch]
+/**
+ * A producer has one connection to a node, so it has the response to every batch before that node's last five. This runs
+ * several times for each batch, so a full list is copied only once.
+ */
+function fingerprintedWith(
+  known: readonly FingerprintedBatch[],
+  batch: FingerprintedBatch,
+): readonly FingerprintedBatch[] {
+  let dropped = known.length
+  let count = 0
+  while (dropped > 0 && count < windowBatches) if (known[--dropped]!.receiver === batch.receiver) count++
+  if (count < windowBatches && known.length < fingerprintedMax) return known.concat(batch)
+  const list = known.slice()
+  for (let i = dropped + 1; i < list.length; i++) list[i - 1] = known[i]!
+  list[list.length - 1] = batch
+  return list
+}
+
+function withOrigin(
+  { firstSequence, lastSequence, base, end }: ProducerBatch,
+  origin: BatchOrigin,
+): FingerprintedBatch {
+  return { firstSequence, lastSequence, base, end, receiver: origin.receiver, fingerprint: origin.fingerprint }
 }
 
 function batchAt(header: Sequenced, base: Offset, end: Offset): ProducerBatch {
@@ -269,9 +289,9 @@ export function mergeProducer(table: ProducerTable, later: ProducerState): void 
   putProducer(table, {
     ...later,
     batches: windowOf([...(ofEpoch?.batches ?? []), ...news]),
-    forwarded: later.forwarded
+    fingerprinted: later.fingerprinted
       .filter(({ base }) => base >= known)
-      .reduce(forwardedWith, (ofEpoch ?? noHistory).forwarded),
+      .reduce(fingerprintedWith, (ofEpoch ?? noHistory).fingerprinted),
     // The later epoch may be the lower one, if the earlier marker was copied from another cluster.
     coordinatorEpoch: later.coordinatorEpoch < 0 ? (state?.coordinatorEpoch ?? -1) : later.coordinatorEpoch,
   })
@@ -310,8 +330,8 @@ function checkSequence(header: Sequenced, state: ProducerState, fingerprint: num
   if (known === undefined || (isLost(last) && isLaterSequence(header.baseSequence, known.lastSequence))) return append
   const expected = sequenceAfter(known.lastSequence, 1)
   if (header.baseSequence === expected) return append
-  const forwarded = state.forwarded.find(batch => hasSameSequences(batch) && batch.fingerprint === fingerprint)
-  if (forwarded !== undefined) return { kind: 'duplicate', of: forwarded }
+  const older = state.fingerprinted.find(batch => hasSameSequences(batch) && batch.fingerprint === fingerprint)
+  if (older !== undefined) return { kind: 'duplicate', of: older }
   // Any other sequence number below the expected one also gets this error, and not DUPLICATE_SEQUENCE_NUMBER.
   // Clients treat that error as success, and it is unknown here whether the batch was stored.
   return refuse(

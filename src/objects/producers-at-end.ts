@@ -45,7 +45,7 @@ export async function producersAtEnd(
   }
   if (isExact && found[0]?.knowsProducers === true) return [...table.values()]
   // An earlier object may be missing too, so no older batch is known to be stored.
-  return Array.from(table.values(), state => withLoss({ ...state, forwarded: [] }, end))
+  return Array.from(table.values(), state => withLoss({ ...state, fingerprinted: [] }, end))
 }
 
 /**

@@ -50,10 +50,10 @@ export interface BatchHeader {
   readonly origin?: BatchOrigin | undefined
 }
 
-/** Where an idempotent producer's batch came from, if another node forwarded it to the leader. */
+/** How an idempotent producer's batch reached a cluster. */
 export interface BatchOrigin {
-  /** The id of that node; -1 if it did not say. */
-  readonly relay: number
+  /** The node to which the producer sent it: the leader, or a relay. -1 for a relay that did not say its id. */
+  readonly receiver: number
   /** Of the batch as its producer sent it. */
   readonly fingerprint: number
 }

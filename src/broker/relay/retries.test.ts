@@ -1,6 +1,6 @@
 /**
  * Java's producer has five requests in flight for each connection. After a leader move, it can therefore have batches
- * at the former leader, which forwards them, and later ones at the new leader.
+ * at the former leader, which has stored them or forwards them, and later ones at the new leader.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -62,7 +62,7 @@ for (const set of topicConfigs) {
       assert.deepEqual(await send(node, [1], 'y'), [outOfOrder], 'other records')
       assert.deepEqual(await send(node, [1], 'x', sentMs + 1), [outOfOrder], 'another timestamp')
       assert.deepEqual(await send(node, [34]), [outOfOrder], 'before the last five of its relay')
-      assert.deepEqual(await send(node, [44]), [outOfOrder], 'not forwarded')
+      assert.deepEqual(await send(node, [44]), [outOfOrder], 'before the last five of its leader')
       const retries = [...range(0, 5), ...range(35, 40), ...range(45, 50)]
       assert.deepEqual(await send(node, retries), retries)
     }
@@ -71,6 +71,23 @@ for (const set of topicConfigs) {
     await all.until('another node leads', () => [1, 3].some(id => partitionAt(id)?.isReady))
     for (const id of [1, 3]) await check(all.node(id))
     assert.deepEqual(await send(all.node(1), [50]), [50])
+  })
+
+  test(`only true retries of batches that a former leader stored itself succeed: ${JSON.stringify(set)}`, async () => {
+    await using all = await EngineCluster.start(3, 'tidelog.flush' in set ? { store: new MemoryStore() } : {})
+    await Promise.all([1, 2, 3].map(id => all.node(id).engine.whenAllVote()))
+    await createTopic(all.node(1), [2, 1, 3], set)
+    const leads = (id: number) => all.node(id).engine.topicByName('t')?.partitions[0]?.isReady === true
+    await all.until('node 2 leads', () => leads(2))
+    assert.deepEqual(await send(all.node(2), range(0, 8)), range(0, 8))
+    await all.stop(2)
+    await all.until('another node leads', () => [1, 3].some(leads))
+    const next = all.node(leads(1) ? 1 : 3)
+    assert.deepEqual(await send(next, range(8, 40)), range(8, 40))
+    assert.deepEqual(await send(next, [4], 'y'), [outOfOrder], 'other records')
+    assert.deepEqual(await send(next, [4], 'x', sentMs + 1), [outOfOrder], 'another timestamp')
+    assert.deepEqual(await send(next, [2]), [outOfOrder], 'before the last five of the former leader')
+    assert.deepEqual(await send(next, [...range(3, 8), 40]), [...range(3, 8), 40])
   })
 }
 

@@ -165,8 +165,9 @@ export class PartitionAppends {
     // waits for it.
     const mayWait = batch.place?.order.mayWait === true && transaction === null
     const { fingerprint } = batch
-    const relay = batch.place?.relay
-    const origin = relay === undefined || fingerprint === undefined ? undefined : { relay, fingerprint }
+    // The producers of a standalone broker have one connection, so Kafka's window covers all of their retries.
+    const receiver = batch.place?.relay ?? (node.isAlone ? undefined : node.peer.nodeId)
+    const origin = receiver === undefined || fingerprint === undefined ? undefined : { receiver, fingerprint }
     const payload = new ProducedBatchPayload(
       origin === undefined ? header : { ...header, origin },
       batch.bytes,

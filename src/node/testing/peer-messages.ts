@@ -75,7 +75,7 @@ const symptom = fc.record({ kind: fc.constantFrom('cpu', 'lag'), nodeId, peerId:
 const conditions = { slowdown: int32, symptoms: fc.array(symptom, { maxLength: 3 }) }
 const partition = fc.record({ topicId, index: int32 })
 const ofSegment = { segment, epoch: count }
-const origin = { relay: int32, fingerprint: fc.maxSafeNat() }
+const origin = { receiver: int32, fingerprint: fc.maxSafeNat() }
 const batch: fc.Arbitrary<Batch> = fc
   .record({
     baseOffset: fc.nat(),
@@ -104,7 +104,7 @@ const producer = fc.record({
   coordinatorEpoch: int32,
   transactionStart: fc.oneof(offset, fc.constant(-1 as const)),
   unsequencedEnd: count,
-  forwarded: fc.array(fc.record({ ...stored, ...origin }), { maxLength: 2 }),
+  fingerprinted: fc.array(fc.record({ ...stored, ...origin }), { maxLength: 2 }),
 })
 const producers = fc.option(fc.array(producer, { maxLength: 3 }))
 const reason = fc.constantFrom<Unfit>('dirty', 'damaged', 'stranger')

@@ -9,13 +9,19 @@ export const forwardingMutants = [
     ...withFaults,
     name: "a retry is recognized only among its producer's last five batches",
     kinds: ['produce error'],
-    edits: [{ file: 'src/log/producers.ts', find: 'if (forwarded !== undefined)', replace: 'if (false)' }],
+    edits: [{ file: 'src/log/producers.ts', find: 'if (older !== undefined)', replace: 'if (false)' }],
   },
   {
     ...withFaults,
-    name: 'new records with the sequence numbers of a forwarded batch are confirmed',
+    name: 'new records with the sequence numbers of an older batch are confirmed',
     kinds: ['lost write'],
     edits: [{ file: 'src/log/producers.ts', find: ' && batch.fingerprint === fingerprint', replace: '' }],
+  },
+  {
+    ...withFaults,
+    name: 'a leader keeps only the fingerprints of forwarded batches',
+    kinds: ['produce error'],
+    edits: [{ file: 'src/engine/partition/appends.ts', find: 'node.isAlone ? undefined', replace: 'true ? undefined' }],
   },
   {
     ...withMoves,

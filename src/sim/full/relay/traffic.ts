@@ -48,8 +48,8 @@ interface Producer extends Place {
   readonly acknowledgedEarly: Set<number>
   /** The highest serial number that is known to be stored. */
   newestStored: number
-  /** The batches whose responses were lost after a relay had forwarded them, each with the nodes' incarnations then. */
-  readonly forwarded: Map<number, readonly unknown[]>
+  /** The batches whose responses were lost at one of two nodes, each with the nodes' incarnations then. */
+  readonly unanswered: Map<number, readonly unknown[]>
   /** How often each batch was sent, by serial number. */
   readonly sends: number[]
 }
@@ -111,7 +111,7 @@ export class RelayTraffic {
           acknowledged: 0,
           acknowledgedEarly: new Set<number>(),
           newestStored: -1,
-          forwarded: new Map(),
+          unanswered: new Map(),
           sends: [],
         }
         this.#producers.push(producer)
@@ -218,11 +218,8 @@ export class RelayTraffic {
    * the next. The first node's responses are then lost, so the caller retries. Returns the next unused serial number.
    */
   async #sendOnTwoConnections(client: ZoneClient, producer: Producer): Promise<number> {
-    const { topic, index, acknowledged, sends, forwarded } = producer
+    const { acknowledged, sends, unanswered } = producer
     const [first, second] = [client.anyNode(), client.anyNode()]
-    const seenAtFirst = () =>
-      this.#ground.machines.get(first)?.incarnation?.engine?.topicByName(topic)?.partitions[index]
-    const { leader, leaderEpoch } = seenAtFirst() ?? {}
     const incarnations = this.#incarnations()
     const underWay: Promise<boolean>[] = []
     for (const node of [first, second]) {
@@ -231,12 +228,11 @@ export class RelayTraffic {
       await this.#ground.sleep(this.#ground.prng.pick([0, this.#load.pauseMs]))
     }
     const outcomes = await Promise.all(underWay)
-    const hasForwarded = first !== second && first !== leader && seenAtFirst()?.leaderEpoch === leaderEpoch
-    forwarded.clear()
+    unanswered.clear()
     for (const [at, isStored] of outcomes.entries()) {
       if (isStored && at >= inFlightMax) producer.acknowledgedEarly.add(acknowledged + at)
-      else if (isStored && hasForwarded && sends[acknowledged + at] === 1)
-        forwarded.set(acknowledged + at, incarnations)
+      else if (isStored && first !== second && sends[acknowledged + at] === 1)
+        unanswered.set(acknowledged + at, incarnations)
     }
     return acknowledged + underWay.length
   }
@@ -283,11 +279,11 @@ export class RelayTraffic {
     const isOld = producer.isIdempotent && serial <= producer.newestStored - inFlightMax
     if (isOld && error === 'NONE') ground.count('old retries')
     if (error !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') return error === 'NONE'
-    // Kafka refuses a retry before the last five batches. That of a forwarded one must succeed, also after a failover,
-    // unless a restarted node has lost its fingerprint.
-    const before = producer.forwarded.get(serial)
+    // Kafka refuses a retry before the last five batches. That of a node's last five must succeed, also after a
+    // failover, unless a restarted node has lost its fingerprint.
+    const before = producer.unanswered.get(serial)
     if (before !== undefined && this.#incarnations().every(one => one === null || before.includes(one)))
-      ground.broken('produce error', `${topic}-${index} refuses the retry of forwarded batch ${serial}`)
+      ground.broken('produce error', `${topic}-${index} refuses the retry of batch ${serial}`)
     return isOld
   }
 
