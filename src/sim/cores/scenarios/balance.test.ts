@@ -1,6 +1,7 @@
 /** A figure of the balancer, with production's nodes and settings. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { NodeId } from '../../../base/ids.ts'
 import { loadOf } from '../../../cluster/node-load.ts'
 import { nodeSettings } from '../../../node/settings.ts'
 import { Cluster } from '../cluster.ts'
@@ -12,6 +13,11 @@ test('a fourth node has its share of 1,000 partitions within 5 simulated seconds
   cluster.start()
   cluster.run(200)
   const { reference } = cluster.witness
+  // The topic is created before the last node is up, and its partitions get their third replicas in turns.
+  assert.ok(
+    cluster.until(() => [1, 2, 3].every(id => loadOf(reference.loads, id as NodeId).copies === partitions), 1000),
+  )
+  cluster.run(100)
   let acknowledged = 0
   const produceToAll = () => {
     for (let partition = 0; partition < partitions; partition++) {

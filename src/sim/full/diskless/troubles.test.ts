@@ -56,7 +56,7 @@ test('a topic that is being deleted does not hold up the restore of the others i
   assert.ok(await run.until(() => !journalOf(ground).shared.includes(oldest as string), 1500))
   await ground.finish(engine.node.stored.wait(run.metadata?.applied ?? 0, 1000))
   assert.equal(run.metadata?.topics.get(id)?.isDeleting, true)
-  assert.deepEqual((await restore(ground)).topics, [{ name: 'kept', restored: 2, missing: 0 }])
+  assert.deepEqual((await restore(ground)).topics, [{ name: 'kept', restored: 2, missing: 0, isDiskless: true }])
 })
 
 test('a corrupt cache copy is no loss: readers retry, and get the records from the journal', async () => {
