@@ -232,8 +232,11 @@ export class NodesCluster {
     return this.#newest
   }
 
+  readonly onRestore: (() => void)[] = []
+
   /** Forgets the newest metadata. Call it when the cluster continues from an older state. */
   forgetMetadata(): void {
+    for (const listener of this.onRestore) listener()
     this.#newest = null
   }
 

@@ -71,6 +71,7 @@ export class Groups implements Feature {
     const cluster = this.#cluster
     const broken = (kind: string, text: string) => cluster.broken(kind, text)
     const oracle = new GroupOracle({ damageReported: false, syncFailed: false, report: broken })
+    cluster.onRestore.push(() => oracle.take({ type: 'cluster restored' }))
     const isStopping = () => this.#isStopping
     return {
       get stopping() {

@@ -106,6 +106,7 @@ export function check(history: readonly HistoryEvent[]): Anomaly[] {
       case 'offsets gone':
       case 'topic going':
       case 'topic is new':
+      case 'cluster restored':
       case 'assigned':
         groups.take(event)
         break

@@ -32,6 +32,8 @@ export type GroupHappening =
   | { readonly type: 'topic going' }
   /** The topic was recreated. After the next start, only offsets of the new topic may remain. */
   | { readonly type: 'topic is new' }
+  /** The cluster continues from an older state, so every partition may have lost its tail. */
+  | { readonly type: 'cluster restored' }
   /** The partitions that a member was assigned in a generation. */
   | {
       readonly type: 'assigned'

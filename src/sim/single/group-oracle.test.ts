@@ -57,6 +57,15 @@ function assertFinds(kind: GroupAnomalyKind | 'ack after failed sync', story: St
   )
 }
 
+test('only an offset from before a restore may fall back, and only to the end of the empty topic', () => {
+  const restored = () => new Story().commit(1).commit(2).note({ type: 'cluster restored' })
+  const kindsOf = ({ events }: Story) => check(events).map(({ kind }) => kind)
+  assert.deepEqual(kindsOf(restored().fetch(0)), [])
+  assert.deepEqual(kindsOf(restored().fetch(1)), ['commit went back'])
+  assert.deepEqual(kindsOf(restored().commit(3).fetch(0)), ['invented commit', 'commit went back'])
+  assert.deepEqual(kindsOf(new Story().commit(1).fetch(0)), ['invented commit', 'commit went back'])
+})
+
 test('a sound history', () => {
   const story = new Story()
     .fetch(null)

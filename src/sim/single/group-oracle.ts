@@ -22,6 +22,8 @@ interface Position {
   goneMax: number
   /** Offsets up to this one were committed for a topic that has since been deleted. They may disappear at any time. */
   staleMax: number
+  /** Offsets up to this one were sent before a restore. The topic is empty, so they may fall back to 0. */
+  restoredMax: number
 }
 
 interface Ask {
@@ -80,6 +82,10 @@ export class GroupOracle {
       case 'topic is new':
         this.#isTopicGoing = false
         this.#allStale()
+        break
+      case 'cluster restored':
+        for (const positions of this.#groups.values())
+          for (const one of positions.values()) one.restoredMax = one.sentMax
         break
       case 'assigned':
         this.#assigned(event)
@@ -179,6 +185,7 @@ export class GroupOracle {
     offset: number,
     known: { readonly floor: number; readonly goneMax: number } | undefined,
   ): void {
+    if (offset === 0 && position.restoredMax > 0 && (known?.floor ?? -1) <= position.restoredMax) return
     const sent = position.sent.get(offset)
     if (sent === undefined) this.#report('invented commit', `${name} has ${offset}, which nobody committed`)
     if (sent?.isRefused) this.#report('refused commit is visible', `${name} has ${offset}`)
@@ -245,7 +252,15 @@ export class GroupOracle {
     const positions = this.#positions(group)
     let position = positions.get(partition)
     if (position === undefined) {
-      position = { sent: new Map(), sentMax: -1, floor: -1, mayBeAbsent: true, goneMax: -1, staleMax: -1 }
+      position = {
+        sent: new Map(),
+        sentMax: -1,
+        floor: -1,
+        mayBeAbsent: true,
+        goneMax: -1,
+        staleMax: -1,
+        restoredMax: -1,
+      }
       positions.set(partition, position)
     }
     return position
