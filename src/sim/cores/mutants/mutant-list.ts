@@ -25,7 +25,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
   searched('elections', 'commits what a heartbeat says beyond what was acknowledged', 101),
   searched('elections', 'answers a read before an entry of the own term is committed', 21),
   searched('elections', 'counts the entries of learners', 60),
-  searched('elections', 'takes a node with another disk for the member that it was', 131),
+  searched('elections', 'takes a node with another disk for the member that it was', 284),
   searched('close', 'sends its vote before it is durable', 4),
   searched('close', 'asks for votes before its own is durable', 4),
   searched('close', 'acknowledges entries before they are durable', 2),

@@ -16,6 +16,7 @@ export const leavingMutants = [
   {
     name: 'a node is removed before the successors of its replicas are complete',
     scenario: 'nodes-drain-paused',
+    seed: 3,
     seedsMax: 2,
     kinds: ['a removal took a last replica'],
     edits: [
