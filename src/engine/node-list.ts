@@ -13,14 +13,15 @@ export class NodeList {
    */
   #records: ReadonlyMap<NodeId, Node> = new Map()
   #list: readonly ClusterNode[] = []
-  #leaving = ''
+  #states = ''
 
-  /** Whether any node has entered or left the draining or lost state since the last call. */
+  /** Whether any node has gone down, has started, or has entered or left the draining or lost state since the last call. */
   haveStatesChanged(records: ReadonlyMap<NodeId, Node>): boolean {
-    const before = this.#leaving
-    this.#leaving = ''
-    for (const [nodeId, { state }] of records) if (state !== 'active') this.#leaving += `${nodeId} ${state},`
-    return this.#leaving !== before
+    const before = this.#states
+    this.#states = ''
+    for (const [nodeId, { state, isUp, incarnation }] of records)
+      this.#states += `${nodeId} ${state} ${isUp ? incarnation : 'down'},`
+    return this.#states !== before
   }
 
   of(records: ReadonlyMap<NodeId, Node>): readonly ClusterNode[] {
