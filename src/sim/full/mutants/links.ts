@@ -63,7 +63,7 @@ export const linkMutants = [
       'isCopied && one.replaces === offset',
       'isCopied',
     ),
-    seed: 19,
+    seed: 35,
   },
   planted(
     'a planned promotion does not wait for the last records',
