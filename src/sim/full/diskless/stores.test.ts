@@ -112,8 +112,16 @@ test('records that retention has deleted leave the store, though nothing is writ
     run.start(leader)
     await run.mustBeHealthy(leader)
   }
+  // An upload that a kill interrupts leaves an orphan, which only the sweep deletes (`store-hours.test.ts`). So the store
+  // receives no further partition objects from the node that is about to be killed.
+  const { nodeId } = journalOf(ground)
+  const { intercept } = bucket
+  bucket.intercept = request =>
+    request.kind === 'put' && request.key.includes('/p/') && request.key.includes(`.${nodeId}-`)
+      ? { until: new Promise(() => {}), isAfter: false }
+      : (intercept?.(request) ?? null)
   // This takeover finds a journal that has had an object without records.
-  await expire(() => run.kill(journalOf(ground).nodeId))
+  await expire(() => run.kill(nodeId))
   assert.equal(await valuesOf(ground, 'kept'), 'kk')
   await run.pass(3000)
   const puts = ground.count('put', '/j/')
