@@ -97,8 +97,7 @@ export class RequestForwarder {
     return rule === 'when leading with a lease' && target === storage.nodeId && storage.isLeased
   }
 
-  /** -1 if the partition has no leader or was deleted. */
-  /** The leader for a request. If it is missing, the controller learns that a client waits for it. */
+  /** -1 if the partition was deleted or has no leader. The controller learns that a client waits for a missing leader. */
   leaderOf(topicId: TopicId, index: number): NodeId {
     const partition = this.#deps.storage.topicById(topicId)?.partitions[index]
     partition?.expedite()
