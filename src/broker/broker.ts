@@ -308,7 +308,7 @@ async function meet(
   return answer
 }
 
-/** Encoding changes no state, so a value that violates the encoder's invariants need not stop the node. */
+/** Encodes a response. A violated invariant of the encoder becomes non-fatal, because encoding changes no state. */
 function encodeOrFail(api: Api, version: number, correlationId: number, body: HandlerResponse<Api>): SentRope {
   try {
     return encodeResponse(api, version, correlationId, body)

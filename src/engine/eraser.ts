@@ -5,8 +5,8 @@
  *     a coordinator's log ──► segments ─┬─► the journal
  *                                       └─► objects that await deletion
  *
- * Whatever enters a stage may have waited in an earlier one, so it counts as old as the oldest that those had at the
- * previous check.
+ * An item that enters a stage may have waited in an earlier one. So it gets the age of the oldest item that the earlier
+ * stages had at the previous check.
  */
 
 import { compaction } from '../base/feature-levels.ts'
@@ -49,11 +49,13 @@ type Place = 'disk' | 'store'
 
 const checksPerDeadline = 32
 const checkMsMax = 60_000
-/** What a node drops before this check may have been deleted while it was down, so the journal does not wait with it. */
+/** The number of the check that erases the journal at once, since records may have been deleted during a downtime. */
 const catchUpChecks = 4
 const unknownMs = Number.NEGATIVE_INFINITY
 
-/** What waits in one stage, each with the monotonic time after which its records were deleted. */
+/**
+ * The items that await erasure in one stage, each with the earliest monotonic time at which it may have been deleted.
+ */
 class Stage {
   #waiting = new Map<number | string, number>()
   sinceMs = unknownMs
@@ -82,7 +84,7 @@ export class Eraser implements Erasure {
   readonly #condemned = new Stage()
   /** When the last check with current metadata began, or earlier if a coordinator's log had something to erase. */
   #floorMs = unknownMs
-  /** While a backup runs, it keeps the files that existed when it began. */
+  /** The erasure progress on disk when the running backup began, or Infinity. A backup keeps the files of that time. */
   #backupSinceMs = Number.POSITIVE_INFINITY
   #lacksLevel = false
   #startedMs = Number.POSITIVE_INFINITY
@@ -135,7 +137,7 @@ export class Eraser implements Erasure {
     const late = 'still has records that were deleted more than tidelog.erase.within.ms ago'
     const messages: string[] = []
     if (isLate(this.#sinceMs('disk'))) messages.push(`node ${peer.nodeId} ${late}: ${causeOnDisk()}`)
-    // All nodes see the same metadata, so the others report only their own journals.
+    // Only the controller reports what the shared metadata shows. Other nodes report only their own journals.
     const storeSinceMs = isLeader ? this.#sinceMs('store') : this.#mixed.sinceMs
     if (hasStore && isLate(storeSinceMs) && !isLate(this.#floorMs))
       messages.push(`the object store ${late}: check that node ${peer.nodeId} can write and delete there`)
@@ -165,7 +167,7 @@ export class Eraser implements Erasure {
     const inStore: (number | string)[] = []
     const toEmpty: LedPartition[] = []
     const turns = new Turns(clock)
-    // Whatever the clock says, only records that are deleted already are erased.
+    // A wrong wall clock is harmless here, because only records that are already deleted are erased.
     const openedBeforeMs = clock.nowMs() - this.waitMs
     for (const topic of topics()) {
       for (const partition of topic.partitions) {

@@ -187,7 +187,7 @@ export class OpenTopicRegistry {
     this.#sorted.added.delete(id)
     const key = collisionKey(name)
     const names = this.#namesByCollisionKey.get(key) ?? []
-    // A name is listed twice if its next topic was opened first.
+    // Remove only one entry: a name is listed twice if a new topic of that name was opened before this removal.
     if (names.length > 1) this.#namesByCollisionKey.set(key, names.toSpliced(names.indexOf(name), 1))
     else this.#namesByCollisionKey.delete(key)
   }

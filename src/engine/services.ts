@@ -71,7 +71,7 @@ export class BackgroundServices {
   readonly retention: RetentionScheduler
   readonly erasure: Eraser | null
   readonly health: ClusterHealth
-  /** The engine takes its last metadata snapshot between their handover and their close. */
+  /** All services as one, for the shutdown. The engine saves its metadata between their handover and their close. */
   readonly all: ReturnType<typeof asOneService>
   readonly #replication: MinInsyncUpdater
   readonly #deps: BackgroundServicesDeps
@@ -151,7 +151,7 @@ export class BackgroundServices {
     this.all = asOneService([
       ...[this.retention, this.erasure ?? {}, this.health, this.#replication],
       { handOver: () => this.#leaveStore(!deps.hasFailed()) },
-      // Both wait for proposals, which the node's stop ends meanwhile.
+      // Both may be waiting for proposals. The node stops concurrently, which ends those waits.
       { close: async () => void (await Promise.all([this.compactor.close(), this.integrity.close()])) },
     ])
   }
@@ -177,7 +177,7 @@ export class BackgroundServices {
     return outdated.length > 0 ? `upgrade these nodes first: ${outdated.join(', ')}` : this.diskless.whyUnfit()
   }
 
-  /** After a clean run, this uploads the newest metadata to the object store. */
+  /** Closes diskless topics, tiered storage and backups. If `isClean`, it first uploads the newest metadata. */
   async #leaveStore(isClean: boolean): Promise<void> {
     if (isClean && this.diskless?.isWaiting === true) await this.diskless.drain()
     if (isClean && this.diskless?.hasVolume === true) await this.diskless.leave()

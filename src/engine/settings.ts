@@ -35,7 +35,7 @@ export interface EngineIo {
   readonly store?: ObjectStore | null
   /** The store's URL as the operator wrote it, without secrets, because it is saved in the metadata. */
   readonly storeUrl?: string
-  /** What precedes a key in the URLs that readers of tables use. */
+  /** The prefix of object keys in the URLs that readers of tables use. */
   readonly readerUrl?: string
   /**
    * Resolves when the object store has passed its startup test. Until then the engine neither uses the store nor

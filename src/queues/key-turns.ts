@@ -15,7 +15,9 @@ import type { Range } from './types.ts'
 const noKey = 2 ** 53
 const runningKeyBytes = 60
 
-/** The first ready record of each key whose first has this rank. A rank is a negated priority, so that it ascends. */
+/**
+ * The keys' first ready records of one rank, by round. A rank is a negated priority, so the most urgent sorts first.
+ */
 interface Rounds {
   readonly rank: number
   present: OffsetSet
@@ -24,7 +26,7 @@ interface Rounds {
 
 interface Turn {
   readonly offset: number
-  /** Among the waiting records of its key. */
+  /** The record's position among the waiting records of its key. */
   readonly place: number
 }
 
@@ -147,7 +149,8 @@ export class KeyTurns {
     else this.#lockedByKey.set(key, locked)
     const free = this.#freeSlots(key)
     const hasStarted = locks > 0 && hasLeft
-    // A record that starts takes its slot along. Otherwise the one at the edge of the free slots gains or loses one.
+    // A record that starts uses its own slot. Any other change moves the record at the last free slot in or out of the
+    // ready set.
     const place = locks > 0 ? free : free - 1
     const edge = hasStarted || place < 0 || free === none ? null : this.#waiting.at(key, place)
     if (edge !== null) this.#ready[locks > 0 ? 'delete' : 'add'](edge[2], edge[2] + 1)

@@ -222,7 +222,7 @@ export class SharePartitionQueue {
     return true
   }
 
-  /** Short memory only ends the reading. All other work continues, and frees memory. */
+  /** Sets the node's memory state. A shortage stops only reading; all other work continues, and frees memory. */
   setMemory(state: MemoryState): void {
     this.#memory = state
   }
@@ -308,7 +308,7 @@ export class SharePartitionQueue {
       for (const part of this.revived.outside(gap)) this.#records.finishEmpty(part)
     if (this.opensBatches && !read.opened) return
     const frontierBefore = this.#records.state.frontier
-    // Turns cost work for each offset.
+    // Use smaller steps when keys take turns, because that costs work for each offset.
     const stepMax = this.#records.turns === null ? admittedMax : Math.min(admittedMax, pageSize)
     let admitted = 0
     let at = this.scanFrom()

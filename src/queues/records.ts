@@ -71,7 +71,7 @@ export class UnfinishedRecords {
     return this.keys ?? this.turns
   }
 
-  /** Sets up the indexes that a config needs. Returns whether that of keys was replaced or removed. */
+  /** Sets up the indexes that a config needs. Returns whether the index of keys was replaced or removed. */
   useIndexes({ order, keyConcurrency = 0, priorities = false }: QueueConfig): boolean {
     const limit = order === 'key' ? 0 : keyConcurrency
     const hasTurns = limit === this.turns?.limit && priorities === this.ready.hasPriorities

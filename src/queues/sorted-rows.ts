@@ -50,7 +50,7 @@ export class SortedRows {
     const at = chunk?.seek(a, b, c) ?? 0
     if (chunk !== undefined && at < chunk.length && chunk.compare(at, a, b, c) === 0) return
     this.#size++
-    // Rows mostly arrive in order, and then leave full chunks behind.
+    // Start a new chunk instead of splitting the last one, so that rows that arrive in order leave full chunks.
     if (chunk === undefined || (at === chunkRowsMax && index === this.#chunks.length - 1)) {
       this.#replace(this.#chunks.length, 0, [[a], [b], [c]])
     } else if (!chunk.insert(at, a, b, c)) {

@@ -65,7 +65,7 @@ export interface QueueConfig {
   readonly backoffMs: number
   readonly backoffMsMax: number
   readonly order: 'none' | 'key'
-  /** How many records of one key may be locked at once, while the keys take turns. 0 for neither. `order` overrides it. */
+  /** How many records of one key may be locked at once. Keys take turns unless it is 0. `order` overrides it. */
   readonly keyConcurrency?: number
   /** Whether the topic's records may have a delay header. */
   readonly delays: boolean

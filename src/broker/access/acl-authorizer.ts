@@ -167,7 +167,7 @@ export function clusterAdvice(access: Access, principal: string, needed: string)
 export function managedBy(access: Access, principal: string, rule: AccessRule): Managed | null {
   const tenant = access.tenantOf?.(principal) ?? null
   if (tenant === null) return access.check(principal, rule, clusterResource) ? everything : null
-  // This never allows a tenant's user, but it records the denial.
+  // The check always fails for a tenant's user. It is called so that the denial is audited.
   if (!tenant.isSuper && !access.check(principal, rule, clusterResource)) return null
   const { name } = tenant
   const notOwnUser = `The users of the tenant ${name} begin with '${name}/'.`

@@ -144,7 +144,7 @@ export interface Access {
   readonly unaudited?: Access
 }
 
-/** Like `access.check`, but for a question that refuses no request, as when a list is filtered. It is not audited. */
+/** Like `access.check`, but not audited. For checks that refuse no request, such as those that filter a list. */
 export function permits(access: Access, principal: string, rule: AccessRule, resourceName: string): boolean {
   return (access.unaudited ?? access).check(principal, rule, resourceName)
 }

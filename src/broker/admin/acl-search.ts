@@ -8,9 +8,9 @@ import type { Turns } from '../../io/turns.ts'
 import { type Acl, type AclFilter, everyResource, matches, patternTypes } from '../../security/acl.ts'
 import type { AclIndex } from '../../security/acl-index.ts'
 
-/** With so few filters, grouping the ACLs costs more than it saves. */
+/** Up to this many filters, the ACLs are not grouped, because that would cost more than it saves. */
 const scansMax = 8
-/** A comparison is much less work than an item of a turn. */
+/** The cost of matching one ACL against a filter, in the items of a turn. */
 const matchItems = 0.05
 
 /** Returns the matches of each filter, in the order of `acls`. */
@@ -56,7 +56,7 @@ class AclGroups {
     if (patternType === patternTypes.PREFIXED) this.#prefixLengths.add(resourceName.length)
   }
 
-  /** The fewest positions that include every match, in ascending order. Null unless they are below `limit`. */
+  /** The shortest list of positions that includes every match, ascending. Null if none is shorter than `limit`. */
   candidatesOf({ resourceName, patternType, host }: AclFilter, limit: number): readonly number[] | null {
     const choices: number[][][] = []
     if (host !== null) choices.push([this.#byHost.get(host) ?? []])

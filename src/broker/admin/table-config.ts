@@ -6,7 +6,7 @@ import { topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 
 const feature: Feature = { level: tables, name: 'Tables' }
-/** The tables of deleted topics stay in the metadata, so the limit on partitions does not bound them. */
+/** Limits the tables in the metadata. The partition limit does not, because the tables of deleted topics remain. */
 const tablesMax = 100_000
 
 export interface TableRefusal {
@@ -20,7 +20,7 @@ export async function refuseTable(
   topic: string,
   validateOnly: boolean,
 ): Promise<TableRefusal | null> {
-  // Whoever can read the object store gets the records, whatever the ACLs say.
+  // Require READ, because a table exposes the records to every reader of the object store, regardless of ACLs.
   if (!access.check(principal, topicRules.read, topic))
     return { error: 'TOPIC_AUTHORIZATION_FAILED', message: 'tidelog.table=true also needs READ on the topic.' }
   if ((storage.metadata.current?.tables.records.size ?? 0) >= tablesMax)

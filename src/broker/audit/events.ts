@@ -6,7 +6,7 @@ import type { Offsets } from '../../engine/api/events.ts'
 
 export type AuditEvent = ChangeEvent | RepeatedEvent
 
-/** An administrative change. Each is written. An amount is null if only the node that made the change knows it. */
+/** An administrative change, which always gets its own entry. An amount is null if only another node knows it. */
 export type ChangeEvent =
   | Of<'topic created', { topic: string; partitions: number; configs: Configs }>
   | Of<'topic grown', { topic: string; from: number; partitions: number }>
@@ -42,7 +42,7 @@ export type ChangeEvent =
   | Of<'backup begun', { files: number }>
   | Of<'audit events lost', { events: number }>
 
-/** What programs repeat. The first is written, and the others are counted. */
+/** An event that clients may repeat often. The first occurrence is written, and later ones are counted. */
 export type RepeatedEvent =
   | Of<'logged in', { mechanism: string }>
   | Of<'login failed', { mechanism: string; cause: string }>

@@ -19,7 +19,7 @@ export class RepeatCounter<T> {
   readonly #clock: Clock
   readonly #write: (event: T, count: number) => void
   readonly #overflowOf: (event: T, namesClient: boolean) => T
-  /** By client, and then by the rest of the event. The empty key is that of an overflow. */
+  /** The rows by client, and then by the rest of the event. An overflow row has the empty key. */
   readonly #rows = new Map<string, Map<string, Row<T>>>()
   #size = 0
   #timer: Timer | null = null
@@ -54,7 +54,7 @@ export class RepeatCounter<T> {
   }
 
   #add(client: string, key: string, event: T): void {
-    // Copies, because a slice of a client's text would keep the whole text in memory.
+    // Copy the strings, because a slice of a client's text would keep the whole text in memory.
     const [ownClient, copy] = JSON.parse(JSON.stringify([client, event])) as [string, T]
     this.#rows.set(ownClient, (this.#rows.get(client) ?? new Map()).set(key, { event: copy, repeats: 0 }))
     this.#size++

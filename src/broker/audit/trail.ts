@@ -8,7 +8,7 @@ import { RepeatCounter } from './repeat-counter.ts'
 
 const clientIdCharsMax = 200
 const changeCharsMax = 2_000
-/** Lower, because these are kept in memory, and any client can cause them. A topic's name fits. */
+/** The text limit of repeated events: low, as any client can fill memory with them, but enough for a topic name. */
 const repeatedCharsMax = 300
 
 type Occurrence = Pick<AuditEntry, keyof Actor | 'action' | 'outcome' | 'details'>
@@ -18,7 +18,7 @@ export class AuditTrail {
   readonly #clock: Clock
   readonly #sinks: readonly ((entry: AuditEntry) => void)[]
   readonly #startedMs: number
-  /** One for each action, so that a flood of denials hides no login. */
+  /** One counter for each action, so that a flood of denials cannot crowd out logins. */
   readonly #counters = new Map<string, RepeatCounter<Occurrence>>()
   #sequence = 0
   #isCounting = true
@@ -46,7 +46,7 @@ export class AuditTrail {
       )
   }
 
-  /** Writes all counts. Later events are written one by one, because no timer may fire before the process ends. */
+  /** Writes all counts. Later events are written one by one, because the process may end before a timer fires. */
   stop(): void {
     this.#isCounting = false
     for (const counter of this.#counters.values()) counter.close()

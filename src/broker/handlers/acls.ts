@@ -149,7 +149,7 @@ async function matching(context: RequestContext, managed: Managed, filters: read
   return searchAcls(context.deps.storage.security.state.acls, filters, isManaged, turnsOf(context))
 }
 
-/** Lists the fields, because spreading them is ten times slower. */
+/** Builds a deleted ACL's response entry field by field, because an object spread is ten times slower. */
 function deletedAcl(acl: Acl, { errorCode, errorMessage }: Answer) {
   const { resourceType, resourceName, patternType, principal, host, operation, permission: permissionType } = acl
   return {

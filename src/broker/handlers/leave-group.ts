@@ -22,7 +22,7 @@ export const leaveGroup = handler({
     if (groupId === '') return refused('INVALID_GROUP_ID')
     const { error, members } = await deps.groups.leave({ groupId, members: leavingOf(request, version) })
     if (version < 3) return refused(error === 'NONE' ? (members[0]?.error ?? 'NONE') : error)
-    // A member that leaves knows its member id, so only an administrator names just the instance.
+    // Audit removals by an administrator. They name only the instance id, whereas a member sends its member id.
     for (const [i, { memberId, groupInstanceId: instance }] of request.members.entries()) {
       if (memberId === '' && instance !== null)
         auditResult(context, { event: 'member removed', group: groupId, instance }, members[i]?.error ?? error)

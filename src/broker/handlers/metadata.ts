@@ -62,7 +62,7 @@ export const metadata = handler({
     // A request for the brokers alone is served, because it shows the client where else to ask.
     if (all || asked.length > 0) closeIfStale(context)
     const found = all ? context.deps.storage.topics() : await askedTopics(asked, request, context)
-    // The brokers and the view of the partitions are of one moment, so that every leader is among the brokers.
+    // Read the brokers and the partition view at the same moment, so that every leader is among the brokers.
     const cluster = clusterPart(request, context)
     const view = partitionView(context)
     if (isLong<Found>(found, itemsOfTopic))
@@ -121,7 +121,7 @@ async function encodeTopics(
   const turns = turnsOf(context)
   const encoded = new EncodedArray()
   const shared = new SharedTopics(context, view.key)
-  /** Returns the cost. */
+  /** Adds a topic to the response, and returns the cost in the items of a turn. */
   const add = (one: Found): number => {
     if ('errorCode' in one) {
       encoded.push(shared.encode(one))
@@ -208,7 +208,7 @@ class TopicAutoCreation {
   make(name: string): Promise<Found> {
     this.hasBegun = true
     const making = this.#make(name)
-    // The request awaits it only after its last turn, and a failure before then must not count as unhandled.
+    // Prevent an unhandled rejection: the request awaits this promise only after its last turn.
     making.catch(() => {})
     return making
   }
@@ -237,7 +237,7 @@ class TopicAutoCreation {
    * such as Burrow request `__consumer_offsets` before any group exists.
    */
   async #makeInternal(name: string): Promise<Found> {
-    // Only their features create these, because they need a feature level.
+    // These topics are never created automatically, because they need a feature level. Their services create them.
     if (name === schedulesTopicName || name === auditTopicName) return this.problem('UNKNOWN_TOPIC_OR_PARTITION', name)
     const { storage, groups, transactions, clock } = this.#context.deps
     const coordinator = name === transactionTopicName ? transactions : groups

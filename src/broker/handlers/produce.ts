@@ -197,7 +197,7 @@ function appendIfAuthorized(
   return appendInTransaction(context.deps.transactionalAppends, asked, context.version)
 }
 
-/** Nodes send their audit events to the topic's leader. A client's records are refused before any node passes them on. */
+/** Whether another node is writing its audit events. A client's write to that topic is refused before forwarding. */
 const isAuditing = ({ name }: Topic, { connection }: RequestContext) =>
   connection === peerConnection && name === auditTopicName
 

@@ -131,8 +131,8 @@ type Mechanisms = readonly { readonly mechanism: number }[]
 const orderedPasswords: Feature = { level: passwordOrder, name: 'Changes of one SCRAM credential' }
 
 /**
- * Kafka's tools set one mechanism at a time, and the other keeps its password. In that case this raises the feature
- * level, so that the metadata stores which is the newer, and returns the warning for the log.
+ * Returns a warning for the log if a request sets one mechanism, as Kafka's tools do, and the other keeps its password.
+ * It then also raises the feature level, so that the metadata stores which password is newer.
  */
 async function keptCredential(
   storage: Storage,

@@ -32,7 +32,7 @@ export const writeTxnMarkers = handler({
         if (topic === auditTopicName) return 'INVALID_TOPIC_EXCEPTION'
         const written = deps.transactions.writeMarker({ topic, partition }, { ...marker, isCommit: transactionResult })
         const error = (await within(deps.clock, waitMsMax, written)) ?? 'REQUEST_TIMED_OUT'
-        // Coordinators end every transaction with this request.
+        // Markers from coordinators are not audited, because every transaction ends with them.
         if (context.connection === peerConnection) return error
         const { producerId } = marker
         auditResult(

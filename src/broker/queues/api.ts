@@ -75,7 +75,7 @@ export interface Taken {
   readonly giveBack: () => void
   /** Set if the topic keeps the results of jobs with ids. */
   readonly keepsResults?: true
-  /** Set if it also keeps those of other jobs. */
+  /** Set if the topic also keeps the results of jobs without ids. */
   readonly keepsHistory?: true
 }
 
@@ -103,7 +103,7 @@ export interface Acknowledged {
   readonly lockMs: number
   /** Why the result or the progress was not kept. The acknowledgement holds all the same. */
   readonly notStored?: string
-  /** The job was cancelled while it was locked. An accept still completes it, and does not say this. */
+  /** Set if the job was cancelled while locked. An accept still completes the job, and does not set this. */
   readonly isCancelled?: true
 }
 

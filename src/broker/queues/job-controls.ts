@@ -129,7 +129,7 @@ export class JobControls {
     return (await refuseUnstored(queue)) ?? { ...ok, ...result }
   }
 
-  /** Requeues or discards the jobs of dead letters, unless one of the two has happened since their letter was written. */
+  /** Requeues or discards the jobs of dead letters. Skips a job that was requeued or discarded after its letter. */
   async #retry({ groupId, offsets, letterEpochs, letters, discards, ...id }: Request<typeof retryApi>) {
     const queue = await this.#queues.open(groupId, id, null)
     if (!(queue instanceof QueueDriver)) return queue.error === 'OFFSET_NOT_AVAILABLE' ? { ...ok, retried: 0 } : queue

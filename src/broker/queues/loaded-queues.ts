@@ -177,7 +177,7 @@ export class LoadedQueues {
     }
   }
 
-  /** Queues with keys stop reading before the limit. */
+  /** Whether a lack of memory stops any queue from reading. Queues with keys stop before the limit is reached. */
   get #isMemoryFull(): boolean {
     const state = memoryStateOf(this.#host.memory)
     return state === 'full' || (state === 'short' && this.all().some(queue => queue.isMemoryFull))

@@ -202,7 +202,7 @@ export const retryApi = nodeApi(
   { ...outcome, retried: int32 },
 )
 
-/** Counts all dead jobs as cancelled, if they are still so many. */
+/** Counts all dead jobs as cancelled, provided that their number still equals `dead`. */
 export const forgetDeadApi = nodeApi(
   20_149,
   'ForgetDeadJobs',
@@ -262,7 +262,7 @@ export const listApi = nodeApi(
     state: tagged(0, 0, int8, -1),
     /** Asks for `whole` instead of excerpts. */
     isWhole: tagged(1, 0, bool, false),
-    /** Lists those of these jobs that are finished, in place of a state. */
+    /** If not empty, the response lists the finished jobs among these offsets instead of the jobs in `state`. */
     ended: tagged(2, 0, array(int64), []),
   },
   {
@@ -331,7 +331,7 @@ export const handOverApi = nodeApi(
 export const jobControls: Feature = { level: jobs, name: 'These functions of queues' }
 /** What the queues of release 0.4.0 lack. */
 export const jobOptions: Feature = { level: jobOptionsLevel, name: 'These functions of queues' }
-/** What the queues of release 0.5.0 lack. */
+/** The queue features that release 0.5.0 lacks. */
 export const jobHistory: Feature = { level: jobHistoryLevel, name: 'These functions of queues' }
 export const runningCancellations: Feature = { level: cancelledLocks, name: 'Cancellations of running jobs' }
 

@@ -170,7 +170,7 @@ export class QueueDriver {
   acknowledge(holder: Holder, acknowledgements: readonly Acknowledgement[], mayWait = false): KafkaErrorName {
     const { version } = this.core
     const { outcome } = this.core.acknowledge(holder, acknowledgements)
-    // Without further jobs there is nothing to wait for, and a key's next job waits for the write.
+    // Delay the write only if more jobs are ready, and never with key order, where the next job waits for the write.
     if (mayWait && outcome === 'ok') this.writes.hold(version, this.takes.hasRecords && this.#config.order !== 'key')
     for (const { type, from, to } of outcome === 'ok' ? acknowledgements : [])
       if (type !== 'gap' && type !== 'giveBack')
@@ -260,7 +260,7 @@ export class QueueDriver {
     }
     this.reader.isCommitted = config.readsCommitted ?? this.starter === 'tidelog'
     this.reader.hasDelays = settings.allowsDelays
-    // A take may read for seconds before it settles.
+    // Count the memory here too, because a take may read for seconds before `settle` is called.
     this.#countMemory()
     this.revived.followLogStart()
   }

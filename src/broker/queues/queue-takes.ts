@@ -127,7 +127,7 @@ export class QueueTakes {
   /** Whether the queue has records below `end` to read, and the memory for them. */
   canReadAhead(end: number): boolean {
     const from = this.#queue.isRetired ? never : (this.#core.scanFrom() ?? never)
-    // A queue with keys ends its own reading.
+    // A queue with keys checks the memory itself.
     const hasRoom = this.#core.hasKeys || memoryStateOf(this.#host.memory) === 'free'
     return from < end && (hasRoom || this.#core.stateOf(from) !== 'unread')
   }

@@ -62,7 +62,7 @@ export class QueueWrites implements ChangeSource {
   /** Callers that wait for a version of the queue's state to become durable, in version order. */
   #waiting: Durability[] = []
   #isHandingOver = false
-  /** The version that is not written yet because all who wait for it have agreed to that. */
+  /** The version whose write is being delayed. Every caller that waits for it has allowed the delay. */
   #heldVersion = never
   /** The total of expired records in the last change. */
   #expired: number
@@ -100,7 +100,7 @@ export class QueueWrites implements ChangeSource {
 
   /** Lets the changes since `version` wait a moment for further ones, if those can be expected. */
   hold(version: number, expectsMore: boolean): void {
-    // A version that has other changes already may have a caller who is in a hurry.
+    // Do not delay a version that already has other changes, because their callers may not allow a delay.
     if (version === this.#core.version && version !== this.#heldVersion) return
     const isUseful = expectsMore && !this.#isHandingOver
     this.#heldVersion = isUseful ? this.#core.version : never

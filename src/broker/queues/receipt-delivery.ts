@@ -456,7 +456,7 @@ function readFailure({ takes: { readError }, partition }: QueueDriver): Refused 
   return failure(readError, `The next records of partition ${partition.index} cannot be read: ${readError}.`)
 }
 
-/** An error goes with its job. A revived job outlives its record. */
+/** The queue's last error. Null once its job's record is deleted, unless the job was revived from a dead letter. */
 function lastErrorOfQueue({ errors: { last }, partition, core }: QueueDriver) {
   const isKept = last !== null && (last.offset >= partition.logStartOffset || core.revived.at(last.offset) != null)
   return isKept ? { ...last, partition: partition.index } : null

@@ -58,7 +58,7 @@ const takesPerRequestMax = 1_000
 const watchMs = 30_000
 const watchAgainMs = 100
 const leaderlessMsMax = 1_900
-/** About ten seconds, by which a dead leader is normally replaced. */
+/** A take fails after this many unanswered requests: about ten seconds, normally enough to replace a dead leader. */
 const silencesMax = 5
 /** Permanent errors, which fail all waiting `take` calls immediately. After other errors the calls keep waiting. */
 const lasting: ReadonlySet<KafkaErrorName> = new Set(['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID', 'UNSUPPORTED_VERSION'])
@@ -107,7 +107,8 @@ export class QueueLongPolls {
   }
 
   take(take: PooledTake): Promise<readonly TakenRecord[] | Refused> {
-    // Another node may reach that leader. While other partitions have records, only an error sends a client there.
+    // Fail the take if a leader does not respond, so that the client tries another node, which may reach that leader.
+    // Without an error the client would stay here while other partitions have records.
     const silent = this.#sources.find(source => source.silences >= silencesMax)
     if (silent !== undefined) {
       silent.silences = 0

@@ -74,7 +74,7 @@ export class ForwardedAppends {
     }
     if (view?.isRelayedHere(partition) === true) return this.#forward(batch, place, view.zone, true)
     if (storage.topicById(partition.topicId) === undefined) return noPartition('UNKNOWN_TOPIC_OR_PARTITION')
-    // Without an error, the clients of a sick node would keep sending through it.
+    // A sick node returns an error instead of forwarding, or its clients would keep sending through it.
     const isOn =
       (context.deps.configs.settings.forwardsProduce && !storage.isSick) || sharedListenerOf(context) !== null
     if (!isOn || (leader >= 0 && !takesForwarded(storage, leader))) return noPartition('NOT_LEADER_OR_FOLLOWER')

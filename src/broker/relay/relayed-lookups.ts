@@ -77,7 +77,7 @@ export function relayedLookup(plain: Handler, forwarder: Pick<RequestForwarder, 
       }
     }
     await Promise.all([...new Set(writers.values())].map(ask))
-    // The leader does not learn who the client is.
+    // Audit DeleteRecords on this node, because the leader does not learn who the client is.
     for (const key of plain.api === apis.deleteRecords ? writers.keys() : []) {
       const [index, topic = ''] = key.split(' ')
       const { errorCode = kafkaErrors.REQUEST_TIMED_OUT, lowWatermark: start = -1 } = told.get(key) ?? {}

@@ -13,18 +13,18 @@ type Client = Pick<RequestContext, 'deps' | 'principal' | 'clientId'>
 
 export function audit({ deps, principal, clientId }: Client, event: AuditEvent, outcome?: AuditOutcome): void {
   const { trail, origin } = deps
-  // What nodes repeat among themselves was counted where the client's request arrived.
+  // Skip repeated events of internal requests. The node that received the client's request has counted them.
   if (trail === null || (origin === internalOrigin && isRepeated(event.event))) return
   trail.record(event, { ...origin, principal, clientId: clientId ?? origin.clientId }, outcome)
 }
 
-/** Records a change by its result. A refused change has no event, and one that may still be applied has. */
+/** Audits a change that succeeded, or that timed out and may still be applied. A refused change is not audited. */
 export function auditResult(client: Client, event: AuditEvent, error: ErrorName): void {
   if (error === 'NONE') audit(client, event)
   else if (error === 'REQUEST_TIMED_OUT') audit(client, event, 'unknown')
 }
 
-/** Waits for a change, and records its events by its result. A change that throws may still be applied. */
+/** Waits for a change, and audits its events like `auditResult`. If the change throws, its outcome is `unknown`. */
 export function audited<Result extends ErrorName | { readonly error: KafkaErrorName }>(
   context: RequestContext,
   changing: Promise<Result>,

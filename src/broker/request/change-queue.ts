@@ -9,21 +9,21 @@ import { isUndecided } from '../../engine/api/faults.ts'
 import type { Clock } from '../../io/clock.ts'
 import { Turns } from '../../io/turns.ts'
 
-/** Far below the 1,024 outcomes that the metadata remembers, beyond which a command must be proposed again. */
+/** The limit on concurrent changes. The metadata remembers 1,024 outcomes; beyond that, commands are proposed again. */
 const changesInFlightMax = 64
 /** A change of this many partitions counts as one more change. */
 const partitionsPerChange = 8
 /** The cost of validating and proposing one change, in the items of `Turns`. */
 const itemsPerChange = 2
 
-/** Later requests of the connection wait for a request with so many items, so that they cannot overtake one. */
+/** Whether a request has so many items that the connection's later requests must wait, or they could overtake some. */
 export const isMany = (items: readonly unknown[]) => items.length > changesInFlightMax
 
 export interface Changes<T, R> {
   readonly items: readonly T[]
-  /** An item that has not started by then is not started any more. One that has started runs to completion. */
+  /** The time limit for starting an item. An item that has started runs to completion. */
   readonly waitMs: number
-  /** The client does not want to wait, so items also start after `waitMs`, until a command times out. */
+  /** Set if the client does not wait for the result. Items then start even after `waitMs`, until one times out. */
   readonly outlastsWait?: boolean
   partitionsOf(item: T): number
   /** Validates and makes one change. A result that needs no command is returned synchronously. */
@@ -107,7 +107,7 @@ export class AdminChangeQueue {
     this.#isResuming = true
     while (!this.#isFull && this.#waiting.length > 0) {
       this.#waiting.shift()?.()
-      // The request starts its item now, so that is counted before the next one resumes.
+      // Yield, so that the resumed request starts its item and is counted before the next request resumes.
       await undefined
     }
     this.#isResuming = false

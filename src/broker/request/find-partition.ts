@@ -95,8 +95,9 @@ export function partitionView(asker: ZonedRequester) {
   const alive = new Set<number>()
   for (const { nodeId, isUp } of deps.storage.nodes()) if (isUp) alive.add(nodeId)
   const isGone = (nodeId: number) => !alive.has(nodeId)
-  // Java's consumer drops a leader whose epoch is older than that of its committed offset. Without an error it then
-  // waits five minutes for its next refresh. With one it keeps any usable leader, whereas other clients may fail.
+  // Without a lease, give Java clients an error so that they refresh their metadata soon. Java's consumer drops a
+  // leader whose epoch is older than that of its committed offset, and would then wait five minutes. It keeps a usable
+  // leader despite the error, whereas other clients may fail.
   const asksAgain = deps.relaying?.isJava(asker.connection) === true && !deps.storage.isLeased
   const describe = (partition: PartitionStore) => {
     const { index, leader, leaderEpoch, replicas, inSyncReplicas } = partition

@@ -37,7 +37,7 @@ export async function rowsInTurns<A extends Api, F extends keyof Draft<A['respon
   return (encode === null ? rows : encoded) as Rows<A, F>
 }
 
-/** Whether the items are too much work for a job that never waits. */
+/** Whether the items are too much work to do without yielding to the event loop. */
 export function isLong<T>(items: readonly T[], itemsOf: (item: T) => number): boolean {
   let sum = 0
   return items.some(item => {

@@ -35,7 +35,7 @@ export async function startInTurns<T, R>(
 ): Promise<R[]> {
   const begin = (item: T) => {
     const started = start(item)
-    // It is awaited only after the last turn, and a failure before then must not count as unhandled.
+    // Prevent an unhandled rejection: this promise is awaited only after the last turn.
     started.catch(() => {})
     return started
   }

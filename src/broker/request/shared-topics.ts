@@ -17,13 +17,13 @@ interface Entry extends EncodedElement {
 
 interface Shared {
   readonly encode: (row: unknown) => EncodedElement
-  /** By the authorized operations that they state, and by topic. */
+  /** The encoded topics, by their authorized operations and then by topic. */
   readonly entries: Map<number, Map<Topic, Entry>>
   arrivals: number
   requests: number
 }
 
-/** By the node list, which is replaced when a node changes, and by what else the bytes depend on. */
+/** The shared topics, by node list (replaced when a node changes), and then by node id, API version and view. */
 const inProgress = new WeakMap<readonly ClusterNode[], Map<string, Shared>>()
 
 /** One request's access to the shared topics. It must be closed. */

@@ -27,7 +27,7 @@ import type {
  * replica can stay away for hours, and the response also has the offsets of other partitions.
  */
 export const failoverWaitMs = 60_000
-/** At this number of failovers, all their waits begin anew. */
+/** The maximum number of tracked failovers. At this limit all are forgotten, so their waits restart. */
 const failoversMax = 100_000
 
 type MetadataView = Pick<Storage, 'metadata' | 'topicByName' | 'catchUp'>
@@ -107,7 +107,7 @@ export class LostTails {
     }
   }
 
-  /** Returns `value` itself if it stays. */
+  /** Lowers a committed offset to the lowest cut since its commit. Returns `value` itself if nothing changes. */
   #fallenBack(name: string, index: number, value: CommittedOffset): CommittedOffset {
     const found = this.#find(name, index)
     if (found?.record.cuts === undefined || followsSource(found.topic, value)) return value
@@ -118,7 +118,7 @@ export class LostTails {
       copied !== undefined && cut.leaderEpoch <= copied.leaderEpoch ? Math.max(cut.offset, copied.offset) : cut.offset,
     )
     const offset = Math.min(value.offset, ...ends)
-    // The client's leader epoch is that of a lost record.
+    // Drop the committed leader epoch, because it belongs to a lost record.
     return offset === value.offset ? value : { ...value, offset, leaderEpoch: -1, cutEpoch: cuts.at(-1)!.leaderEpoch }
   }
 
@@ -157,5 +157,5 @@ function mayBeCut(found: Found | null): boolean {
   return open.state !== 'open' || found.topic.partitions[found.index]?.leader === -1
 }
 
-/** The source of a link still has the lost records, and they return at their offsets. */
+/** Whether the offset was copied by an active link, which will copy the lost records again at the same offsets. */
 const followsSource = ({ settings }: Topic, { isCopied }: CommittedOffset) => isCopied === true && isLinked(settings)

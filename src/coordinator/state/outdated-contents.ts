@@ -1,6 +1,6 @@
 /**
- * Tells when a coordinator's log must be rewritten to erase contents of the users, such as a job's error. That is when
- * the log has more records with such contents than the live state.
+ * Decides when a coordinator's log must be rewritten to erase user data ("contents"), such as a job's error. A rewrite
+ * is due when the log has more records with such contents than the live state has.
  */
 import type { Erasure } from '../../engine/api/services.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
@@ -50,7 +50,7 @@ export class OutdatedContents {
     const { erasure } = this.#deps
     if (erasure == null) return
     this.#untrack = erasure.track(() => (this.#count > 0 ? this.#sinceMs : Number.POSITIVE_INFINITY))
-    // The replay has not seen the records below the start offset.
+    // Assume that the records below the start offset have contents, because the replay has not seen them.
     if (this.#deps.mayHaveContents?.() !== false && this.#startsInsideSegment()) this.#count++
     if (this.#count > 0) this.#schedule(erasure.checkMs)
   }
@@ -66,7 +66,7 @@ export class OutdatedContents {
     const [count, beganMs] = [this.#count, this.#deps.clock.monotonicMs()]
     this.#isDue = false
     return () => {
-      // A check during the rewrite has counted its records twice.
+      // Discard the result of any check during the rewrite, which counted the rewritten records twice.
       this.#isDue = false
       if (this.#startsInsideSegment()) return
       this.#count -= count

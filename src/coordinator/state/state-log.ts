@@ -129,7 +129,7 @@ interface Rewrite {
 /** Limits on the writes that wait to be appended. At either limit, further writes are refused immediately. */
 const queuedBytesMax = 4 << 20
 const queuedWritesMax = 20_000
-/** A larger write counts only as this much. It would otherwise be refused whenever another write waits. */
+/** The most that a write counts towards `queuedBytesMax`. A larger one would be refused whenever another waits. */
 const countedBytesMax = queuedBytesMax / 2
 /** The log is rewritten when it is this many times larger than its live state. */
 const growthFactor = 4

@@ -40,7 +40,7 @@ export interface GroupConfigChange<Refusal> {
 const deliveryLimits: Feature = { level: jobs, name: 'Pauses and rate limits of queues' }
 const keyLimits: Feature = { level: keyConcurrency, name: 'Queues with keyConcurrency' }
 
-/** A leader of an earlier release would ignore a pause or a limit, and go on delivering. */
+/** The feature that the configs require, because a leader of an earlier release would ignore a pause or a limit. */
 function featureOf(configs: Configs): Feature {
   if (Number(configs.get('tidelog.share.key.concurrency')) > 0) return keyLimits
   const isPaused = configs.get('tidelog.share.paused')?.toLowerCase() === 'true'

@@ -3,7 +3,7 @@ import type { TopicId } from '../../base/ids.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { PartitionStore } from './partition-store.ts'
 
-/** A segment that would be deleted or compacted now, and since when that is so. */
+/** A segment that is due for deletion or compaction, and the time at which it became due. */
 export interface DueSegment {
   readonly end: number
   readonly sinceMs: number
@@ -16,7 +16,7 @@ export type HeldTopic = Readonly<{ id: TopicId; name: string; version: number; s
 
 export type Hold = (topic: HeldTopic) => Promise<HeldFrom>
 
-/** By the name of the service. A hold stays while its service stops, because the engine runs for longer. */
+/** The holds by service name. A hold remains after its service has stopped, because the engine stops later. */
 export type HoldList = Map<string, Hold>
 
 export type Holds = Readonly<Record<'retention' | 'compaction', HoldList>>

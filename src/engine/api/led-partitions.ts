@@ -10,7 +10,7 @@ export interface PartitionWork {
   retire?(): void
 }
 
-/** For work that begins with the leadership. Work that begins with a request is passed to `add` instead. */
+/** Describes work that starts when this node becomes the leader. Work that a request starts is passed to `add`. */
 export interface WorkPlan<W> {
   wanted(topic: Topic): readonly PartitionStore[]
   start(topic: Topic, partition: PartitionStore): W
@@ -44,7 +44,7 @@ export class LedPartitions<W extends PartitionWork> {
     return [...this.#byTopic.values()].flatMap(work => [...work])
   }
 
-  /** Those that have work here. */
+  /** The topics that have work on this node. */
   topics(): Topic[] {
     return [...this.#byTopic.keys()].flatMap(id => this.#storage.topicById(id) ?? [])
   }

@@ -247,11 +247,11 @@ export interface Batch {
   readonly untilMs?: number
   /** The batch's position among the batches of its connection, whose order is preserved. */
   readonly place?: BatchOrder | null
-  /** Of an idempotent producer's batch as it arrived, before any recompression or LogAppendTime. */
+  /** The fingerprint of an idempotent producer's batch as it arrived, before any recompression or LogAppendTime. */
   readonly fingerprint?: number | undefined
   /** True for a batch of a linked topic. It is stored unchanged, and only if the log ends at its base offset. */
   readonly isCopy?: boolean
-  /** True if the topic's validation of schema ids applies. It does not to the batches that a broker makes itself. */
+  /** True for a client's batch, whose schema ids the topic may validate. The broker's own batches are exempt. */
   readonly isOfClient?: boolean
   /** For a compacted topic: the batch is refused with this message unless all its records are tombstones. */
   readonly whyNoValues?: string | null

@@ -10,7 +10,7 @@ import type { RecoverRequest, RecoverResponse, Survey, SurveyRequest } from './r
 
 /** What a coordinator needs to erase the outdated records of its log in time. */
 export interface Erasure {
-  /** How long it may wait with that. */
+  /** How long the coordinator may wait before it erases an outdated record. */
   readonly waitMs: number
   readonly checkMs: number
   /**

@@ -195,7 +195,7 @@ export class Compactor {
     this.#restsForMs = null
   }
 
-  /** Has the newest sealed segments of these partitions emptied, as far as this node compacts them. */
+  /** Schedules the emptying of the newest sealed segment in those of the partitions that this node compacts. */
   emptySoon(partitions: readonly LedPartition[]): void {
     this.#toEmpty = partitions.filter(({ partition, id }) => compactsHere(this.#planning, partition, id))
     if (this.#toEmpty.length === 0 || this.#lifetime.isOver || this.#restsForMs === null) return
@@ -241,7 +241,7 @@ export class Compactor {
     }
   }
 
-  /** The eraser asks again if this does not succeed. */
+  /** Replaces the partition's newest sealed segment with an empty one. If that fails, the eraser asks again. */
   async #empty(led: LedPartition): Promise<void> {
     const { partition, id } = led
     const { node, replicas, store } = this.#deps

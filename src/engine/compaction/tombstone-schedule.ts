@@ -9,11 +9,11 @@ import type { PartitionStore } from '../api/storage.ts'
 
 interface Known {
   horizon: Horizon | null
-  /** Each round reads the whole log, so the tombstones that become due before this monotonic time share one. */
+  /** The earliest monotonic time of the next round for tombstones. Rounds are spaced, as each reads the whole log. */
   notBeforeMs: number
 }
 
-/** How long a partition with an unknown horizon is left to an ordinary round, which finds the horizon for free. */
+/** The longest wait before reading a partition to find its horizon. An ordinary round may find it first, for free. */
 const readAfterMsMax = 600_000
 
 export class TombstoneSchedule {

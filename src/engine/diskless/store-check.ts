@@ -95,8 +95,9 @@ export class StoreFencingCheck {
   }
 
   /**
-   * The first diskless topic waits for the cluster's first snapshot. So if such a topic exists, a store without a snapshot
-   * is the wrong one, or was emptied. Rejects with the store's error.
+   * Waits for the store to have a snapshot of this cluster. Returns null, or an error message after a timeout; rejects
+   * with the store's error. The first diskless topic waits for this, so once such a topic exists, a store without a
+   * snapshot is the wrong one, or was emptied.
    */
   async whyWithoutCluster(): Promise<string | null> {
     const { clock, lifetime } = this.#deps

@@ -25,7 +25,7 @@ import { type AskNode, nodeApi } from '../api/peer-api.ts'
 import type { CorruptReplica } from '../api/services.ts'
 
 const responseMsMax = 3000
-/** Shorter, because a node that is down often does not respond, and the report is needed most then. */
+/** The timeout for a node that is down. It is short, as such a node often stays silent when the report matters most. */
 const downResponseMsMax = 500
 
 const place = struct({ topic: string, text: string })
@@ -80,8 +80,8 @@ export async function askNodeHealth(node: Node, ask: AskNode): Promise<ReadonlyM
 }
 
 /**
- * A node that counts as down can still respond, if its disk hangs or only the controller cannot reach it. Its other
- * findings are stale.
+ * Queries the nodes that count as down. Such a node can still respond if its disk hangs or only the controller cannot
+ * reach it. Only those two problems are reported, because its other findings are stale.
  */
 export async function askDownNodes(node: Node, ask: AskNode): Promise<NodeProblem[]> {
   const responses = node.connectedPeers.map(async ({ nodeId, incarnation }): Promise<NodeProblem[]> => {

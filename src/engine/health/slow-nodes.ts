@@ -22,7 +22,7 @@ export function slownessNotes(
   const overloaded = nodesWith(symptoms, 'load')
   for (const nodeId of sorted(overloaded))
     say(`the clients of node ${nodeId} fill its network link: spread their load over more partitions, or set a quota`)
-  // A node that is down renews no lease, so it cannot report that its disk explains its lag.
+  // Lag of a node that is down is not blamed on a link: the node renews no lease, so it cannot report a slow disk.
   const isExplained = ({ nodeId, peerId }: Symptom) =>
     nodes.get(peerId)?.isUp === false || overloaded.has(nodeId) || overloaded.has(peerId)
   const known = symptoms.filter(symptom => symptom.kind !== 'lag' || !isExplained(symptom))

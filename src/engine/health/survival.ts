@@ -42,7 +42,7 @@ export async function survivalOf(
   const running: Running = disks => disks.filter(isRunning).map(({ nodeId }) => nodeId)
   const ofRecords = await runSteps(node.ports.clock, exposuresOfRecords(metadata, running))
   const { membership } = node.raft
-  // A voter that reaches only the controller cannot elect the next one.
+  // Count only the voters that this node reaches: one that reaches only the controller cannot elect the next one.
   const reached = new Set([node.peer, ...node.connectedPeers].map(({ nodeId }) => nodeId))
   const voters =
     node.leader === null
@@ -102,7 +102,7 @@ function retainedKinds(partition: Partition): Segment[] {
 }
 
 function toleranceOf({ nodes }: Metadata, exposures: readonly Exposure[]): Tolerance {
-  // Where machines need names, the host of a node without one says nothing.
+  // If any node has `--machine`, use only those names, because hosts then do not identify machines.
   const placeOf = [...nodes.values()].some(namedMachineOf) ? namedMachineOf : machineOf
   const machines = new Map([...nodes].map(([nodeId, node]) => [nodeId, placeOf(node, nodes.values())]))
   const least = (domainOf: (nodeId: NodeId) => string | null) =>

@@ -216,7 +216,7 @@ export class AppendAdmission {
     )
   }
 
-  /** The lookup may wait for the controller, so it holds no decompression slot. */
+  /** Validates the batch's schema ids. It holds no decompression slot, because it may wait for the controller. */
   #checkSchemas(validated: ValidationResult): ValidationResult | Promise<ValidationResult> {
     if (validated.error !== 'NONE' || validated.named === undefined || this.#end !== null) return validated
     return validated.named.refusal(this.#deps.schemas()).then(

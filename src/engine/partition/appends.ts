@@ -172,7 +172,7 @@ export class PartitionAppends {
     // waits for it.
     const mayWait = batch.place?.order.mayWait === true && transaction === null
     const { fingerprint } = batch
-    // The producers of a standalone broker have one connection, so Kafka's window covers all of their retries.
+    // A standalone broker records no origin: its producers have one connection, so Kafka's window covers all retries.
     const receiver = batch.place?.relay ?? (node.isAlone ? undefined : node.peer.nodeId)
     const origin = receiver === undefined || fingerprint === undefined ? undefined : { receiver, fingerprint }
     const payload = new ProducedBatchPayload(

@@ -60,7 +60,7 @@ export class PartitionRetention {
     return { error: 'NONE', logStartOffset: state.logStartOffset }
   }
 
-  /** Deletes the segments that were sealed below the log start offset, and which no move of that offset has deleted. */
+  /** Deletes segments that were sealed only after the log start offset had passed them, and so were left behind. */
   async dropPassed(): Promise<void> {
     const { record, node, id } = this.#state
     if (record === null) return
@@ -101,7 +101,7 @@ export class PartitionRetention {
     })
   }
 
-  /** A record may arrive with an old timestamp, so a segment is due no sooner than it was sealed. */
+  /** The segments that retention would delete. Timestamps may be old, so a segment is never due before its seal. */
   #expired(rules: RetentionRules, nowMs: number): DueSegment[] {
     const start = this.#retainedFrom(rules, nowMs)
     return this.#sealed()

@@ -126,7 +126,7 @@ export class SegmentRoller {
     const { logStartOffset, last, log } = this.#state
     const isDue = open.base < logStartOffset && last !== null && last.createdAtMs <= openedBeforeMs
     const { room, spaceMonitor, settings } = log.store
-    // The roll has the segment's file written, which must not be what fills the disk.
+    // A roll writes the segment's file, so require enough free space that this cannot fill the disk.
     const hasSpace = (spaceMonitor.space?.freeBytes ?? 0) >= open.unflushedBytes + settings.journal.fileBytes
     if (isDue && hasSpace && !room.isFull && !open.isEmpty && !open.progress.suspect) this.#roll(open, 'age')
   }

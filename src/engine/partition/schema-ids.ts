@@ -38,12 +38,12 @@ interface Use {
 
 /** The maximum number of record errors that are reported for a batch. */
 export const recordErrorsMax = 100
-/** A small compressed batch can hold millions of ids or headers. */
+/** Limits on a batch's schemas and a record's headers, because a small compressed batch can hold millions. */
 const schemasMax = 1_000
 const headersMax = 10_000
 const fields = ['key', 'value'] as const
 
-/** The names that each schema is known to define. Only names of subjects are asked for, which bounds the sets. */
+/** Caches the record names that each schema defines. Only names from subjects are looked up, which bounds the sets. */
 const recordNames = new WeakMap<StoredSchema, Set<string>>()
 
 /** The schemas that the records of one batch name. */

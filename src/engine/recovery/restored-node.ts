@@ -156,7 +156,8 @@ export class RestoredReplicaReconciler {
   async #shorten(sealed: Sealed, lengths: Lengths, lost: string[]): Promise<boolean> {
     const [{ id, segment, held }, { metadata, peer }] = [sealed, this.#deps.node()]
     const isListed = segment.complete?.includes(peer.nodeId) === true
-    // A silent node may have the longest replica. If it is listed, this one's report gives nothing up.
+    // A node that has not responded may have the longest replica. Continue only if it is listed as complete, because
+    // this node's report then gives up no records.
     const silent = segment.replicas.filter(({ nodeId }) => lengths.get(nodeId) === null)
     if (silent.some(({ nodeId }) => !segment.complete?.includes(nodeId))) return !isListed
     const own = { replica: peer, end: held?.end ?? segment.base, bytes: held?.bytes ?? 0 }
@@ -211,8 +212,8 @@ const isShort = ({ segment, held }: Sealed) => (held?.end ?? segment.base) < seg
 const addressOf = ({ id, segment }: Sealed) => ({ topicId: id.topicId, partition: id.index, segment: segment.id })
 
 /**
- * With `shortenReplica` alone, a segment keeps what the node that reports last has. This returns the longest replica if
- * that could be less. Null also while a replica that is listed as complete may really be.
+ * Returns the longest replica if `shortenReplica` alone could lose records, since that keeps only what the last node to
+ * report has. Returns null otherwise, and while a replica that is listed as complete may really be complete.
  */
 function longestOf(
   segment: Segment,

@@ -51,7 +51,7 @@ export class MissingObjectDetector implements TieringTask {
     return this.#watching
   }
 
-  /** Has all objects checked again, unless some are already known to be missing. */
+  /** Schedules another check of all objects, unless some are already known to be missing. */
   suspect(): void {
     if (this.#missing?.length === 0) this.#missing = null
   }

@@ -32,7 +32,7 @@ export interface RecoveryDeps extends TieringDeps {
   readonly isOpen: () => boolean
 }
 
-/** Each has one object in memory. */
+/** How many partitions are recovered concurrently. Each holds one object in memory. */
 const partitionsAtOnce = 2
 
 export const chainOf = ({ node }: TieringDeps, partition: PartitionId): readonly Segment[] =>

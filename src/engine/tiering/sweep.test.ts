@@ -94,7 +94,7 @@ class Swept extends TestCluster {
     }
   }
 
-  /** Besides the named objects, which must all be there. */
+  /** The keys in the bucket other than the named objects. Asserts that all named objects exist. */
   get left(): string[] {
     assert.ok(this.named.every(key => this.bucket.objects.has(key)))
     return [...this.bucket.objects.keys()].filter(key => !this.named.includes(key)).sort()

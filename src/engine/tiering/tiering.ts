@@ -47,7 +47,7 @@ export interface TieringOptions
   readonly store: ObjectStore
   /** The store's URL as the operator writes it, without secrets. */
   readonly storeUrl: string
-  /** What precedes a key in the URLs that readers of tables use. */
+  /** The prefix of object keys in the URLs that readers of tables use. */
   readonly readerUrl: string
   readonly older: MetadataSnapshotsDeps['older']
   readonly lostObjects: (deps: RecoveryDeps, partitions: readonly PartitionId[]) => Promise<readonly LostObjects[]>

@@ -62,7 +62,7 @@ const offsetValueTable = {
   },
 } as const
 export const offsetCommitValue = message(offsetValueTable)
-/** With tidelog's own tags, far from those of Kafka, whose readers skip it. */
+/** Kafka's offset value plus tidelog's tagged fields. Their tags are far above Kafka's, and its readers skip them. */
 export const storedOffsetValue = message({
   ...offsetValueTable,
   body: {
