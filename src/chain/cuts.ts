@@ -1,6 +1,6 @@
 /**
- * A cut is the offset from which a partition may have lost records, and gives their offsets to new ones. The metadata
- * keeps a partition's latest cuts, so that committed offsets can fall back to them
+ * A cut is the offset from which a partition may have lost records, so that new records reuse their offsets. The
+ * metadata keeps a partition's latest cuts, so that committed offsets can fall back to them
  * (docs/internals/decisions/0124-committed-offsets-fall-back-to-a-cut.md).
  *
  *     a loss ──► undecided, while the segment of that time is unsealed ──► the base offset of the next segment

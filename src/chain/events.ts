@@ -16,7 +16,7 @@ export type NewBatch = Omit<Batch, 'base' | 'end'> & {
    * to this partition must then start at sequence 0.
    */
   readonly isOfOwnEpoch?: boolean
-  /** Of the batch as its producer sent it. */
+  /** The fingerprint of the batch as its producer sent it. */
   readonly fingerprint?: number | undefined
   /** Identifies the client's connection, whose batches keep their order even without sequence numbers. */
   readonly sender?: number | undefined
@@ -224,7 +224,7 @@ export type ChainRecord =
        * after a restart.
        */
       readonly isCache?: true
-      /** Sets or clears the mark of an existing replica that acknowledges before its sync. */
+      /** Marks an existing replica as one that acknowledges before its sync, or clears that mark. */
       readonly isRelaxed?: boolean
     }
   | { readonly kind: 'batch'; readonly segment: SegmentId; readonly batch: Batch }

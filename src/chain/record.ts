@@ -175,7 +175,7 @@ function judge({ self, isCurrent }: Chain, local: LocalSegment, segment: Segment
   if (found === null) return
   if (isCurrent) local.found = null
   const isOnly = segment.replicas.length === 1 && isReplica(segment, self)
-  // A sole replica has no mark, and neither has one that release 0.5.0 wrote.
+  // The topic's config counts too, because sole replicas and those of release 0.5.0 are never marked as relaxed.
   const isRelaxed = local.relaxedBy !== null || (config.flush === 'relaxed' && mayAckUnsynced(segment))
   const isLacking = found.isUnsynced === true && isRelaxed
   if (found.standing === 'damaged' && !isOnly) local.standing = 'damaged'

@@ -406,7 +406,10 @@ function proposeCompletion(
   recovery.proposal = propose(context, command)
 }
 
-/** A dirty sole replica counts towards the fence quorum, but may lack records that consumers have read. */
+/**
+ * Whether the chosen end may drop records that consumers have read. A dirty sole replica may lack such records, so it
+ * does not count here, although it counts towards the fence quorum.
+ */
 const mayBeCut = ({ replies, fenceQuorum, end }: Recovery): boolean =>
   [...replies.values()].filter(one => one.isClean && !one.isDirty && one.end <= end).length < fenceQuorum
 

@@ -572,13 +572,13 @@ export function onWrittenEarly(context: StepContext, segment: SegmentId, end: Of
   sendAck(context, local)
 }
 
-/** Returns whether the replica may acknowledge before its sync now. It journals the mark that this needs, if missing. */
+/** Returns whether the replica may acknowledge before its sync now. Marks it as relaxed in the journal if necessary. */
 function prepareUnsyncedAck(context: StepContext, local: LocalSegment): boolean {
   const { chain } = context
   const segment = segmentRecord(chain, local.partition, local.id)
   if (segment === undefined || !mayAckUnsynced(segment)) return false
-  // A lost record would be missing from a committed transaction. A lost marker would leave its transaction open, or
-  // give it the outcome of the producer's next one.
+  // Transactional batches must be synced first. A lost record would be missing from a committed transaction. A lost
+  // marker would leave its transaction open, or give it the outcome of the producer's next one.
   if (local.syncedEnd < local.transactionalEnd) return false
   if (segment.replicas.length === 1) return true
   if (stateOf(chain, local.partition).record?.config.flush !== 'relaxed') return false

@@ -51,14 +51,14 @@ export function startWaitingRoll(context: StepContext, writer: Writer): boolean 
 
 const needsRoll = ({ phase, replicas }: Writer) => phase === 'writing' && replicas.some(({ state }) => state !== 'live')
 
-/** Gives the places of finished rolls to waiting writers. Call it on every tick. */
+/** Starts the rolls of waiting writers as earlier rolls finish. Call it on every tick. */
 export function paceIdleRolls(context: StepContext): void {
   const { chain } = context
   const { idleRolls, waitingRolls, writers, settings } = chain
   for (const [segment, startedMs] of idleRolls) {
     const writer = writers.get(segment)
     const isOver = writer === undefined || (writer.place === null && writer.roll === null)
-    // A roll that is stuck continues without its place, so that every partition gets a turn.
+    // A stuck roll continues but stops counting towards the limit, so that every partition gets a turn.
     if (isOver || isDue(chain, startedMs, settings.replicaTimeoutMs)) idleRolls.delete(segment)
     else if (waitingRolls.size > 0 && lacksNodes(chain, writer)) {
       idleRolls.delete(segment)

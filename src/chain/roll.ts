@@ -205,7 +205,10 @@ const isComplete = ({ state, durableEnd }: Progress, end: Offset) => state !== '
 const mayBeUnsynced = (chain: Chain, { replicas, base, segment, partition }: Writer, end: Offset): boolean =>
   replicas.length > 1 && end > base && segment <= stateOf(chain, partition).relaxedThrough
 
-/** A sealed end never changes, so one complete replica must survive a power loss of all. The others repair from it. */
+/**
+ * Whether a complete replica is synced up to `end`. A sealed end never changes, so one complete replica must survive a
+ * power loss of all nodes. The others are repaired from it.
+ */
 function hasSyncedReplica(chain: Chain, writer: Writer, end: Offset): boolean {
   const isSynced = (nodeId: NodeId) =>
     nodeId === chain.self.nodeId ? ownReplica(chain, writer).syncedEnd >= end : nodeId === writer.roll?.syncedNode

@@ -316,7 +316,7 @@ export function segmentAt({ chain }: Pick<Partition, 'chain'>, offset: Offset): 
   return segment?.end != null && offset >= segment.end ? null : segment
 }
 
-/** The segment that stays even below the log start offset, because another node may become the writer. */
+/** The segment that is kept even below the log start offset, because a new writer would need its producer state. */
 export function keptForProducers(partition: Partition, nodeCount: number): Segment | undefined {
   const newest = partition.chain.findLast(({ end }) => end !== null)
   const mayMove = partition.config.replicas > 1 || nodeCount > 1 || partition.chain.slice(-2).some(isDiskless)

@@ -83,5 +83,5 @@ function configure(command: Command): void {
     .configureOutput({ outputError: text => say(withoutValue(oneLine(text)).replace(/^error: /, '')) })
 }
 
-/** An unknown option may be another tool's for a password, as in `-pSECRET`. */
+/** Hides the value of an unknown option in an error. It may be another tool's password option, as in `-pSECRET`. */
 const withoutValue = (text: string) => text.replace(/(unknown option '(?:--[^=']*=|-[^-'])).+'/, "$1***'")

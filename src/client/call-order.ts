@@ -12,13 +12,13 @@ type Pending = Map<string, Promise<unknown>>
 
 export class CallOrder {
   readonly #adds: JobBatcher
-  /** By id, until its adds and changes so far have ended. */
+  /** For each job id, a promise that settles when its adds and changes so far have ended. */
   readonly #byId: Pending = new Map()
-  /** By id or key, until the next add may follow: when a change has ended, or a waiting add has reached the batcher. */
+  /** For each id or key, what the next add waits for: a change to end, or a waiting add to reach the batcher. */
   readonly #holds: Pending = new Map()
   /** The changes, and the adds that have had to wait. */
   readonly #others = new Set<Promise<unknown>>()
-  /** The latest change of all jobs. Every later call waits for it. */
+  /** The latest `changeAll` call, until it ends. Every later call waits for it. */
   #barrier: Promise<void> | null = null
 
   constructor(adds: JobBatcher) {
@@ -43,7 +43,7 @@ export class CallOrder {
     while (this.isBusy) await Promise.allSettled([this.#barrier, ...this.#others, this.#adds.drained()])
   }
 
-  /** `id` is undefined for a job that is named by its place, and so has been added. */
+  /** Changes one job after the earlier calls with its id. A job named by its offset already exists and needs no id. */
   async change<T>(id: string | undefined, call: () => Promise<T>): Promise<T> {
     if (this.#barrier !== null) await this.#barrier
     if (id === undefined) return this.#track(call())
@@ -111,11 +111,11 @@ function note(pending: Pending, names: readonly string[], call: Promise<unknown>
   }
   for (const name of names) pending.set(name, all)
   all.then(forget, forget)
-  // The program must not find its own timeout here when it repeats the call.
+  // Forget a timed-out call at once, so that the program's retry does not fail with the same timeout.
   call.catch(error => isTimeout(error) && forget())
 }
 
-/** Rejects only if a call has timed out. */
+/** Waits for the calls to end. Rejects only if one has timed out. */
 function ended(calls: readonly Promise<unknown>[]): Promise<void> {
   return Promise.all(calls.map(call => call.catch(error => isTimeout(error) && Promise.reject(error)))).then(() => {})
 }

@@ -245,7 +245,7 @@ function unknownFieldIn({ status, body }: JsonResponse): string | null {
   return status === 400 ? (/ has no field '(\w+)'/.exec((body as Problem).message)?.[1] ?? null) : null
 }
 
-/** The client sends only valid choices, so the node is older. */
+/** Whether the node refused a value of `type` or `ifUnfinished`. The client sends valid ones, so the node is older. */
 function isUnknownChoice({ status, body }: JsonResponse): boolean {
   return status === 400 && /(\.type|ifUnfinished) must be /.test((body as Problem).message)
 }

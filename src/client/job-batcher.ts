@@ -25,7 +25,7 @@ interface Call {
   readonly places: AddedJob[]
   readonly sinceMs: number
   readonly outcome: PromiseWithResolvers<AddedJob[]>
-  /** Its replacements that are stored, and still have to cancel the older jobs. */
+  /** The retries of this call's replacement jobs that are stored, but have not yet cancelled the older jobs. */
   aside: Promise<void>[] | null
   /** The records before this index are written. */
   next: number
@@ -86,7 +86,7 @@ export class JobBatcher {
     const sinceMs = this.#retries.stopwatch.elapsedMs
     this.#calls.push({ records, places: [], sinceMs, outcome, aside: null, next: 0, isAlone: false, isDone: false })
     this.#sending ??= this.#sendAll()
-    // A hook need not await its add.
+    // Make a test's clock wait for this add, because it may come from a hook that does not await it.
     if (runningHooks.size > 0 && !runningHooks.has(this.#sending)) noteHook(this.#sending)
     return outcome.promise
   }
@@ -207,8 +207,9 @@ export class JobBatcher {
   }
 
   /**
-   * A job that is stored but has no place is a replacement that has not cancelled the older job. Its order is settled,
-   * so it is repeated beside the later requests, together with the jobs that it has kept out. Returns whether any was.
+   * Retries the replacement jobs that are stored but have not cancelled the older job, and so were returned without an
+   * offset. Their order is settled, so each retry runs alongside later requests, and includes the other jobs with its
+   * id that have no offset. Returns whether there were any.
    */
   #setAside({ once, records, calls, indexes }: Batch, unplaced: readonly number[], stored: readonly number[]): boolean {
     const { transport, name } = this.#deps

@@ -26,7 +26,7 @@ export interface JobStatus<T> extends JobSummary<T> {
   readonly progress: unknown
   /** What the handler of a completed job returned, if that was stored. */
   readonly result: unknown
-  /** For a job in the history: when its last attempt began, or null if its partition has moved during that. */
+  /** For a job in the history: when its last attempt began, or null if its partition moved during the attempt. */
   readonly startedAtMs?: number | null
   readonly endedAtMs?: number
 }

@@ -240,7 +240,7 @@ export class LockedJob<T> implements Job<T> {
     return mayWait ? this.#finish('accept', null, undefined, true) : null
   }
 
-  /** Replaces `settle` after a handler that was interrupted. That uses no attempt, unless the handler had an outcome. */
+  /** Like `settle`, for an interrupted handler. The attempt does not count, unless the handler had an outcome. */
   giveBack(failure: Failure): Promise<void> {
     return this.#outcome === null && this.#refusal === null ? this.#finish('giveBack', null) : this.settle(failure)
   }

@@ -60,7 +60,7 @@ export class JobLock {
     return this.#abort !== null
   }
 
-  /** Undefined until the lock is aborted. Unlike `signal`, this creates nothing. */
+  /** Why the lock was aborted, or undefined if it was not. Unlike `signal`, this allocates nothing. */
   get reason(): unknown {
     return this.#abort?.reason
   }

@@ -11,7 +11,10 @@ export type Handler<T> = (job: Job<T>) => unknown
 
 export type Handlers<T> = Handler<T> | Readonly<Record<string, Handler<T>>>
 
-/** The wait grows with the job's age, so a deployment delays it little, and a misspelt name does not flood the log. */
+/**
+ * A job without a handler is postponed by this share of its age. A deployment then delays it little, and a misspelt
+ * name does not flood the log.
+ */
 const waitShareOfAge = 1 / 10
 const waitMsMin = 5_000
 const waitMsMax = 900_000

@@ -459,7 +459,7 @@ class OpenedQueue<T> implements Queue<T> {
     const discard = async (body: BodyOf<'discard'>) => (await this.#controlOnce('discard', body)).discarded
     if (typeof which === 'object' && which !== null && 'olderThanMs' in which) {
       checkOptions(which, ['olderThanMs'], 'discardDead()')
-      // Unlike other times, one below zero does not mean 0, which would discard all.
+      // Other negative durations count as 0. This one is refused, because 0 would discard all dead jobs.
       if (which.olderThanMs < 0) throw usageError(`olderThanMs must be at least 0, not ${which.olderThanMs}.`)
       const olderThanMs = durationMs('olderThanMs', which.olderThanMs)
       return this.#earlier().then(() => discard({ topic, olderThanMs }))
@@ -558,12 +558,15 @@ class OpenedQueue<T> implements Queue<T> {
     return { ...olderInfo, ...(await this.#control('info', { topic: this.topic })) }
   }
 
-  /** Also serves a call that was made before `close`, and has waited for others. */
+  /** Sends a control request with retries, even after `close`: an earlier call may have been waiting for others. */
   #control<Name extends Control>(name: Name, body: BodyOf<Name>) {
     return retrying(this.#deps, () => this.#deps.transport.control(this.group, name, body))
   }
 
-  /** For a call whose repeat would affect other jobs. `info` is retried, so the only attempt goes to a node that serves. */
+  /**
+   * Sends a control request only once, because a retry would affect other jobs. Calls `info` first, whose retries find
+   * an available node.
+   */
   async #controlOnce<Name extends Control>(name: Name, body: BodyOf<Name>) {
     await this.#info()
     return this.#deps.transport.control(this.group, name, body)
@@ -609,7 +612,8 @@ class OpenedQueue<T> implements Queue<T> {
     return {
       key,
       value,
-      // The broker gets no delay of 0, and would follow a header that was copied from another job.
+      // An explicit delay drops a delay header copied from another job. A delay of 0 is not sent, so the broker would
+      // otherwise obey that header.
       headers: (when.delayMs ?? when.at) === undefined ? headers : headers.filter(([name]) => name !== delayHeader),
       id: isGenerated ? randomUUID() : id === undefined ? undefined : jobId(id),
       delayMs,

@@ -121,7 +121,7 @@ export class Turns {
       this.#successes++
       return result
     } catch (error) {
-      // No call was served for a whole timeout. Each of the others would otherwise wait for one more.
+      // If no call has succeeded for a whole timeout, fail the waiting calls too, so that they do not time out in turn.
       if ((error as TidelogError).code === 'TIMED_OUT' && successes === this.#successes) {
         for (const turn of this.#waiting) turn.reject(error)
         this.#waiting.clear()

@@ -68,8 +68,8 @@ export interface QueueSettings {
   /** With `key`, jobs with the same key run one after the other. */
   readonly order?: 'none' | 'key'
   /**
-   * The most jobs of one key that run at once, over all workers: up to 10,000. The keys then take turns. 0 removes
-   * both. It excludes `order: 'key'`.
+   * The most jobs of one key that run at once, over all workers: up to 10,000. The keys then take turns. With 0, there
+   * is no limit and keys do not take turns. Cannot be combined with `order: 'key'`.
    */
   readonly keyConcurrency?: number
   /**
@@ -91,7 +91,7 @@ export interface QueueSettings {
   readonly ratePerMs?: number
   /** How long the end and the result of each job with an id are kept. 0, the default, keeps none. */
   readonly keepResultsMs?: number
-  /** Keeps the ends of all jobs for `keepResultsMs`, also of those without an id, and lets `history()` list them. */
+  /** Keeps the outcome of every job, even one without an id, for `keepResultsMs`. `history()` lists them. */
   readonly keepHistory?: boolean
 }
 
@@ -226,7 +226,7 @@ export interface QueueInfo {
   readonly isPaused: boolean
   /** Whether an unfinished job keeps records that are older than the topic's retention. */
   readonly holdsLog: boolean
-  /** Whether a leader's memory for queues keeps it from reading further jobs. Those wait until others have finished. */
+  /** Whether a leader has run out of memory for queues. It reads no further jobs until others have finished. */
   readonly isMemoryFull: boolean
 }
 
@@ -270,8 +270,9 @@ export interface Schedule {
 }
 
 /**
- * A `cancelled` job was waiting. A `locked` job is running, and is changed only with the option `running`. A `finished` one was accepted, is dead, has expired or
- * was cancelled before, perhaps by an attempt of the same call whose response was lost. `unknown`: there is no such job.
+ * A `cancelled` job was waiting. A `locked` job is running, and is changed only with the option `running`. A `finished`
+ * one was accepted, is dead, has expired or was cancelled before, perhaps by an attempt of the same call whose response
+ * was lost. `unknown`: there is no such job.
  */
 export type CancelOutcome = ResultOf<'cancel'>['outcome']
 

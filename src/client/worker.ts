@@ -367,7 +367,7 @@ export class RunningWorker<T> implements Worker {
     if (failure === null || !this.#backoff || job.hasOutcome) return undefined
     try {
       const waitMs = job.isLastAttempt ? undefined : this.#backoff.call(undefined, job, failure.error)
-      // To Bull, -1 means no further attempt. As a time in the past, it would use up all attempts at once.
+      // Refuse -1, which in Bull means no further attempt. Here it would mean no wait, and use up all attempts at once.
       if (waitMs === -1)
         throw usageError('backoff returned -1, which is ignored. To end the retries, call job.reject().')
       return waitMs == null ? undefined : durationMs('The result of backoff', waitMs)
@@ -440,7 +440,7 @@ export function reportError<T>(listener: ErrorListener<T> | undefined, error: un
   }
 }
 
-/** A handler that ends because of its signal throws the signal's reason, or an error that has it among its causes. */
+/** Whether the error is a signal's `reason` or has it among its causes, as when a handler ends because of an abort. */
 function stemsFrom(error: unknown, reason: unknown, depth = causesMax): boolean {
   return error === reason || (depth > 0 && error != null && stemsFrom((error as Error).cause, reason, depth - 1))
 }

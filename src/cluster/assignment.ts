@@ -75,7 +75,7 @@ export function replicasOf({ assignment, movedFrom, chain }: Partition): readonl
   const last = chain.at(-1)
   if (last !== undefined && isDiskless(last)) return [last.writer]
   const written = last?.replicas.map(({ nodeId }) => nodeId) ?? []
-  // The usual case, which Metadata meets for every partition.
+  // A fast path for the usual case, because a Metadata request runs this for every partition.
   if (movedFrom.length === 0 && written.every(nodeId => assignment.includes(nodeId))) return assignment
   return assignment.length === 0 ? written : [...new Set([...assignment, ...movedFrom, ...written])]
 }

@@ -92,7 +92,7 @@ export const offsetsTopicName = '__consumer_offsets'
 export const transactionTopicName = '__transaction_state'
 export const schedulesTopicName = '__queue_schedules'
 export const auditTopicName = '__tidelog_audit'
-/** The topics of the coordinators' state and of the audit trail. Clients may read them, but neither write to them nor delete them. */
+/** The topics of the coordinators' state and of the audit trail. Clients may read them, but not write or delete. */
 export const internalTopicNames: ReadonlySet<string> = new Set([
   offsetsTopicName,
   transactionTopicName,
@@ -390,7 +390,7 @@ export const commandTables = {
       skippedIds: int64,
       leaderEpoch: int32,
       nowMs: int64,
-      /** Raises the feature level to 16 instead. */
+      /** If true, the command raises the feature level to 16 instead of 10. */
       recordsCuts: essential(since(1, bool, false)),
     },
     1,
@@ -535,8 +535,8 @@ export const commandTables = {
   /** Sets the length of new leases (`node-changes.ts`). */
   setLeaseLength: row(124, 'SetLeaseLength', { version: int64, newMs: int32 }, 0, longLeases),
   /**
-   * Like `shortenReplica` for all replicas at once. Of a segment that ends at `sealedEnd`, the nodes in `short` have no more
-   * than `replica` has.
+   * Like `shortenReplica`, for all replicas of a segment that ends at `sealedEnd`. No node in `short` has more of the
+   * segment than `replica` has.
    */
   keepLongestReplica: row(
     125,

@@ -103,7 +103,7 @@ export function recoverPartition(
   const nodes = new Map([...metadata.nodes].filter(([nodeId]) => survivors.includes(nodeId)))
   const context = { nodes, nowMs, takeId: () => takeSegmentId(metadata) }
   const after = withRemnants(withRejoinedReplica(metadata, withNewLeaderEpochs(partition), remnants), remnants, context)
-  // Lost parts of sealed segments only leave gaps.
+  // Only a loss in the open segment is a cut. Lost parts of sealed segments just leave gaps.
   const endsOpen = remnants.some(({ segment }) => segment === unsealed(partition)?.id)
   return changed(endsOpen ? withCut(after, metadata) : after)
 }

@@ -166,7 +166,7 @@ export interface LeaseLength {
 
 export const defaultLeaseLength: LeaseLength = { version: 0, newMs: 0, longestMs: 0 }
 
-/** Repeating the current `newMs` states that all longer leases have ended. */
+/** Sets the length of new leases. Setting the same `newMs` again declares that all longer leases have ended. */
 export function setLeaseLength(metadata: Metadata, { version, newMs }: CommandOf<'setLeaseLength'>): Outcome {
   const before = metadata.leaseLength
   if (version !== before.version) return refused('STALE', 'the length of leases has changed since')

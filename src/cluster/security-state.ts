@@ -286,7 +286,7 @@ function textOfUser(name: string, { isSuper, credentials, earlierPassword }: Use
     const one = credentials[mechanism]
     return one && [one.iterations, ...[one.salt, one.storedKey, one.serverKey].map(bytes => bytes.toString('base64'))]
   })
-  // Without an order, the checksum must equal that of earlier releases.
+  // Without `earlierPassword`, the checksum must equal that of earlier releases.
   return JSON.stringify([name, isSuper, keys]) + (earlierPassword ?? '')
 }
 

@@ -194,7 +194,7 @@ export function parseBrokerConfigs(entries: Iterable<readonly [name: string, val
   if (min > max)
     errors.push(`group.min.session.timeout.ms (${min}) is more than group.max.session.timeout.ms (${max}).`)
   errors.push(...tokenConfigErrors(given))
-  // A number of days or seconds by mistake would erase the audit trail.
+  // Refuse less than a day, because a value meant as days or seconds would erase the audit trail.
   if (value.settings.auditRetentionMs >= 0 && value.settings.auditRetentionMs < dayMs)
     errors.push(`tidelog.audit.retention.ms is in milliseconds, and must be at least ${dayMs} (one day), or -1.`)
   const conflict = conflictIn(value, new Map())
@@ -482,7 +482,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       hasAuditTopic: flag('tidelog.audit.topic.enable'),
       auditRetentionMs: number('tidelog.audit.retention.ms'),
       access: {
-        // A provider may let in a whole company, or every account in the world.
+        // Single sign-on enables ACLs, because a provider may admit a whole company, or every account in the world.
         hasAuthorizer: text('authorizer.class.name') !== '' || text('tidelog.sso.issuer') !== '',
         superUsers: new Set(
           text('super.users')
@@ -506,7 +506,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
         sharedMs: tieringSettings.sharedMs,
         cacheBytes: number('tidelog.store.cache.bytes'),
         metadataMs: number('tidelog.store.metadata.ms'),
-        // An orphaned object may hold deleted records.
+        // The erasure deadline caps the default, because an orphaned object may hold deleted records.
         sweepAgeMs: Math.min(
           number('tidelog.store.sweep.age.ms'),
           given.has('tidelog.store.sweep.age.ms') ? Infinity : eraseWaitMs,

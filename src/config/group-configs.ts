@@ -63,7 +63,7 @@ export interface ShareGroupConfig extends MembershipConfig {
   /** At least `backoffMs`. */
   readonly backoffMsMax: number
   readonly order: 'none' | 'key'
-  /** The maximum number of locked records per key and partition, or 0 for no limit and no turns. */
+  /** The maximum number of locked records per key and partition. With 0 there is no limit, and keys take no turns. */
   readonly keyConcurrency: number
   readonly isPaused: boolean
   /** At most `max` deliveries from one topic within any `windowMs`. Null for no limit. */

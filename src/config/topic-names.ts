@@ -9,8 +9,9 @@ export const topicNameLengthMax = 249
 const reservedNames: ReadonlySet<string> = new Set(['__cluster_metadata', '__share_group_state', ...internalTopicNames])
 
 /**
- * Up to release 0.6.0 a client could create a topic with the audit topic's name, which stays an ordinary topic. Those
- * releases refuse the config that the real one always has, and no later one lets a client configure either.
+ * Whether this is an ordinary topic with the audit topic's name, which clients could create up to release 0.6.0. Only
+ * the real audit topic has `tidelog.audit.reads`: those releases refuse that config, and later ones let no client
+ * configure either topic.
  */
 export const isForeignAuditTopic = (name: string, configs: ReadonlyMap<string, string>): boolean =>
   name === auditTopicName && !configs.has('tidelog.audit.reads')

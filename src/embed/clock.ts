@@ -40,7 +40,7 @@ const stopsMax = 1_000
 const stopMsMax = 30_000
 /** A partition may have no replica left, and must not hold up the others for longer than this. */
 const failoverMsMax = 3_000
-/** As for jobs: the rounds of about a millisecond for one hook, and the time for all hooks at one stop. */
+/** Limits on the wait for hooks, as for jobs: rounds of about 1 ms per hook, and the total at one stop of the clock. */
 const hookRoundsMax = 1_000
 const hooksMsMax = 10_000
 const hookRounds = new WeakMap<object, number>()

@@ -15,7 +15,7 @@ interface GroupOffset {
 export interface ClusterGroup {
   readonly groupId: string
   readonly isShare: boolean
-  /** Whether it has members. Null if that is unknown, which is a problem. */
+  /** Whether the group has members. Null if that is unknown, which is reported as a problem. */
   readonly isActive: boolean | null
   readonly offsets: readonly GroupOffset[]
 }

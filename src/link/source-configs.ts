@@ -13,7 +13,7 @@ type Described = readonly { readonly name: string; readonly value: string | null
 const alwaysCopied: ReadonlySet<string> = new Set(['cleanup.policy', 'retention.ms', 'retention.bytes'])
 const timestampLimits = ['message.timestamp.after.max.ms', 'message.timestamp.before.max.ms']
 const unlimited = '9223372036854775807'
-/** How Redpanda turns something off, and the value that does so here. */
+/** Maps the values with which Redpanda disables a feature to their equivalents in tidelog. */
 const equivalents: ReadonlyMap<string, string> = new Map([
   ['cleanup.policy=none', ''],
   // A thousand years, because a node of release 0.5.0 cannot compact without a limit.
@@ -23,7 +23,10 @@ const equivalents: ReadonlyMap<string, string> = new Map([
 
 const valueIn = (described: Described, name: string) => described.find(one => one.name === name)?.value ?? null
 
-/** The value counts, not only its origin: Redpanda calls all that a topic inherits a default, whoever has set it. */
+/**
+ * The configs to copy from a source topic. They include defaults that differ from tidelog's, because Redpanda reports
+ * every inherited value as a default, even one that an operator has set.
+ */
 export function copiedConfigs(described: Described): Config[] {
   const set = new Set(described.flatMap(one => (one.configSource === configSources.default ? [] : one.name)))
   return Array.from(valuesInEffect(described), ([name, value]) => ({ name, value })).filter(
@@ -44,7 +47,7 @@ export function valuesInEffect(described: Described): Map<string, string> {
   return values
 }
 
-/** Brokers print lists and fractions in different ways. */
+/** Compares two config values, ignoring the different ways in which brokers print lists and fractions. */
 export const isSameValue = (a: string, b: string): boolean => a === b || normalized(a) === normalized(b)
 
 const normalized = (value: string) =>

@@ -134,7 +134,7 @@ export class Flusher {
     this.#addedAtMs = this.#clock.monotonicMs()
     if (!this.#dirty.has(log)) this.#dirty.set(log, this.#addedAtMs)
     const isDue = log.awaitsSeal || log.unflushedBytes >= this.#settings.runBytes
-    // A new scan could not put this partition before one that waits for its seal file.
+    // Force a new scan, unless the next partition waits for its seal file and so would come first anyway.
     if (isDue && this.#next.at(-1)?.awaitsSeal !== true) this.#next = []
     if (isDue || this.#isHurried || this.#pressure() >= urgentPressure || this.#journal.isLong()) this.kick()
     else this.#schedule(tickMs)
@@ -221,8 +221,8 @@ export class Flusher {
   }
 
   /**
-   * Flushes a partition. If it is a small sealed segment, others of that kind go along: their cost is in their syncs,
-   * which the file system can then share, and a node that stops or returns seals thousands.
+   * Flushes a partition. Small sealed segments are flushed several at a time, so that the file system can combine their
+   * syncs, which are most of their cost. A node that stops or returns seals thousands of them.
    */
   async #flushWithOthers(log: PartitionFlusher): Promise<void> {
     const others: PartitionFlusher[] = []

@@ -7,7 +7,10 @@ import type { Clock } from '../io/clock.ts'
 import { ServiceLifetime } from '../io/lifetime.ts'
 
 const checkMs = 1000
-/** Checks are counted instead of time, so that a pause of the whole process does not count against the disk. */
+/**
+ * The disk counts as hung after this many checks without progress. Checks are counted instead of time, so that a pause
+ * of the whole process does not count against the disk.
+ */
 const silentChecksMax = 10
 
 export class HangDetector {
@@ -28,7 +31,7 @@ export class HangDetector {
     return this.#silentChecks >= silentChecksMax
   }
 
-  /** Returns the same promise, so the caller continues as early as without the detector. */
+  /** Tracks an operation. Returns the same promise, so that the detector does not delay the caller. */
   watch<T>(operation: Promise<T>, isSync = false): Promise<T> {
     this.begin(operation)
     const end = () => this.end(operation, isSync)
@@ -41,7 +44,10 @@ export class HangDetector {
     this.#checkLater()
   }
 
-  /** Any sync shows that the disk is only slow. Other operations may have been served by the page cache. */
+  /**
+   * Records that an operation has ended. Only a sync or the suspect operation counts as progress, because the page
+   * cache may have served the others.
+   */
   end(operation: object, isSync: boolean): void {
     this.#inFlight.delete(operation)
     if (!isSync && operation !== this.#suspect) return

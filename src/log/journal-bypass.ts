@@ -90,8 +90,8 @@ export class JournalBypass {
   /** Bytes that have bypassed the journal since the start. */
   bytes = 0
   /**
-   * Whether later writes may overtake earlier ones. That outlasts a queue: its entries join the end of the journal's
-   * queue, where they may wait for the space that those later writes take.
+   * Whether later writes may overtake earlier ones. It stays true after a bypass queue is gone, because that queue's
+   * entries join the end of the journal's queue, where they may wait for the space that later writes take.
    */
   hasReordered = false
 

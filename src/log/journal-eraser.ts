@@ -78,7 +78,7 @@ export class JournalEraser {
     return (live[freed]?.seq ?? Infinity) <= through ? through : 0
   }
 
-  /** Nothing records whose bytes are in these files beyond their entries, so the first pass looks at them. */
+  /** Registers the files of earlier processes for the first pass, because the bytes after their entries are unknown. */
   inherit(names: readonly string[]): void {
     this.#inherited = names
   }
@@ -100,7 +100,7 @@ export class JournalEraser {
     this.#owed.sinceMs = Math.min(this.#owed.sinceMs, this.#floorMs)
   }
 
-  /** States that the records of all batches that are released from now on were still served at this monotonic time. */
+  /** Declares that any record released from now on was still being served at this monotonic time. */
   setFloor(floorMs: number): void {
     this.#floorMs = floorMs
   }
@@ -176,7 +176,7 @@ export class JournalEraser {
     if (pass.left.size === 0) this.#pass = null
   }
 
-  /** Does not wait for the flusher, which under load may never rest. */
+  /** Asks the flusher to free journal files. Does not wait for it, because under load it may never be idle. */
   #press(): void {
     if (this.#isPressing) return
     this.#isPressing = true
@@ -249,7 +249,7 @@ export class JournalEraser {
     }
   }
 
-  /** Erasing never takes the last space from producers. */
+  /** Whether the data and journal disks each have `bytes` free. Erasure must not take the last space from producers. */
   async #hasSpace(bytes: number): Promise<boolean> {
     const { io, room } = this.#store
     const spaces = await Promise.all([io.disk.space(), io.disk.space(journalFolder)])

@@ -399,7 +399,8 @@ export class JournalFiles {
 
   #wantsSpare(): boolean {
     const isRoom = this.#bytes + this.#settings.fileBytes <= this.#settings.bytesMax
-    // Files from a start with a higher limit may use up the limit. With a single live file, none could ever be freed.
+    // Exceed the size limit if only one file is live, because no file could ever be freed otherwise. Files from a start
+    // with a higher limit can cause that.
     const isStuck = this.#live.length === 1 && this.#spares.length < spareTarget
     return this.#ordinarySpares < this.#sparesWanted && (isRoom || isStuck || this.#spares.length === 0)
   }

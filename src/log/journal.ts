@@ -418,7 +418,7 @@ export class Journal {
     return this.#reserveUsed < this.#commitsBytesMax ? ranks.commits : ranks.vital
   }
 
-  /** The last file of a new journal is smaller than an ordinary one. */
+  /** The bytes that offset commits may use on a full disk. Fewer in a new journal, whose last file is smaller. */
   get #commitsBytesMax(): number {
     const { fileBytes } = this.#settings
     return Math.min(this.#file?.bytes ?? fileBytes, fileBytes) * commitsShare
@@ -429,7 +429,10 @@ export class Journal {
     return this.#files.hasSpare && !this.#room.isRefused('reserve')
   }
 
-  /** Uses up the wish for a roll. Every live file must get a group, so neither of the two files may stay empty. */
+  /**
+   * Clears the request for a roll, and returns whether the roll is possible. Every live file needs a group, so the
+   * current file must have one, and `first` must fit in the next.
+   */
   #mayRoll(first: JournalEntry | null): boolean {
     this.#isRollWanted = false
     return (

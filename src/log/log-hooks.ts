@@ -1,4 +1,4 @@
-/** What the log store reports to its owner, and asks of it. */
+/** The callbacks and events through which the log store reaches its owner. */
 import type { TidelogError } from '../base/errors.ts'
 import type { MonitoredDisk } from './disk-space-monitor.ts'
 

@@ -116,7 +116,7 @@ export class LogStore {
   readonly hooks: LogStoreHooks
   readonly cache: LogCache
   readonly room: DiskFullTracker
-  /** The files of thousands of deleted topics are due together, and their removal must not crowd out other I/O. */
+  /** Limits concurrent file removals, so that deleting thousands of topics does not crowd out other I/O. */
   readonly removing = limitConcurrency(64)
   readonly descriptors: FileDescriptorCache
   readonly readBuffers: BufferPool

@@ -230,8 +230,9 @@ export function noteBatch(
 }
 
 /**
- * A producer has one connection to a node, so it has the response to every batch before that node's last five. This runs
- * several times for each batch, so a full list is copied only once.
+ * Adds a batch to the list, which keeps the last five for each receiving node. A producer has one connection to a node,
+ * so it has the responses to all earlier ones. A full list is copied only once, because this runs several times for
+ * each batch.
  */
 function fingerprintedWith(
   known: readonly FingerprintedBatch[],

@@ -13,14 +13,14 @@ import { type BatchBoundary, endOf, type SegmentRead, type SegmentReadRequest } 
 import type { SegmentReplica } from './segment-replica.ts'
 
 export interface BoundedRead extends SegmentRead {
-  /** As `readFile` reports them. The last is the boundary after the records; there is none without records. */
+  /** The batch boundaries, as `readFile` reports them. The last follows the records. Empty without records. */
   readonly borders: readonly BatchBoundary[]
 }
 
 interface Readers {
-  /** A read at or below the previous one comes from another consumer. */
+  /** Where the last read began. A read at or below this offset is assumed to come from another consumer. */
   lastFrom: Offset
-  /** The number of the sweep before which that was last seen. */
+  /** The sweep count when a second consumer was last seen. */
   sharedAt: number
   readonly underWay: Map<Offset, Promise<unknown>>
   readonly kept: Set<Kept>
@@ -74,7 +74,7 @@ export class RecentReads {
     this.#sweeps++
   }
 
-  /** Reads that are in flight are not kept either. */
+  /** Drops all kept reads. Reads that are in flight will not be kept either. */
   clear(): void {
     this.sweep()
     this.sweep()
@@ -112,7 +112,10 @@ export class RecentReads {
   }
 }
 
-/** A consumer that begins inside a kept read gets its rest, and then asks for the same ranges as the one before it. */
+/**
+ * The part of a kept read that serves the request, or null. A consumer that begins inside a kept read gets the rest of
+ * it, so its next requests match those of the consumer ahead.
+ */
 function partOf({ bytes, start }: Kept, { from, limit, bytesMax }: SegmentReadRequest): BoundedRead | null {
   let [first, at, firstOffset, offset] = [0, 0, start.offset, start.offset]
   while (at < bytes.length) {

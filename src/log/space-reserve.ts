@@ -10,7 +10,7 @@ import type { Disk, DiskSpace } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
 import type { DiskFullTracker } from './disk-full-tracker.ts'
 
-/** Every release deletes `.tmp` files first when it starts, which gives a start on a full disk the space too. */
+/** The reserve file. Every release deletes `.tmp` files first at startup, so a start on a full disk gets its space. */
 const path = 'reserve.tmp'
 const pieceBytes = 1 << 20
 const bytesMin = 16 << 20
@@ -34,7 +34,7 @@ export class SpaceReserve {
     this.#bytes = Math.max(bytesMin, journalFileBytes)
   }
 
-  /** Call periodically. Creates the file once that leaves as much space for records. */
+  /** Creates the reserve file once twice its size is free, which leaves as much for records. Call it periodically. */
   check({ copiesOnWrite, freeBytes }: DiskSpace): void {
     if (copiesOnWrite !== true || this.#isHeld) return
     if (freeBytes >= 2 * this.#bytes) this.#run(() => this.#create())
@@ -55,7 +55,7 @@ export class SpaceReserve {
     await this.#work
   }
 
-  /** The file has no data, so a failure does no harm. The next call repeats the task. */
+  /** Runs a task unless one is running. Ignores failures, because the file has no data and the next call retries. */
   #run(task: () => Promise<void>): void {
     const end = () => {
       this.#work = null

@@ -77,8 +77,8 @@ export class TransactionScan {
 }
 
 /**
- * Completes what a scan from `base` has `found` with the transactions that the range before it leaves open. The result
- * has `ended` only if that range knew no more than its own batches either.
+ * Adds the transactions that the preceding range leaves open to those `found` by a scan from `base`. The result has
+ * `ended` only if `before` has it, meaning that it too was derived from its own batches alone.
  */
 export function continuing(before: SegmentTransactions, base: Offset, found: SegmentTransactions): SegmentTransactions {
   const carried = [...before.open, ...before.aborted.filter(({ lastOffset }) => lastOffset >= base)]

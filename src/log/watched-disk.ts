@@ -14,11 +14,11 @@ export function watchedDisk(disk: Disk, data: HangDetector, journal: HangDetecto
     list: path => at(path).watch(disk.list(path)),
     makeDirectory: path => at(path).watch(disk.makeDirectory(path)),
     rename: (from, to) => at(from).watch(disk.rename(from, to)),
-    // Segment files are removed slowly on purpose.
+    // The removal of segment files is not watched, because it is slow on purpose.
     remove: path => (path.startsWith(topicsFolder) ? disk.remove(path) : at(path).watch(disk.remove(path))),
     removeDirectory: path => at(path).watch(disk.removeDirectory(path)),
     syncDirectory: path => at(path).watch(disk.syncDirectory(path)),
-    // An idle node checks its free space too, which must not start a timer.
+    // Not watched, because an idle node checks its free space too, and must not start a timer.
     space: path => disk.space(path),
   }
 }

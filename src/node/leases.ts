@@ -137,7 +137,7 @@ export class NodeLeases {
     return grantedMs(liveness, waitMs) - grantedMs(liveness)
   }
 
-  /** Proposes long leases while default ones are too short for a node that should lead, and the way back afterwards. */
+  /** Proposes long leases while default ones are too short for a node that should lead, and default ones afterwards. */
   #adjustLength(nowMs: number): void {
     const { settings, metadata } = this.#node
     const { version, newMs, longestMs } = metadata.leaseLength

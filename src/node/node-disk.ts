@@ -155,7 +155,7 @@ export class DiskBackedNodeStore implements NodeStore {
   }
 
   get isFull(): boolean {
-    // A hung disk needs the same relief. If only the data disk hangs, nothing else would move the node's partitions.
+    // A hung disk counts as full. If only the data disk hangs, nothing else would move the node's partitions.
     return this.#deps.store.room.isFull || this.#deps.store.hungDisks.length > 0
   }
 

@@ -28,11 +28,11 @@ interface ChainRequest {
 /** When this many proposals of the replication state machine are remembered, the finished ones are removed. */
 const chainRequestsMax = 1000
 /**
- * How many proposals of the replication state machines all nodes together have in flight. The metadata refuses a
- * command that `rememberedOutcomesMax` others have passed, so later proposals wait at their nodes.
+ * The most proposals of the replication state machines in flight, over all nodes. Further ones wait at their nodes,
+ * because the metadata refuses a command that more than `rememberedOutcomesMax` others have overtaken.
  */
 const inFlightMax = rememberedOutcomesMax / 2
-/** The share of one node, at the least. The nodes of a large cluster seldom all have work at once. */
+/** Each node's minimum share of `inFlightMax`. The nodes of a large cluster seldom all have work at once. */
 const inFlightPerNodeMin = 32
 
 export class MetadataProposals {

@@ -166,7 +166,10 @@ export class RaftDriver {
     if (this.isAlone) this.feed({ type: 'campaign' })
   }
 
-  /** The random part of the election timeout grows less, because it alone delays the election after a broken connection. */
+  /**
+   * Ticks the core, with the election timeout scaled by `slowdown`. The timeout's random part grows less, because that
+   * part alone delays the election after a broken connection.
+   */
   tick(slowdown = 1): void {
     const least = this.#options.settings.electionTicks
     const electionTicksMin = Math.ceil(slowdown * least)
@@ -329,8 +332,8 @@ export class RaftDriver {
   }
 
   /**
-   * A returning node gets thousands of entries at once. If it applied them in one step, it would renew no lease
-   * meanwhile, and would count as down again.
+   * Applies committed entries. A follower applies a limited number, and keeps the rest for `applyMore`. A returning
+   * node gets thousands at once, and its lease would expire if it applied them in one step.
    */
   #applyOrKeep(committed: readonly RaftEntry[]): void {
     const isWaiting = this.#unapplied.length > 0 && committed.length > 0

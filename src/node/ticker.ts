@@ -25,7 +25,7 @@ export interface TickerPorts {
    * appends. Defaults to false.
    */
   isPaced?(): boolean
-  /** Above 1, the node is short of time, and saves the ticks that Raft does not need. */
+  /** The factor on timeouts. Above 1 the node is short of time, and skips the ticks that Raft does not need. */
   slowdown?(): number
 }
 

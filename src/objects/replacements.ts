@@ -36,7 +36,7 @@ type Cover = readonly Candidate[]
 const attemptsMax = 256
 /** A read is attempted this many times, because a store may corrupt a response. */
 const readsMax = 3
-/** For an object that is built only to be examined. */
+/** A placeholder name for an object that is built only to be examined. */
 const unnamed = { nodeId: 0, incarnation: 0, number: 0 } as ObjectName
 
 export interface RebuiltRange {

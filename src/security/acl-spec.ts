@@ -79,7 +79,10 @@ export function resourcesOf({ topic, group, transactionalId, cluster = false }: 
   )
 }
 
-/** A user's name may have colons, as that of a Kubernetes service account does. */
+/**
+ * Adds `User:` unless the name has a principal type. A colon does not prove one: Kubernetes service accounts have
+ * colons in their names.
+ */
 export const writtenPrincipal = (user: string) =>
   (userOf(user) ?? groupNameOf(user)) === null ? principalOf(user) : user
 

@@ -6,7 +6,7 @@ import { type Acl, everyResource, everywhere, patternTypes, permissions, resourc
 import { anonymous, groupNameOf, userOf } from './principal.ts'
 import { hasTokenPrefix, withTokenPrefix } from './token-prefix.ts'
 
-/** What only a broker knows. */
+/** The facts about principals that only a broker knows. */
 export interface KnownPrincipals {
   readonly readsGroups: boolean
   /** `tidelog.token.user.prefix` */
@@ -49,7 +49,10 @@ function prefixWarning(name: string, { userPrefix, takesCertificates, users }: K
   return ofToken === name ? null : `no user with a password has this name, and a token's user is named ${ofToken}`
 }
 
-/** Ends a sentence about the name. A certificate's subject may end in a space, which it escapes. */
+/**
+ * What is wrong with a name, as the end of a sentence, or null. An escaped trailing space is allowed, because a
+ * certificate's subject may have one.
+ */
 export function nameProblem(name: string): string | null {
   if (/^\s|(?<!\\)\s$/.test(name)) return 'begins or ends with white space'
   return /[\r\n]/.test(name) ? 'has a line break' : null

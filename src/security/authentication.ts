@@ -30,7 +30,7 @@ export interface LoginAttempt {
   readonly mechanism: string
   /** Null unless the user exists, because an unknown name may be a password in the wrong field. */
   readonly principal: Principal | null
-  /** Null for a success. It must not quote the client's credentials. */
+  /** Why the attempt failed, or null if it succeeded. It must not quote the client's credentials. */
   readonly cause: string | null
 }
 

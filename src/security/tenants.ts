@@ -23,7 +23,7 @@ export interface Tenant {
   readonly limits: TenantLimits
 }
 
-/** `bytes` counts each sealed segment once, wherever it is stored and however many replicas it has, and the tables. */
+/** `bytes` includes tables, and counts each sealed segment once, whatever its location and number of replicas. */
 export interface TenantUsage {
   readonly partitions: number
   readonly bytes: number
@@ -91,7 +91,7 @@ export class Tenants {
     else this.#tables.set(prefix, { count: count + sign, bytes: bytes + sign * tableBytes })
   }
 
-  /** A sentence for the messages about a full tenant, which deleting records alone may not help. */
+  /** A sentence about a full tenant's tables, for error messages. Deleting records alone may not free enough space. */
   tablesTextOf(name: string): string {
     const { bytes } = this.tablesOf(name)
     return bytes === 0 ? '' : ` Its tables take ${bytesText(bytes)}; 'tidelog table ls' lists them.`

@@ -15,7 +15,7 @@ export interface ClaimRules {
 export type Claims = Readonly<Record<string, unknown>>
 
 const separators = { none: null, comma: /\s*,\s*/, space: /\s+/ }
-/** Sessions and forwarded requests carry the groups. A token with more is refused. */
+/** The limit on the total length of a token's groups, because sessions and forwarded requests carry them. */
 const groupCharsMax = 32_768
 
 /** Throws `AuthenticationFailed` if the name is missing, or the groups cannot be told. */
@@ -26,7 +26,7 @@ export function identityIn(claims: Claims, rules: ClaimRules): Identity {
   return rules.groupsClaim === '' ? { principal } : { principal, groups: groupsIn(claims, rules) }
 }
 
-/** False for an identity from a node that has no prefix or reads no groups, if this node does. */
+/** Whether an identity from another node has the user prefix and the groups that this node's configs require. */
 export function fitsRules({ principal, groups }: Identity, { userPrefix, groupsClaim }: ClaimRules): boolean {
   return hasTokenPrefix(userOf(principal) ?? '', userPrefix) && (groupsClaim === '' || groups !== undefined)
 }

@@ -61,7 +61,7 @@ export interface UserAuthenticatorOptions {
   readonly failureDelayMs: number
   readonly tokens?: Tokens | null
   readonly singleSignOn?: SingleSignOn | null
-  /** A session from another node holds here only if it fits these. */
+  /** The claim configs that a token's session from another node must fit to be valid here. */
   readonly claimRules?: ClaimRules | null
   /** Called for every failed authentication, on any listener. `why` is the message that the client receives. */
   readonly onRefusal?: (address: string, why: string) => void
@@ -351,7 +351,10 @@ export class UserAuthenticator implements Authenticator {
   }
 }
 
-/** Says more than the client is told. For a token, the validator's error has a code, and may name a claim. */
+/**
+ * The cause of a failed authentication, in more detail than the client gets. For a token, it adds the validator's error
+ * code and the claim, if any.
+ */
 function causeOf(refusal: AuthenticationFailed, isUser: boolean): string {
   if (/invalid (username|credentials)/i.test(refusal.message)) return isUser ? 'wrong password' : 'unknown user'
   const { code, claim } = (refusal.cause ?? {}) as { readonly code?: string; readonly claim?: string }

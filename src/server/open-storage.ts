@@ -43,7 +43,7 @@ export async function lockDataDir({ settings, host, log, opened }: Startup): Pro
     journalDir,
     warn,
   }).catch(async error => {
-    // Any step may be the one that finds no inode, and SQLite does not pass the system's error on.
+    // Check for exhausted inodes after any error: any step may need one, and SQLite hides the system's error.
     if (error instanceof Error && (await lacksInodes(dataDir))) error.message = `${noInodes}: ${error.message}`
     throw error
   })

@@ -12,7 +12,7 @@ import { isLoopback } from '../platform/sockets/address.ts'
 import type { Startup } from './startup.ts'
 
 const againMs = 1_000
-/** One DNS address can stand for several servers, each with its own cache. So this many answers in a row must be right. */
+/** How many DNS responses in a row must be right. One DNS address can hide several servers, each with its own cache. */
 const answersMin = 16
 
 /** Keeps the node from leading, and from being ready, for at most `tidelog.dns.wait.ms`. Returns at once. */
@@ -52,7 +52,7 @@ export function awaitOwnName(
   void poll()
 }
 
-/** The system's lookup would not do, because a container finds its own name in /etc/hosts. */
+/** Queries DNS directly, because the system's lookup finds a container's own name in /etc/hosts. */
 async function addressesInDns(host: string): Promise<string[]> {
   // A new resolver has no cache, and a new source port, by which a load balancer chooses the server.
   const resolver = new Resolver({ timeout: 2_000, tries: 1 })

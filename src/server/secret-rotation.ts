@@ -33,7 +33,7 @@ export async function followSecret({ settings, log, opened }: Startup): Promise<
       const value = secretIn(file)
       if (value === null) throw new Error(`it has fewer than ${secretBytesMin} characters`)
       complaint = ''
-      // The bytes count too, because they are the secret for release 0.5.0.
+      // Accept the raw bytes as well as the normalized text, because release 0.5.0 uses the raw bytes as the secret.
       for (const form of [value, plainFormOf(file) ?? value]) {
         if (!values.some(known => known.equals(form)) && values.push(form) > valuesMax) values.shift()
       }

@@ -223,7 +223,7 @@ export class Server implements AsyncDisposable {
     return this.#closing
   }
 
-  /** Serves on while another node is away, for at most `waitMs`. */
+  /** Keeps serving while another node is down, for at most `waitMs`. */
   waitToStop(waitMs: number, log: Logger): Promise<void> {
     return waitToStop(this.engine, nodeClock, waitMs, message => log.warn({ component: 'cluster' }, message))
   }

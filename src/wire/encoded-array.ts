@@ -1,6 +1,6 @@
 /**
- * An array whose elements are already encoded. A long response can so be encoded in turns, and several responses can
- * share the bytes of an element.
+ * An array whose elements are already encoded. This lets a long response be encoded over several event loop iterations,
+ * and lets responses share the bytes of an element.
  */
 import type { WireWriter } from './writer.ts'
 

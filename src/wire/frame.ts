@@ -19,7 +19,7 @@ export const frameLengthBytes = 4
  */
 const partBytesMin = 1024
 const stepBytes = 64 * 1024
-/** Clients limit their requests to this by default. */
+/** The most memory that a frame gets before its bytes arrive. It is the clients' default limit on a request. */
 const advanceBytesMax = 1 << 20
 
 export interface FrameLimits {
@@ -62,7 +62,7 @@ export class FrameReader {
   #parts: Buffer[] = []
   #partAt = 0
   #filled = 0
-  /** Of the frames that came in several chunks. */
+  /** The size of the largest frame so far that arrived in several chunks. */
   #largestBytes = 0
 
   constructor(limits: FrameLimits, memory: BufferPool | null = null) {
@@ -206,8 +206,8 @@ export class FrameReader {
   }
 
   /**
-   * How much of a large frame gets one buffer in advance. Pooled sizes are powers of two, and the log cache copies a
-   * batch that leaves a quarter of its buffers empty. So a frame that would do that gets the next smaller size.
+   * The size of the buffer that a large frame gets in advance. Pooled sizes are powers of two. A frame that would leave
+   * a quarter of its buffer empty gets the next smaller size, because the log cache would copy its batch otherwise.
    */
   #advanceBytes(missing: number): number {
     if (missing < stepBytes || this.#largestBytes < stepBytes || this.#limits.mayReserve !== true) return 0

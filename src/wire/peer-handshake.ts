@@ -98,7 +98,7 @@ export interface NodeFacts {
 
 /** Signs and verifies proofs with the cluster's shared secret, which has several values during a rotation. */
 export interface Secret {
-  /** One proof for each value, the oldest first: release 0.5.0 reads only that one. */
+  /** Returns one proof for each value. The oldest is first, because release 0.5.0 reads only the first proof. */
   sign(message: Buffer): readonly Buffer[]
   /** Whether any proof matches any value. Compares in constant time. */
   verify(message: Buffer, proofs: readonly Buffer[]): boolean

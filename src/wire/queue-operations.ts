@@ -1,6 +1,6 @@
 /**
- * The operations on a queue, each declared once. A declaration gives the HTTP route, the check of its body, its part of
- * the OpenAPI file, and the types of the client and of the queue service. A body has the type that it has after its check.
+ * The operations on a queue, each declared once. A declaration gives the HTTP route, the validation of its body, its
+ * part of the OpenAPI file, and the types of the client and of the queue service. Body types describe validated bodies.
  */
 import {
   array,
@@ -72,7 +72,7 @@ export const givenBytes = bytes as Schema as Schema<NodeBuffer | null>
 export const givenHeaders = nullable(either(map(bytes), array(header))) as Schema as Schema<
   readonly (readonly [string, NodeBuffer | null])[]
 >
-/** A client may have cut it within a character, which must not fail the acknowledgement. */
+/** A job's error text. A client may have truncated it within a character, which must not fail the acknowledgement. */
 export const givenError = omissible(string('Why the job failed. It is cut to 2,048 bytes.'))
 
 const optionalCount = omissible(whole(0))
@@ -145,7 +145,7 @@ const once = object({
 })
 const basis = object({ nowMs: integer(), partitions: integer() }, { hasTestClock: boolean() })
 
-/** What every job goes through. `records` is a route of the topic. */
+/** The operations that every job goes through. The route of `records` belongs to the topic. */
 export const deliveryOperations = {
   records: {
     id: 'produce',
@@ -248,7 +248,10 @@ export const deliveryOperations = {
   },
 } as const
 
-/** Each is a route of the group, and the method of the queue service with its name. `action` names it in the log. */
+/**
+ * The operations that manage a queue. Each is a route of the group, and a method of the same name in the queue service.
+ * `action` is its name in the log.
+ */
 export const controls = {
   setup: {
     id: 'setUpQueue',

@@ -46,7 +46,7 @@ export interface BatchHeader {
   readonly producerEpoch: number
   readonly baseSequence: number
   readonly recordCount: number
-  /** Is not in the batch's bytes, so a header that was read from a file lacks it. */
+  /** The origin is not stored in the batch's bytes, so a header that was read from a file lacks it. */
   readonly origin?: BatchOrigin | undefined
 }
 
@@ -54,7 +54,7 @@ export interface BatchHeader {
 export interface BatchOrigin {
   /** The node to which the producer sent it: the leader, or a relay. -1 for a relay that did not say its id. */
   readonly receiver: number
-  /** Of the batch as its producer sent it. */
+  /** The fingerprint of the batch as its producer sent it. */
   readonly fingerprint: number
 }
 

@@ -92,7 +92,7 @@ async function showMatches(cluster: ClusterConnection, doing: string, flags: Fil
   return found
 }
 
-/** Asks the broker only if the warnings for these ACLs depend on it. */
+/** Fetches what the broker knows about principals. Null if no warning for these ACLs needs it, or it is unavailable. */
 export async function principalsFor(cluster: ClusterConnection, acls: readonly Acl[]): Promise<KnownPrincipals | null> {
   if (acls.every(acl => acl.permission === permissions.ALLOW && userOf(acl.principal) !== null)) return null
   const told = await describePrincipals(cluster)

@@ -18,7 +18,7 @@ import { CliError, kafkaErrorName } from '../terminal/failure.ts'
 import type { WantedAcl } from './file.ts'
 import type { Change, Plan } from './plan.ts'
 
-/** A request becomes one metadata command, whose size is limited. */
+/** The most ACLs in one request. A request becomes one metadata command, whose size is limited. */
 const aclsPerRequestMax = 500
 
 export async function planAcls(
@@ -64,7 +64,10 @@ export async function planAcls(
   }
 }
 
-/** If so, the first ACL of a resource shuts out everyone else. True also if no broker tells this user. */
+/**
+ * Whether resources without ACLs are open, so that a first ACL locks others out. Assumed true if the config cannot be
+ * read.
+ */
 async function mayBeOpenWithoutAcls({ addresses }: ClusterConnection): Promise<boolean> {
   for (const address of addresses) {
     const told = await brokerConfigAt(address, 'allow.everyone.if.no.acl.found').catch(() => null)

@@ -1,4 +1,4 @@
-/** The values of a YAML or JSON file, each with its line. Every scalar is the text that was written: `007` and `no` are names. */
+/** The values of a YAML or JSON file, each with its line. Scalars stay text as written, even `007` and `no`. */
 
 import { type Document, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument, visit, type YAMLError } from 'yaml'
 import { decodeText, splitLines, unreadable } from '../../base/text-file.ts'
@@ -9,7 +9,10 @@ import type { Problem } from './plan.ts'
 interface Source {
   readonly lines: LineCounter
   readonly problems: Problem[]
-  /** Reported only before another problem, which it probably causes. Alone, it may be part of a valid value. */
+  /**
+   * The first syntax that does not look like YAML. It may be part of a valid value, so it is reported only as the
+   * likely cause of another problem.
+   */
   readonly suspect: Problem | undefined
 }
 
@@ -17,7 +20,7 @@ interface Source {
 const textBytesMax = 32_767
 const aliasesMax = 100_000
 
-/** A getter reports a wrong value as a problem and returns a placeholder, so that one run finds all mistakes. */
+/** A value in the file. Getters record a problem and return a placeholder, so that one run finds all mistakes. */
 export class Field {
   readonly name: string
   readonly line: number
@@ -36,7 +39,7 @@ export class Field {
   static parse(bytes: Uint8Array, problems: Problem[]): Field {
     const texts = splitLines(decodeText(bytes))
     const lines = new LineCounter()
-    // A pretty error would quote the file, which may have a password by mistake.
+    // Pretty errors are off because they quote the file, which may contain a password by mistake.
     const options = { lineCounter: lines, merge: true, prettyErrors: false }
     const document = parseDocument(texts.join('\n'), options)
     const damaged = texts.findIndex(text => text.includes(unreadable))
@@ -60,7 +63,7 @@ export class Field {
     problems.push({ line: this.line, message })
   }
 
-  /** A key without a value is wrong, because a template that left it out would widen an ACL or a quota. */
+  /** Returns a single value. A key without one is an error: a gap in a template must not widen an ACL or a quota. */
   text(mayBeEmpty = false): string {
     const value = this.#value
     if (value === undefined) this.wrong(`${this.name} is missing`)
@@ -126,7 +129,7 @@ export class Field {
     return []
   }
 
-  /** Refuses other keys, except those with `x-`, under which people keep anchors and notes. */
+  /** Returns the fields for `keys`. Refuses other keys, except those that begin with `x-` (for anchors and notes). */
   keys<Key extends string>(...keys: Key[]): Record<Key, Field> {
     const found = new Map(this.entries().map(field => [field.name, field]))
     for (const [name, field] of found) {
@@ -143,7 +146,7 @@ export class Field {
     >
   }
 
-  /** What comes from an anchor has the line that uses the anchor. */
+  /** Creates a nested field. A value from an anchor gets the number of the line that uses the anchor. */
   #child(name: string, value: unknown, node?: unknown, start?: unknown): Field {
     const line = isNode(start) && start.range ? this.#source.lines.linePos(start.range[0]).line : this.line
     return new Field(name, line, value, node, this.#source)
@@ -156,10 +159,10 @@ const explanations: Readonly<Record<string, string>> = {
   TAG_RESOLVE_FAILED: 'a value that begins with ! needs quotes',
 }
 
-/** What follows a colon in the parser's message is text from the file. */
+/** Describes a parser error. Drops what follows a colon in the parser's message, because that quotes the file. */
 const explanationOf = ({ code, message }: YAMLError) => explanations[code] ?? message.replace(/: .*/s, '')
 
-/** Finds the first line with a Markdown fence, a comment of JavaScript, or a space that YAML does not take for one. */
+/** Finds the first line with a Markdown fence, a JavaScript comment, or a space that is not white space in YAML. */
 function foreignSyntaxIn(texts: readonly string[]): Problem | undefined {
   for (const [index, text] of texts.entries()) {
     const line = index + 1

@@ -1,4 +1,4 @@
-/** Reads the file of `tidelog apply`, and finds the mistakes that need no cluster to be seen. */
+/** Reads the file of `tidelog apply`, and reports the mistakes that can be found without a cluster. */
 
 import { resolve } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
@@ -46,7 +46,7 @@ export interface WantedQuota {
 
 export type Wanted = Awaited<ReturnType<typeof readWanted>>
 
-/** As Kafka's tools print it. */
+/** The name of a default quota entity, as Kafka's tools print it. */
 export const defaultEntity = '<default>'
 
 /** The paths of passwords are relative to `folder`. The result is meaningless if there are `problems`. */
@@ -95,7 +95,7 @@ function configOf(field: Field): Setting<string> {
   return settingOf(field, value)
 }
 
-/** No message quotes a path or the name of a variable, because a template may have put the password in its place. */
+/** Reads a user's entry. Errors quote no path or variable name, because a template may have put the password there. */
 async function userOf(entry: Field, folder: string, environment: NodeJS.ProcessEnv): Promise<WantedUser> {
   const { passwordFile, passwordEnv, ...keys } = entry.keys('name', 'passwordFile', 'passwordEnv')
   const name = userNameOf(keys.name)

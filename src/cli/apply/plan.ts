@@ -50,7 +50,7 @@ export class Plan {
 
 const passingErrors = /^(?:REQUEST_TIMED_OUT|NOT_CONTROLLER|THROTTLING_QUOTA_EXCEEDED|\w+_NOT_AVAILABLE)$/
 
-/** Like `failureOf`, but gives the errors that may pass an exit code that `--wait` retries. */
+/** Like `failureOf`, but transient errors get an exit code on which `--wait` retries. */
 export function classified(error: unknown, doing = ''): CliError {
   const failure = failureOf(error, doing)
   return passingErrors.test(kafkaErrorName(error) ?? '') ? new CliError(exitCodes.unhealthy, failure.message) : failure

@@ -78,7 +78,7 @@ async function planAll(
   return plan
 }
 
-/** The Helm chart looks for "this needs --allow" before an upgrade. */
+/** Reports a risky change that is not allowed. The Helm chart matches "this needs --allow" before an upgrade. */
 function unlessAllowed(change: Change, allowed: readonly Risk[]): Problem[] {
   const { line, needs } = change
   if (needs === null || allowed.includes(needs)) return []

@@ -11,7 +11,7 @@ import { configsOf, configsOfAll, type ShownConfig } from '../topic/config.ts'
 import { replicateTopic } from '../topic/replicas.ts'
 
 const changeMsMax = 20_000
-/** ReplicateTopic names one topic, and waits for the controller. Several connections share that wait. */
+/** Topics per connection. Each ReplicateTopic names one and waits for the controller, so several run in parallel. */
 const namesPerConnection = 64
 
 export type ChangeApi = 'CreateTopics' | 'CreatePartitions' | 'IncrementalAlterConfigs'
@@ -40,7 +40,7 @@ export class TopicRequests {
     return (await response).find(topic => topic.name === name)
   }
 
-  /** Undefined if the broker does not tell it to this user. */
+  /** The topic's replication factor. Undefined if the broker does not show it to this user. */
   async factor(name: string): Promise<number | undefined> {
     return (await this.#join('factors', name, names => this.#factors(names)).response).get(name)
   }
@@ -52,7 +52,7 @@ export class TopicRequests {
     return (await this.#join('configs', name, ask).response)?.get(name) ?? (await configsOf(this.#cluster, name))
   }
 
-  /** Undefined if the broker does not tell it to this user. */
+  /** Undefined if the broker does not show its nodes to this user. */
   async storageNodeCount(): Promise<number | undefined> {
     const all = await this.#join('nodes', null, () => allNodes(this.#cluster.addresses)).response
     return all?.nodes.filter(({ role }) => role !== 'broker').length
@@ -72,7 +72,7 @@ export class TopicRequests {
     await send([item])
   }
 
-  /** One at a time, because each opens a connection. */
+  /** Changes a topic's replication factor. Calls run one at a time, because each opens a connection. */
   replicate(topic: TopicFacts, count: number): Promise<unknown> {
     this.#replicating = this.#replicating.then(() => replicateTopic(this.#cluster, topic, { count, unassigns: false }))
     return this.#replicating
@@ -91,7 +91,7 @@ export class TopicRequests {
     return { index: batch.items.push(item) - 1, response: batch.response as Promise<R> }
   }
 
-  /** Metadata does not have the replication factor: it lists fewer replicas while a node is down. */
+  /** Reads replication factors with ReplicateTopic, because Metadata lists fewer replicas while a node is down. */
   async #factors(names: readonly string[]): Promise<Map<string, number>> {
     const factors = new Map<string, number>()
     for (const address of this.#cluster.addresses) {

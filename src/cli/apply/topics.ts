@@ -8,7 +8,7 @@ import { type Change, classified, Plan } from './plan.ts'
 import { type Risk, riskOfConfig } from './risks.ts'
 import { type ChangeApi, TopicRequests } from './topic-requests.ts'
 
-/** The topics of a batch share their requests, which must end within the timeout. */
+/** The size limits of a batch. Its topics share their requests, which must finish within the timeout. */
 const batchMax = { topics: 250, partitions: 2000 }
 
 export async function planTopics(
@@ -144,7 +144,7 @@ class TopicPlanner {
     try {
       await request(this.#cluster, true)
     } catch (error) {
-      // More nodes may be about to join.
+      // `--wait` retries this refusal, because more nodes may be about to join.
       if (kafkaErrorName(error) === 'INVALID_REPLICATION_FACTOR')
         return this.#refuse(
           this.#wanted.replicationFactor ?? this.#wanted,
@@ -163,7 +163,10 @@ class TopicPlanner {
     })
   }
 
-  /** Another run may have made the same change meanwhile. Or a producer has created the topic, with other settings. */
+  /**
+   * Ignores the error if the topic now matches the file, because another run may have made the same change. Throws
+   * otherwise, as when a producer has created the topic with other settings.
+   */
   async #unlessDone(cluster: ClusterConnection, error: unknown): Promise<void> {
     if (!/^(?:TOPIC_ALREADY_EXISTS|INVALID_PARTITIONS)$/.test(kafkaErrorName(error) ?? '')) throw error
     const { name, partitions } = this.#wanted

@@ -53,7 +53,7 @@ export async function planUsers(
       add('create', count === undefined ? '' : `with the ${counted(count, 'ACL')} that this name already has`, null)
     } else {
       let isSame = await logsIn(cluster, sasl)
-      // The two mechanisms were set apart, so they may have different passwords.
+      // Check both mechanisms if they were set separately, because their passwords may differ.
       for (const mechanism of earlier?.has(name) ? scramMechanisms : [])
         if (isSame && (await logsIn(cluster, { ...sasl, mechanism })) === false) isSame = false
       if (isSame === false) add('update', 'another password', 'password-change')
@@ -72,7 +72,7 @@ function mechanismFor(stored: readonly string[] = ['SCRAM-SHA-256', 'SCRAM-SHA-5
   return stored.includes('SCRAM-SHA-512') ? 'SCRAM-SHA-512' : 'SCRAM-SHA-256'
 }
 
-/** Null if the listener does not check such a login, as one for client certificates. */
+/** Whether the credentials are accepted. Null if the listener cannot check them, as when it uses only certificates. */
 async function logsIn({ addresses }: ClusterConnection, sasl: SASLOptions): Promise<boolean | null> {
   let failure: unknown
   for (const address of addresses) {

@@ -148,7 +148,10 @@ export class BackupInProgress {
     return (await succeeds(syncFile(to))) && (await isIntact(to, file))
   }
 
-  /** Prepares for a new file. An earlier attempt may have left a hard link, and a write would change the older backup. */
+  /**
+   * Prepares a path for a new file. Removes what an earlier attempt left there, because a write through a hard link
+   * would change the older backup.
+   */
   async clear(path: string): Promise<void> {
     await fs.mkdir(dirname(this.at(path)), { recursive: true })
     await rm(this.at(path), { force: true })

@@ -1,6 +1,6 @@
 /**
- * The login of a command without a client properties file. A container has a user and a CA certificate as mounted
- * files, and nothing there could write their contents into such a file.
+ * Reads a command's credentials from environment variables instead of a client properties file. A container has its
+ * user and CA certificate as mounted files, and cannot turn them into a properties file.
  */
 import { existsSync } from 'node:fs'
 import { exitCodes } from '../../base/errors.ts'
@@ -16,7 +16,7 @@ export function securityOfVariables(environment: NodeJS.ProcessEnv) {
     const text = environment[place]
     return text ? { name, text, place } : undefined
   })
-  // The value is not quoted, because it may be the login itself.
+  // The error omits the variable's value, which may be the credentials instead of a path.
   if (!inline && file && !existsSync(file.text))
     throw new CliError(exitCodes.notFound, `the file that ${file.place} names cannot be read`)
   const errors: string[] = []

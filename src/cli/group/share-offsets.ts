@@ -5,7 +5,7 @@ import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
 import { pollUntil } from '../client/poll-until.ts'
 
-/** On a busy machine, a coordinator can be unavailable for a moment. */
+/** How long to retry while the coordinator is unavailable, which happens briefly on a busy machine. */
 const unavailableMsMax = 5_000
 
 export interface StartOffset {

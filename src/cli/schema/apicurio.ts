@@ -1,6 +1,6 @@
 /**
- * Asks Apicurio Registry's own API for what its Confluent API hides. That cuts the list of subjects, leaves out groups
- * other than the default one, and reports a level for each subject, usually NONE, even if the subject inherits another.
+ * Asks Apicurio Registry's own API for what its Confluent API hides. The Confluent API truncates the list of subjects,
+ * shows only the default group, and reports a level (usually NONE) even for a subject that inherits another.
  */
 import { exitCodes } from '../../base/errors.ts'
 import { isObject } from '../client/http-api.ts'
@@ -17,7 +17,7 @@ type Release = 2 | 3
 
 const schemaTypes: readonly unknown[] = ['AVRO', 'PROTOBUF', 'JSON']
 const rule = 'COMPATIBILITY'
-/** Relative to `/apis/ccompat/v7`. */
+/** The path of Apicurio's own API, relative to `/apis/ccompat/v7`. */
 const apiOf = (release: Release) => `/../../registry/v${release}`
 
 export class Apicurio {
@@ -25,7 +25,10 @@ export class Apicurio {
   readonly #bySubject = new Map<string, Artifact>()
   #release: Release = 3
 
-  /** Null for another registry. `listed` has the subjects of the Confluent API, and `gaps` gets what is out of reach. */
+  /**
+   * Loads the source's artifacts, or returns null if it is not Apicurio. `listed` has the subjects from the Confluent
+   * API. What cannot be imported is added to `gaps`.
+   */
   static async at(
     source: SourceRegistry,
     listed: readonly string[],
@@ -60,7 +63,10 @@ export class Apicurio {
     return this.#bySubject.keys()
   }
 
-  /** `reported` is from the Confluent API. Returns null if the registry's level applies, and undefined if that is unknown. */
+  /**
+   * The subject's compatibility level: null if it inherits the registry's, and undefined if it is unknown. `reported`
+   * is the level from the Confluent API.
+   */
   async levelOf(subject: string, reported: unknown): Promise<unknown> {
     const artifact = this.#bySubject.get(subject)
     if (artifact === undefined) return reported === 'NONE' ? undefined : reported
@@ -100,6 +106,6 @@ async function hasGroups(source: SourceRegistry): Promise<boolean> {
   return Array.isArray(subjects) && subjects.length === 0
 }
 
-/** Apicurio can name subjects after group and id, with a separator of the operator's choice. */
+/** Whether the subject is the artifact's group and id, joined by a separator that Apicurio's operator can choose. */
 const isNameOf = ({ group, id }: Artifact, subject: string) =>
   subject.startsWith(group) && subject.endsWith(id) && /^[^a-z\d]+$/i.test(subject.slice(group.length, -id.length))

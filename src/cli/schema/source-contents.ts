@@ -1,4 +1,4 @@
-/** Reads all that `schema import` copies, and notes what the other registry has, or may have, and does not return. */
+/** Reads everything that `schema import` copies, and records what may be missing from the source's responses. */
 import { forEachConcurrently } from '../../base/concurrently.ts'
 import { hasContent } from '../../services/registry/request.ts'
 import { isObject } from '../client/http-api.ts'
@@ -16,16 +16,16 @@ export interface SourceVersion {
 
 export interface SourceContents {
   readonly versions: SourceVersion[]
-  /** By subject, and null for one that inherits. The registry's own level has the empty name. */
+  /** Compatibility levels by subject; null if inherited. The registry's own level has the empty name. */
   readonly levels: Map<string, unknown>
   /** What cannot be imported, with the reason. */
   readonly gaps: Map<string, string>
   readonly isApicurio: boolean
 }
 
-/** They change how clients write and read records. */
+/** Settings that cannot be imported. They are reported because they change how clients write and read records. */
 const unsupportedSettings = ['alias', 'compatibilityGroup', 'defaultRuleSet', 'overrideRuleSet']
-/** Where Apicurio cuts its lists, without a sign. The limit on subjects can be raised. */
+/** The lengths at which Apicurio silently truncates its lists. The limit on subjects can be raised. */
 const cuts = { subjects: 1000, versions: 500 }
 
 export const nameOf = ({ subject, version }: Pick<SourceVersion, 'subject' | 'version'>) =>

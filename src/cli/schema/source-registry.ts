@@ -6,7 +6,7 @@ import { CliError, everyError } from '../terminal/failure.ts'
 
 const attemptsMax = 6
 const responseMsMax = 20_000
-/** A shorter list is taken to be whole, which saves two requests for most subjects. */
+/** A page shorter than this is assumed to be the last, which saves two requests for most subjects. */
 const pageLengthMin = 10
 
 export class SourceRegistry {

@@ -93,7 +93,7 @@ export async function start(
         keepCompiled()
         await Promise.race([stopped, discarded.promise])
         if (!over.signal.aborted) {
-          // The parent of a shard would kill it meanwhile.
+          // A shard does not wait, because its parent process would kill it meanwhile.
           const waitMs = shard === null ? settings.broker.settings.stopWaitMs : 0
           await Promise.race([server.waitToStop(waitMs, log), discarded.promise])
           log.info({ component: 'server', signal: await stopped }, 'stopping: finishing in-flight requests')

@@ -13,7 +13,7 @@ type Row = Awaited<ReturnType<typeof readTables>>[number]
 type OneTable = BrokerFlags & { readonly id?: string }
 
 const waitMs = 120_000
-/** The broker responds when it has deleted every file. */
+/** The timeout of `table rm`. It is long because the broker responds only after deleting every file. */
 const removalMsMax = 3_600_000
 
 export async function listTables({ brokers, output }: BrokerFlags & OutputFlags): Promise<void> {

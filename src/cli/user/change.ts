@@ -92,7 +92,7 @@ export async function addUser(name: string, flags: PasswordFlags): Promise<void>
   })
 }
 
-/** Kafka's API accepts such a user, who would get the ACLs of a token's user. */
+/** Refuses a name with the token prefix. Kafka's API accepts it, but the user would get the ACLs of a token's user. */
 export async function refuseTokenName(cluster: ClusterConnection, name: string): Promise<void> {
   // Every prefix ends with a colon.
   const told = name.includes(':') ? await describePrincipals(cluster) : null
@@ -119,7 +119,7 @@ export async function removeUsers(
     const what = names.join(', ')
     const users = await attempt(`remove ${what}`, () => existing(cluster, names))
     if (!yes) return note(`no user was removed; add --yes to remove ${what}`)
-    // A client that removes its own user cannot ask afterwards.
+    // List the ACLs first, because a client that deletes its own user cannot list them afterwards.
     const acls = await aclsOfUsers(cluster, names)
     const deletions = users.flatMap(({ name, mechanisms }) =>
       [...mechanismsByNumber].flatMap(([mechanism, text]) => (mechanisms.includes(text) ? [{ name, mechanism }] : [])),
@@ -134,7 +134,7 @@ export async function removeUsers(
   })
 }
 
-/** Null if they cannot be listed, which must not fail the change of a user. */
+/** The ACLs of these users. Null if they cannot be listed, because that must not fail the change of a user. */
 export function aclsOfUsers(cluster: ClusterConnection, names: readonly string[]): Promise<Acl[] | null> {
   return findAcls(cluster, { user: names.map(principalOf) }).catch(() => null)
 }

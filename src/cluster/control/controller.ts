@@ -200,7 +200,7 @@ export function control(controller: Controller, input: ControlInput): Order[] {
   return round.orders
 }
 
-/** A fingerprint of all that the checks of a partition read about the nodes. */
+/** A fingerprint of the node state on which the checks of a partition depend. */
 function factsOf(round: Round): string {
   const { metadata, isLive, isStaying, freeSpaceOf, lacksStore = none, isSick, isRelapsing, cutPeersOf } = round
   let facts = ''
@@ -419,7 +419,10 @@ function recover(controller: Controller, round: Round, id: PartitionId, record: 
   return true
 }
 
-/** A node that keeps finishing other recoveries is busy, and another node would only repeat its work. */
+/**
+ * Whether a recovery should go to another node. The timeout restarts whenever the node finishes another recovery,
+ * because it is then only busy, and another node would repeat its work.
+ */
 function isOverdue(
   { recoveredMs, settings }: Controller,
   round: Round,

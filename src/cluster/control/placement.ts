@@ -174,7 +174,10 @@ function writersOf(view: PlacementView, live: Candidate[], storing: readonly Can
   return able.length > 0 ? able : all
 }
 
-/** Leaves out the nodes that could not continue the log, unless no other is left. A recoverer needs no other node. */
+/**
+ * Leaves out the writers that cannot reach the producer state, unless no other is left. A recovery is exempt, because
+ * the recovering node needs no other node for that state.
+ */
 function withinReachOfLog(wish: PlacementRequest, writers: readonly Candidate[], current: Segment | null) {
   if (current === null || wish.reason === 'recovery') return writers
   return withoutSick(
@@ -263,7 +266,7 @@ function nextInTurn(able: readonly Candidate[], { nodeId }: Candidate): Candidat
   return least(able, (a, b) => +(a.nodeId < nodeId) - +(b.nodeId < nodeId) || a.nodeId - b.nodeId)
 }
 
-/** Adds replicas to `first`, and does without each relapsing node that the safety of a write does not depend on. */
+/** Adds replicas to `first`. Skips a relapsing node unless fewer disks or racks would then confirm a write. */
 function chooseSteadyReplicas(
   { isRelapsing }: PlacementView,
   candidates: readonly Candidate[],

@@ -139,7 +139,7 @@ function checkRules(count: number, reports: readonly string[], prng: Prng, able 
   holds(again.size === sick.size && [...again].every(id => sick.has(id)), 'the order does not matter')
 }
 
-/** For each count of nodes, how many of the states above each link and each node goes through. */
+/** For each cluster size, how many of the link states and node states above are tried. */
 const searches = [
   { count: 3, ofLinks: 7, ofNodes: 5 },
   { count: 4, ofLinks: 2, ofNodes: 5 },

@@ -16,11 +16,19 @@ import type { NodeId } from '../../base/ids.ts'
 /** What a node has observed recently. A kind that a later release adds is ignored. */
 export interface Symptom {
   /**
-   * Of `nodeId` itself: its process stalls (`cpu`), its writes are slow (`disk`), a default lease keeps ending
-   * before it is renewed (`lease`), its name does not lead to it yet (`dns`), or its traffic explains its lags (`load`,
-   * which the controller adds). Of `peerId`, which may be the same node: it keeps lagging behind another replica
-   * (`lag`), or its process keeps ending without notice (`crashes`), or its connection keeps breaking (`breaks`), or
-   * would with the base timeout (`silences`), or it counts as up but has no connection (`cut`).
+   * Symptoms of `nodeId` itself:
+   * - `cpu`: its process stalls.
+   * - `disk`: its writes are slow.
+   * - `lease`: a default lease keeps expiring before it is renewed.
+   * - `dns`: its name does not resolve to it yet.
+   * - `load`: its traffic explains its lags. The controller adds this one.
+   *
+   * Symptoms of `peerId`, which may be the same node:
+   * - `lag`: it keeps lagging behind another replica.
+   * - `crashes`: its process keeps ending without notice.
+   * - `breaks`: its connection keeps breaking.
+   * - `silences`: its connection would keep breaking with the base timeout.
+   * - `cut`: it counts as up but has no connection.
    */
   readonly kind: 'cpu' | 'disk' | 'lease' | 'dns' | 'load' | 'lag' | 'crashes' | 'breaks' | 'silences' | 'cut'
   readonly nodeId: NodeId
@@ -36,7 +44,7 @@ export interface JudgedCluster {
 /** For each node, the peers at the other ends of some of its links. */
 export type Links = Map<NodeId, Set<NodeId>>
 
-/** Less traffic than this fills no healthy link. */
+/** The traffic above which a node can count as overloaded. Less cannot saturate a healthy link. */
 const loadBytesPerSecondMin = 256 << 10
 
 export function sickNodes(symptoms: readonly Symptom[], { count, able }: JudgedCluster): Set<NodeId> {
@@ -60,8 +68,8 @@ export function withRecentlySick(
 }
 
 /**
- * Returns the nodes without which the others all reach each other. The node with the fewest cuts stays first, so the
- * larger of two zones leads. On a tie, the lowest id stays.
+ * Returns the nodes to exclude so that all others can reach each other. Nodes with fewer cut links are kept first, so
+ * the larger of two zones leads. On a tie, the lowest id is kept.
  */
 function cutOff(nodeIds: readonly NodeId[], cuts: Links): NodeId[] {
   const undecided = new Set(nodeIds.filter(nodeId => cuts.has(nodeId)))
@@ -88,8 +96,8 @@ export function slowNodes(symptoms: readonly Symptom[], count: number): Set<Node
 }
 
 /**
- * The nodes whose links are bad while they serve more traffic than any node with better links. Nothing shows that
- * another node would do better. `traffic` has each node's bytes per second; `before` decides for a node that it lacks.
+ * The nodes that have bad links but serve more traffic than any node with better links, so that another node might do
+ * no better. `traffic` has each node's bytes per second. A node that is missing there keeps its status from `before`.
  */
 export function overloadedNodes(
   symptoms: readonly Symptom[],
@@ -102,14 +110,17 @@ export function overloadedNodes(
   return suspects.filter(nodeId => (traffic.has(nodeId) ? traffic.get(nodeId)! > provenBytes : before.has(nodeId)))
 }
 
-/** Both ends of a bad link blame each other, so the fault is with a node that has more of them than two such peers. */
+/**
+ * The nodes that have more bad links than at least two of the peers on those links. One bad link does not show which
+ * node is at fault, because both ends blame each other.
+ */
 function worstLinked(symptoms: readonly Symptom[]): NodeId[] {
   const links = badLinks(symptoms)
   const isWorse = (peers: Set<NodeId>) => [...peers].filter(id => (links.get(id)?.size ?? 0) < peers.size).length >= 2
   return [...links].flatMap(([nodeId, peers]) => (isWorse(peers) ? nodeId : []))
 }
 
-/** The links that are slow, keep breaking or are cut. A slow disk explains a lag, and a stall explains a silence. */
+/** The links that are slow, keep breaking or are cut. Ignores lags due to a slow disk, and silences due to a stall. */
 export function badLinks(symptoms: readonly Symptom[]): Links {
   const slowDisks = nodesWith(symptoms, 'disk')
   const stalling = nodesWith(symptoms, 'cpu')

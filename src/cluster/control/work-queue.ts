@@ -20,9 +20,9 @@ interface Lane {
   readonly begun: Map<PartitionKey, { readonly id: PartitionId; readonly sinceMs: number }>
 }
 
-/** How many waiting partitions of one lane a round checks. Those for which nothing can be done take no place. */
+/** How many waiting partitions of one lane a round checks. One that can get no order does not count as in progress. */
 const examinedMax = 1024
-/** For how long a topic counts as awaited after the last report, and how many topics can. */
+/** How long a topic counts as awaited after the last report, and the maximum number of awaited topics. */
 const awaited = { forMs: 10_000, topicsMax: 1024 }
 
 const laneOf = (name: LaneName): Lane => ({ name, waiting: new Map(), begun: new Map() })

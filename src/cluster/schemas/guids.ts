@@ -37,7 +37,7 @@ class GuidIndex {
     }
   }
 
-  /** Does the hashing of the next `idsOf` in turns. */
+  /** Hashes the pending schemas ahead of `idsOf`, yielding to the event loop in between. */
   async prepare(turns: Turns): Promise<void> {
     for (const [id, schema] of this.#unhashed) {
       this.#add(id, schema)
@@ -45,7 +45,7 @@ class GuidIndex {
     }
   }
 
-  /** Oldest first. An import can give one schema several ids. */
+  /** The ids of the schema with this GUID, oldest first. An import can give one schema several ids. */
   idsOf(guid: string): readonly number[] {
     for (const [id, schema] of this.#unhashed) this.#add(id, schema)
     return this.#ids.get(guid) ?? []
@@ -69,7 +69,10 @@ function computed({ type, text, references }: StoredSchema): string {
   return guidText(md5Of(Buffer.concat([Buffer.from(text), ...parts])))
 }
 
-/** `{"type":"string"}` is a schema of both formats, whose records differ. */
+/**
+ * Whether a JSON schema may also be valid Avro, like `{"type":"string"}`. The two need different GUIDs, because their
+ * records differ.
+ */
 function mayBeAvro(text: string): boolean {
   try {
     return ['null', 'boolean', 'string', 'array'].includes(JSON.parse(text).type)

@@ -250,7 +250,7 @@ function siftRecords(header: BatchHeader, { bytes, from, to }: Records, rules: C
  * timestamp.
  */
 function rebased(header: BatchHeader, bytes: Buffer, stretches: readonly number[], dueMs: number): Kept {
-  // `delete.retention.ms` may have no limit, and the deltas must stay exact.
+  // Cap the horizon so that timestamp deltas stay exact, even if `delete.retention.ms` is unlimited.
   const horizonMs = Math.min(dueMs, 2 ** 52)
   const to = new WireWriter((stretches.at(-1) as number) - (stretches[0] as number))
   let count = 0

@@ -131,7 +131,10 @@ export class CompactionRound implements RoundWork<Inherited> {
     this.#gone.bytes += header.bytes - (draft.bytes - before)
   }
 
-  /** A batch keeps its horizon after this round has acted on it, so an old horizon counts only if it lies ahead. */
+  /**
+   * Tracks the earliest delete horizon. An existing one counts only if it is in the future, because a batch keeps its
+   * horizon after this round has removed its tombstones.
+   */
   #noteHorizon(oldMs: number | null, newMs: number | null): void {
     const dueMs = oldMs === null ? newMs : oldMs > this.#start.nowMs ? oldMs : null
     this.#horizonMs = Math.min(this.#horizonMs, dueMs ?? Number.POSITIVE_INFINITY)

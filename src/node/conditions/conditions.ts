@@ -76,14 +76,14 @@ export class ClusterConditions {
   /** The bytes per second that each node has reported to this controller. */
   readonly #traffic = new Map<NodeId, number>()
   readonly #quietTimes: QuietTimes = new Map()
-  /** The quiet times after crashes and broken connections alone. */
+  /** Like `#quietTimes`, but only for crashes and broken connections. */
   readonly #dropOutTimes: QuietTimes = new Map()
   #relapsing: readonly NodeId[] = []
   #cuts: Links = new Map()
   readonly #heartbeats = new Map<NodeId, { incarnation: number; term: number; atMs: number }>()
   #granted = { ...calm, atMs: 0 }
   #awaitsDns = false
-  /** The nodes whose names do not lead to them yet. */
+  /** The nodes whose DNS names do not resolve to them yet. */
   #unresolved = new Set<NodeId>()
   #sampledMs = 0
   #stalledMs = 0
@@ -115,7 +115,7 @@ export class ClusterConditions {
   /** The nodes that are up, but that the given node cannot reach. */
   readonly cutPeersOf = (nodeId: NodeId): readonly NodeId[] => [...(this.#cuts.get(nodeId) ?? [])].sort((a, b) => a - b)
 
-  /** Set it before the node registers, so that its first renewal reports it. */
+  /** Sets whether this node waits for DNS. Call it before the node registers, so that its first renewal reports it. */
   setAwaitsDns(awaitsDns: boolean): void {
     this.#awaitsDns = awaitsDns
     this.#report(
@@ -124,7 +124,7 @@ export class ClusterConditions {
     )
   }
 
-  /** A sick node gets no extra time, because the others do better without it. */
+  /** The factor on a node's timeouts. A sick node gets no extra time, because the others do better without it. */
   readonly slowdownFor = (nodeId: NodeId): number => (this.isSick(nodeId) ? this.slowdownMin : this.slowdown)
 
   tick(nowMs: number, lateMs: number, chain: Chain | null): void {
@@ -161,7 +161,7 @@ export class ClusterConditions {
       this.#noteDelay(atMs - last.atMs - this.#heartbeatMs)
   }
 
-  /** Campaigns that keep failing after a successful pre-vote mean that votes take longer than the timeout. */
+  /** Counts repeated failed campaigns as a delay. Their pre-votes succeeded, so votes take longer than the timeout. */
   noteRole(isCandidate: boolean): void {
     if (this.#node.leader !== null) this.#campaigns = 0
     else if (isCandidate && ++this.#campaigns > 2) this.#noteDelay(this.slowdown * this.#electionMs)
@@ -188,7 +188,7 @@ export class ClusterConditions {
     { slowdown, symptoms, load }: ConditionReport & { readonly load: Throughput | null },
   ): void {
     if (load !== null) this.#traffic.set(nodeId, load.bytesIn + load.bytesOut)
-    // The controller could hand partitions back before the next sample.
+    // Record this at once, because the controller could hand partitions back before the next sample.
     if (symptoms.some(({ kind }) => kind === 'dns')) this.#unresolved.add(nodeId)
     if (slowdown <= 1 && symptoms.length === 0) this.#reports.delete(nodeId)
     else this.#reports.set(nodeId, { slowdown, symptoms, atMs: this.#nowMs })
@@ -273,7 +273,10 @@ export class ClusterConditions {
     return this.#node.settings.raft.electionTicks * this.#node.settings.raftTickMs
   }
 
-  /** A longer delay is a failure. Timeouts within the bound would hardly outlast the next one, and only delay its failover. */
+  /**
+   * The longest delay that counts as slowness and not as a failure. Even the longest allowed timeouts would hardly
+   * outlast a longer one, so raising them would only delay the failover.
+   */
   get #delayMsMax(): number {
     const { slowdown, liveness } = this.#node.settings
     return ((slowdown?.max ?? 0) * liveness.sessionMs) / 2

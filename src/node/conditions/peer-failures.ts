@@ -24,7 +24,10 @@ interface History {
   met?: { readonly peer: Peer; readonly atMs: number }
   /** Since when the connection has been broken. */
   brokenMs?: number | undefined
-  /** Since the last sample. A node can notice a break before it has measured the stall that caused it. */
+  /**
+   * A failure since the last sample. It is judged at the next one, because a node can notice a break before it has
+   * measured the stall that caused it.
+   */
   fresh?: Omit<Failure, 'isAgain'> | undefined
   link?: Failure | undefined
   /** What `link` was before the current break, which may turn out to be a crash. */
@@ -51,7 +54,7 @@ export class PeerFailures {
     history.fresh = undefined
   }
 
-  /** Do not call it for the end of a connection that the peer has announced. */
+  /** Records a broken or silent connection. Do not call it for a close that the peer has announced. */
   noteBreak(peerId: NodeId, atMs: number, kind: 'breaks' | 'silences' = 'breaks'): void {
     const history = this.#of(peerId)
     history.fresh = { kind, atMs }

@@ -11,16 +11,16 @@ import { RecentDelays } from './recent-delays.ts'
 export const sampleMs = 500
 /** A late sample raises a node's score, and a timely one lowers it. */
 const score = { slow: 6, max: 10 }
-/** A replica that takes this much between two samples is saturated, not sick. One of them is always the slowest. */
+/** A replica that stores this many bytes between two samples is saturated, not sick: some replica is always slowest. */
 const saturatedBytes = 8 << 20
 /** Peers close the connections of a node that stalls for this long, and it notices that within the same time. */
 const breakingStallMs = 1000
-/** The stalls of a minute are a symptom if they add up to this, without the longest. */
+/** The stalls of one minute, not counting the longest, are a symptom if they add up to this. */
 const stalledMsMin = 1500
 const lateLeasesMin = 3
 /** A peer is cut off after this many samples without a connection. A node that starts is slow to connect. */
 const cutSamples = { running: 6, starting: 20 }
-/** The most cuts, and other symptoms of peers, that a node reports, because every grant repeats those of all nodes. */
+/** How many cut links and other symptoms of peers a node may report. Every grant repeats the reports of all nodes. */
 const reportedMax = { cuts: 16, others: 8 }
 
 /** A node's replicas, or this node's own disk or process. */

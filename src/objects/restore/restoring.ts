@@ -101,7 +101,7 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   return { nodeId: self.nodeId, era, topics, volumes: [...new Set(closed.map(journal => journal.store))] }
 }
 
-/** Leaves out the ranges that other objects have. The controller will upload them again. */
+/** Leaves out the missing ranges that can be rebuilt from other objects. The controller will upload those again. */
 async function withoutReplaced(
   store: RestoreIo['store'],
   clusterId: ClusterId,

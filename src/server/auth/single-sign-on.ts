@@ -18,7 +18,7 @@ import type { Logger } from '../logging/log.ts'
 
 const timeoutSeconds = 5
 const metadataAgeMsMax = 10 * 60_000
-/** Any client can make the node call the provider. Beyond this many logins at once, it is told to try again. */
+/** The most logins that may finish at once, since any client can make the node call the provider. Others must retry. */
 const finishingMax = 32
 
 export class OpenIdLogin implements SingleSignOn {
@@ -56,7 +56,7 @@ export class OpenIdLogin implements SingleSignOn {
     this.#finishing++
     try {
       const claims = await this.#claimsFor(secret, query)
-      // Some providers let users enter any address.
+      // Refuse an unverified email address, because some providers let users enter any address.
       if (this.#settings.nameClaim === 'email' && String(claims['email_verified']) === 'false')
         throw new AuthenticationFailed(
           'Authentication failed: the identity provider has not verified the e-mail address',
@@ -73,7 +73,7 @@ export class OpenIdLogin implements SingleSignOn {
     }
   }
 
-  /** Providers differ in where they put the name and the groups: the ID token, the access token, or UserInfo. */
+  /** Collects claims from the ID token, access token and UserInfo, because providers differ in where they put them. */
   async #claimsFor(secret: string, query: string): Promise<Claims> {
     const { consoleUrl, nameClaim, groupsClaim } = this.#settings
     const client = await this.#client()
@@ -91,7 +91,7 @@ export class OpenIdLogin implements SingleSignOn {
     return withMissing({ ...userInfo, ...claims }, userInfo, groupsClaim)
   }
 
-  /** Made for each login, so that a new secret and the provider's new keys apply at once. */
+  /** Creates the OpenID client. Each login gets a new one, so that a new secret or new provider keys apply at once. */
   async #client(): Promise<openId.Configuration> {
     const { clientId, clockSkewSeconds } = this.#settings
     const metadata = await this.#metadata()
@@ -102,7 +102,10 @@ export class OpenIdLogin implements SingleSignOn {
     return client
   }
 
-  /** Prefers the request's body, because providers disagree on how Basic encodes a secret's special characters. */
+  /**
+   * Chooses how to send the client secret. Prefers the request's body, because providers disagree on how Basic encodes
+   * special characters.
+   */
   async #credentials(metadata: openId.ServerMetadata): Promise<openId.ClientAuth> {
     const { clientSecretFile } = this.#settings
     if (clientSecretFile === null) return openId.None()
@@ -113,7 +116,7 @@ export class OpenIdLogin implements SingleSignOn {
     return (takesBody ? openId.ClientSecretPost : openId.ClientSecretBasic)(secret.trim())
   }
 
-  /** The config accepts `http:` only for this machine. */
+  /** Lets the library call an `http:` issuer, which the config accepts only on this machine. */
   get #allowances() {
     return this.#settings.issuer.protocol === 'http:' ? [openId.allowInsecureRequests] : []
   }
@@ -143,7 +146,7 @@ export class OpenIdLogin implements SingleSignOn {
   }
 }
 
-/** The state and the nonce appear in URLs, and must not reveal the secret. */
+/** Derives the state or the nonce. They appear in URLs, so they must not reveal the secret. */
 const derived = (purpose: string, secret: string) => hash('sha256', `${purpose} ${secret}`, 'base64url')
 
 /** Adds the value at a path from `other`, unless `claims` has one. */
@@ -152,7 +155,10 @@ function withMissing(claims: Claims, other: Claims, path: string): Claims {
   return value === undefined ? claims : { ...claims, [path]: value }
 }
 
-/** The provider has sent this token to the node directly, so its signature needs no check. It need not be a JWT. */
+/**
+ * The claims of an access token, or none unless it is a JWT with the ID token's issuer and subject. The signature is
+ * not checked, because the provider sent the token directly to this node.
+ */
 function accessClaimsOf(token: string, { iss, sub }: openId.IDToken): Claims {
   try {
     const claims = decodeJwt(token)
@@ -186,7 +192,10 @@ function refusalFor(error: unknown): AuthenticationFailed {
       )
 }
 
-/** Uses only the library's own texts and system codes. Those of a parser quote the response, which may hold a token. */
+/**
+ * Describes an error using only the library's texts and system codes. A parser's message quotes the response, which may
+ * hold a token.
+ */
 function causeOf(error: unknown): string {
   const { message, cause } = error as Error
   if (cause instanceof Response) return `HTTP status ${cause.status}`

@@ -52,7 +52,10 @@ export class JwksCache {
     throw new AuthenticationBusy('The keys that sign tokens cannot be loaded; try again later')
   }
 
-  /** Null while the keys load. It tries again, so that health recovers even if no token arrives. */
+  /**
+   * The health problem if the last load of the keys failed, or else null. Also retries the load, so that health
+   * recovers even if no token arrives.
+   */
   problem(): string | null {
     if (!this.#isFailing) return null
     void this.#refreshAfter(pauseMs)

@@ -1,6 +1,7 @@
 /**
  * Validates OAUTHBEARER tokens. A token must be signed by a key of the configured JWK set, which is a file or a URL. A
- * client cannot point to other keys. The library checks signatures and times, and `token-claims.ts` derives the principal.
+ * client cannot point to other keys. The library checks signatures and times, and `token-claims.ts` derives the
+ * principal.
  */
 
 import { jwtVerify } from 'jose'

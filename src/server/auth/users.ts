@@ -65,8 +65,9 @@ export function openUsers(
 }
 
 /**
- * Throws `CONFIG` if the JWK set is configured as a file that is unreadable or has no keys, or if the file with the client secret is unreadable or empty. Otherwise the problem would
- * not show until the first authentication. A URL is not checked, because it may become available later.
+ * Throws `CONFIG` if the JWK set is a file that is unreadable or has no keys, or if the client secret's file is
+ * unreadable or empty. Otherwise the problem would not show until the first authentication. A URL is not checked,
+ * because it may become available later.
  */
 export async function mustHaveTokenKeys({ broker }: Settings): Promise<void> {
   const secretFile = broker.settings.singleSignOn?.clientSecretFile

@@ -7,7 +7,7 @@ const mib = 1 << 20
 const volumeShare = 1 / 4
 const bytesMin = 16 * mib
 
-/** Goes by the volume's size and not by its free space, so that every start gets the same result. */
+/** The journal's size limit. The default follows the volume's size, not its free space, so every start agrees on it. */
 export async function journalBytesOf({ broker, dataDir, journalDir, disks, shards }: Settings): Promise<number> {
   const { journalBytesMax } = broker.settings
   const path = journalDir ?? dataDir

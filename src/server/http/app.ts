@@ -152,7 +152,7 @@ class HttpReadService {
     )
   }
 
-  /** Compression runs in the thread pool, all of whose threads may be waiting for a hung disk. */
+  /** Whether to gzip the response. Not while a disk hangs, which may block the thread pool that compression uses. */
   #mayGzip({ headers }: IncomingMessage): boolean {
     return acceptsGzip(headers['accept-encoding']) && this.#options.subject.engine().health.hungDisks.length === 0
   }

@@ -66,7 +66,10 @@ export class NodeReadiness {
     this.#warnings = why === null ? [] : [{ code: 'DISK_FULL', message }]
   }
 
-  /** The node serves meanwhile, but a rollout must not stop the nodes that clients can reach. Null ends the wait. */
+  /**
+   * Reports the node as not ready until its name resolves to it; null ends the wait. The node serves meanwhile, but a
+   * rollout must not go on to stop the nodes that clients can reach.
+   */
   awaitingDns(host: string | null): void {
     this.#ofDns = host === null ? [] : [{ code: 'WAITING', message: `${host} does not resolve to this node yet` }]
   }

@@ -66,7 +66,10 @@ export const isRegistryPath = (url = ''): boolean =>
 
 export const isCatalogPath = (url = ''): boolean => /^\/+iceberg(?:[/?]|$)/.test(url)
 
-/** Clients ask for a token if they are given a `credential`, and DuckDB does so by default. */
+/**
+ * The error for a write or a token request to the catalog. Clients ask for a token if they are given a `credential`,
+ * and DuckDB does so by default.
+ */
 export const catalogIsReadOnly = (path: string): Problem =>
   path.endsWith('/oauth/tokens')
     ? problem('METHOD_NOT_ALLOWED', 'the catalog issues no tokens', 'see docs/tables.md for how to authenticate')

@@ -282,7 +282,7 @@ export class HttpServer {
     server.prependListener('secureConnection', (socket: Socket) => {
       this.#greeting.delete(clientOf(socket))
       const verdict = certificateOn(socket, tls.settings)
-      // At this port, credentials can take the place of a certificate.
+      // A missing certificate is not audited, because at this port credentials can take its place.
       if ((socket as TLSSocket).getPeerX509Certificate() !== undefined)
         this.#options.authenticationLog.auditCertificate(socket, verdict)
     })

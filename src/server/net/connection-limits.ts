@@ -75,7 +75,7 @@ export class AuthDependentFrameLimits implements FrameLimits {
     this.#budget = budget
   }
 
-  /** Reservations leave half of the budget to bytes that have really arrived. */
+  /** Whether memory may be reserved in advance. Half of the budget is kept for bytes that have already arrived. */
   get mayReserve(): boolean {
     return !this.#client.isUnauthenticated && this.#budget.usedBytes < this.#budget.bytesMax / 2
   }

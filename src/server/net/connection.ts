@@ -57,7 +57,7 @@ export interface SentResponse extends ResponseFrame {
  * pipelined too.
  */
 const workMsMax = 5
-/** The reason of every abort. By default each makes an error with a stack, which is most of the cost of a close. */
+/** One reason shared by all aborts. By default each creates an error with a stack, which is most of a close's cost. */
 const noMoreResponses = new DOMException('the connection delivers no more responses', 'AbortError')
 /**
  * The delay between the last response and the close. If both arrive together, some clients notice only the close and
@@ -618,7 +618,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     const { pacer, clock, answersAfterEnd } = this.#host
     const nowMs = clock.monotonicMs()
     if (!answersAfterEnd && pacer.isOver(nowMs)) {
-      // Thousands of clients may leave at once. Node would close each socket in this iteration.
+      // Pace the close, because thousands of clients may leave at once and Node would close them all in this iteration.
       this.#socket.allowHalfOpen = true
       pacer.postpone(() => {
         this.#abort?.abort(noMoreResponses)

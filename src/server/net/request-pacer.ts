@@ -1,6 +1,7 @@
 /**
- * Bounds how long all connections together start requests, or close, in one event loop iteration. When thousands of clients send
- * at once, as after a restart, Node reads all their sockets before it runs any timer, and leases would expire.
+ * Limits the time that all connections spend on starting requests and on closing in one event loop iteration. When
+ * thousands of clients send at once, as after a restart, Node reads all their sockets before it runs any timer, and
+ * leases would expire.
  */
 import type { Clock } from '../../io/clock.ts'
 import { setImmediate } from '../../platform/real-time.ts'

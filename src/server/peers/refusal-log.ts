@@ -31,13 +31,13 @@ export class PeerRefusalLog {
     return [{ code: 'FOREIGN_CLUSTER', message: this.#foreign.message }]
   }
 
-  /** Lets the report of every node name the cause, also of one that has both secrets. */
+  /** Reports a recent mismatch of secrets in health. Every node's report then names it, even if that node has both. */
   get problems(): readonly NodeProblem[] {
     if (this.#otherSecret === null || this.#clock.monotonicMs() - this.#otherSecret.atMs > foreignMs) return []
     return [{ code: 'NODE_UNREACHABLE', message: this.#otherSecret.message, places: [], total: 0 }]
   }
 
-  /** Only for nodes that this one has dialled, because any caller can claim an id. */
+  /** Records a mismatch of secrets. Call it only for nodes that this one dialled, since any caller can claim an id. */
   noteOtherSecret(nodeId: NodeId, message: string): void {
     this.#otherSecret = { nodeId, message, atMs: this.#clock.monotonicMs() }
   }

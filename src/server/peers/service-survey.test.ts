@@ -16,7 +16,7 @@ describe('an empty node that is alone in --peers', { timeout: 60_000 }, () => {
   })
   afterEach(() => Promise.all([founders.close(), later.close()]))
 
-  /** Its decision, or else what it waits for. */
+  /** Returns the founding node's decision, or else what it waits for. */
   async function outcomeWith(resolve: ResolveService) {
     const { peers } = await founders.listen(1)
     const service = { host: 'nodes', port: later.peersOf(1)[0]?.port ?? 0 }

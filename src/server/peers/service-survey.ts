@@ -33,7 +33,7 @@ export async function surveyService(
     return greeting.agreement.peer
   }
   const responses = await Promise.all(found.filter(({ isOwn }) => !isOwn).map(ask))
-  // An answer without this node is older than this node, and may lack others too.
+  // A DNS response that lacks this node is stale, and may lack other nodes too.
   const stale = found.some(({ isOwn }) => isOwn)
     ? null
     : `${service.host} (--peer-service) must resolve to this node too before a new cluster can be formed`

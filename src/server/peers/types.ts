@@ -21,7 +21,7 @@ export interface PeerListener {
    */
   gainPeer(peer: Peer, version: number): void
   losePeer(nodeId: NodeId): void
-  /** Without them, the timeouts are fixed. */
+  /** Adapts the timeouts to a slow cluster. If absent, they are fixed. */
   readonly conditions?: {
     /** The factor on the time for which this peer may be silent. */
     slowdownFor(nodeId: NodeId): number

@@ -134,7 +134,7 @@ function jsonEntries(path: string, text: string, { errors }: Findings): Entry[] 
   })
 }
 
-/** The parser's message either has a position or quotes the text around the mistake. */
+/** Describes a JSON syntax error. Uses the parser's message only if it has a position; the others quote the file. */
 function jsonMistakeIn(text: string, { message }: Error): string {
   if (/ at position \d+( \(line \d+ column \d+\))?$/.test(message)) return message
   const [tokens = ''] = /^(?:[\s{}[\],:]|"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*|true|false|null)*/.exec(text) ?? []

@@ -71,7 +71,7 @@ export function readSettings(sources: SettingSources): { readonly settings: Sett
   for (const { name, place } of file) {
     if (isKnown(name)) continue
     const nearest = nearestName(name, known)
-    // A line that begins with anything else may be the rest of a password.
+    // Quote the name only if it looks like that of a setting. Anything else may be the rest of a password.
     const isName = nearest !== null || optionNames.has(name) || /^[a-z]*[._-][a-z\d._-]+$/.test(name)
     findings.errors.push(unknownName(isName ? place : `the name${place.slice(name.length)}`, nearest))
   }
@@ -149,7 +149,7 @@ function interpret(
     if (text === undefined) return undefined
     const value = parse(text, given !== undefined)
     if (!(value instanceof InvalidSetting)) return value
-    // The secret itself may stand in the place of its file.
+    // Do not quote the path of a secret file, because it may be the secret itself by mistake.
     const shown = name.endsWith('secret-file') ? 'the file' : `'${text}'`
     errors.push(`${given?.place ?? name}: ${shown} ${value.sentence}.`)
     return undefined

@@ -59,8 +59,8 @@ export async function requestToken(client: ClientCredentials, timeoutMs: number)
 }
 
 /**
- * The standard place for the secret is the header, but some providers accept it only in the body. The refusal of the
- * header is returned too if it may name the cause.
+ * Requests a token with the secret in the header, as is standard, and then in the body, which some providers require.
+ * Also returns the first refusal if it may name the cause.
  */
 async function postEitherWay(
   client: ClientCredentials,
@@ -75,7 +75,7 @@ async function postEitherWay(
   return hasOtherCause(second) ? [second] : [second, first]
 }
 
-/** A provider may repeat the secret in the form in which it was sent. */
+/** Describes a refusal. Redacts the secret in each of its encodings, because a provider may echo it. */
 function refusalText({ status, text }: Response, secret: string): string {
   const { error, error_description: description } = fieldsOf(text)
   const said = [`status ${status}`, error, description].filter(one => typeof one === 'string').join(', ')

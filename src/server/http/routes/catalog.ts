@@ -50,7 +50,7 @@ export const catalogRoutes = {
 async function namespaceOf(seen: CallerView, text = '') {
   const namespace = text.split(separators)
   const prefix = [...namespace.slice(1), ''].join('.')
-  // Another node may just have got a table. Without a controller, this node lists what it knows.
+  // Catch up first, because a table may be new. Without a controller, this node lists the tables that it knows.
   await seen.engine().catchUp()
   const topics = seen.gateway().topics()
   const names = topics.flatMap(topic =>
@@ -70,7 +70,7 @@ async function loadTable(seen: CallerView, { params: { namespace = '', name: las
   if (first !== root) throw missing(inRoot)
   const gateway = seen.gateway()
   const found = await gateway.find(name)
-  // Spark finds the snapshots of `orders` only after a 404 for the table `orders.snapshots`, whatever the ACLs say.
+  // A denied topic is a 404 too: Spark finds the snapshots of `orders` only after a 404 for `orders.snapshots`.
   if (found.error === 'UNKNOWN_TOPIC_OR_PARTITION' || found.error === 'TOPIC_AUTHORIZATION_FAILED')
     throw missing('the client may describe no topic of that name')
   if (found.error !== 'NONE') throw new HttpProblem('UNAVAILABLE', found.message, 'try again in a moment')

@@ -64,7 +64,7 @@ export async function loadRegistry(): Promise<Router> {
 
 let catalogRouter: Router | undefined
 
-/** So has the catalog of tables. */
+/** The Iceberg catalog has a router of its own, so that only its clients load it. */
 export async function loadCatalog(): Promise<Router> {
   const [{ Router }, { catalogRoutes }] = await Promise.all([import('../router.ts'), import('./catalog.ts')])
   catalogRouter ??= new Router(catalogRoutes, true)
