@@ -14,7 +14,7 @@ export const hasExpired = new ObservableStore(false)
 export const isLogoutInDoubt = new ObservableStore(history.state === 'logout in doubt')
 if (isLogoutInDoubt.value) history.replaceState(null, '')
 
-/** Why the login through the identity provider has failed. The page never goes back there by itself, which could loop. */
+/** Why the login at the identity provider failed. The page never retries it automatically, because that could loop. */
 export const providerProblem = new ObservableStore<ApiProblem | null>(null)
 const returning = finishAtProvider().catch(error => providerProblem.set(problemOf(error)))
 

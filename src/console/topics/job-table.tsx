@@ -22,7 +22,7 @@ export interface JobTableProps<Job> {
   readonly cause?: Column<Job>
   /** The columns that follow the first. */
   readonly more?: readonly Column<Job>[]
-  /** Identifies a row, where its job can have several. */
+  /** Returns a row's key. Needed in lists where one job can have several rows. */
   readonly keyOf?: (job: Job) => string
   /** The first lines of a row's details. */
   readonly facts: (job: Job) => readonly (readonly [string, ComponentChildren])[]

@@ -10,9 +10,9 @@ import { loadNativeCodecs } from './native-codecs.ts'
  * process comes near `budgetMib`.
  */
 export function limitChild(heapMibMax: number, buffersMib = 0, budgetMib = 3 * heapMibMax): () => void {
-  // As for searches, so that producers keep their share of the CPU.
+  // Runs at a low priority, as searches do, so that producers keep their share of the CPU.
   lowerPriority(5)
-  // First, so that what the codecs only reserve does not count against the limit.
+  // Loaded before the limit is set, so that memory which the codecs only reserve does not count against it.
   loadNativeCodecs()
   limitMemory(1536 * heapMibMax + 1024 * buffersMib)
   return garbageCheck(budgetMib * 2 ** 20)

@@ -22,7 +22,7 @@ interface ProcessKind<Jobs> {
   readonly does: string
   readonly subject: string
   readonly cpuMsMax: Readonly<Record<keyof Jobs, number>>
-  /** A job is judged by its CPU time, because a container may have a tenth of a core. This bounds every wait. */
+  /** The limit on elapsed time. Jobs are limited mainly by CPU time, because a container may have a tenth of a core. */
   readonly waitMsMax: number
   readonly idleMsMax: number
 }

@@ -7,7 +7,7 @@ import { limitChild } from './child-limits.ts'
 import { decompress } from './decompress.ts'
 import type { Reply } from './schema-worker.ts'
 
-/** A merge holds its parts, its result, and the messages that carry them. */
+/** Memory outside the heap. A merge holds its input files, its output, and the messages that carry them. */
 const buffersMib = 96
 /** No client waits for this process, so it collects its garbage early, also on a large machine. */
 const budgetMibMax = 192

@@ -427,7 +427,7 @@ function afterWritten(chunks: readonly Buffer[], count: number): readonly Buffer
 
 /** The statfs(2) magic number of FUSE and virtiofs. */
 const fuseType = 0x65735546
-/** Those of btrfs, ZFS and bcachefs. */
+/** The `statfs` types of btrfs, ZFS and bcachefs. */
 const copyOnWriteTypes: ReadonlySet<number> = new Set([0x9123683e, 0x2fc12fc1, 0xca451a4e])
 
 /**

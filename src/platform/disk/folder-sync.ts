@@ -13,7 +13,10 @@ const cannotSync: ReadonlySet<string | undefined> = new Set([
   ...cannotOpen,
 ])
 
-/** Each sync holds a descriptor, and retention may delete more segments at once than the process may open files. */
+/**
+ * Limits concurrent syncs. Each holds a file descriptor, and retention may delete more segments at once than the
+ * process may open files.
+ */
 const inTurn = limitConcurrency(32)
 /** The syncs that wait for a place, by folder. Callers can share one of them, because it has not begun yet. */
 const waiting = new Map<string, Promise<string | null>>()

@@ -1,4 +1,4 @@
-/** Creates folders that survive a power loss. A synced file is lost all the same if the name of its folder is. */
+/** Creates folders that survive a power loss. Even a synced file is lost if its folder's directory entry is lost. */
 import * as fs from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { syncFolder } from './folder-sync.ts'

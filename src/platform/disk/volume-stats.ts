@@ -4,7 +4,7 @@ import { statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { noInodes, systemCode } from '../../base/errors.ts'
 
-/** XFS makes inodes from free space, and so reports none when it is simply full. */
+/** With fewer free blocks, a volume counts as full rather than out of inodes. A full XFS reports no free inodes. */
 const freeBlocksMin = 1024
 
 /** Null if the system does not tell. */
@@ -14,7 +14,7 @@ export function volumeStats(path: string): Promise<StatsFs | null> {
   )
 }
 
-/** A file system without a limit on inodes reports a total of 0. */
+/** Whether the volume has free space but no free inodes. A file system without an inode limit reports a total of 0. */
 export async function lacksInodes(path: string): Promise<boolean> {
   const stats = await volumeStats(path)
   return stats !== null && stats.files > 0 && stats.ffree === 0 && stats.bavail >= freeBlocksMin

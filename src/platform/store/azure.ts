@@ -37,7 +37,7 @@ const meanings: Readonly<Record<string, StoreErrorCode>> = {
 }
 
 const hashedBytesMax = 128 << 10
-/** MD5 needs a few microseconds for this many bytes. */
+/** Hashing this many bytes counts as one item of work for `Turns`. It takes a few microseconds. */
 const itemBytes = 2048
 
 export class AzureStore extends HttpStore implements ObjectStore {
@@ -103,7 +103,7 @@ export class AzureStore extends HttpStore implements ObjectStore {
   async list(folder: string, start: ListStart): Promise<ObjectPage> {
     const [after, marker] = typeof start === 'string' ? [start, ''] : (JSON.parse(start.token) as [string, string])
     const fields = { prefix: this.prefix + folder, startFrom: after && this.prefix + after, marker }
-    // Azure does not sign an empty parameter as it documents.
+    // Empty parameters are left out, because Azure does not sign them as its documentation says.
     const query = new URLSearchParams(Object.entries(fields).filter(([, value]) => value !== ''))
     const answer = await this.ask({
       method: 'GET',

@@ -37,11 +37,11 @@ export interface Finding {
 }
 
 const endBytes = 65_536
-/** Finds a store where one race in a hundred has two winners with a probability above 99 %. */
+/** If one race in a hundred has two winners, this many races detect it with a probability above 99 %. */
 const racesByDefault = 500
 /** The default races end early after this time. SeaweedFS keeps the losers of a race waiting for seconds. */
 const racingMsMax = 180_000
-/** A series ends with one later put for each of its races, all at once. They must fit into the connections of a store. */
+/** Races per series. A series ends with one more put per race, all at once, and each of those needs a connection. */
 const seriesRaces = 25
 /** Keys in neither ascending nor descending order. An unsorted list has all eight in order by rare chance only. */
 const keyNames = [...'bagdhcfe']

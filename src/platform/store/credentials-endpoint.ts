@@ -13,7 +13,10 @@ import { agentFor, proxyFailure, proxyFor } from './proxy.ts'
 
 const requestMsMax = 10_000
 const responseBytesMax = 64 * 1024
-/** STS sends these with status 400, and so do the agents that pass its errors on. The last is an unreachable provider. */
+/**
+ * Matches retriable errors that STS, and agents that forward its errors, send with status 400. The last one means that
+ * the identity provider is unreachable.
+ */
 const passingReason = /Throttling|RequestLimitExceeded|IDPCommunicationError|retrieve verification key/
 
 export interface CredentialsResponse {

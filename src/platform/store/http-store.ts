@@ -136,7 +136,10 @@ export abstract class HttpStore {
     if (!isSuccessStatus(answer.status)) throw this.refusalOf(answer, doing)
   }
 
-  /** Callers never retry `STORE_MISSING`, but a put that a server refuses with it has only met a race in the server. */
+  /**
+   * Throws unless the put succeeded. `STORE_MISSING`, which callers never retry, becomes `STORE_BUSY`, because for a
+   * put it only indicates a race in the server.
+   */
   protected expectStored(answer: StoreResponse, doing: string): void {
     if (isSuccessStatus(answer.status)) return
     const refusal = this.refusalOf(answer, doing)

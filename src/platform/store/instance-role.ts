@@ -6,11 +6,14 @@ import type { Clock } from '../../io/clock.ts'
 import { type CredentialSource, type Environment, RefreshingCredentialSource } from './credentials.ts'
 
 const silenceMsMax = 2_000
-/** During an outage of IAM the service repeats expired credentials, and S3 accepts them. They are used for this long. */
+/**
+ * Credentials count as valid for at least this long. During an IAM outage, the service keeps returning expired
+ * credentials, and S3 accepts them.
+ */
 const validMsMin = 5 * 60_000
 
 export function credentialsOfInstance(environment: Environment, clock: Clock): CredentialSource {
-  // Otherwise a test that names its mock would reach the real service.
+  // With any other environment, a test that configures a mock would reach the real service.
   invariant(environment === process.env, "Amazon's library finds the metadata service through process.env")
   return new RefreshingCredentialSource(async () => {
     // A provider that has once fallen back to version 1 of the service can stay there, so each load has a new one.

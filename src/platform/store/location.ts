@@ -154,7 +154,7 @@ function withParameters(
   if (provider !== undefined && (provider !== 'gcs' || endpoint === null))
     return new InvalidStoreLocation('has provider= without gcs, or without endpoint=')
   const plain: S3Location = { kind: 's3', bucket, prefix, region, endpoint, credentials, ...(provider && { provider }) }
-  // A token works for whoever gets it, so it goes only to Google.
+  // A bearer token is sent only to Google, because any server that receives it could use it.
   if (credentials.startsWith('google-') && !(isGoogle(plain) && isSafeForTokens(new URL(endpoint ?? ''))))
     return new InvalidStoreLocation(`has credentials=${credentials}, which needs endpoint=${googleOrigin}`)
   const place = withEncryption(plain, given)
@@ -279,7 +279,7 @@ export function storeText(place: StoreLocation): string {
   return `s3://${bucket}/${prefix.slice(0, -1)}?${where}${style}${provider === undefined ? '' : `&provider=${provider}`}${sse}${from}`
 }
 
-/** What precedes a key in the URLs of Iceberg's readers. They fail on percent-encoding. */
+/** The URL prefix under which Iceberg readers find a key. It is not percent-encoded, because they fail on that. */
 export function readerUrlOf(place: StoreLocation): string {
   if (place.kind === 'off') return ''
   if (place.kind === 'folder') return `file:///${resolve(place.path).replaceAll(sep, '/').replace(/^\//, '')}/`

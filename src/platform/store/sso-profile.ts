@@ -22,7 +22,7 @@ interface LibraryRequest {
 export function credentialsOfSso(environment: Environment, clock: Clock): CredentialSource {
   invariant(environment === process.env, "Amazon's library finds the profile and its services through process.env")
   return new RefreshingCredentialSource(async () => {
-    // The library hides why its last request failed, or quotes the response.
+    // Our own error for the last request. The library's error hides the cause, or quotes the response.
     let failure: unknown = null
     const handle = async ({ protocol, hostname, port, path, query, headers, body }: LibraryRequest) => {
       try {

@@ -86,7 +86,10 @@ export function match(before: Columns, root: Struct, schema: number): Matched {
   return { columns: { fields, lastId, sources: JSON.stringify(sources) }, ids }
 }
 
-/** Each rule is tried for all fields before the next, so that an alias cannot take the column of another field. */
+/**
+ * Finds the existing column of each field. Each rule is tried for all fields before the next rule, so that an alias
+ * cannot take the column of another field.
+ */
 function columnsOf(fields: readonly Field[], columns: readonly Column[], sources: Record<number, Source>) {
   const messageOf = (number = '') => number.split('#')[0]
   // A name that returns under another number of the same message is another field.
@@ -122,7 +125,10 @@ function fits(type: ColumnType, shape: Shape): boolean {
   return membersOf(type).every((member, at) => fits(member.type, shape.members[at]!))
 }
 
-/** Spark refuses names that differ only by case, and Iceberg cannot tell a dot in a name from one between names. */
+/**
+ * Returns an unused column name without punctuation. Spark refuses names that differ only by case, and Iceberg cannot
+ * tell a dot in a name from one between names.
+ */
 function freeName(wanted: string, taken: ReadonlySet<string>): string {
   const base = wanted.replace(/[^\p{L}\p{M}\p{N}_]/gu, '_') || '_'
   let name = base

@@ -10,7 +10,7 @@ const arrayOf = (items: unknown) => ({ type: 'array', items })
 const long = (value: bigint | number) => protobufjs.Writer.create().sint64(String(value)).finish()
 const object = (properties: object, more = {}) => ({ type: 'object', properties, ...more })
 
-/** Returns what serializes the file's first message. */
+/** Returns a serializer for the file's first message. */
 function proto(table: TestTable, body: string, head = 'syntax = "proto3";') {
   const text = `${head} ${body}`
   const framed = table.register('PROTOBUF', text)

@@ -64,9 +64,9 @@ class Encoder implements RowEncoder {
   #columns: Columns
   #file: ParquetFile
   readonly #kafka: Plan
-  /** By decoder. A text says why its schema gets no columns. */
+  /** The plan for each decoder, or the reason why its schema gets no columns. */
   readonly #plans = { key: new WeakMap<object, Plan | string>(), value: new WeakMap<object, Plan | string>() }
-  /** For the columns of `#file`. */
+  /** Each plan's writers for the columns of the current `#file`. */
   #writers = new WeakMap<Plan, readonly (Write | undefined)[]>()
   #errorRows = 0
   #lastError: string | null = null
@@ -96,7 +96,7 @@ class Encoder implements RowEncoder {
     const framedKey = problem === undefined ? framedIn(record, 'key') : null
     const framedValue = problem === undefined ? framedIn(record, 'value') : null
     const found = problem ?? (framedValue && this.#decode('value', framedValue, schemas))
-    // A binary key may only look as if it named a schema. The row has its bytes in any case.
+    // A key that fails to decode is no error: a binary key may only seem to name a schema, and the row has its bytes.
     const foundKey = framedKey && this.#decode('key', framedKey, schemas)
     const [typed, typedKey] = [found, foundKey].map(each => (typeof each === 'string' ? null : each))
     const error = typeof found === 'string' ? found.slice(0, errorLengthMax).toWellFormed() : null
@@ -175,5 +175,5 @@ function idOf({ schema }: Framed, schemas: SchemasById): number | null {
   return typeof source === 'object' ? source.id : null
 }
 
-/** The largest timestamp of Kafka is 2^63 as a double. */
+/** Caps a timestamp at the largest int64, which a double rounds up to 2^63. */
 const clamped = (timestampMs: number) => (timestampMs >= 2 ** 63 ? 2n ** 63n - 1n : BigInt(timestampMs))

@@ -6,7 +6,7 @@ import type { Scalar } from './parquet/values.ts'
 
 export type Write = (value: Value, repetition: number) => void
 
-/** For each of `places`, what writes it from the value of `struct`. Undefined if the struct has no such field. */
+/** Returns a writer for each of `places`, which takes the struct's value. Undefined where the struct has no field. */
 export function fieldWriters(places: readonly Place[], struct: Struct, ids: ReadonlyMap<Field, number>) {
   const fields = new Map(struct.fields.map(field => [ids.get(field), field]))
   return places.map((place): Write | undefined => {
@@ -52,7 +52,7 @@ function writerOf(place: Place, shape: Shape, ids: ReadonlyMap<Field, number>): 
       second?.((item as Value[])[1], level)
       level = place.repetition + 1
     }
-    // It is empty.
+    // An empty list or map still needs one entry in each of its columns.
     if (level === repetition) for (const chunk of chunks) chunk.addLevels(repetition, definition)
   }
 }

@@ -31,7 +31,7 @@ const configs = {
 }
 const root = { principal: 'User:root' }
 
-/** `check` holds the events since its previous call against what a request declares. */
+/** `check` compares the events since its previous call with those declared for a request. */
 async function watched(t: TestContext) {
   const tested = await testBroker(configs)
   t.after(() => tested.broker.close())

@@ -30,7 +30,7 @@ export class AuditSubsystem implements Subsystem {
     this.#topic.start()
   }
 
-  /** A trail that does not end with `audit stopped` may have lost its last entries. */
+  /** Records `audit stopped` and closes the trail. A trail without that last event may have lost entries at its end. */
   async close(): Promise<void> {
     this.trail?.stop()
     if (this.#isStarted) this.#record({ event: 'audit stopped' })

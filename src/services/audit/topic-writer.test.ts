@@ -11,7 +11,7 @@ import { lateMs, queueBytesMax } from './topic-writer.ts'
 
 const actor = { principal: 'User:ada', listener: 'http', address: '192.0.2.1', clientId: null }
 
-/** The topic is real, and its appends are not. */
+/** Uses a real topic, but mocks the appends to it. */
 async function audited() {
   const clock = new ManualClock()
   const configs = brokerConfigs({ 'tidelog.audit.topic.enable': 'true' })

@@ -23,7 +23,7 @@ export interface AuditTopicDeps extends ReplicaDeps {
   readonly onEvent?: (event: BrokerEvent) => void
 }
 
-/** Further entries are dropped. Repeated events may fill only half, so that a flood leaves space for changes. */
+/** Entries beyond this size are dropped. Repeated events may fill only half, so a flood leaves space for changes. */
 export const queueBytesMax = 8 << 20
 const batchBytesMax = 256 << 10
 const retryMs = 1_000
@@ -32,7 +32,7 @@ export const lateMs = 5_000
 const drainMsMax = 2_000
 const foreign = `a client created this topic under an earlier release, so its records are no audit events; copy those that you need, and then delete it with 'tidelog topic rm ${auditTopicName}'`
 
-/** Everything that could lose or refuse entries is set, because clients can change the defaults of the broker. */
+/** Sets every topic config that could lose or refuse entries, because clients can change the broker's defaults. */
 const fixedConfigs = {
   'cleanup.policy': 'delete',
   'compression.type': 'producer',
@@ -54,7 +54,7 @@ export class AuditTopicWriter {
   #lost = 0
   #cause = ''
   #isConfigured = false
-  /** Recorded once it is known to apply, which after a timeout is in a later attempt. */
+  /** The event for a change of the topic's configs, held until the change is confirmed, possibly by a later attempt. */
   #change: ChangeEvent | null = null
   #state: 'new' | 'open' | 'closed' = 'new'
   #writing: Promise<'done'> | null = null
@@ -66,7 +66,7 @@ export class AuditTopicWriter {
     deps.storage.health.addNotes(() => this.#notes())
   }
 
-  /** Entries only queue up before this. */
+  /** Starts writing. Until then, entries are only queued. */
   start(): void {
     this.#state = 'open'
     this.#wake()

@@ -14,7 +14,7 @@ export interface UnfinishedJobs {
     topicId: TopicId,
     idKeys: readonly string[],
   ): Promise<Done<{ readonly jobs: readonly (RecordPlace & { readonly at: number })[] }>>
-  /** Resolves when those of the jobs that wait are durably cancelled, with the states that all had, in any order. */
+  /** Durably cancels those jobs that are waiting. Resolves to the previous states of all the jobs, in any order. */
   cancel(
     groupId: string,
     topicId: TopicId,

@@ -190,7 +190,7 @@ export class Gateway {
     return this.#deps.access.check(this.#principal, rule, name) ? null : this.#denied(rule, name)
   }
 
-  /** For a question that refuses no request, as when a list is filtered. It is not audited. */
+  /** Checks a permission without auditing it. For checks that refuse no request, such as filtering a list. */
   permits(rule: AccessRule, name: string): boolean {
     return permits(this.#deps.access, this.#principal, rule, name)
   }

@@ -39,7 +39,7 @@ interface PendingAppend {
 interface Lane {
   readonly topicId: TopicId
   readonly index: number
-  /** Dead letters and results never share a batch with the records of clients. */
+  /** True for dead letters and results, which skip schema id validation and never share a batch with client records. */
   readonly isExempt: boolean
   readonly asks: PendingAppend[]
   producer: { readonly id: number; sequence: number } | null

@@ -91,7 +91,7 @@ function route<A extends Api>(
   > | null>
 }
 
-/** In a cluster the handler runs without knowing the caller, even on this node, so the caller's event is recorded here. */
+/** Audits a routed request in a cluster, where the handler does not know the caller, even if it runs on this node. */
 export function auditRouted(context: RequestContext, event: AuditEvent, { error }: { readonly error: KafkaErrorName }) {
   if (!context.deps.forwarder.isStandalone) auditResult(context, event, error)
 }

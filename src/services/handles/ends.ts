@@ -54,7 +54,9 @@ export function decodeEnd(value: Buffer | null): JobEnd | null {
 
 export const foundJobOf = (end: JobEnd): FoundJob => ({ ...end, untilMs: null, progress: null, record: null })
 
-/** Two jobs have the same place if the partition has lost its tail. */
+/**
+ * Whether job `a` precedes `b`. Also compares timestamps, since offsets are reused after a partition loses its tail.
+ */
 export function isEarlier(a: JobEnd, b: JobEnd | FoundJob): boolean {
   if (a.partition !== b.partition) return a.timestampMs <= b.timestampMs
   return a.offset < b.offset || a.timestampMs < b.timestampMs

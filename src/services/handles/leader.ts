@@ -58,7 +58,7 @@ export class HandleLeader {
       const isLocked = (offset: number) => Number(handles.queue.core.stateOf(offset) === 'locked')
       const unfinishedOf = (key: string) => {
         const all = index.offsetsOf(key).filter(offset => !handles.isOver(offset))
-        // Cancelling the waiting ones makes room for the others in the next response.
+        // Waiting jobs come first. Once the caller has cancelled them, the next response has space for the others.
         return all.length > jobsMax ? all.sort((a, b) => isLocked(a) - isLocked(b)).slice(0, jobsMax) : all
       }
       return keys.flatMap((key, at) => unfinishedOf(key).map(offset => ({ at, partition, offset })))

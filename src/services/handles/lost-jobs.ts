@@ -23,7 +23,7 @@ const reasons = {
   crash: 'The process ended while the job was running.',
 }
 
-/** Notes the errors before it first waits, so that they precede the jobs' dead letters. */
+/** Records the jobs' errors before the first `await`, so that the errors precede the jobs' dead letters. */
 export async function endLostJobs(
   { storage, clock, results }: LostJobsDeps,
   queue: QueueDriver,
@@ -44,7 +44,7 @@ export async function endLostJobs(
     }
   }
   if (receipts.length === 0) return
-  // The caller is in the middle of a step of this queue.
+  // Yield first, because the caller is in the middle of a step of this queue.
   await Promise.resolve()
   await results.report({ groupId, topicId: partition.topicId, receipts })
   if (queue.isRetired) return

@@ -108,7 +108,7 @@ export class HandleSubsystem implements Subsystem, UnfinishedJobs, JobHandles {
   ): ReturnType<JobHandles['cancelAll']> {
     if (!(await this.#queues.storage.catchUp())) return leaderChanged
     const states = new Set<JobState>()
-    // The first search fixes the newest job of each partition, so that jobs which are added meanwhile stay.
+    // Cancels only up to each partition's newest job in the first search, so that jobs added meanwhile stay.
     for (let newest: Map<number, number> | undefined; ; ) {
       const found = await this.find(groupId, topicId, [idKeyOf(topicId, Buffer.from(id))])
       if (found.error !== 'NONE') return found

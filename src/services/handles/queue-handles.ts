@@ -130,7 +130,7 @@ export class QueueHandles {
           : null,
     }
     if (!queue.groupId.startsWith(retryGroupPrefix)) return source
-    // Dead letters must not use up the room for unfinished jobs.
+    // Dead letters do not count as unfinished jobs, so that they do not use up the capacity for those.
     return {
       ...source,
       countUnfinished: () => 0,

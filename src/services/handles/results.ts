@@ -42,7 +42,10 @@ interface Report {
 /** Longer than a failover of the results topic, and shorter than a client waits for a node. */
 export const storeMsMax = 8_000
 const againMs = 100
-/** A log is read forwards, so a page of ends goes back in steps of this many records, up to the two limits. */
+/**
+ * A log can only be read forwards, so `list` goes back in steps of this many records. It stops at `stepsMax` or
+ * `searchedBytesMax`.
+ */
 const stepRecords = 250
 const stepsMax = 40
 const searchedBytesMax = 4 << 20
@@ -110,7 +113,7 @@ export class JobResults {
     return { ...ok, end: newest?.kept ?? null }
   }
 
-  /** Needs no index, so its work does not depend on the number of ends. */
+  /** Lists a page of ends, newest first. It uses no index, so its cost does not depend on the number of ends. */
   async list({ groupId, topicId, before, limit, state, name }: Request<typeof listEndsApi>) {
     const partition = await this.#led(topicId)
     if ('error' in partition) return partition
@@ -207,7 +210,7 @@ export class JobResults {
         startedAtMs: core.lockedAtMs(offset),
         endedAtMs: timestampMs,
       }
-      // The id names the newer job, for as long as this end is kept.
+      // A superseded job's end is stored without its id, so that the id keeps referring to the newer job.
       const key = endKeyOf(topicId, groupId, hasLostItsId(report.queue, offset) ? null : id)
       drafts.push({ report, key, value: encodeEnd({ ...endOf(report, record.timestampMs), ...history }), timestampMs })
     }

@@ -52,7 +52,7 @@ async function findJob(
   }
 }
 
-/** Like `findJob`, and a job of the history has its record. A caller that waits wants only the result. */
+/** Like `findJob`, but adds the record of a job from the history, unless the caller is waiting for the result. */
 export async function findWholeJob(
   gateway: Gateway,
   groupId: string,
@@ -112,7 +112,7 @@ export async function cancelAllWithId(
   return found.error === 'NONE' ? { error: 'NONE', outcome: found.job === null ? 'unknown' : 'finished' } : found
 }
 
-/** Like `findJob`, after a wait for the letter of a job that has just died, which a search would miss. */
+/** Like `findJob`, but if the job has just died, waits until its dead letter is written, so that a search finds it. */
 export async function findWithLetter(gateway: Gateway, groupId: string, job: JobHandle): Promise<Found> {
   const { clock } = gateway.queueDeps
   const untilMs = clock.monotonicMs() + letterMsMax

@@ -182,7 +182,7 @@ const searchMsMax = 10_000
 
 const nothing = { ...done, retried: 0, skipped: 0 }
 
-/** An id that has died more often is cheaper to find by reading all letters than one letter at a time. */
+/** The most dead letters of one id to look up one at a time. Beyond that, reading all letters is cheaper. */
 const lookupsMax = 16
 
 /** Retries or discards the job that is named, or else all dead jobs or those of a topic. Either counts as `retried`. */
@@ -270,7 +270,10 @@ async function forEachPage(
   return null
 }
 
-/** The jobs that count as dead while no letter is left have lost theirs, as to retention. They would count for ever. */
+/**
+ * Clears the counts of dead jobs if none of their dead letters is left, for example after retention. Those jobs would
+ * otherwise count as dead for ever.
+ */
 async function forgetLetterless(
   context: RequestContext,
   caller: Caller,
@@ -306,7 +309,7 @@ function lettersOf(job: JobAddress | JobHandle): LetterFilter {
     'id' in job ? address.topic === job.topic && idIn(letter)?.toString() === job.id : isLetterOf(job, address)
 }
 
-/** Finds the letter of a job, or of the last with an id to die, in the index of the group that retries letters. */
+/** Looks up a job's dead letter in the retry group's index. For an id, finds that of the job that died last. */
 async function findLetter(
   context: RequestContext,
   caller: Caller,
@@ -328,7 +331,10 @@ async function findLetter(
     : searchLetter(context, caller, groupId, job)
 }
 
-/** Reads all letters, because a node of release 0.5.0 has no index of them, or because the newest is outdated. */
+/**
+ * Finds a job's dead letter by reading all letters. Needed if a node runs release 0.5.0, which has no index of them, or
+ * if the newest letter is outdated.
+ */
 async function searchLetter(
   context: RequestContext,
   caller: Caller,

@@ -1,6 +1,6 @@
 /**
- * Lists the jobs that have ended (decision 122). Their ends come from the results topic, and their records from their
- * own, so no value is copied to a topic with other ACLs.
+ * Lists the jobs that have ended (decision 122). Their ends come from the results topic. Their records are read from
+ * the queue's topic, so no value is copied to a topic with other ACLs.
  */
 import { pageBytesMax } from '../../broker/queues/job-lists.ts'
 import { listApi, unpackHeaders } from '../../broker/queues/messages.ts'
@@ -54,8 +54,8 @@ export async function pageOfHistory(
 }
 
 /**
- * Adds their records to the first of the jobs, as many as fit into a page. Null stands for a job that is unfinished: it
- * was retried, or its acknowledgement did not follow its end.
+ * Returns the first jobs with their records, as many as fit into a page. Null stands for a job that is unfinished: it
+ * was retried, or its end was stored but it was not acknowledged.
  */
 export async function withRecords(
   gateway: Gateway,
@@ -69,7 +69,7 @@ export async function withRecords(
   let bytes = 0
   for (const [partition, some] of Map.groupBy(ended, job => job.partition)) {
     if (bytes >= recordBytesMax || clock.monotonicMs() > untilMs) break
-    // Any producer can write to the results topic.
+    // The partition may not exist, because any producer can write to the results topic.
     if (topic.partitions[partition] === undefined) {
       for (const job of some) jobs.set(job, null)
       continue

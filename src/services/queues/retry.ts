@@ -31,7 +31,7 @@ export interface DeadLetterRetryDeps {
   readonly leaders: Pick<QueueLeaderRouter, 'describe' | 'lock' | 'retry' | 'acknowledge' | 'change'>
   /** The letters are handled without requeuing their jobs. */
   readonly discards: boolean
-  /** The first later letter of a partition stays, with all that follow it. */
+  /** In each partition, the work stops before the first dead letter with a later timestamp than this. */
   readonly diedUntilMs: number
   /** Returns the authorization error if the caller may not read the topic, otherwise null. */
   refuseSource(topic: string): Refused | null

@@ -436,7 +436,7 @@ export class QueueService {
 
   async #create(groupId: string, name: string): Promise<Done> {
     const { storage, store, leaders, clock } = this.#deps
-    // Every producer's setup tries this, and goes on without it, so it is no denial.
+    // A refusal is not audited as a denial, because every producer's setup tries this and continues if it fails.
     const asked = {
       refusal: (rule: AccessRule) => (this.#gateway.permits(rule, groupId) ? null : denied(rule, groupId)),
     }

@@ -27,7 +27,7 @@ export function paged<T>(
   })()
 }
 
-/** A reader that keeps up never makes the list wait, so it must yield by itself. */
+/** Passes the list through, and yields to the event loop regularly. With a fast reader, nothing else would yield. */
 export async function* inTurns(list: List, turns: Turns): List {
   for await (const one of list) {
     yield one

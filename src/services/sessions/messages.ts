@@ -24,7 +24,10 @@ const entry = {
 
 const changes = {
   entries: array(struct(entry)),
-  /** Earlier releases skip these. They would drop the groups, and pass the session on without the denies for them. */
+  /**
+   * The sessions that have groups, in a tagged field that earlier releases skip. Those would otherwise pass a session
+   * on without its groups, and the groups' deny ACLs would not apply.
+   */
   withGroups: tagged(0, 0, array(struct({ ...entry, groups: array(string) })), []),
 }
 

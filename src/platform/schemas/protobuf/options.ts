@@ -120,6 +120,6 @@ export function isMapEntry(symbols: Symbols, typeName: string | undefined): bool
   )
 }
 
-/** Editions say with features what proto2 says with `required` and `group`. */
+/** Returns the value of a feature in the options. Editions use features in place of proto2's `required` and `group`. */
 export const featureIn = (options: readonly string[], name: string) =>
   new RegExp(`^features = .*\\b${name}: (\\w+)`, 'm').exec(options.join('\n'))?.[1]

@@ -13,22 +13,22 @@ import { protobufDecoder } from './protobuf.ts'
 import { type Decoder, limits, type Shape, type Value } from './shapes.ts'
 
 export interface Decoded {
-  /** Records of one schema have the same object. */
+  /** The same object for all records of one schema and message type, while the schema is cached. */
   readonly decoder: { readonly shape: Shape }
   readonly value: Value
   readonly hasMore: boolean
 }
 
-/** Finds the decoder of a record, and the bytes that are for it. A text says why there is none. */
+/** Returns a record's decoder, or the reason why it has none, and the bytes to decode. */
 type Parsed = (bytes: Buffer) => readonly [Decoder<Cursor> | string, Buffer]
 
-/** By the hash of the source. It is emptied when it has as much as a schema of `cachedLengthMax` characters. */
+/** Parsed schemas by the hash of their source. Emptied when their estimated size exceeds `cachedLengthMax`. */
 const cache = new Map<string, Parsed>()
 const cachedLengthMax = limits.schemaLength * 1.5
 let cachedLength = 0
 const hashes = new WeakMap<SchemaSource, string>()
 
-/** A text says why the bytes cannot become columns. */
+/** Returns the decoded value, or the reason why the bytes cannot become columns. */
 export function decode(source: SchemaSource, bytes: Buffer): Decoded | string {
   if (bytes.length > limits.recordBytes) return `the record has more than ${limits.recordBytes >> 20} MiB`
   const cursor = new Cursor(bytes)
@@ -71,7 +71,7 @@ function reserve(length: number): void {
   cachedLength = length
 }
 
-/** A short schema that repeats its types can have a large decoder. */
+/** Adds the decoder's size to that of the cache. A short schema that repeats its types can have a large decoder. */
 function counted(decoder: Decoder<Cursor>): Decoder<Cursor> {
   const sizeOf = (shape: Shape): number => {
     const parts =

@@ -20,7 +20,7 @@ export class Cursor {
     if (this.#valuesLeft < 0) throw new Error(`the record has more than ${limits.recordValues} values`)
   }
 
-  /** For a value that becomes JSON text, which repeats the name of its field or symbol. */
+  /** Counts a value that becomes JSON text. A long field or symbol name counts extra, because the text repeats it. */
   countNamed(name: string): void {
     this.count(1 + (name.length >> 4))
   }
@@ -36,7 +36,7 @@ export class Cursor {
     return this.bytes.subarray(this.skip(length), this.at)
   }
 
-  /** Unsigned. It is a bigint only from 2^49 on. */
+  /** Reads an unsigned varint. Returns a bigint only if it has more than 7 bytes (49 bits). */
   varint(): number | bigint {
     let value = 0
     for (let factor = 1; factor < 2 ** 49; factor *= 128) {

@@ -90,11 +90,14 @@ export function longOf(word: string): number | bigint {
   if (/^-?\d{1,15}$/.test(word)) return Number(word)
   const { sign, digits, power } = digitsOf(word)
   if (power < 0) throw new Error('an integer has a fraction')
-  // Twenty digits are too many already.
+  // The digits and the power are capped at 20, which already overflows an int64.
   return int64(BigInt(`${sign}0${digits.slice(0, 20)}`) * 10n ** BigInt(Math.min(power, 20)))
 }
 
-/** The double must give the same digits when it is printed, in its shortest form or with as many as the record has. */
+/**
+ * Parses a double, and throws if that loses digits. The double must print as the record's number, either in its
+ * shortest form or with as many digits as the record has.
+ */
 export function doubleOf(word: string): number {
   const value = Number(word)
   if (word.length <= 15 && !/e/i.test(word)) return value

@@ -38,7 +38,7 @@ export function jsonDecoder(root: Rule): Reader {
     if (possible.has('number')) possible.delete('integer')
     const typed = kinds.filter(kind => kind !== 'null' && possible.has(kind))
     if (parts.some(part => outer.includes(part))) return nullable(() => text, text)
-    // Only the rule that leads to a member can recur, so that two levels may extend the same definition.
+    // Only the rule that declares a member counts for recursion, so that two levels may extend the same definition.
     const inner: Inner = members =>
       compile(
         members.map(({ rule }) => rule),

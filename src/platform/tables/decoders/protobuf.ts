@@ -101,7 +101,7 @@ export function protobufDecoder(symbols: Symbols, rootName: string): Reader {
   return compile(rootName, [])
 }
 
-/** A schema may bring its own file for these names, so the fields are checked too. */
+/** Returns the reader of a well-known type. Also checks its fields, because a schema may redefine these names. */
 function wellKnown(typeName: string, slots: readonly Slot[], read: (cursor: Cursor) => Value[]): Reader | undefined {
   const types = slots.map(({ field }) => (field.label === 'repeated' ? 'list' : field.type)).join()
   if (wrappers.test(typeName) && slots.length === 1) return { shape: slots[0]!.shape, read: cursor => read(cursor)[0] }
@@ -166,7 +166,7 @@ function messageReader(slots: readonly Slot[]): (cursor: Cursor) => Value[] {
   }
 }
 
-/** Adds an occurrence of a field to the earlier ones. A message stays in parts of bytes, since its parts merge. */
+/** Adds an occurrence of a field to the earlier ones. Messages stay undecoded, because their occurrences may merge. */
 function gather(cursor: Cursor, { field, item }: Slot, wireType: number, earlier: Value): Value {
   const isScalar = 'wireType' in item
   if (isScalar && wireType === item.wireType && field.label !== 'repeated') return item.read(cursor)

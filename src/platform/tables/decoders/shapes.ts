@@ -2,7 +2,7 @@
 import type { Scalar } from '../parquet/values.ts'
 
 export const limits = {
-  /** Of a table, with those within structs, lists and maps. */
+  /** Columns per table, including those within structs, lists and maps. */
   columns: 1000,
   /** Levels of structs, lists and maps. */
   depth: 20,
@@ -32,9 +32,9 @@ export interface Struct {
 export interface Field {
   readonly name: string
   readonly aliases?: readonly string[]
-  /** A Protobuf field's message and number, as `Order#1`. It decides before the name. */
+  /** A Protobuf field's message and number, as `Order#1`. Columns are matched by this first, and then by name. */
   readonly number?: string
-  /** Where the struct's value has the field's. Null stands for the whole value. */
+  /** The index of the field's value in the struct's value. Null if the field takes the whole value. */
   readonly at: number | null
   readonly shape: Shape
 }
@@ -49,10 +49,10 @@ export const scalar = (type: string): Shape => ({ kind: 'scalar', type })
 export const listOf = (element: Shape): Shape => ({ kind: 'list', members: [element] })
 export const mapOf = (key: Shape, value: Shape): Shape => ({ kind: 'map', members: [key, value] })
 
-/** Of a type whose only value is null. A field of it gets no column until a later schema gives it a type. */
+/** The shape of a type whose only value is null. Such a field gets no column until a later schema gives it a type. */
 export const onlyNull = scalar('string')
 
-/** Parquet has no struct without fields, so such a column only says that the value is there. */
+/** The shape of a struct without fields, which Parquet lacks: a boolean that is true where the value is present. */
 const present: Shape = { kind: 'scalar', type: 'boolean', convert: () => true }
 
 export function structOf(members: readonly Omit<Field, 'at'>[]): Shape {
@@ -86,7 +86,10 @@ export function checkName(name: string): void {
     throw new Error(`the schema has a name of more than ${limits.nameLength} characters`)
 }
 
-/** Returns a check to call for each type. A short schema can use a type so often that its columns would never end. */
+/**
+ * Returns a check of depth and width, to call for each type. By reusing types, a short schema can expand to a huge
+ * number of columns.
+ */
 export function sizeCheck(): (depth: number) => void {
   let types = 0
   return depth => {

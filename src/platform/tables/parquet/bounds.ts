@@ -1,7 +1,7 @@
 /** The least and greatest value of a column. Readers skip a file by them, so a wrong bound silently loses rows. */
 import type { Storage } from './values.ts'
 
-/** Of a text. Every commit writes the bounds again. */
+/** String bounds are truncated to this length, because every commit writes the bounds again. */
 const boundBytesMax = 32
 
 export class Bounds {
@@ -53,7 +53,7 @@ export class Bounds {
   }
 }
 
-/** One byte more than a bound has tells that the text is longer. */
+/** How many bytes of a string are compared: one more than a bound has, to show whether the bound is truncated. */
 const keptAt = (values: Buffer, at: number) => Math.min(values.readUInt32LE(at), boundBytesMax + 1)
 
 function compareAt(values: Buffer, first: number, second: number): number {
@@ -66,7 +66,7 @@ function compareAt(values: Buffer, first: number, second: number): number {
   return firstLength - secondLength
 }
 
-/** It ends at a whole character. */
+/** Truncates a string to at most `boundBytesMax` bytes, at a character boundary. */
 function prefixOf(text: Buffer): Buffer {
   let end = Math.min(text.length, boundBytesMax)
   while (end < text.length && (text[end]! & 0xc0) === 0x80) end--

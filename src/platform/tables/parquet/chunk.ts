@@ -17,7 +17,7 @@ export interface Levels {
   readonly definition: number
 }
 
-/** It begins with a row. */
+/** A decoded page. It always begins at the start of a row. */
 export interface Page {
   readonly repetitions: Uint8Array
   readonly definitions: Uint8Array
@@ -31,7 +31,7 @@ export class Chunk {
   /** Null where no reader would use them. */
   readonly bounds: Bounds | null
   readonly pages = new Bytes()
-  /** Of the finished pages. */
+  /** The size of the finished pages before compression. */
   uncompressedBytes = 0
   entries = 0
   nulls = 0
@@ -77,7 +77,7 @@ export class Chunk {
     else values.buffer.set(value as Buffer, at + 4)
   }
 
-  /** Takes a page of this column from the time when it was stored as `from`. */
+  /** Appends a page of this column that was stored as `from`, and widens its values if the type has changed since. */
   addPage({ repetitions, definitions, values }: Page, from: Storage): void {
     this.addLevels(0, definitions[0]!)
     for (let at = 1; at < definitions.length; at++) this.#count(repetitions[at]!, definitions[at]!)
@@ -148,7 +148,7 @@ export function* pagesIn(bytes: Buffer, storage: Storage, levels: Levels): Gener
   }
 }
 
-/** Parquet's hybrid encoding, without its bit-packed groups. So a column of nulls takes no memory. */
+/** Run-length encodes levels, so a column of nulls takes no memory. Parquet's hybrid encoding without bit-packing. */
 class Runs {
   readonly bytes = new Bytes()
   #level = 0

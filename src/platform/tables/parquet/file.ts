@@ -1,4 +1,4 @@
-/** A Parquet file with one row group. It can take over the rows of files that have earlier columns of the same table. */
+/** A Parquet file with one row group. It can take over rows that were written with an earlier schema of the table. */
 import type { ColumnChunk, SchemaElement, SchemaTree } from 'hyparquet'
 import { parquetMetadata, parquetSchema } from 'hyparquet/src/metadata.js'
 import { ByteWriter } from 'hyparquet-writer/src/bytewriter.js'
@@ -12,7 +12,7 @@ export interface Place extends Levels {
   readonly id: number
   readonly type: ColumnType
   readonly children: readonly Place[]
-  /** Its own, or those of all that it contains. */
+  /** The chunk of a scalar column, or the chunks of all columns within a struct, list or map. */
   readonly chunks: readonly Chunk[]
 }
 
@@ -33,7 +33,7 @@ interface Stored {
 
 const rootId = 0
 const magic = Buffer.from('PAR1')
-/** Of all columns together, and of one, before they are compressed. */
+/** The size limits of unfinished pages before compression: for all columns together, and for one column. */
 const pendingBytesMax = 4 << 20
 const pageBytesMax = 256 << 10
 /** A reader may decompress the whole row group, so rows that compress better than this count as larger. */
@@ -47,7 +47,7 @@ export class ParquetFile {
   readonly #schema: SchemaElement[]
   readonly #leaves: Leaf[] = []
 
-  /** It continues `earlier`, which must not be used any more. */
+  /** Takes over the rows of `earlier`, which must not be used afterwards. */
   constructor(fields: readonly Column[], earlier?: ParquetFile) {
     const before = new Map((earlier ? earlier.#leaves : []).map(leaf => [leaf.id, leaf]))
     this.#schema = [{ name: 'table', num_children: fields.length }]
@@ -196,7 +196,10 @@ export function widerOf(first: string, second: string): string | null {
   return a.precision > b.precision ? first : second
 }
 
-/** `stored` has each column of the earlier rows by id, and for each struct, list and map a column within it. */
+/**
+ * Fills a column for the earlier rows. `stored` has their columns by id, and maps the id of each struct, list and map
+ * to one column within it.
+ */
 function copy({ id, parents, chunk }: Leaf, stored: ReadonlyMap<number, Stored>): void {
   const same = stored.get(id)
   if (same) {
@@ -228,7 +231,7 @@ function footerEntryOf({ type, path, chunk }: Leaf, offset: number): ColumnChunk
       total_uncompressed_size: BigInt(chunk.uncompressedBytes),
       total_compressed_size: BigInt(chunk.pages.length),
       data_page_offset: BigInt(offset),
-      // Some readers take statistics without bounds for a column of nulls.
+      // Statistics without bounds are left out, because some readers would conclude that the column has only nulls.
       ...(range && {
         statistics: {
           null_count: BigInt(chunk.nulls),

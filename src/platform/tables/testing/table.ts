@@ -15,14 +15,14 @@ export class TestTable {
   errorRows = 0
   #offset = 0
 
-  /** Returns what frames a record of the schema. */
+  /** Returns a function that frames a record with the schema's id. */
   register(type: SchemaType, schema: unknown): (...parts: (string | Uint8Array | number[])[]) => Buffer {
     const id = this.schemas.size + 1
     this.schemas.set(id, { id, type, text: typeof schema === 'string' ? schema : JSON.stringify(schema), imports: [] })
     return (...parts) => Buffer.concat([[0, 0, 0, id >> 8, id], ...parts].map(part => Buffer.from(part as string)))
   }
 
-  /** Returns what serializes a record with these fields. */
+  /** Returns a serializer for records with these fields. */
   avro(fields: Record<string, unknown>, aliases: Record<string, string[]> = {}): (value: object) => Buffer {
     const schema = recordOf('Row', fields, aliases)
     const [framed, type] = [this.register('AVRO', schema), avsc.Type.forSchema(schema as avsc.Schema)]
