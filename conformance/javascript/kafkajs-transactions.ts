@@ -4,11 +4,9 @@ import kafkajs, { type Kafka, type Producer, type Transaction } from 'kafkajs'
 import { runOn } from '../../test/support/kafkajs.ts'
 import type { Fields, Ok } from '../harness/protocol.ts'
 import { rangeAssigner } from './kafkajs-range.ts'
-import { StepwiseTransactions } from './stepwise-transactions.ts'
+import { StepwiseTransactions, steppedMs } from './stepwise-transactions.ts'
 
 const transactionMs = 10_000
-/** Asked step by step, it may wait for a broker that comes back. */
-const steppedMs = 60_000
 const sessionMs = 6_000
 const retry = { initialRetryTime: 100, maxRetryTime: 800, retries: 25 }
 

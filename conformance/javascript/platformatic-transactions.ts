@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type BaseOptions, FetchIsolationLevels, GenericError, Producer } from '@platformatic/kafka'
 import type { Fields, Ok } from '../harness/protocol.ts'
 import { heardConsumer } from './platformatic-consumer.ts'
-import { StepwiseTransactions } from './stepwise-transactions.ts'
+import { StepwiseTransactions, steppedMs } from './stepwise-transactions.ts'
 
 const sessionMs = 6_000
 /** Without it, it asks to go on as producer 0, which is refused for an id that somebody has had. */
@@ -12,8 +12,9 @@ const anew = { producerId: -1n, producerEpoch: -1 }
 type Transaction = Awaited<ReturnType<Producer['beginTransaction']>>
 
 export class Transactions extends StepwiseTransactions<BaseOptions, Producer, Transaction> {
+  // This client sends its `timeout` as the transaction timeout.
   protected open = async (base: BaseOptions, transactionalId: string) =>
-    new Producer({ ...base, ...anew, transactionalId, idempotent: true, autocreateTopics: false })
+    new Producer({ ...base, ...anew, timeout: steppedMs, transactionalId, idempotent: true, autocreateTopics: false })
   protected begin = (producer: Producer) => producer.beginTransaction()
   protected send = (transaction: Transaction, { topic, records }: Fields<'writeInTransaction'>) => {
     const messages = records.map(({ partition, value }) => ({ topic, partition, value: Buffer.from(value) }))

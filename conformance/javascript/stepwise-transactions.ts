@@ -2,6 +2,9 @@
 import type { Fields, Ok } from '../harness/protocol.ts'
 import { CodedError } from './serve.ts'
 
+/** The transaction timeout. A transaction may stay open while a broker restarts. */
+export const steppedMs = 60_000
+
 interface OpenTransaction {
   commit(): Promise<unknown>
   abort(): Promise<unknown>
