@@ -29,7 +29,7 @@ const segmentsMax = 50
 const censuses = 6
 const journalBytes = 2 << 20
 
-/** Tables whose peaks the censuses miss, with their bounds. This churn does not fill most of them within a year. */
+/** The size limits of the tables whose peaks the censuses miss. A year of this churn does not fill most of them. */
 const bounds: Readonly<Record<string, number>> = {
   'ClientQuotas.#meters': 10_000,
   'RateMeter.#samples': 10_000,
@@ -47,7 +47,7 @@ const bounds: Readonly<Record<string, number>> = {
   // An earlier version of the metadata, which shares ever less with the current one.
   'MetadataLogUploader.#storedTopics': 1000,
   'MetadataSnapshots.#stored': 1000,
-  'SegmentAuditQueue.#seen': 1000,
+  'ChangeFinder.#seen': 1000,
   // Emptied when the journal is full, which takes weeks here.
   'RaftDriver.#raft': 4000,
   'RaftStore.#pins': 4000,
