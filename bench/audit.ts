@@ -21,7 +21,7 @@ const set = {
   'tidelog.audit.topic.enable': 'true',
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
 }
-// With a small heap, the resident memory shows what is kept, and not how long garbage lies about.
+// The heap is small, so that resident memory shows live data and not uncollected garbage.
 const env = { NODE_OPTIONS: '--max-old-space-size=48 --max-semi-space-size=4' }
 
 printMachine()

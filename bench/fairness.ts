@@ -1,7 +1,11 @@
 /**
- * Queues with `keyConcurrency`, in one partition. `backlog`: behind a million jobs of one key, how long another key's job takes to start, and
- * the bytes of the memory for queues that each waiting job takes, also with order per key and with a key for each job. `rate`: 100 jobs at a time from 10,000 busy keys,
- * without and with a limit. The keys' jobs are added in turn, or with `--by-key` one key after the other.
+ * Measures queues with `keyConcurrency`, in one partition.
+ *
+ * `backlog` measures how long a job takes to start behind a million jobs of another key, and the queue memory that each
+ * waiting job takes. It also runs with order per key, and with a key for each job.
+ *
+ * `rate` measures the throughput of 100 concurrent jobs from 10,000 busy keys, without and with a limit. The keys' jobs
+ * are added in turn, or with `--by-key` one key after the other.
  *
  *     node bench/fairness.ts [backlog] [rate] [--jobs 1000000] [--rounds 3] [--by-key]
  */
@@ -67,7 +71,7 @@ async function backlog(options: QueueOptions<string>, keys: string, keyOf: (seri
   const { result: readMs, inside } = await looks.during(async () => {
     const beganMs = performance.now()
     await queue.add({ key: 'first', value })
-    // With turns, the first take waits until the leader has read the backlog. With order per key, the second does.
+    // One take waits for the leader to read the backlog: the first with `keyConcurrency`, the second with `order`.
     for (let i = 0; i < 2; i++) await queue.take({ max: 10, waitMs: i === 0 || 'order' in options ? 30_000 : 0 })
     return performance.now() - beganMs
   })

@@ -61,7 +61,7 @@ const schema = JSON.stringify(
 )
 const type = avsc.Type.forSchema(JSON.parse(schema))
 
-/** About 300 bytes. */
+/** Encodes an order of about 300 bytes. */
 function orderOf(id: number): Buffer {
   const random = hash('sha256', String(id), 'buffer')
   const hex = (at: number, length: number) => random.toString('hex', at, at + length)
@@ -180,7 +180,7 @@ async function cost(): Promise<void> {
     const isUp = async () => (await ask(port, '/health').catch(() => null))?.status === 200
     await eventually(120_000, 'the start of Connect', isUp, 500)
     const copy = async (topic: string) => {
-      // Otherwise the first connector's idle commits would count for the second.
+      // Deletes the first connector, so that its idle commits do not count as the second one's cost.
       if (topic !== topics[0]) await ask(port, `/connectors/${topics[0]}`, { method: 'DELETE' })
       const body = JSON.stringify({
         'connector.class': 'org.apache.iceberg.connect.IcebergSinkConnector',

@@ -55,7 +55,7 @@ for (const [name, probe] of Object.entries(probes)) {
   }
 }
 console.log(['', ...problems.map(problem => `FAILED: ${problem}`)].join('\n'))
-// Work that has timed out may still be under way.
+// Exits explicitly, because work that has timed out may still be running.
 process.exit(values.judge && problems.length > 0 ? 1 : 0)
 
 async function measure(name: string, probe: Probe, system: string, size: number): Promise<Measurement[]> {

@@ -109,9 +109,9 @@ export class KafkajsWatcher extends Watcher {
 
 interface PacedLoad {
   readonly everyMs: number
-  /** Records go to these in turn. */
+  /** The number of partitions, which get the records in turn. */
   readonly partitions: number
-  /** Of librdkafka, as `name=value`. */
+  /** Configs of librdkafka, as `name=value`. */
   readonly settings: readonly string[]
 }
 
@@ -149,7 +149,7 @@ export class LibrdkafkaWatcher extends Watcher {
     return program === null ? null : new LibrdkafkaWatcher(program, ports, topic, load)
   }
 
-  /** Of the records that were acknowledged since that moment, and of those that still wait. */
+  /** The longest wait among the records that were acknowledged since `fromMs` or are still waiting. */
   longestWaitSince(fromMs: number): number {
     const due = this.acknowledged.map(({ askedMs }) => askedMs).sort((a, b) => a - b)
     // Records are due at a fixed pace, so the first gap is the oldest record that still waits.

@@ -8,12 +8,12 @@ const tickMs = 10
 /** CPU time of all threads, in user space and in the kernel. */
 export const cpuMs = (pid: number) => userAndSystemMs(pid, 14)
 
-/** Of the children of this process that have ended. */
+/** The CPU time of this process's children that have ended. */
 export const endedChildrenCpuMs = () => userAndSystemMs(process.pid, 16)
 
 function userAndSystemMs(pid: number, userField: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
-  // Behind the name, which may hold anything, begins field 3. System time follows user time.
+  // Field 3 begins after the process's name, which may contain any character. System time follows user time.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
   return (Number(fields[userField - 3]) + Number(fields[userField - 2])) * tickMs
 }

@@ -1,5 +1,5 @@
 /**
- * What a librdkafka producer without idempotence doubles in graceful restarts, beside Apache Kafka's controlled shutdown.
+ * Counts the duplicates of a non-idempotent librdkafka producer during graceful restarts of tidelog and Apache Kafka.
  *
  *     node bench/restart-duplicates.ts [--restarts N] [--every MS] [tidelog] [kafka] [DIR]
  *

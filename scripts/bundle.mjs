@@ -36,7 +36,7 @@ const unindented = {
   },
 }
 
-/** The minifier always renames private members, which stack traces show too. So it sees `#name` as an ordinary identifier. */
+/** Keeps private members' names for stack traces, by disguising `#name`, which the minifier would always rename. */
 const privateNamesKept = {
   name: 'private-names-kept',
   renderChunk: code => code.replace(/(?<=[.\s*(!])#(?=[a-z])/g, '__private__'),

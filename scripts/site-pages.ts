@@ -10,7 +10,7 @@ const out = 'site/pages'
 const codeOrLink = /^ *```[\s\S]*?^ *```|`[^`\n]*`|\]\((?!\w+:)([^)\s#]+)/gm
 const isPicture = (path: string) => /\.(?:svg|webp|png)$/.test(path)
 
-/** The site shows HTML as text. Only generated tables have some. */
+/** Removes the HTML of generated tables, which the site would show as text. No other text has HTML. */
 const withoutHtml = (text: string) =>
   text.replace(/^<!--.*-->$|<\/?(?:details|summary)>/gm, '').replace(/<sup>(.*?)<\/sup>/g, '($1)')
 

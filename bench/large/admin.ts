@@ -1,4 +1,4 @@
-/** Probes of admin requests that name thousands of topics, ACLs or subjects, or meet as many. */
+/** Probes of admin requests that name thousands of topics, ACLs or subjects, or go to a broker that has as many. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { writeFile } from 'node:fs/promises'

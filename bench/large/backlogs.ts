@@ -15,7 +15,7 @@ const idleMs = 10_000
 const jobsPerAdd = 1_000
 const dayMs = 86_400_000
 const segmentsEach = 100
-/** Each segment has two files to sync. */
+/** The time limit for rolling all segments. It is long, because each segment has two files to sync. */
 const filesMsMax = 1_200_000
 
 export const queues = brokerProbe({ counts: 'queues of ten partitions', size: 1_000 }, async function* (broker, size) {

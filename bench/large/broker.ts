@@ -37,7 +37,7 @@ export function brokerProbe(
 }
 
 export class MeasuredBroker implements AsyncDisposable {
-  /** Also for a probe's own files. */
+  /** The temporary folder. A probe may put its own files there too. */
   readonly dir: string
   readonly program: string
   process: Tidelog
@@ -69,7 +69,7 @@ export class MeasuredBroker implements AsyncDisposable {
     return all
   }
 
-  /** Includes what the broker does after its last response. The work may add notes. */
+  /** Measures `work`, including what the broker does after its last response. The work may add notes. */
   async measure(
     name: string,
     units: number,
@@ -86,7 +86,7 @@ export class MeasuredBroker implements AsyncDisposable {
     return { name, units, cpuMs: cpuMs(this.process.pid) - cpuBeforeMs, tookMs, stallMs, notes, failure }
   }
 
-  /** After a kill, until it is ready. No client is served meanwhile, so stalls do not count. */
+  /** Kills the broker and measures its start. Stalls are not measured, because no client is served meanwhile. */
   async measureStart(units: number): Promise<Measurement> {
     await this.process.kill()
     const beganMs = performance.now()

@@ -12,7 +12,7 @@ import { assertNoErrors, call, ensureTopics, inLanes, names, newTopics, range, s
 const topic = 'events'
 const batch = buildBatch([{ value: 'x'.repeat(100), timestampMs: Date.now() }])
 const committers = 20
-/** Of commits that may be acknowledged while one record waits. */
+/** The most commits that may be acknowledged while one record waits. */
 const overtakingMax = 20 * committers
 const subscriptionBytes = 40 << 10
 

@@ -14,7 +14,7 @@ import { ensureTopics, names, newTopics } from './requests.ts'
 const topicPartitions = 5
 /** Each busy partition gets a record this often. */
 const busyEveryMs = 2_000
-/** A wait that begins at the end of a step still counts for that step. */
+/** How long a step is observed after its end, so that a wait that begins late still counts for it. */
 const afterStepMs = 3_000
 const settings = ['enable.idempotence=true', 'linger.ms=0', 'message.timeout.ms=0', 'queue.buffering.max.messages=0']
 
@@ -28,7 +28,7 @@ async function* run(setup: Setup): AsyncIterable<Measurement> {
   const busyCount = setup.busy ? Math.ceil(setup.size / 10) : 0
   const configs = setup.diskless ? { 'tidelog.flush': 'store' } : {}
   let partitions: Partition[] = []
-  /** What the producers and the idle partitions cost meanwhile. */
+  /** The CPU ms per ms that the nodes use for the producers and the idle partitions alone. */
   let quietCpuShare = 0
 
   async function until(what: string, isDone: (partition: Partition) => boolean, brokersMin = 0): Promise<void> {
@@ -37,7 +37,7 @@ async function* run(setup: Setup): AsyncIterable<Measurement> {
       partitions = seen?.partitions ?? partitions
       return seen !== null && seen.brokers >= brokersMin && partitions.every(isDone)
     }
-    // Each check costs the node CPU time in proportion to the size.
+    // Larger clusters are polled less often, because a check costs the node CPU time in proportion to the size.
     await eventually(stepMsMax, what, check, Math.min(2_000, 100 + setup.size / 5))
   }
   const inSync = () =>
@@ -116,7 +116,7 @@ async function metadataOf({ port }: Node) {
   return { brokers: brokers.length, partitions }
 }
 
-/** A leader tells the latest offset only when it has recovered the partition. */
+/** Whether every leader returns its partitions' latest offsets, which it does only after it has recovered them. */
 async function areServed(nodes: readonly Node[]): Promise<boolean> {
   const { partitions } = await metadataOf(nodes[0] as Node)
   for (const [leaderId, led] of Map.groupBy(partitions, ({ leaderId }) => leaderId)) {

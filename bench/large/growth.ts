@@ -1,10 +1,10 @@
 /** Judges a probe by the ratios of CPU time between its two sizes, which depend little on the machine. */
 import type { Measurement } from './probe.ts'
 
-/** A cost that is a product of two sizes has a ratio of up to ten. */
+/** The most that the cost per unit may grow between the two sizes. A quadratic cost grows up to tenfold. */
 const costRatioMax = 2
 const stallRatioMax = 3
-/** A garbage collection or a compilation can take this long, so smaller figures count as this. */
+/** The floor for the smaller run's figures, because a garbage collection or a compilation can take this long. */
 const noiseMs = 100
 
 export function problemsOf(smaller: readonly Measurement[], larger: readonly Measurement[]): string[] {

@@ -21,7 +21,7 @@ export async function startNodes(setup: Setup, stack: AsyncDisposableStack): Pro
   return setup.checkout === null ? kafkaNodes(stack) : tidelogNodes(setup.checkout, setup, stack)
 }
 
-/** Includes the processes that have ended. */
+/** The CPU time of all nodes, including their processes that have ended. */
 export function cpuMsOfAll(nodes: readonly Node[]): number {
   const running = nodes.map(node => node.pid()).filter(pid => existsSync(`/proc/${pid}`))
   return running.reduce((sum, pid) => sum + cpuMs(pid), endedChildrenCpuMs())

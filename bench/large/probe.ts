@@ -5,7 +5,7 @@ export interface Probe {
   readonly counts: string
   /** The larger of its two sizes. */
   readonly size: number
-  /** In its place with `--judge`, if that would take minutes. */
+  /** Replaces `size` with `--judge`, for a probe that would otherwise take minutes. */
   readonly judgedSize?: number
   readonly run: (setup: Setup) => AsyncIterable<Measurement>
 }
@@ -22,7 +22,7 @@ export interface Setup {
 
 export interface Measurement {
   readonly name: string
-  /** Of all threads of all brokers. */
+  /** The CPU time of all threads of all brokers. */
   readonly cpuMs: number
   /** The amount of work, to which the CPU time may be proportional. */
   readonly units: number

@@ -10,11 +10,11 @@ import { eventually } from '../../test/support/waiting.ts'
 import { stepMsMax } from './probe.ts'
 
 const topicsPerRequest = 50
-/** What clients allow a large request. */
+/** The timeout that clients give a large request. */
 export const timeoutMs = 60_000
 
 export const range = (length: number) => Array.from({ length }, (_, n) => n)
-/** Not in alphabetical order, which would hide the cost of sorting them. */
+/** Returns unsorted names, because alphabetical order would hide the cost of sorting them. */
 export const names = (prefix: string, count: number) => range(count).map(n => `${prefix}-${(n * 7919) % 1000}.${n}`)
 export const chunks = <T>(all: readonly T[], each: number) =>
   range(Math.ceil(all.length / each)).map(n => all.slice(n * each, (n + 1) * each))
@@ -47,7 +47,7 @@ export function assertNoErrors(results: readonly { readonly errorCode: number }[
   )
 }
 
-/** Runs so many at a time, each with the number of its lane. */
+/** Runs `work` for `lanes` items at a time, and passes each call the number of its lane. */
 export async function inLanes<T>(all: readonly T[], lanes: number, work: (item: T, lane: number) => Promise<unknown>) {
   const left = all.values()
   await Promise.all(
@@ -67,7 +67,7 @@ export function newTopics(
   return all.map(name => ({ name, numPartitions, replicationFactor, assignments: [], configs }))
 }
 
-/** Asks again until all exist: an overloaded cluster times out, and a new one may lack its feature level. */
+/** Creates the topics with retries: an overloaded cluster times out, and a new one may lack its feature level. */
 export async function ensureTopics(port: number, all: ReturnType<typeof newTopics>): Promise<void> {
   for (const topics of chunks(all, topicsPerRequest)) {
     let refusal: unknown

@@ -39,9 +39,9 @@ export interface ApacheKafka {
   restart(): Promise<void>
   /** Stops the node gracefully and keeps its data. After `waitMs` the process is killed. */
   shutDown(waitMs: number): Promise<void>
-  /** Keeps the node's data. */
+  /** Kills the node and keeps its data. */
   kill(): Promise<void>
-  /** After `shutDown` or `kill`. */
+  /** Restarts the node after `shutDown` or `kill`. */
   startAgain(waitMs: number): Promise<void>
 }
 
@@ -59,7 +59,7 @@ export interface Outfit {
   readonly java: readonly string[]
   /** Instead of the newest. */
   readonly release?: '3.6'
-  /** Of a second listener, `SECURE`, with TLS. The configs must name its certificate. */
+  /** The port of a second listener, `SECURE`, with TLS. The configs must name its certificate. */
   readonly securePort?: number
 }
 

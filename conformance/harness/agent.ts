@@ -39,7 +39,7 @@ const stderrCharsMax = 2_000
 /** For whoever looks for a fault: what agents say is told at once, not only when one of them fails. */
 const isHeard = process.env['AGENT_STDERR'] === '1'
 
-/** What Kafka too responds while a coordinator moves. Some libraries leave the retry to the application. */
+/** The errors that Kafka also returns while a coordinator moves. Some libraries leave the retry to the application. */
 const moveCodes = ['NOT_COORDINATOR', 'COORDINATOR_LOAD_IN_PROGRESS', 'COORDINATOR_NOT_AVAILABLE']
 const moveMsMax = 15_000
 const adminVerbs: readonly Verb[] = [
@@ -80,7 +80,10 @@ export class Agent implements AsyncDisposable {
   readonly client: string
   /** As the library says it. */
   version = ''
-  /** In a cluster, a node that one scenario has killed gets its partitions back during some later scenario. */
+  /**
+   * Whether admin requests are retried while coordinators or leaders move. In a cluster, a node that one scenario has
+   * killed gets its partitions back during some later scenario.
+   */
   expectsMoves = false
   readonly #child: ChildProcessWithoutNullStreams
   readonly #exited: Promise<void>

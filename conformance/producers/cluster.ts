@@ -17,10 +17,10 @@ interface Node {
   start(): Promise<void>
 }
 
-/** Only ends a wait that hangs. */
+/** A generous time limit, which only a hang should reach. */
 export const waitMsMax = 90_000
 export const batchBytesMax = 30_000
-/** Never node 1, which is Kafka's only controller and takes the suite's requests. */
+/** The node to kill. It must not be node 1, which is Kafka's only controller and takes the suite's requests. */
 const killedId = 2
 const configsOf = (proxyPort: number) => ({
   'advertised.listeners': `PLAINTEXT://127.0.0.1:${proxyPort}`,
@@ -67,7 +67,7 @@ export class Cluster implements AsyncDisposable {
     return `127.0.0.1:${this.#proxyPorts[0]}`
   }
 
-  /** Each partition starts with another leader. */
+  /** Creates a topic whose partitions start with different leaders. */
   async createTopic(name: string, count: number): Promise<void> {
     const assignments = Array.from({ length: count }, (_, at) => ({
       partitionIndex: at,

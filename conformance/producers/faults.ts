@@ -10,7 +10,7 @@ import { newTopicName, type Producer, partitions, requestTimeoutMs } from './pro
 /** Returns whether the fault was seen to happen. It waits up to `waitMs` for the producer to send what it needs. */
 type Fault = (producer: Producer, prng: Prng, waitMs: number) => Promise<boolean>
 
-/** For a step that some libraries take at once, and others only after the next step. */
+/** A brief wait for a step. Some libraries take a step at once, and others only after the next one. */
 const stepMs = 150
 
 export const faults = {
@@ -86,10 +86,13 @@ export async function mix(producer: Producer, prng: Prng, names = drawNames(prng
   return (await Promise.all(running)).flat()
 }
 
-/** Half of the mixes have no too large record, because that excuses some libraries' duplicates. */
+/** Leaves 'too large record' out of half of the mixes, because that fault excuses some libraries' duplicates. */
 const drawNames = (prng: Prng) => faultNames.filter(name => name !== 'too large record' || prng.chance(0.5))
 
-/** @platformatic/kafka then gives the waiting send its former producer id, and a sequence number of the new one. */
+/**
+ * Makes one send fail while another waits for its topic. @platformatic/kafka then gives the waiting send its former
+ * producer id, and a sequence number of the new one.
+ */
 export async function failWhileSendWaits(producer: Producer): Promise<FaultName[]> {
   await sendSingly(producer, 20, waitMsMax)
   const topic = newTopicName()
@@ -124,7 +127,10 @@ export async function loseResponseAfterMove(producer: Producer): Promise<FaultNa
   return ['leader move', 'late response', 'lost response']
 }
 
-/** The failure makes a library begin a new epoch, while it does not know whether another batch is stored. */
+/**
+ * Makes one send fail while another's response is lost. A library then begins a new epoch without knowing whether the
+ * other batch is stored.
+ */
 export async function loseResponseWhileSendFails(producer: Producer): Promise<FaultName[]> {
   const lost = await sendHeld(producer, producer.records(3))
   const tooLarge = sendTooLarge(producer, 1, waitMsMax)

@@ -1,4 +1,4 @@
-/** Each loss or duplicate that the judge puts down to the client, beside the nearest that it puts down to the broker. */
+/** Each loss or duplicate that the judge blames on the client, and the closest case that it blames on the broker. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { type Attempt, judge } from './judge.ts'

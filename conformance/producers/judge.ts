@@ -13,7 +13,7 @@ export interface Batch {
 
 export interface Attempt extends Batch {
   readonly sentAtMs: number
-  /** As the broker sent it, whether or not it reached the client. */
+  /** The response as the broker sent it, whether or not it reached the client. */
   response: { readonly error: string; readonly offset: number; readonly atMs: number } | null
 }
 
@@ -24,7 +24,7 @@ export interface History {
   readonly log: readonly (Batch & { readonly offset: number })[]
 }
 
-/** What no broker can prevent once the client does it. */
+/** Client behaviour that loses or doubles records, and that no broker can make up for. */
 export type ClientCause =
   | 'lost without a successful response'
   | 'lost with the sequence numbers of a recent batch'
@@ -40,9 +40,9 @@ export interface Finding {
 
 /** Kafka takes a batch for a retry if it has the sequence numbers of one of this many latest batches. */
 const windowBatches = 5
-/** After any other response, Kafka has not stored the batch. */
+/** The responses after which Kafka may have stored the batch. */
 const mayBeStored = ['NONE', 'REQUEST_TIMED_OUT', 'NOT_LEADER_OR_FOLLOWER', 'NOT_ENOUGH_REPLICAS_AFTER_APPEND']
-/** Most clients take the second for a success too. */
+/** The responses that count as a success. Most clients treat DUPLICATE_SEQUENCE_NUMBER as one. */
 const successes = ['NONE', 'DUPLICATE_SEQUENCE_NUMBER']
 
 export function judge(history: History): Finding[] {
@@ -86,7 +86,10 @@ function causeOfLoss(attempts: readonly Attempt[], isConfirmed: boolean, history
     : 'lost without a successful response'
 }
 
-/** Whether Kafka may have given this response too. Only batches that were acknowledged before surely fill the window. */
+/**
+ * Whether Kafka could also have taken this attempt for a retry. Only batches that were acknowledged before the attempt
+ * was sent are sure to have pushed the original out of the window.
+ */
 function passesForRetry(attempt: Attempt, { attempts, log }: History): boolean {
   const ofProducer = log.filter(({ producer }) => producer !== null && producer === attempt.producer)
   const at = ofProducer.findIndex(batch => batch.offset === attempt.response?.offset && haveSameNumbers(batch, attempt))

@@ -66,7 +66,7 @@ export class Network implements AsyncDisposable {
     return (server.address() as AddressInfo).port
   }
 
-  /** A copy, which later responses do not change. */
+  /** Returns a copy of the matching attempts, which later responses do not change. */
   attempts(matches: (key: string) => boolean): Attempt[] {
     return this.#attempts.filter(({ keys }) => keys.some(matches)).map(attempt => ({ ...attempt }))
   }

@@ -15,7 +15,7 @@ let topicCount = 0
 export class Producer {
   readonly cluster: Cluster
   readonly topic = newTopicName()
-  /** By key. Null stands for a confirmation. */
+  /** The outcome of each record by its key: the error, or null if it was confirmed. */
   readonly errors = new Map<string, string | null>()
   readonly #records = new Map<string, SendRecord>()
   readonly #agent: Agent
@@ -51,7 +51,7 @@ export class Producer {
     await this.waitFor(() => records.every(({ key }) => this.errors.has(key)), waitMs)
   }
 
-  /** Collects outcomes meanwhile, and returns whether the condition came true. */
+  /** Collects outcomes until the condition is true or `waitMs` has passed. Returns whether it came true. */
   async waitFor(isTrue: () => boolean, waitMs: number): Promise<boolean> {
     for (const untilMs = performance.now() + waitMs; !isTrue() && performance.now() < untilMs; ) {
       await sleep(pollMs)
@@ -89,7 +89,7 @@ export class Producer {
     return await Promise.all(histories)
   }
 
-  /** An agent takes one request at a time. */
+  /** Queues a request, because an agent takes one at a time. */
   #ask<V extends Verb>(verb: V, fields: Fields<V>): Promise<Ok<V>> {
     const response = this.#lastRequest.then(() => this.#agent.ask(verb, fields))
     this.#lastRequest = response

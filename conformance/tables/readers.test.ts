@@ -27,10 +27,10 @@ interface Read {
 }
 
 const { TEST_SEED: seed = '1' } = process.env
-/** Each has the format that its name begins with. */
+/** A topic's name begins with the format of its schemas. */
 const topics = ['avro_1', 'avro_2', 'protobuf_1', 'protobuf_2', 'json_1', 'json_2']
 const partitions = 3
-/** Only ends a wait that hangs. */
+/** A generous time limit, which only a hang should reach. */
 const waitMsMax = 240_000
 const source = (name: string) => join(import.meta.dirname, name)
 const cache = (name: string) => join(import.meta.dirname, '../.cache/tables', name)
@@ -44,7 +44,7 @@ it('PyIceberg, polars and Spark agree with a consumer after kills, by catalog, b
   assert.ifError(failure)
 
   await using dir = await tempDir()
-  // A reader fails on a location that is percent-encoded.
+  // The path has a space, to check that locations are not percent-encoded, which makes a reader fail.
   const store = join(dir.path, 'the store')
   await mkdir(store)
   await writeFile(join(dir.path, 'secret'), 'a secret of sixteen bytes and more\n')

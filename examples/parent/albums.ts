@@ -11,9 +11,9 @@ export interface Album {
   readonly failed: string[]
 }
 
-/** Each check costs a lookup for each child. For many thousands of children, count them in your database instead. */
+/** How often a parent looks up each of its children. For many thousands, count them in your database instead. */
 export const checkMs = 30_000
-/** Longer than a parent waits. A child whose result is no longer kept would run again. */
+/** Results must be kept for longer than a parent waits, because a child without its result would run again. */
 const keepResultsMs = 7 * 86_400_000
 
 export async function startAlbums(
@@ -28,10 +28,10 @@ export async function startAlbums(
     album: async (job): Promise<Album | undefined> => {
       const album: Album = { resized: [], failed: [] }
       const check = async (photo: string, at: number) => {
-        // The parent's place, unlike its id, is never used again.
+        // A child's id has the parent's partition and offset, which are never reused, unlike the parent's id.
         const id = `${job.partition}-${job.offset}-${at}`
         const child = await queue.get(id)
-        // An id alone would keep a second child out only for `idWindowMs`.
+        // `ifUnfinished` prevents a duplicate child. An id alone would do that only for `idWindowMs`.
         if (child === null) await queue.add({ id, name: 'photo', value: photo, ifUnfinished: 'skip' })
         return { photo, child }
       }

@@ -16,7 +16,7 @@ const sections = index
   }))
 const entryPoints = ['tidelog', 'tidelog/testing', 'tidelog/queue'].map(text => ({ text, link: `/api/${text}/` }))
 
-/** Contributors' pages would bury the manual's in the results. */
+/** The pages that the search covers. Contributors' pages are left out, because they would bury the manual's. */
 const searched = /^(?:docs\/)?[^/]+$|^(?:api|docs\/http|docs\/upgrading)\//
 
 export default defineConfig({

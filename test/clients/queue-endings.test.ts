@@ -14,7 +14,7 @@ const idle = (queue: Pick<Queue<unknown>, 'idle'>) => queue.idle({ timeoutMs: wa
 const forever = new Promise(() => {})
 const aborted = ({ signal }: Job<unknown>) => once(signal, 'abort').then(() => signal.reason)
 
-/** Each is named by its job's value. */
+/** The handlers, of which a job's value selects one. */
 const handlers: Record<string, (job: Job<unknown>) => unknown> = {
   hangs: () => forever,
   'throws the reason': async job => Promise.reject(await aborted(job)),

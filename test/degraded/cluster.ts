@@ -35,7 +35,7 @@ export class Cluster {
     this.#agent = new Agent(gateway)
   }
 
-  /** The nodes end with the network. */
+  /** Starts the nodes. They stop when the network is disposed of. */
   static async start(network: Network): Promise<Cluster> {
     const cluster = new Cluster(network.gateway)
     const hosts = await Promise.all([1, 2, 3].map(id => network.addHost(`node-${id}`)))
@@ -64,7 +64,7 @@ export class Cluster {
     return this.nodes.map(({ host }) => `${host.address}:9092`).join()
   }
 
-  /** Null without a response. */
+  /** Fetches the health report, or returns null if there is no response. */
   health(node?: Node): Promise<Health | null> {
     return this.#get('cluster', node)
   }

@@ -34,7 +34,7 @@ const conditions: Readonly<Record<string, Condition>> = {
 
 /** A fault lasts beyond the minimum only while health has not yet shown all that is expected. */
 const faultMs = { min: 35_000, max: 90_000 }
-/** A node that has just started still loads and compiles code. */
+/** The records to send before the fault, because a node that has just started still loads and compiles code. */
 const warmUpRecords = 500
 const skip = withoutPrivateNetworks() || skipWithout('kcat', 'nft', 'tc')
 
@@ -63,7 +63,7 @@ async function check(test: TestContext, cluster: Cluster, condition: Condition):
   const endFault = await condition.fault(cluster, sick)
   const beganMs = performance.now()
   test.diagnostic(`the fault began at ${new Date().toISOString()}${condition.sick ? ` on node ${sick.id}` : ''}`)
-  // On a fast machine, a twentieth of a core can suffice for a node that serves no reports.
+  // With little CPU, only the observer must stall: on a fast machine, the quota can suffice for the other nodes.
   const stalling = condition.fault === littleCpu ? [observer] : cluster.nodes
   const expected = condition.sick
     ? [
@@ -72,7 +72,7 @@ async function check(test: TestContext, cluster: Cluster, condition: Condition):
         `node ${sick.id} leads 0`,
       ]
     : stalling.map(({ id }) => `NODE_SLOW node ${id} keeps stalling: it lacks CPU time`)
-  // A report takes much of a starved node's CPU time.
+  // Starved nodes are polled less often, because a report takes much of their CPU time.
   const watching = watchHealth(cluster, observer, expected, condition.sick ? 500 : 5000)
   const [missing] = await Promise.all([watching, sleep(faultMs.min)])
   const [endedMs, elections] = [performance.now(), cluster.elections - before.elections]

@@ -18,7 +18,7 @@ export async function withoutCpuLimits(): Promise<string | false> {
   return group === null && 'may not make a CPU cgroup'
 }
 
-/** As on burstable machines without credits. Counts the throttled periods. */
+/** Limits the CPU time of all nodes, as on burstable machines without credits. Counts the throttled periods. */
 export const littleCpu: Fault = async ({ nodes }) => {
   const groups = nodes.map(({ host, process }) => {
     const group = twentiethOfCore() ?? assert.fail('a CPU cgroup could not be made')

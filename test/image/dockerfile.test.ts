@@ -25,7 +25,7 @@ describe('the Dockerfile', { skip: isRoot ? skipWithout('buildah', 'debootstrap'
     const [full = '', slim = ''] = dockerfile.match(/(?<=^FROM )\S+/gm) ?? []
     const [, major, release = ''] = /^node:(\d+)-(\w+)$/.exec(full) ?? []
     assert.equal(major, process.versions.node.split('.')[0])
-    // Its mounts end with the namespace, also after a failure.
+    // debootstrap gets its own mount namespace, so that its mounts are removed even after a failure.
     await run('unshare', '--mount', 'debootstrap', '--variant=minbase', release, 'debian')
     copyFileSync(process.execPath, at('debian/usr/local/bin/node'))
     await run('npm', 'install', '--global', '--prefix', at('debian/usr/local'), 'npm@11.19.1')

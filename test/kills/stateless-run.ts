@@ -23,7 +23,7 @@ export const seed = Number(KILLS_SEED)
 
 const waitMs = 90_000
 const login = 'admin:made up for this test'
-/** What a node rightly says when it wakes, or while the S3 server is away. */
+/** The errors that a node may log after it was frozen, or while the store's server is down. */
 const expectedErrors =
   /another node has sealed it|have restarted this cluster from its object store|the store cannot be reached|the coordinator waits for a replica/
 const set = {
@@ -41,7 +41,7 @@ const set = {
   ...Object.fromEntries(KILLS_SET.split(',').flatMap(each => (each === '' ? [] : [each.split('=', 2)]))),
 }
 
-// When something went wrong, clients are left that would try again for ever.
+// Forces the exit, because a failure leaves clients that would retry forever.
 after(() => setTimeout(() => process.exit(), 3_000).unref())
 
 export async function killStatelessNodes(

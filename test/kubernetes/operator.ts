@@ -87,7 +87,7 @@ export class Operator {
     for (const ordinal of ordinals) await this.until(`kubectl logs tidelog-${ordinal} | grep -F '${text}'`)
   }
 
-  /** Changes when a pod is replaced, or is told to stop. */
+  /** Returns a text that changes when a pod is replaced, or is told to stop. */
   pods(): Promise<string> {
     return this.type(`kubectl get pods -l app=tidelog -o "jsonpath={.items[*].metadata['uid','deletionTimestamp']}"`)
   }

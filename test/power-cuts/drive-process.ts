@@ -16,7 +16,7 @@ export interface DriveSetup {
   readonly seed: number
 }
 
-/** What a cut takes of the writes that were not flushed: all, some whole writes, or some sectors. */
+/** Which unflushed data a power cut loses: all of it, some whole writes, or some sectors. */
 export type Loss = 'all' | 'writes' | 'sectors'
 
 export type Order =

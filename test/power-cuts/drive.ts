@@ -55,7 +55,7 @@ export class Drive implements AsyncDisposable {
     return drive
   }
 
-  /** One at a time. */
+  /** Sends an order to the drive's process. Await its reply before the next one. */
   order(order: Order): Promise<DriveState> {
     this.#process.send(order)
     return this.#reply()

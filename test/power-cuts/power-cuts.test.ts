@@ -45,7 +45,7 @@ const layouts: readonly (FileSystem & { readonly nodes: number })[] = [
   { ...ext4, nodes: 3 },
 ]
 
-// After a failure, clients are left that would retry forever.
+// Forces the exit, because a failure leaves clients that would retry forever.
 after(() => setTimeout(() => process.exit(), 3_000).unref())
 
 it('the drive keeps a flushed write, and loses one that only reached its cache', { skip: withoutDrives }, async () => {
@@ -158,7 +158,10 @@ async function cut({ cluster, drives, prng }: Site, action: () => Promise<unknow
   }
 }
 
-/** Such batches bypass the journal. Their topic is deleted afterwards, so later cuts meet the removal of its files. */
+/**
+ * Cuts the power during batches that are large enough to bypass the journal. Their topic is deleted afterwards, so that
+ * later cuts hit the removal of its files.
+ */
 async function cutUnderLargeBatches(site: Site): Promise<void> {
   const { cluster, prng } = site
   const connect = () => KafkaClient.connect(cluster.node(1).port)

@@ -28,7 +28,7 @@ function written(name: string, content: string | object): string {
 type Asked = Pick<IncomingMessage, 'method' | 'url' | 'headers'> & { readonly body: string }
 type Reply = readonly [status: number, body?: string | object, headers?: Record<string, string>]
 
-/** Status 0 closes the connection. */
+/** Starts an HTTP server that records its requests. A reply with status 0 closes the connection. */
 async function mock(t: TestContext, respond: (request: Asked) => Reply = () => [200]) {
   const asked: Asked[] = []
   const server = createServer(async (request, response) => {

@@ -37,7 +37,7 @@ it('the end of an empty object has no bytes, also with a malformed range', async
   assert.deepEqual([bytes.length, size], [0, 0])
 })
 
-// Garage says the first of a damaged upload. MinIO has said the second while it removed an empty folder.
+// Garage returns InvalidDigest for a damaged upload. MinIO can return NoSuchKey while it removes an empty folder.
 for (const putError of ['InvalidDigest', 'NoSuchKey']) {
   it(`an upload that is refused with ${putError} is worth a prompt retry`, async () => {
     await using store = await storeWith({ putError })

@@ -14,7 +14,7 @@ export interface Artifact {
 
 interface Options {
   readonly subjectsMax?: number
-  /** Subjects are then named GROUP:ID. */
+  /** Whether subjects are named GROUP:ID. */
   readonly concatenates?: boolean
 }
 
@@ -26,7 +26,7 @@ export async function apicurio(release: 2 | 3, artifacts: readonly Artifact[], o
   function compatible([area, subject, , version]: string[], query: URLSearchParams, group: unknown): unknown {
     const visible = artifacts.filter(({ groupId }) => concatenates || groupId === group)
     if (subject === undefined && area === 'config') return { compatibilityLevel: 'FULL' }
-    // The cut comes before the filter, so a short list can be incomplete too.
+    // The limit applies before the filter, so a short list can be incomplete too.
     if (subject === undefined) return visible.slice(0, subjectsMax).flatMap(one => (one.type ? [] : subjectOf(one)))
     const artifact = visible.find(one => subjectOf(one) === subject)
     if (artifact === undefined) return undefined

@@ -30,12 +30,12 @@ export class CarelessS3 implements AsyncDisposable {
   refusesChecksums = false
   /** The error code with which every put is refused, with status 400. */
   putError: string | null = null
-  /** rclone responds to a range with 200. */
+  /** The status of a response to a range request. rclone sends 200. */
   rangeStatus = 206
   sendsContentRange = true
-  /** As MinIO does for the end of an empty object. */
+  /** Whether a request for the end of an empty object gets an empty range instead of 416, as from MinIO. */
   sendsEmptyRanges = false
-  /** The order of a list, from the keys in the order in which they were put. */
+  /** Orders the keys of a list. It gets them in the order in which they were put. */
   order = (keys: string[]) => keys.sort()
   /** The request is read, and gets no response. With `done` it takes effect. */
   loses: (request: IncomingMessage, key: string) => 'done' | 'undone' | null = () => null

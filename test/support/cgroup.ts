@@ -11,7 +11,7 @@ export class Cgroup implements AsyncDisposable {
     this.path = path
   }
 
-  /** Null where this user may make none, or may not set its limit. */
+  /** Creates a cgroup with a limit. Returns null if this user may not create one, or may not set the limit. */
   static make(controller: 'cpu' | 'memory', limit: (group: Cgroup) => void): Cgroup | null {
     if (process.platform !== 'linux') return null
     const groups = readFileSync('/proc/self/cgroup', 'utf8')

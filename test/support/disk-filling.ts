@@ -13,13 +13,13 @@ export const timeoutMs = 1_000
 export const batchOf = (name: string) =>
   buildBatch([{ key: name, value: Buffer.alloc(valueBytes, name) }], { baseTimestamp: Date.now() })
 
-/** What a test has sent and knows of it. */
+/** The batches that a test has sent, and their outcomes. */
 export class Sent {
   readonly acknowledged = new Map<number, string>()
-  /** Timed out: may be there, and may come to be there later. */
+  /** The batches that timed out. They may be stored, now or later. */
   readonly #unknown = new Set<string>()
 
-  /** Sends one; whether it was taken. A refusal must be one that clients retry, and must come soon. */
+  /** Sends a batch, and returns whether it was acknowledged. A refusal must be retriable, and must come soon. */
   async send(client: KafkaClient, name: string): Promise<boolean> {
     const startedMs = performance.now()
     const { error, baseOffset } = await client.produce(topic, 0, batchOf(name), { timeoutMs })
@@ -33,7 +33,7 @@ export class Sent {
     return false
   }
 
-  /** Sends until a refusal that is certain. */
+  /** Sends batches until one is refused. A timeout does not count. */
   async sendUntilRefused(client: KafkaClient, what: string): Promise<void> {
     for (let i = 0; i < 5_000; i++) {
       const name = `${what} ${i}`

@@ -82,7 +82,7 @@ export class SeaweedFs extends S3Server {
     return { words: ['weed', 'server', ...words], env: s3Environment }
   }
 
-  /** The first put begins the growth of the bucket's volumes, and the second waits about 15 s for its end. */
+  /** Also puts two objects: the first makes the bucket's volumes grow, and the second waits about 15 s for that. */
   protected override async prepare(): Promise<boolean> {
     const isStored = async () => (await this.put(`${bucket}/ready`, 'x')) === 200
     return (await super.prepare()) && (await isStored()) && (await isStored())

@@ -14,7 +14,7 @@ export function isHistoryMissing(commit: string): string | false {
   return status === 0 ? false : `needs git, and a checkout with the commit ${commit}`
 }
 
-/** The same for the suite `upgrades`, in which `UPGRADE_FROM` selects one commit. */
+/** Why the suite `upgrades` skips this commit: it is missing, or `UPGRADE_FROM` selects another. Otherwise false. */
 export function whyNoUpgradeFrom(commit: string): string | false {
   const { UPGRADE_FROM = commit } = process.env
   return UPGRADE_FROM === commit ? isHistoryMissing(commit) : `UPGRADE_FROM selects ${UPGRADE_FROM}`

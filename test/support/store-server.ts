@@ -45,7 +45,7 @@ export abstract class StoreServer implements AsyncDisposable {
     } = await this.command()
     const log = join(this.folder, 'server.log')
     const output = openSync(log, 'a')
-    // Nothing of the machine's: no proxy, no other credentials, no configuration.
+    // The server inherits only PATH, so that it uses no proxy, credentials or configuration of this machine.
     const env = { PATH: PATH, HOME: this.folder, TMPDIR: this.folder, ...own }
     const child = spawn(program, words, { stdio: ['ignore', output, output], cwd: this.folder, env })
     running.add(child)

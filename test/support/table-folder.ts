@@ -6,7 +6,10 @@ export interface Snapshot {
   readonly summary: Readonly<Record<string, string>>
 }
 
-/** Of the version that the hint names, from the oldest. None before the table exists. `pattern` is a glob for its folder. */
+/**
+ * The snapshots of the version that the hint names, oldest first, or none if the table does not exist yet. `pattern` is
+ * a glob for the table's folder.
+ */
 export function snapshotsIn(pattern: string): Snapshot[] {
   const [hint] = globSync(join(pattern, 'metadata/version-hint.text'))
   if (hint === undefined) return []

@@ -28,7 +28,7 @@ CATCH_UP_SECONDS = 90
 FILTERS = 16
 # The status of a manifest's entry.
 DELETED = 2
-# In SQL, in Python and polars, and in PyIceberg.
+# Maps each SQL operator to its equivalent for Python and polars, and to that for PyIceberg.
 COMPARISONS = {
     '=': (operator.eq, expressions.EqualTo),
     '>=': (operator.ge, expressions.GreaterThanOrEqual),

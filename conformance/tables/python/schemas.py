@@ -26,7 +26,7 @@ class Field:
     name: str
     type: tuple
     former: tuple = ()
-    # Of the column, after a change to a type that the first column cannot hold.
+    # The suffix of the column's name, after a change to a type that the first column cannot hold.
     suffix: str = ''
     is_fixed: bool = False
 
@@ -37,7 +37,7 @@ def integer(bits, signed=True):
 
 
 def text(r):
-    # The common start is longer than a bound.
+    # The common prefix is longer than a column's stored bound.
     return r.choice(['', 'a-long-common-start-of-thirty-1']) + ''.join(r.choices('az\x00\x7fé\ud7ff\uffff🌊', k=r.randrange(6)))
 
 
@@ -85,7 +85,7 @@ class Format:
         # A table without lists and maps takes another path in some readers.
         depth = r.choice([0, 2, 3])
         self.versions = [('struct', [self.field(('scalar', name)) for name in self.scalars] + self.struct(depth, 6)[1])]
-        # Of the columns, by field number, where they are not those of the first version.
+        # The names of the columns by field number, where they differ from those of the first version.
         self.names = {}
         for name, column in self.odd_names.items():
             self.versions[0][1].append(replace(self.field(('scalar', 'string')), name=name, is_fixed=True))

@@ -52,7 +52,7 @@ async function begin(replicationFactor: number, configs: Record<string, string> 
   const commit = (group: string, offset: number) => retried(() => gateway().commit(group, 't', 0, offset as Offset))
   const committed = async (group: string) => (await retried(() => gateway().committed(group, 't'))).offsets[0]
   await commit('behind', await write(10))
-  /** New records take the lost offsets before the groups return. */
+  /** Writes new records at the lost offsets, and then checks that committed offsets have fallen back to `cut`. */
   const expectCut = async (from: number, cut: number) => {
     assert.equal(await write(50), cut + 50)
     await commit('later', cut + 1000)

@@ -48,7 +48,7 @@ export interface MachineDeps {
   readonly scrub: ScrubSettings | null
   readonly settings: NodeSettings
   readonly configs: BrokerConfigs
-  /** Also called when the node starts again by itself. */
+  /** Called at each start, including an automatic restart. */
   readonly onStart?: () => void
   readonly onEvent: (event: BrokerEvent) => void
   /** Reports an anomaly. */

@@ -5,7 +5,7 @@ import { type Backup, restoreAll, takeBackup } from './restore.ts'
 import { type NodesScenario, topicName } from './run.ts'
 import { runUntil } from './testing/seeds.ts'
 
-/** The brokers' backups have the seal of a segment. Node 4's has a part of that segment, and those of 3 and 5 have less. */
+/** In the brokers' backups, a segment is sealed. Node 4's backup has a part of it, and those of 3 and 5 have less. */
 const skewedBackups = (late?: number): NodesScenario => ({
   name: 'skewed-backups',
   title: 'the metadata is newer than every replica',

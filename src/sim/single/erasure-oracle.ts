@@ -63,7 +63,7 @@ export class ErasureOracle {
         const name = `${way}-${place}`
         const text = `<${name} ${this.#round}>`
         await this.#create(name, { ...ways[way], ...places[place], 'file.delete.delay.ms': '100' })
-        // The table's mark is in a key, so that its tombstone has it too.
+        // In the compacted topic, the mark is also the key, so that the tombstone contains it too.
         await this.#append(name, { key: way === 'table' ? text : 'key', value: text })
         this.#marks.push({ place, way, text })
       }
@@ -87,7 +87,7 @@ export class ErasureOracle {
     }
   }
 
-  /** Call after the deadline. */
+  /** Checks that kept records are served, and that no file or object has another mark. Call it after the deadline. */
   async check(): Promise<void> {
     const { bucket } = this.#ground
     for (const { place, way, text } of this.#marks)
@@ -148,7 +148,7 @@ export class ErasureOracle {
   }
 }
 
-/** Null if the partition cannot be read now. */
+/** Whether the partition serves a record that contains `text`. Null if it cannot be read now. */
 async function serves(partition: PartitionStore, text: string): Promise<boolean | null> {
   for (let from = partition.logStartOffset; from < partition.highWatermark; ) {
     const read = await partition.read({ from, bytesMax: 1, minOne: true })

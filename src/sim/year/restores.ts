@@ -17,7 +17,7 @@ import { RetryingClient } from './client.ts'
 /** A slow topic whose older records only the object store has. It is written in the last `coldDays`. */
 const coldTopic = 'cold'
 export const coldDays = 24
-/** A merge then takes three segments, of which there are two a day. */
+/** With this retention, a merge takes three segments. The topic gets two a day. */
 const coldRetentionMs = 22 * 86_400_000
 /** The ages of the backups at the end. Each meets another stage of a merge. */
 export const backupAgesDays = [15, 10, 5]

@@ -17,7 +17,7 @@ import { syncVolume } from './volumes.ts'
 
 export class Pod {
   readonly fullName: string
-  /** Within the pod's namespace. */
+  /** The API, with paths relative to the pod's namespace. */
   readonly #api: Api
   readonly #pod: Resource
   readonly #host: Host

@@ -22,7 +22,7 @@ const leads = (stage: Stage, nodeId: NodeId) => segmentsOf(stage).some(({ writer
 const termOf = ({ cluster }: Stage) => Math.max(...cluster.live.map(({ node }) => node.raft.term))
 const isSick = ({ cluster }: Stage, nodeId: NodeId) => cluster.live.some(({ node }) => node.isSick(nodeId))
 
-/** Messages keep their order from now on, as they do on a connection. */
+/** Begins a scenario on a network that keeps messages in order, as a connection does. */
 function begin(stage: Stage): void {
   const { network } = stage.cluster
   network.settings = { ...network.settings, delayMeanMs: 0, doubling: 0 }
@@ -104,12 +104,13 @@ const slowProcessors = story(
       )
     })
     stage.promise(termOf(stage) === term, 'the controller stays')
-    // The witness checks the end of the lease, at this controller or the next, and perhaps while leases get short again.
+    // Cuts a node off, in half of the runs while leases get short again. The witness checks the end of its lease, under
+    // this controller or the next.
     if (prng.chance(0.5))
       stage.until('new leases are short', () => cluster.leader?.metadata.leaseLength.newMs === 0, 90_000)
     const nodeId = prng.pick(stage.allNodes)
     cluster.cut([nodeId], stage.allBut(nodeId))
-    // An election and the next controller's wait, both at their bounds.
+    // This covers the longest election plus the next controller's longest wait.
     stage.wait(25_000)
     stage.promise(!leads(stage, nodeId), 'a silent node is replaced within the bound')
   },

@@ -237,7 +237,10 @@ export class Stage {
     this.untilMajorityWithout(...nodes)
   }
 
-  /** Call it before disks are wiped. A young cluster has few voters, and would lose its majority with them for good. */
+  /**
+   * Waits until the voters other than `nodes` are a majority. Call it before their disks are wiped, because a young
+   * cluster has few voters and would lose its majority for good.
+   */
   untilMajorityWithout(...nodes: readonly number[]): void {
     this.until('the other voters are a majority', () => {
       const { leader } = this.cluster

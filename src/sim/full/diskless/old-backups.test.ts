@@ -78,7 +78,7 @@ class BackedUp extends Cluster {
     return [status, ...problems.map(({ code, message }) => `${code} ${message}`)].join('\n')
   }
 
-  /** The cluster must not be healthy before. */
+  /** Waits until health matches the pattern, and fails if the cluster is healthy before that. */
   async untilHealthSays(pattern: RegExp): Promise<void> {
     for (let polls = 0, said = await this.health(); !pattern.test(said); said = await this.health()) {
       assert.ok(said !== 'healthy' && ++polls < 1000, said)
@@ -143,7 +143,7 @@ for (const [kind, configs] of Object.entries({ released, replicated, diskless })
     await cluster.write('open', 'committed', inTransaction(4))
     await cluster.segments('c', 'd')
     await cluster.backUp(kind === 'replicated')
-    // The merged object has the opposite outcomes.
+    // The merged object gets the opposite outcomes of those that these transactions get after the restore.
     await cluster.end(3, true)
     await cluster.end(4, false)
     await cluster.merge()
@@ -158,7 +158,7 @@ for (const [kind, configs] of Object.entries({ released, replicated, diskless })
       assert.equal(await cluster.whenHealthy(), 'committed=1 a=1 b=1 open=committed c=1 d=1')
     }
     if (kind !== 'released') return
-    // A later restore from the store needs the first offsets of the transactions that an object only passes on.
+    // A later restore from the store needs the first offsets of the transactions that stay open throughout an object.
     const { base, object } = cluster.sealed[1]!.archive[0]!
     const [part] = (await cluster.finish(loadDirectory(cluster.bucket.connect(), cluster.keyOf(base, object)))).parts
     assert.deepEqual([part?.open.map(one => one.firstOffset), part?.ended], [[0, 1], null])

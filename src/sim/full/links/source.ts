@@ -96,7 +96,7 @@ export class ModelSource {
     'message.timestamp.after.max.ms': '3600000',
   }
   groupDefaults: Record<string, string> = {}
-  /** For an older broker. */
+  /** The highest version of each API, to imitate an older broker. */
   readonly versionsMax = new Map<Api, number>()
   /** The error of DescribeGroups and OffsetFetch. */
   readonly groupErrors = new Map<Api, number>()

@@ -6,7 +6,7 @@ export interface NodesMutant {
   /** The scenario in which it must be found, and within how many seeds. */
   readonly scenario: string
   readonly seedsMax: number
-  /** For a bug that few seeds show: the one that last found it. The search begins there, and otherwise at 1. */
+  /** The first seed to try, by default 1. For a bug that few seeds show, it is the seed that last found it. */
   readonly seed?: number
   /** The kinds of anomaly that count as finding the bug. If omitted, any kind counts. */
   readonly kinds?: readonly string[]

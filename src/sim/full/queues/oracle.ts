@@ -79,7 +79,7 @@ export interface QueueRules {
   readonly keepsLocks?: boolean
   /** True if leaders can always read to the end of their partitions, and no response is lost. */
   readonly keepsPriorities?: boolean
-  /** The same for a queue whose keys take turns, and whose jobs have no priorities. */
+  /** Whether to check that keys take turns. This needs the conditions of `keepsPriorities`, and no priorities. */
   readonly keepsTurns?: boolean
 }
 
@@ -158,7 +158,7 @@ export class QueueOracle {
     return [...Map.groupBy(lost, one => `${one.sharingWorker} ${one.partition} ${one.ownerEpoch}`).values()]
   }
 
-  /** Before its first delivery, a job without a delay or a limited key is ready, so no lower one may precede it. */
+  /** Checks that no job of lower priority precedes the first delivery of a job without a delay or a limited key. */
   *#checkPriorities(): Generator<Violation> {
     for (const [urgent] of Map.groupBy(this.deliveries, nameOf).values() as Iterable<[Delivery]>) {
       const { priority = 0, addedMs = Number.POSITIVE_INFINITY, dueMs, key } = urgent.job

@@ -279,8 +279,8 @@ export class RelayTraffic {
     const isOld = producer.isIdempotent && serial <= producer.newestStored - inFlightMax
     if (isOld && error === 'NONE') ground.count('old retries')
     if (error !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') return error === 'NONE'
-    // Kafka refuses a retry before the last five batches. That of a node's last five must succeed, also after a
-    // failover, unless a restarted node has lost its fingerprint.
+    // Kafka refuses the retry of a batch that is older than the last five. A retry of one of a node's last five must
+    // succeed, also after a failover, unless a restarted node has lost the batch's fingerprint.
     const before = producer.unanswered.get(serial)
     if (before !== undefined && this.#incarnations().every(one => one === null || before.includes(one)))
       ground.broken('produce error', `${topic}-${index} refuses the retry of batch ${serial}`)

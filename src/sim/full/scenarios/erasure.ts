@@ -23,7 +23,7 @@ export const erasure: NodesScenario = {
     },
   }),
   run: async run => {
-    // The deadline is 7,200 times shorter than by default, and the sweep must list 256 folders within it.
+    // The store is fast, because the sweep must list 256 folders within 1/7,200 of the default deadline.
     if (run.bucket !== null) run.bucket.latencyMs = [0.2, 3]
     const oracle = new ErasureOracle({
       engines: () => run.engines,

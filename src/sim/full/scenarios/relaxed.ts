@@ -8,7 +8,7 @@ import { Transactions } from '../transactions.ts'
 
 /** Slow syncs leave more acknowledged records unsynced. */
 const slowness = 10
-/** Longer than the slowest sync. */
+/** The longest time for which a record may stay unsynced. It exceeds the slowest sync. */
 const unsyncedMsMax = 2000
 
 export const relaxedCrashes: NodesScenario = {
@@ -47,7 +47,7 @@ export const relaxedCrashes: NodesScenario = {
   },
 }
 
-/** The last node may be late, so that a topic changes while its failover waits. */
+/** Restarts the crashed nodes. One may start late, so that a topic's config changes while its failover waits. */
 async function restart(run: NodesRun, crashed: readonly number[]): Promise<void> {
   for (const machine of run.machines.values()) machine.slowness = 1
   for (const nodeId of crashed.slice(1)) run.start(nodeId)

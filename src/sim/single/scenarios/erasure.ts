@@ -22,7 +22,7 @@ export const erasure: Scenario = {
       eraseWithinMs: withinMs,
     }
     const profile = drawProfile(prng.fork(), drawn)
-    // The checker of these topics expects every record to stay.
+    // The workload's topics are never compacted, because their checker expects every record to stay.
     const plans = profile.plans.map(plan =>
       plan.rules.compacts === true
         ? { ...plan, configs: new Map(plan.configs).set('min.compaction.lag.ms', String(2 ** 50)) }

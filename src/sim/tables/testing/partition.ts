@@ -27,7 +27,7 @@ export class ModelPartition {
   /** Never changed in place, so a copy of it is a backup. */
   log: Log = { batches: [], segments: [{ base: 0, leaderEpoch: 0 }], start: 0 }
   isDown = false
-  /** Of the next batches. */
+  /** The timestamp of the next batches. */
   timestampMs = 0
   readonly index: number
   /** The values of all transactions that were ever committed, and of all records outside transactions. */

@@ -52,7 +52,7 @@ export class Cluster implements Disposable {
     return this.run.metadata?.topicNamed('t')?.partitions[0]?.chain.filter(({ state }) => state === 'sealed') ?? []
   }
 
-  /** Of the partition, in the store. */
+  /** The names of the partition's objects in the store. */
   get objects(): string[] {
     const topicId = this.run.metadata?.topicNamed('t')?.id
     const all = [...this.bucket.objects.keys()].map(parsePartitionKey)
@@ -71,7 +71,7 @@ export class Cluster implements Disposable {
     return done.value
   }
 
-  /** Resolves to its offset. */
+  /** Writes a record, and resolves to its offset. */
   async write(key: string, value: string | null, options: BatchOptions = {}): Promise<number> {
     const bytes = buildBatch([{ key, value, timestampMs: this.run.scheduler.wallMs }], options)
     const outcome = await this.finish(
@@ -98,7 +98,7 @@ export class Cluster implements Disposable {
     assert.equal(await this.finish(this.#engine.configureTopic(topic.id, topic.version, configs)), 'NONE')
   }
 
-  /** Merges do not wait for half a day at this level. */
+  /** Raises the feature level, so that merges do not wait for half a day. */
   async allowMerges(): Promise<void> {
     await this.finish(Promise.resolve(this.#engine?.node.propose({ do: 'setFeatureLevel', level: newestFeatureLevel })))
   }
