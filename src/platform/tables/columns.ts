@@ -54,16 +54,20 @@ export function match(before: Columns, root: Struct, schema: number): Matched {
   function fieldsOf(old: readonly Column[], fields: readonly Field[], forbidden: readonly string[]): Column[] {
     const found = columnsOf(fields, old, sources)
     const columns = new Map(old.map(column => [column.id, column]))
-    const taken = new Set([...forbidden, ...old.map(column => column.name)].map(folded))
-    // Renames come first, since they free names.
+    const renamed = new Set<Column>()
+    for (const [field, column] of found) {
+      const source = sources[column.id]!
+      // One message cannot rename a column that it shares with another.
+      const mayRename = schema > source.schema && source.numbers.length <= 1 && !isOwn(field)
+      if (mayRename && field.name !== source.names[0]) renamed.add(column)
+    }
+    const taken = new Set([...forbidden, ...old.filter(each => !renamed.has(each)).map(each => each.name)].map(folded))
+    // Renamed columns choose their names before new columns do.
     for (const field of [...found.keys(), ...fields.filter(each => !found.has(each))]) {
       const column = found.get(field)
       const id = column?.id ?? ++lastId
       const source = sources[id] ?? { names: [], numbers: [], schema }
-      // One message cannot rename a column that it shares with another.
-      const mayRename = schema > source.schema && source.numbers.length <= 1 && !isOwn(field)
-      const isNamed = column === undefined || (mayRename && field.name !== source.names[0])
-      if (column && isNamed) taken.delete(folded(column.name))
+      const isNamed = column === undefined || renamed.has(column)
       if (isOwn(field) && !old.some(each => each.name === field.name)) taken.delete(folded(field.name))
       const name = isNamed ? freeName(field.name, taken) : column.name
       taken.add(folded(name))

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import protobufjs from 'protobufjs'
+import { type Decoded, decode } from './decoders/by-schema.ts'
 import { tableFormat } from './format.ts'
 import { recordOf, rowsIn, TestTable } from './testing/table.ts'
 
@@ -35,7 +36,7 @@ describe('rows without typed values', () => {
     ]
     await table.commit(
       { key: Buffer.from('é'), value: Buffer.from('{}'), headers, partition: 3, generation: 2, offset: 2 ** 53 - 1 },
-      { key: Buffer.of(255), value: Buffer.of(254), timestampMs: 2 ** 63 },
+      { key: Buffer.of(255), value: Buffer.of(254), timestampMs: 2 ** 52 },
       { timestampMs: -1 },
       { value: Buffer.from('batch'), problem: 'the batch is cut' },
     )
@@ -46,10 +47,19 @@ describe('rows without typed values', () => {
     const timestamp = 1_000_000n
     assert.deepEqual(set, [
       { partition: 3, offset: 2n ** 53n - 1n, generation: 2, timestamp, key: 'é', headers: stored, value: '{}' },
-      { offset: 1n, raw_timestamp: 2n ** 63n - 1n, key_bytes: [255], value_bytes: [254] },
+      { offset: 1n, raw_timestamp: 2n ** 52n, key_bytes: [255], value_bytes: [254] },
       { offset: 2n, tombstone: true },
       { offset: 3n, timestamp, value_bytes: [...Buffer.from('batch')], error: 'the batch is cut' },
     ])
+  })
+
+  it('gives an error for a timestamp that the parser has capped', async () => {
+    const [row] = await rowsIn(await new TestTable().commit({ timestampMs: 2 ** 53 - 1, value: Buffer.from('a') }))
+    const { raw_timestamp, value, error } = row!._kafka
+    assert.deepEqual(
+      [raw_timestamp, value, error],
+      [null, 'a', 'a timestamp of the batch is too large to read exactly'],
+    )
   })
 
   it('keeps the bytes and the error of a record that does not fit, and adds no column for it', async () => {
@@ -108,6 +118,13 @@ describe('Avro', () => {
     const times = { clock: '00:00:00.001', at: -2000n, local: 3n, exact: -1n, exact_nanos: 999 }
     const nested = { either: { int: null, string: 'x' }, times: [{ time: 1n, nanos: 1 }], next: { to: '{"to":null}' } }
     assert.deepEqual(await table.values(), [{ ...same, ...times, ...nested, price: -1, huge: '1.5', empty: true }])
+  })
+
+  it('keeps the bytes of a map that repeats a key', async () => {
+    const table = new TestTable()
+    const value = table.register('AVRO', { type: 'map', values: 'int' })([4, 2, 97, 2, 2, 97, 4, 0])
+    const [row] = await rowsIn(await table.commit(value))
+    assert.deepEqual([row!['value'], row!._kafka['value_bytes']], [{ a: 2 }, [...value]])
   })
 
   it('keeps all 64 bits, and refuses what a column would wrap', async () => {
@@ -182,6 +199,31 @@ describe('Protobuf', () => {
     const value = proto(table, 'message A { int32 a = 1; }')({ a: 1 }, 16, 5)
     const [row] = await rowsIn(await table.commit(value))
     assert.deepEqual([row!['a'], row!._kafka['value_bytes'], row!._kafka['error']], [1, [...value], null])
+  })
+
+  it('cuts no number in a message that becomes JSON', async () => {
+    const table = new TestTable()
+    const row = proto(table, 'message A { A a = 1; int32 n = 2; repeated int32 r = 3; }')
+    const wide = protobufjs.Writer.create()
+      .uint64(2 ** 32 + 5)
+      .finish()
+    await table.commit(row({}, 10, 6, 16, ...wide), row({}, 10, 7, 26, 5, ...wide), row({ a: { n: -1, r: [1, -2] } }))
+    const error = 'schema 1: field a: a number has more than 32 bits'
+    assert.deepEqual(await table.values(), [error, error, { a: '{"n":-1,"r":[1,-2]}', n: 0, r: [] }])
+  })
+
+  it('keeps the bytes of a record with an unknown field in a message that becomes JSON', async () => {
+    const table = new TestTable()
+    const value = proto(table, 'message A { A a = 1; }')({}, 10, 2, 16, 5)
+    const [row] = await rowsIn(await table.commit(value))
+    assert.deepEqual([row!._kafka['value_bytes'], row!._kafka['error']], [[...value], null])
+  })
+
+  it('gives a column the name that another gives up in the same version', async () => {
+    const table = new TestTable()
+    await table.commit(proto(table, 'message A { int32 a = 1; int32 b = 2; }')({}))
+    await table.commit(proto(table, 'message A { int32 b = 1; int32 c = 2; }')({}))
+    assert.equal(table.described, 'b int, c int')
   })
 
   it('follows a field by its number, but not into another message', async () => {
@@ -283,6 +325,17 @@ describe('versions of a schema', () => {
     })
   }
 
+  it('keeps nanoseconds out of the column of a field with the same name', async () => {
+    for (const units of [['micros', 'nanos'], ['nanos']]) {
+      const table = new TestTable()
+      for (const unit of units) {
+        const row = table.avro({ sent: logical('long', `timestamp-${unit}`), sent_nanos: 'int' })
+        await table.commit(row({ sent: 1002, sent_nanos: 7 }))
+      }
+      assert.deepEqual((await table.values()).at(-1), { sent: 1n, sent_nanos: 7, sent_nanos_2: 2 })
+    }
+  })
+
   it('adds the columns of a version whose new values are null', async () => {
     const table = new TestTable()
     await table.commit(table.avro({ a: ['null', recordOf('A', { x: 'int' })], b: 'null' })({ a: null, b: null }))
@@ -321,6 +374,21 @@ describe('limits', () => {
   it('refuses a schema that is too long to parse in a small heap', async () => {
     const error = 'schema 1: the schema and its references have more than 256 KiB'
     assert.equal(await errorOf(recordOf('A', ints(10_000, 'a'))), error)
+  })
+
+  it('keeps the schemas in use parsed, up to a total size', () => {
+    const staysParsed = (...sizesKib: number[]) => {
+      const texts = sizesKib.map((kib, at) => JSON.stringify(recordOf(`A${at}`, {})).padEnd(kib << 10))
+      const round = () => texts.map(text => decode({ type: 'AVRO', text, imports: [] }, Buffer.of()) as Decoded)
+      round()
+      const [before] = round()
+      return before!.decoder === round()[0]!.decoder
+    }
+    const sizes = [[200, 200], Array(100).fill(3), [1, ...Array(6).fill(300)], Array(6).fill(200)]
+    assert.deepEqual(
+      sizes.map(each => staysParsed(...each)),
+      [true, true, true, false],
+    )
   })
 
   it('refuses a record with too many values or bytes', async () => {

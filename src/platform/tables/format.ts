@@ -99,7 +99,10 @@ class Encoder implements RowEncoder {
     // A key that fails to decode is no error: a binary key may only seem to name a schema, and the row has its bytes.
     const foundKey = framedKey && this.#decode('key', framedKey, schemas)
     const [typed, typedKey] = [found, foundKey].map(each => (typeof each === 'string' ? null : each))
-    const error = typeof found === 'string' ? found.slice(0, errorLengthMax).toWellFormed() : null
+    // The parser of records caps a timestamp at the largest safe integer.
+    const isExact = Math.abs(timestampMs) < Number.MAX_SAFE_INTEGER
+    const timeError = isExact ? null : 'a timestamp of the batch is too large to read exactly'
+    const error = typeof found === 'string' ? found.slice(0, errorLengthMax).toWellFormed() : timeError
     if (error !== null) {
       this.#errorRows++
       this.#lastError = error
@@ -112,7 +115,7 @@ class Encoder implements RowEncoder {
       offset,
       generation,
       isTime ? BigInt(timestampMs) * 1000n : null,
-      isTime || timestampMs === -1 ? null : clamped(timestampMs),
+      isTime || timestampMs === -1 || !isExact ? null : BigInt(timestampMs),
       isKeyText ? key : null,
       isKeyText ? null : key,
       headers.map(header => [header.key, header.value]),
@@ -174,6 +177,3 @@ function idOf({ schema }: Framed, schemas: SchemasById): number | null {
   const source = schemas.get(schema)
   return typeof source === 'object' ? source.id : null
 }
-
-/** Caps a timestamp at the largest int64, which a double rounds up to 2^63. */
-const clamped = (timestampMs: number) => (timestampMs >= 2 ** 63 ? 2n ** 63n - 1n : BigInt(timestampMs))

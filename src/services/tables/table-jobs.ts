@@ -6,7 +6,7 @@ import { framedIn } from '../../io/schema-framing.ts'
 import type { KnownSchema, SchemaKey } from '../../io/schemas.ts'
 import type { RowEncoder, TableFormat, TableRecord } from '../../io/table-format.ts'
 import type { BatchesJob, TableJobs } from '../../io/table-work.ts'
-import { batchHeaderBytes, codecOfBatch, readBatchHeader } from '../../wire/record-batch.ts'
+import { batchHeaderBytes, codecOfBatch, logAppendTimeBit, readBatchHeader } from '../../wire/record-batch.ts'
 import { readRecords } from '../../wire/records.ts'
 
 type Decompress = (codec: Codec, bytes: Buffer, bytesMax: number) => Buffer
@@ -14,8 +14,9 @@ type Decompress = (codec: Codec, bytes: Buffer, bytesMax: number) => Buffer
 const tooCostly = 'the work on this batch took too much time or memory'
 /** One job ends after this many decompressed bytes, so that its time is bounded whatever the compression ratio. */
 const plainBytesMax = 2 << 20
-/** About what a record's objects take in memory. */
+/** About what the objects of a record and of a header take in memory. */
 const recordBytes = 300
+const headerBytes = 150
 
 export function tableJobs(format: TableFormat, decompress: Decompress): TableJobs {
   let encoder: RowEncoder | null = null
@@ -39,6 +40,7 @@ export function tableJobs(format: TableFormat, decompress: Decompress): TableJob
         for (const record of recordsOf(batch, job, decompress)) {
           records.push(record)
           plainBytes += recordBytes + (record.key?.length ?? 0) + (record.value?.length ?? 0)
+          for (const { key, value } of record.headers) plainBytes += headerBytes + key.length + (value?.length ?? 0)
           if (record.problem !== undefined) continue
           const [key, value] = [framedIn(record, 'key'), framedIn(record, 'value')]
           if (key !== null) named.add(key.schema)
@@ -59,7 +61,7 @@ export function tableJobs(format: TableFormat, decompress: Decompress): TableJob
   }
 }
 
-/** The broker stores batches without parsing them, so a producer can have written one that cannot be read. */
+/** Parses a batch into records. That can fail, because the broker stores a producer's batches without parsing them. */
 function recordsOf(batch: Buffer, { partition, generation, from, skips }: BatchesJob, decompress: Decompress) {
   const header = readBatchHeader(batch)
   const unread = (problem: string): TableRecord[] => {
@@ -75,7 +77,9 @@ function recordsOf(batch: Buffer, { partition, generation, from, skips }: Batche
     const plain = codec === 'none' ? body : decompress(codec, body, decompressedBytesMax)
     for (const { offset, timestampMs, key, value, headers } of readRecords(header, ropeOf(plain)))
       if (offset >= from) records.push({ partition, offset, generation, timestampMs, key, value, headers })
-    return records
+    // A rounded base timestamp makes all timestamps inexact. Each record gets that base, so its row gets an error.
+    const isExact = Number.isSafeInteger(header.baseTimestamp) || (header.attributes & logAppendTimeBit) !== 0
+    return isExact ? records : records.map(record => ({ ...record, timestampMs: header.baseTimestamp }))
   } catch (error) {
     return unread(`the batch cannot be read: ${asError(error).message}`)
   }

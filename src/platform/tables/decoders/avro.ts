@@ -132,7 +132,11 @@ const map = ({ shape, read }: Reader): Reader => ({
   shape: mapOf(scalar('string'), shape),
   read(cursor) {
     const entries = new Map<Scalar, Value>()
-    eachItem(cursor, () => entries.set(utf8(sized(cursor)).toString(), read(cursor)))
+    eachItem(cursor, () => {
+      const key = utf8(sized(cursor)).toString()
+      if (entries.has(key)) cursor.hasMore = true
+      entries.set(key, read(cursor))
+    })
     return entries
   },
 })

@@ -1,5 +1,6 @@
 /** Decodes a key or value with its schema. Parsed schemas are kept for all tables. */
 import { createHash } from 'node:crypto'
+import { getHeapStatistics } from 'node:v8'
 import { asError } from '../../../base/errors.ts'
 import type { SchemaSource } from '../../../io/schemas.ts'
 import { avro } from '../../schemas/avro/format.ts'
@@ -24,7 +25,8 @@ type Parsed = (bytes: Buffer) => readonly [Decoder<Cursor> | string, Buffer]
 
 /** Parsed schemas by the hash of their source. Emptied when their estimated size exceeds `cachedLengthMax`. */
 const cache = new Map<string, Parsed>()
-const cachedLengthMax = limits.schemaLength * 1.5
+/** A parsed schema is many times larger than its text. The smallest heap, of 40 MiB, gets about 390 KiB of text. */
+const cachedLengthMax = Math.min(getHeapStatistics().heap_size_limit / 120, limits.schemaLength * 4)
 let cachedLength = 0
 const hashes = new WeakMap<SchemaSource, string>()
 
@@ -54,11 +56,11 @@ function cached(source: SchemaSource): Parsed {
   hashes.set(source, hash)
   if (known) return known
   const length = imports.reduce((sum, each) => sum + each.text.length, text.length)
-  reserve(Math.min(length, limits.schemaLength) + 1024)
-  const found =
-    length > limits.schemaLength
-      ? `the schema and its references have more than ${limits.schemaLength >> 10} KiB`
-      : attempt(() => parse(source))
+  const isTooLong = length > limits.schemaLength
+  reserve((isTooLong ? 0 : length) + 1024)
+  const found = isTooLong
+    ? `the schema and its references have more than ${limits.schemaLength >> 10} KiB`
+    : attempt(() => parse(source))
   const parsed: Parsed = typeof found === 'string' ? bytes => [found, bytes] : found
   cache.set(hash, parsed)
   return parsed

@@ -236,6 +236,7 @@ function jsonAt(cursor: Cursor, symbols: Symbols, typeName: string): string {
   return messageJson(symbols, typeName, bytes, 0)
 }
 
+/** Counts the values of a message that becomes JSON, and checks its numbers as a typed column would. */
 function countValues(cursor: Cursor, symbols: Symbols, typeName: string, depth: number): void {
   checkRecordNesting(depth)
   const { message, fields } = symbols.messages.get(typeName)!
@@ -245,9 +246,14 @@ function countValues(cursor: Cursor, symbols: Symbols, typeName: string, depth: 
     const field = fields.get(tag >>> 3) ?? symbols.extended.get(typeName)?.get(tag >>> 3)
     const bytes = bytesOf(cursor, tag & 7)
     cursor.countNamed(field?.name ?? '')
+    if (field === undefined) cursor.hasMore = true
     if (field === undefined || field.type === 'string' || field.type === 'bytes') continue
     if (isMessage(field)) within(cursor, bytes, () => countValues(cursor, symbols, field.typeName!, depth + 1))
-    // Each byte of a packed list may be a value.
-    else if ((tag & 7) === delimited) cursor.count(bytes.length)
+    else {
+      // Each byte of a packed list may be a value.
+      if ((tag & 7) === delimited) cursor.count(bytes.length)
+      const { read } = scalars[field.type] ?? scalars['int32']!
+      for (const numbers = new Cursor(bytes); numbers.at < bytes.length; ) read(numbers)
+    }
   }
 }

@@ -56,18 +56,25 @@ export const onlyNull = scalar('string')
 const present: Shape = { kind: 'scalar', type: 'boolean', convert: () => true }
 
 export function structOf(members: readonly Omit<Field, 'at'>[]): Shape {
+  /** Generated fields whose name a member has too. They come last, so that the member's column gets the name. */
+  const clashing: Field[] = []
   const fields = members.flatMap((field, at): Field[] => {
     const { name, aliases = [], number, shape } = field
     for (const each of [name, ...aliases, number ?? '']) checkName(each)
     if (shape === onlyNull) return []
     if (shape.kind !== 'struct' || !shape.isSpread) return [{ ...field, at }]
-    return shape.fields.map((part, index) => {
-      const suffixed = (text: string) => (index === 0 ? text : `${text}_${part.name}`)
+    return shape.fields.flatMap((part, index) => {
+      if (index === 0) return { ...field, at, shape: part.shape }
+      // No Avro or Protobuf field has a dot in its name, so none shares this column. The column's name gets `_` instead.
+      const suffixed = (text: string) => `${text}.${part.name}`
       const identity = { name: suffixed(name), aliases: aliases.map(suffixed) }
-      return { ...identity, ...(number && { number: suffixed(number) }), at, shape: part.shape }
+      const generated = { ...identity, ...(number && { number: `${number}_${part.name}` }), at, shape: part.shape }
+      if (!members.some(each => each.name === `${name}_${part.name}`)) return generated
+      clashing.push(generated)
+      return []
     })
   })
-  return fields.length > 0 ? { kind: 'struct', fields } : present
+  return fields.length > 0 ? { kind: 'struct', fields: [...fields, ...clashing] } : present
 }
 
 /** For a bigint of nanoseconds. Iceberg's timestamps have microseconds, so a second column has the rest. */

@@ -39,7 +39,7 @@ export class Chunk {
   readonly #levels: Levels
   readonly #repetitions = new Runs()
   readonly #definitions = new Runs()
-  readonly #values = new Bytes()
+  #values = new Bytes()
   #pageStart = 0
 
   constructor(type: string, levels: Levels) {
@@ -119,7 +119,9 @@ export class Chunk {
     this.pages.append(header.getBytes())
     this.pages.append(compressed)
     this.uncompressedBytes += header.offset + plain.length
-    this.#values.length = 0
+    // A buffer that grew for one large row is dropped, or each column could keep megabytes.
+    if (this.#values.buffer.length > 4 * this.pageBytesMax) this.#values = new Bytes()
+    else this.#values.length = 0
     this.#pageStart = this.entries
   }
 
@@ -150,7 +152,7 @@ export function* pagesIn(bytes: Buffer, storage: Storage, levels: Levels): Gener
 
 /** Run-length encodes levels, so a column of nulls takes no memory. Parquet's hybrid encoding without bit-packing. */
 class Runs {
-  readonly bytes = new Bytes()
+  bytes = new Bytes()
   #level = 0
   #count = 0
 
@@ -160,12 +162,12 @@ class Runs {
     this.#count++
   }
 
-  /** The length and the runs. They are valid until the next `add`. */
+  /** The length and the runs. */
   take(): Buffer[] {
     this.#endRun()
     const parts = [Buffer.alloc(4), this.bytes.content]
     parts[0]!.writeUInt32LE(this.bytes.length)
-    this.bytes.length = 0
+    this.bytes = new Bytes()
     return parts
   }
 

@@ -5,7 +5,7 @@ import fc from '../../../base/testing/fast-check.ts'
 import type { Column } from '../../../io/table-format.ts'
 import { rowsIn } from '../testing/table.ts'
 import { ParquetFile } from './file.ts'
-import type { Scalar } from './values.ts'
+import { Bytes, type Scalar } from './values.ts'
 
 const columnOf = (type: string, id = 7): Column[] => [{ id, name: 'a', required: false, type }]
 
@@ -53,6 +53,15 @@ describe('a Parquet file', () => {
         for (const value of values) assert.ok(value.compare(lower) >= 0 && value.compare(upper) <= 0)
       }),
     )
+  })
+
+  it('gives up the buffer of a large value when its page ends', t => {
+    const chunk = new ParquetFile(columnOf('binary')).places[0]!.chunks[0]!
+    chunk.add(0, Buffer.alloc(2 << 20))
+    chunk.endPage()
+    const { mock } = t.mock.method(Bytes.prototype, 'extend')
+    chunk.add(0, Buffer.of(1))
+    assert.ok((mock.calls.at(-1)!.this as Bytes).buffer.length < 1 << 20)
   })
 
   it('merges files of many pages', async () => {
