@@ -91,6 +91,7 @@ function Login({ methods: all }: Pick<SessionInfo, 'methods'>) {
   const { run, isBusy, problem } = useAction()
   const isAgain = useStore(hasExpired)
   const isInDoubt = useStore(isLogoutInDoubt)
+  const ssoProblem = useStore(providerProblem)
   const method = methods.includes(chosen) ? chosen : methods[0]
   useEffect(() => document.querySelector<HTMLElement>('.entrance .input')?.focus(), [])
   if (all.length === 0) {
@@ -120,7 +121,7 @@ function Login({ methods: all }: Pick<SessionInfo, 'methods'>) {
           This browser has forgotten the session. A node may accept it until it has been unused for an hour.
         </Notice>
       )}
-      {hasProvider && <ProviderButton />}
+      {hasProvider ? <ProviderButton /> : <ProblemNotice problem={ssoProblem} />}
       {method !== undefined && (
         <form class="stack" onSubmit={submit}>
           {methods.length > 1 && (

@@ -1,6 +1,6 @@
 /** Lists, creates and deletes the users that have a password, and changes passwords. */
 
-import { useState } from 'preact/hooks'
+import { useEffect, useState } from 'preact/hooks'
 import type { AclList, UserList, UserRow } from '../../server/http/access/types.ts'
 import { apiPath, post } from '../core/api.ts'
 import { count } from '../core/format.ts'
@@ -171,6 +171,12 @@ function CreateUser({ isFirst, onClose }: { readonly isFirst: boolean; readonly 
   const { password, fields } = useNewPassword()
   const { user: self } = useSession()
   const name = typed.trim()
+  // The ACLs of a name are requested only after a pause in typing.
+  const [pausedAt, setPausedAt] = useState('')
+  useEffect(() => {
+    const timer = setTimeout(() => setPausedAt(name), typingMs)
+    return () => clearTimeout(timer)
+  }, [name])
   const submit = async () => {
     await post('users', { name, password })
     if (self === null) await logInByPassword(name, password!)
@@ -197,13 +203,16 @@ function CreateUser({ isFirst, onClose }: { readonly isFirst: boolean; readonly 
         required
         help={isFirst ? undefined : 'A new user may do only what ACLs allow.'}
       />
-      {!isFirst && name !== '' && <AclsOfName name={name} title="This name already has ACLs, which will apply." />}
+      {!isFirst && name !== '' && name === pausedAt && (
+        <AclsOfName name={name} title="This name already has ACLs, which will apply." />
+      )}
       {fields}
     </FormDialog>
   )
 }
 
 const aclsShownMax = 5
+const typingMs = 350
 
 function AclsOfName({ name, title }: { readonly name: string; readonly title: string }) {
   const principal = `User:${name}`

@@ -16,7 +16,7 @@ interface Setting {
   readonly label: string
   readonly config: string
   readonly option?: string
-  readonly as: (value: string, isSet: boolean) => string
+  readonly as: (value: string, isSet: boolean, configs: GroupConfigs['configs']) => string
 }
 
 const asCount = (value: string) => count(Number(value))
@@ -46,7 +46,10 @@ const groupSettings: readonly Setting[] = [
     label: 'Jobs per key',
     config: 'tidelog.share.key.concurrency',
     option: 'keyConcurrency',
-    as: value => (Number(value) > 0 ? `${plural(Number(value), 'job')} at once` : 'no limit'),
+    as(value, _isSet, configs) {
+      if (configs.some(one => one.name === 'tidelog.share.order' && one.value === 'key')) return '1 job at once'
+      return Number(value) > 0 ? `${plural(Number(value), 'job')} at once` : 'no limit'
+    },
   },
   {
     label: 'Isolation',
@@ -118,11 +121,13 @@ function TopicSettings({ topic }: { readonly topic: string }) {
   )
 }
 
-type Row = Setting & GroupConfigs['configs'][number]
+type Row = Setting & GroupConfigs['configs'][number] & { readonly text: string }
 
 function Settings(props: { label: string; settings: readonly Setting[]; configs: GroupConfigs['configs'] }) {
   const rows = props.settings.flatMap(setting =>
-    props.configs.filter(({ name }) => name === setting.config).map(config => ({ ...setting, ...config })),
+    props.configs
+      .filter(({ name }) => name === setting.config)
+      .map(config => ({ ...setting, ...config, text: setting.as(config.value ?? '', config.isSet, props.configs) })),
   )
   return <Table label={props.label} columns={columns} rows={rows} rowKey={({ name }) => name} />
 }
@@ -143,9 +148,9 @@ const columns: readonly Column<Row>[] = [
     id: 'value',
     label: 'Value',
     grow: true,
-    cell: ({ as, value, isSet }) => (
+    cell: ({ text, value, isSet }) => (
       <span title={isSet ? visible(value ?? '') : undefined}>
-        <Text value={as(value ?? '', isSet)} />
+        <Text value={text} />
         {!isSet && <span class="muted small"> default</span>}
       </span>
     ),
