@@ -71,7 +71,11 @@ export class RetentionScheduler {
         const producers = partition.expireProducers(expireBefore)
         if (producers > 0)
           onEvent({ event: 'producers expired', topic: topic.name, partition: partition.index, producers })
-        const retained = await partition.tick(due => heldFrom(partition, due))
+        const retained = await partition.tick(async due => {
+          const offset = await heldFrom(partition, due)
+          // The holds know the configs from the start of this check. If those have changed, the next check decides.
+          return topic.settings === topic.current.settings ? offset : 0
+        })
         if (retained === null) continue
         onEvent({ event: 'retention', topic: topic.name, partition: partition.index, ...retained })
       }

@@ -27,15 +27,18 @@ export class PartitionRetention {
   }
 
   /** The leader's periodic check: rolls the open segment if it is old enough, then applies retention. Returns what was deleted. */
-  async check(open: SegmentReplica, rolls: SegmentRoller, heldFrom: HeldFrom): Promise<Retained | null> {
+  async check(open: SegmentReplica, rolls: SegmentRoller, heldFrom: AskHolds): Promise<Retained | null> {
     const { settings, clock } = this.#state.deps
-    const rules = retentionRules(settings())
+    const checked = settings()
+    const rules = retentionRules(checked)
     const now = deletionTimeMs(clock)
     const expiring = rolls.rollIfOld(open, rules.retentionMs, now)
     // Wait for the roll, so that this check also deletes the expired records of the open segment.
     if (expiring !== null) await expiring
+    // The rules and the holds must come from the same configs.
+    if (settings() !== checked) return null
     try {
-      const due = rules.retentionMs >= 0 && mayBeHeld(settings()) ? this.#expired(rules, now) : []
+      const due = rules.retentionMs >= 0 && mayBeHeld(checked) ? this.#expired(rules, now) : []
       return await this.#retain(due.length > 0 ? { ...rules, heldFrom: await heldFrom(due) } : rules, now)
     } catch (error) {
       // Advancing the log start offset had an unknown outcome, or records could not be read. The next retention check
@@ -147,7 +150,7 @@ export class PartitionRetention {
   }
 }
 
-type HeldFrom = (due: readonly DueSegment[]) => Promise<number>
+type AskHolds = (due: readonly DueSegment[]) => Promise<number>
 
 const storedMsMax = 10_000
 

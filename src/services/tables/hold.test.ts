@@ -7,6 +7,7 @@ import { alterConfigs } from '../../broker/testing/config-client.ts'
 import { machineClock } from '../../broker/testing/engine-broker.ts'
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
 import { isReleased } from '../../chain/segment.ts'
+import type { Partition } from '../../engine/partition/partition.ts'
 import type { Clock } from '../../io/clock.ts'
 import { SimulatedBucket } from '../../sim/testing/object-store.ts'
 import { progressOf, totalsOf } from './metadata.ts'
@@ -110,6 +111,30 @@ test('a leader that does not write the table keeps expired records until the tab
   await t.untilStart(4)
   assert.equal(totalsOf(t.metadata()).rows, 4)
   assert.deepEqual(t.notes(), [])
+})
+
+test('a check of retention that is under way spares the records of a table that is turned on meanwhile', async () => {
+  await using t = await start({ 'retention.ms': '-1' })
+  await t.write()
+  await t.configure(on)
+  await t.flush()
+  await t.configure({ 'tidelog.table': null })
+  await t.write()
+  t.pass(1000)
+  // The check has listed the topics, and then waits before it reaches this partition.
+  const partition = t.partition() as Partition
+  const [reached, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const tick = partition.tick.bind(partition)
+  partition.tick = heldFrom => {
+    reached.resolve()
+    return resumed.promise.then(() => tick(heldFrom))
+  }
+  await reached.promise
+  t.bucket.trouble = 'STORE_DENIED'
+  await t.configure({ ...on, ...expiring })
+  resumed.resolve()
+  await t.checked()
+  assert.equal(partition.logStartOffset, 0)
 })
 
 test('health warns after an hour, the hold ends after seven days, and the gap is reported for a day', async () => {
