@@ -100,7 +100,11 @@ export class Eraser implements Erasure {
 
   start(): void {
     this.#startedMs = this.#deps.clock.monotonicMs()
-    this.#lifetime.repeat(this.checkMs, () => this.#check().catch(this.#deps.fail))
+    const fail = (error: unknown) => {
+      this.stop()
+      this.#deps.fail(error)
+    }
+    this.#lifetime.repeat(this.checkMs, () => this.#check().catch(fail))
   }
 
   stop(): void {

@@ -11,7 +11,7 @@ export interface Service {
   stop?(): void
   /** Prepares for other nodes to take over. May be called twice. */
   handOver?(): Promise<void>
-  /** Called after all have handed over, in the order of their list. */
+  /** Releases the service's resources. Services close in the order of their list, after all have handed over. */
   close?(): Promise<void> | void
 }
 
@@ -64,7 +64,7 @@ export class ServiceLifetime {
     return run
   }
 
-  /** Runs `cleanup` at the end, or now if that has passed. */
+  /** Runs `cleanup` when the lifetime ends, or now if it has ended. */
   onEnd(cleanup: (() => void) | undefined): void {
     if (this.#isOver) cleanup?.()
     else if (cleanup !== undefined) this.#cleanups.add(cleanup)
@@ -92,7 +92,7 @@ export class ServiceLifetime {
     this.#scheduled = null
   }
 
-  /** Runs `task` after each pause, for as long as it is wanted. Call this again when it is wanted again. */
+  /** Runs `task` after each pause until `isWanted` returns false. Call `repeat` again to resume it. */
   repeat(pauseMs: number, task: () => Promise<void> | void, isWanted = () => true): void {
     if (this.#isRepeating || !isWanted()) return
     this.#isRepeating = true
@@ -100,7 +100,7 @@ export class ServiceLifetime {
       this.#isRepeating = false
       this.repeat(pauseMs, task, isWanted)
     }
-    this.schedule(pauseMs, () => task()?.then(again) ?? again())
+    this.setTimer(pauseMs, () => task()?.then(again) ?? again())
   }
 
   /** Returns the result of `task`, or rejects with `CLOSED` as soon as `end` is called. */
@@ -119,7 +119,7 @@ export class ServiceLifetime {
     return new Promise((resolve, reject) => this.setTimer(delayMs, resolve, () => reject(closed())))
   }
 
-  /** For any number of timers. If the end comes first, it calls `onEnd` in place of `task`. */
+  /** Sets an additional timer. If the lifetime ends before it fires, `onEnd` is called in place of `task`. */
   setTimer(delayMs: number, task: () => void, onEnd = () => {}): void {
     const timer = this.#clock.setTimer(delayMs, () => {
       this.#cleanups.delete(end)
