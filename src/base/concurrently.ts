@@ -14,23 +14,39 @@ export async function forEachConcurrently<T>(
   await Promise.all(Array.from({ length: count }, go))
 }
 
-/** Returns a function that runs its tasks in order of arrival, at most `count` at a time. */
-export function limitConcurrency(count: number): <T>(task: () => Promise<T>) => Promise<T> {
-  let running = 0
+/** Lets at most `count` callers use something at once, in order of arrival. */
+export class Slots {
   // Two stacks make a queue, because `shift` copies a long array.
-  const arrived: (() => void)[] = []
-  let leaving: (() => void)[] = []
-  return async task => {
-    // A waiting task inherits the place of one that has ended.
-    if (running < count) running++
-    else await new Promise<void>(resolve => arrived.push(resolve))
+  readonly #arrived: (() => void)[] = []
+  #leaving: (() => void)[] = []
+  #free: number
+
+  constructor(count: number) {
+    this.#free = count
+  }
+
+  /** Runs `task` in a slot. If one is free, the task starts before this call returns. */
+  async use<T>(task: () => Promise<T>): Promise<T> {
+    const waiting = this.take()
+    if (waiting !== null) await waiting
     try {
       return await task()
     } finally {
-      if (leaving.length === 0) leaving = arrived.splice(0).reverse()
-      const next = leaving.pop()
-      if (next === undefined) running--
-      else next()
+      this.release()
     }
+  }
+
+  /** Takes a slot. Returns null if one was free, or else a promise that resolves when the caller has one. */
+  take(): Promise<void> | null {
+    if (this.#free === 0) return new Promise(resolve => this.#arrived.push(resolve))
+    this.#free--
+    return null
+  }
+
+  release(): void {
+    if (this.#leaving.length === 0) this.#leaving = this.#arrived.splice(0).reverse()
+    const next = this.#leaving.pop()
+    if (next === undefined) this.#free++
+    else next()
   }
 }

@@ -14,7 +14,7 @@ const mib = 1 << 20
  */
 export const memoryShares = {
   logCache: { share: 16, holders: 1 },
-  /** Derived from the log cache's size. Reads that are kept for other consumers get what that leaves. */
+  /** The read-ahead's size follows from the log cache's. The rest of this share keeps reads for other consumers. */
   readAhead: { share: 2, holders: 1 },
   requests: { share: 8, holders: 1 },
   /** Derived from the size of the request budget. */

@@ -11,7 +11,7 @@ const secretSetting = new RegExp(String.raw`${secretName}\s?[=:]`, 'i')
 const userInUrl = new RegExp(String.raw`\b(${scheme})\S*@`, 'gi')
 const secretAssignment = new RegExp(String.raw`(${secretName}=)(?:"[^"]*"|\S*[^\s'])`, 'gi')
 
-/** A value as a message may quote it. A password may have any character, so this hides all that could be part of one. */
+/** Masks a value for a message. A password may have any character, so this hides all that could be part of one. */
 export function maskedValue(value: string): string {
   const at = value.lastIndexOf('@')
   const head = leadingScheme.exec(value)?.[0] ?? ''
@@ -21,7 +21,7 @@ export function maskedValue(value: string): string {
   return hasUser ? head + mask : value.slice(0, setting.index + setting[0].length) + mask
 }
 
-/** The item of a list as a message may quote it. A comma in a password splits it, so the whole list counts. */
+/** Masks one item of a list for a message. It checks the whole list, because a password with a comma spans items. */
 export function maskedItem(item: string, list: string): string {
   const masked = maskedValue(list)
   return masked === list ? item : masked

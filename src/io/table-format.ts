@@ -56,7 +56,7 @@ export interface ColumnStatistics {
   readonly values?: number
   readonly nulls?: number
   readonly nans?: number
-  /** In Iceberg's encoding of single values. An upper bound that is cut must be rounded up. */
+  /** The column's bounds, in Iceberg's encoding of single values. A truncated upper bound must be rounded up. */
   readonly lower?: Uint8Array
   readonly upper?: Uint8Array
 }
@@ -70,7 +70,7 @@ export interface DataFile {
 
 export interface EncodedRows {
   readonly columns: Columns
-  /** Usually one; none without rows. A change of the columns may begin another file. */
+  /** The data files: usually one, and none without rows. A change of the columns may begin another file. */
   readonly files: readonly DataFile[]
   /** The number of rows that have an error in place of their values. */
   readonly errorRows: number

@@ -9,9 +9,9 @@ export interface BatchesJob {
   readonly from: number
   /** Whole batches of committed records. */
   readonly batches: Uint8Array
-  /** Those that this encoder has asked for since the last job. */
+  /** The schemas that this encoder has asked for since the last job. */
   readonly schemas: SchemasById
-  /** For a batch that has ended the process: its records are not decoded, or not even read. */
+  /** Set for a batch that has crashed the process. `schemas` skips decoding, and `records` also skips parsing. */
   readonly skips?: 'schemas' | 'records' | undefined
 }
 

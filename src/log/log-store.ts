@@ -5,7 +5,7 @@
  */
 
 import { BufferPool } from '../base/buffer-pool.ts'
-import { limitConcurrency } from '../base/concurrently.ts'
+import { Slots } from '../base/concurrently.ts'
 import { isDiskFull, TidelogError } from '../base/errors.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { Rope } from '../base/rope.ts'
@@ -117,7 +117,7 @@ export class LogStore {
   readonly cache: LogCache
   readonly room: DiskFullTracker
   /** Limits concurrent file removals, so that deleting thousands of topics does not crowd out other I/O. */
-  readonly removing = limitConcurrency(64)
+  readonly removals = new Slots(64)
   readonly descriptors: FileDescriptorCache
   readonly readBuffers: BufferPool
   /** Bytes appended to cache copies since the start. They reach the flusher without the journal. */

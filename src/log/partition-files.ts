@@ -165,7 +165,7 @@ export class PartitionFiles {
     const { io, descriptors } = this.#store
     const [logs, seals] = [replicas.map(({ logPath }) => logPath), replicas.map(({ sealPath }) => sealPath)]
     const folder = replicas.every(replica => replica.isCache) ? cacheFolder : this.#folder
-    await this.#store.removing(() => removeSegmentFiles({ disk: io.disk, descriptors }, folder, logs, seals))
+    await this.#store.removals.use(() => removeSegmentFiles({ disk: io.disk, descriptors }, folder, logs, seals))
   }
 
   /** Creates the replica's file, and makes its name durable before anything relies on its contents. */

@@ -14,7 +14,7 @@ const checkEveryMs = 2_000
 /** Beyond this many, a node forgets its oldest secret. */
 const valuesMax = 8
 
-/** Returns undefined if the secret does not come from a file. */
+/** Follows changes of the secret's file. Returns undefined without such a file, or if the cluster is one machine. */
 export async function followSecret({ settings, log, opened }: Startup): Promise<Secret | undefined> {
   const { cluster, secretFile: path, oldSecret } = settings
   if (cluster?.secret == null || cluster.isOneMachine || path === undefined) return undefined

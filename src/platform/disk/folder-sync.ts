@@ -4,7 +4,7 @@
  * their own way, and a program can do no more.
  */
 import * as fs from 'node:fs'
-import { limitConcurrency } from '../../base/concurrently.ts'
+import { Slots } from '../../base/concurrently.ts'
 
 /** The error codes that mean that folder syncs are unsupported here, as opposed to a sync that failed. */
 const cannotOpen: ReadonlySet<string | undefined> = new Set(['EISDIR', 'EACCES', 'EPERM'])
@@ -17,7 +17,7 @@ const cannotSync: ReadonlySet<string | undefined> = new Set([
  * Limits concurrent syncs. Each holds a file descriptor, and retention may delete more segments at once than the
  * process may open files.
  */
-const inTurn = limitConcurrency(32)
+const syncs = new Slots(32)
 /** The syncs that wait for a place, by folder. Callers can share one of them, because it has not begun yet. */
 const waiting = new Map<string, Promise<string | null>>()
 
@@ -33,7 +33,7 @@ export async function syncFolder(path: string): Promise<string | null> {
     waiting.delete(path)
     return syncNow(path)
   }
-  resolve(inTurn(begin))
+  resolve(syncs.use(begin))
   return promise
 }
 

@@ -1,5 +1,5 @@
 /** Serves `tidelog table`, on any node. A table has the ACLs of its topic's name, also when the topic is gone. */
-import { limitConcurrency } from '../../base/concurrently.ts'
+import { Slots } from '../../base/concurrently.ts'
 import { asError } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
 import { outsideTenantHint } from '../../broker/access/acl-authorizer.ts'
@@ -44,9 +44,9 @@ export async function describeTables(name: string | null, context: RequestContex
   if (seen.length === 0 && failure !== null) return { ...coded('UNKNOWN_SERVER_ERROR', failure), tables: [] }
   if (seen.length === 0 && name !== null) return { ...noTable(name), tables: [] }
   const writers = await reports.of(seen.flatMap(({ id }) => storage.topicById(id) ?? []))
-  const inTurn = limitConcurrency(readsMax)
+  const reads = new Slots(readsMax)
   const describing = seen.map(table =>
-    inTurn(() =>
+    reads.use(() =>
       describeTable(table, context, { store, failure, writer: writers.get(table.id), isDetailed: name !== null }),
     ),
   )
@@ -139,7 +139,7 @@ export async function remove(
   return why === null ? coded('NONE', null) : coded('UNKNOWN_SERVER_ERROR', `${why}; repeat the command to finish`)
 }
 
-/** Any node may have been the writer's. */
+/** Waits until the table's writer has ended. It asks all nodes, because the writer may have run on any of them. */
 async function whyStillWritten(topicId: TopicId, { deps }: RequestContext, tables: NodeTables) {
   const { storage, forwarder } = deps
   const others = storage.nodes().filter(({ nodeId, isUp }) => isUp && nodeId !== storage.nodeId)

@@ -34,7 +34,7 @@ export interface Change {
 export interface FileChange {
   readonly layout: Layout
   readonly added: readonly (DataFile & Origin)[]
-  /** Some of `layout.open`. */
+  /** The files that leave the table. All are in `layout.open`. */
   readonly removed: readonly FileEntry[]
 }
 
@@ -60,7 +60,7 @@ export async function commit(deps: CommitDeps, base: StoredTable | null, change:
   if (own?.version !== version) return null
   const isExtension = base === null || versions.some(one => one.version === base.version && stampOf(one) === base.stamp)
   if (!isExtension) {
-    // No sweep deletes the predecessor of so young a version, so this one names the files of a removed table.
+    // A sweep keeps the predecessor of a new version. If it is missing all the same, the table has been removed.
     const isOfRemoved = storeTimeMs - own.changedMs < keepMs / 2 && versions[0] === own
     if (isOfRemoved && (await tables.confirmOwnership())) await removeFiles(tables, [key])
     return null
@@ -69,7 +69,7 @@ export async function commit(deps: CommitDeps, base: StoredTable | null, change:
   return { version, location: tables.urlOf(key), metadata, stamp: stampOf(own) }
 }
 
-/** For readers that open the table by its folder. The writer never reads it. */
+/** Writes the version hint, for readers that open the table by its folder. The writer never reads it. */
 export const writeHint = ({ tables, folder }: TableFiles, version: number) =>
   putFile(tables, hintKey(folder), Buffer.from(String(version)))
 

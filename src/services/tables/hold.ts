@@ -123,7 +123,7 @@ export class TableHolds {
       })
   }
 
-  /** The notes name no topic, because they are shown without a check of the topics' ACLs. */
+  /** Returns the health notes. They name no topic, because they are shown without a check of the topics' ACLs. */
   #notes(): ClusterNote[] {
     const { storage, clock } = this.#deps
     const nowMs = clock.nowMs()
@@ -142,6 +142,7 @@ export class TableHolds {
         if (segment.version !== topic.version) continue
         // A node may compact a diskless partition that it does not lead.
         if (!isLed(storage, { partition }) && topic.settings.flush !== 'store') continue
+        // The table may have caught up since the last check of retention. A new read then ends the note.
         this.#read(topic, table)
         held.count++
         held.leftMs = Math.min(held.leftMs, holdMs - sparedMs)
@@ -168,7 +169,10 @@ export class TableHolds {
 const neededFrom = ({ progress }: KnownTable, partition: PartitionStore) =>
   resumeOffset(partition, progress?.positions[partition.index])
 
-/** A table that begins on an old topic gets the whole hold. If it cannot be read, it may have begun just now. */
+/**
+ * When the hold of a segment began. That is not before the table began, so a new table of an old topic gets the whole
+ * hold. A table that cannot be read counts as begun at this node's first attempt to read it.
+ */
 const sparedSinceMs = ({ progress, reads, turnedOnMs }: KnownTable, { sinceMs }: DueSegment) =>
   Math.max(sinceMs, turnedOnMs, progress === null ? (reads?.firstMs ?? never) : (progress.createdMs ?? -never))
 

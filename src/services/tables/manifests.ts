@@ -20,7 +20,7 @@ export interface ManifestEntry {
   readonly snapshotId: number
   readonly sequence: number
   readonly oldestSequence: number
-  /** By status. */
+  /** The number of files with each status. */
   readonly files: readonly number[]
   readonly rows: readonly number[]
 }

@@ -24,7 +24,7 @@ const figures = {
 export const describeTablesApi = toolApi(
   20_250,
   'DescribeTables',
-  /** Null for all. A name also has the tables of earlier topics. */
+  /** A topic's name, or null for all tables. A name also selects the tables of deleted topics with that name. */
   { name: nullableString },
   {
     ...outcome,
@@ -46,7 +46,7 @@ export const describeTablesApi = toolApi(
 
 export const removeTableApi = toolApi(20_251, 'RemoveTable', { name: string, topicId: uuid }, outcome)
 
-/** The writers of one node. The id of no topic stands for all. */
+/** Asks a node for the figures of its writers. `noTopicId` selects all of them. */
 export const tableWritersApi = nodeApi(
   20_252,
   'TableWriters',

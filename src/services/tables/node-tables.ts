@@ -52,7 +52,7 @@ export class NodeTables implements Subsystem {
     })
   }
 
-  /** Of the writers on this node. */
+  /** Returns the status of each writer on this node. */
   statuses(): TableStatus[] {
     return this.#running
       .topics()
@@ -76,7 +76,7 @@ export class NodeTables implements Subsystem {
     this.#listeners.push(listener)
   }
 
-  /** A commit that is under way may succeed or fail, so a shutdown does not wait for it. */
+  /** Stops the writers without waiting for them. A table stays correct whether or not a running commit succeeds. */
   stop(): void {
     this.#lifetime.end()
   }

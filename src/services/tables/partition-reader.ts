@@ -28,7 +28,7 @@ export interface PartitionSource {
 }
 
 export interface ReadBatch {
-  /** Null for a marker, an aborted batch and an empty one. */
+  /** The batch, or null if it gives no rows: it is a marker, aborted or empty. */
   readonly bytes: Buffer | null
   readonly after: Position
 }
@@ -73,7 +73,10 @@ function afterLoss(partition: PartitionEpochs, position: Position): Position {
   return { ...position, offset, epoch, crc: 0, generation: position.generation + 1, abandoned }
 }
 
-/** A copy of this cluster may have moved the position back over records that this log still has, and the table too. */
+/**
+ * Moves a position forward past records that both this log and the table have. A restored copy of this cluster may have
+ * moved the position back over them.
+ */
 function pastAbandoned(partition: PartitionEpochs, position: Position): Position {
   return (position.abandoned ?? []).reduce<Position>((furthest, one) => {
     const { epoch } = partition.endOfEpoch(one.epoch)
@@ -84,7 +87,7 @@ function pastAbandoned(partition: PartitionEpochs, position: Position): Position
   }, position)
 }
 
-/** Marks become sparser with their distance from the position. */
+/** Returns a position's marks, with the position itself as the newest. Older marks are thinned out to keep the limit. */
 function withMark({ offset, crc, marks = [] }: Position) {
   const all = marks.filter(([at]) => at < offset)
   if (crc !== 0) all.push([offset, crc])
@@ -111,7 +114,7 @@ export async function readPartition(source: PartitionSource, position: Position 
     const [first] = headers
     // An empty batch that covers a gap can have the epoch of an earlier segment.
     const epoch = first?.recordCount ? first.leaderEpoch : Math.max(first?.leaderEpoch ?? -1, start.epoch)
-    // A later epoch may have begun with a loss. Only metadata that has this very epoch rules that out.
+    // A later epoch may have begun with a loss. This node can rule that out only if its metadata has that epoch.
     const isKnown = epoch > start.epoch && partition.endOfEpoch(epoch).epoch >= 0
     const isVerified = start.epoch < 0 || epoch === start.epoch || (isKnown && afterLoss(partition, start) === start)
     if (error === 'NONE' && isVerified && end >= 0) return { start, missed, end, batches: batchesOf(start) }
@@ -178,14 +181,14 @@ async function batchBefore(source: PartitionSource, offset: number): Promise<Bat
   return headersIn(bytes).find(({ baseOffset }) => baseOffset < offset)
 }
 
-/** 0 for a batch that compaction has changed. */
+/** The checksum of a batch, or 0 if compaction has changed the batch. */
 function crcOf({ attributes, recordCount, lastOffsetDelta, crc }: BatchHeader): number {
   return recordCount === lastOffsetDelta + 1 && (attributes & deleteHorizonBit) === 0 ? crc : 0
 }
 
 const endOf = ({ baseOffset, lastOffsetDelta }: BatchHeader) => baseOffset + lastOffsetDelta + 1
 
-/** The log reuses its memory. */
+/** Reads batches and copies them, because the log reuses its memory. */
 async function copyOf(source: PartitionSource, from: number, bytesMax: number) {
   const found = await source.read(from as Offset, bytesMax)
   const bytes = Buffer.concat(found.records.chunks)

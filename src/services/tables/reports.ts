@@ -12,9 +12,9 @@ import type { NodeTables } from './node-tables.ts'
 type Deps = Pick<BrokerDeps, 'storage' | 'clock' | 'forwarder'> & { readonly onFatal: (error: unknown) => void }
 
 const nodeMsMax = 1_500
-/** Shorter failures are usual during a failover. */
+/** How long a writer may fail before health reports it. Shorter failures are usual during a failover. */
 const failingMsMax = 60_000
-/** A new size is a metadata command, so it is recorded only when it differs by both of these. */
+/** A table's size is recorded only when it has changed by both amounts, because that costs a metadata command. */
 const resize = { bytesMin: 64 << 10, shareMin: 1 / 64 }
 
 export class TableReports {
@@ -71,7 +71,7 @@ export class TableReports {
     return figures
   }
 
-  /** After a failure, the writer's next load or commit tries again. */
+  /** Records a table's size in the metadata. After a failure, the writer's next load or commit tries again. */
   async #recordSize({ id, name }: Topic): Promise<void> {
     const { metadata } = this.#deps.storage
     try {

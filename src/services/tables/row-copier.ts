@@ -2,6 +2,8 @@
  * Copies a topic's records into data files, one commit's worth at a time. A batch that ends the child process is found
  * by halving, and then becomes rows with an error.
  */
+
+import type { Slots } from '../../base/concurrently.ts'
 import { asError, TidelogError } from '../../base/errors.ts'
 import { isFatal } from '../../engine/api/faults.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -10,7 +12,6 @@ import type { Columns, EncodedRows } from '../../io/table-format.ts'
 import type { BatchesJob, TableWork } from '../../io/table-work.ts'
 import type { Position, Progress } from './metadata.ts'
 import { afterRollback, type PartitionSource, type Read, readPartition } from './partition-reader.ts'
-import type { Slots } from './slots.ts'
 
 export interface CopierDeps {
   readonly clock: Clock
@@ -51,7 +52,7 @@ export class RowCopier {
     this.#deps = deps
   }
 
-  /** A partition leaves `pending` when it has reached its offset, or cannot be read. */
+  /** Encodes one commit's rows. A partition leaves `pending` when it has reached its offset, or cannot be read. */
   async copy(pending: Pending, columns: Columns, before: Progress): Promise<Copied> {
     const { clock, work, child, fileBytesMax } = this.#deps
     const positions: Record<number, Position> = { ...before.positions }
@@ -115,7 +116,7 @@ export class RowCopier {
     const { index } = source.partition
     try {
       const earlier = position === undefined || this.#compared.has(index) ? null : await afterRollback(source, position)
-      // The commit of an earlier position may fail.
+      // After a rollback the next read compares again, because the commit of the earlier position may fail.
       if (earlier === null) this.#compared.add(index)
       return { ...(await readPartition(source, earlier ?? position)), isRolledBack: earlier !== null }
     } catch (error) {
@@ -124,7 +125,7 @@ export class RowCopier {
     }
   }
 
-  /** Takes at most `countMax` batches with records. A suspect is taken alone. */
+  /** Takes at most `countMax` batches with records. A batch that has crashed the child process is taken alone. */
   #choose(partition: number, read: Read, countMax: number) {
     const suspect = this.#suspects.get(partition)
     const batches: Buffer[] = []
@@ -138,7 +139,7 @@ export class RowCopier {
         ends.push(after.offset)
       }
       position = after
-      // One crash may have had another cause.
+      // The batch is decoded again after its first crash, which may have had another cause.
       if (isSuspect) return { batches, ends, position, skips: skipsAfter(suspect.crashes) }
     }
     return { batches, ends, position, skips: undefined }

@@ -20,10 +20,10 @@ export interface Version extends ObjectEntry {
   readonly version: number
 }
 
-/** A file name has at most 255 bytes. */
+/** How much of a topic's name goes into its folder's name, which may have at most 255 bytes. */
 export const nameLengthMax = 200
 
-/** The id tells topics of one name apart. The name gives the tables of a tenant a common prefix. */
+/** A table's folder. The id distinguishes topics of one name, and the name gives a tenant's tables a common prefix. */
 export const folderOf = (tables: TableStore, topic: { readonly name: string; readonly id: TopicId }): string =>
   `${tables.folder}${topic.name.slice(0, nameLengthMax)}-${topic.id}/`
 
@@ -101,7 +101,7 @@ export async function removeFiles({ store }: TableStore, keys: readonly string[]
   }
 }
 
-/** A file that is larger than `size` takes a second request. */
+/** Reads a whole file. One that is larger than `size` takes a second request. */
 export async function getFile(tables: TableStore, key: string, size = 1 << 20): Promise<Buffer> {
   const found = await tables.store.get(key, { last: Math.max(size, 1) })
   return found.size > size ? getFile(tables, key, found.size) : Buffer.concat(found.bytes.chunks)

@@ -38,13 +38,13 @@ export function mergedOrigin(files: readonly FileEntry[]): Origin {
   return { merges: Math.max(...all('merges')) + 1, fromMs: Math.min(...all('fromMs')), toMs: Math.max(...all('toMs')) }
 }
 
-/** The label has the lowest `toMs` of the files, so that retention need not read the manifest. */
+/** The label of a sealed manifest. It has the lowest `toMs` of the files, so that retention need not read the manifest. */
 export const sealedLabel = (files: readonly FileEntry[]): string =>
   `sealed-${Math.min(...files.map(file => originOf(file).toMs))}`
 
 export const oldestMsOf = ({ path }: ManifestEntry): number => Number(fieldsOf(path)[1])
 
-/** NaN for a file that tidelog did not write. */
+/** The version for which a file was written, or NaN for a file that tidelog did not write. */
 export const versionOfFile = (path: string): number =>
   Number(/^(?:data|manifests)\/(\d+)-[0-9a-f]{16}-[\w-]+-[0-9a-f]{8}\.(?:parquet|avro)$/.exec(path)?.[1])
 

@@ -5,13 +5,13 @@ import { originOf } from './table-files.ts'
 
 /** How long a replaced snapshot is listed, and how long the files of a replaced version stay for running queries. */
 export const keepMs = 3_600_000
-/** An hour has 120 commits by default. With more, the list of snapshots reaches back less far. */
+/** The most snapshots that a table lists. That covers an hour at the default of 120 commits an hour. */
 const snapshotsMax = 150
 const mergedFilesMax = 16
 /** Bounds the time for which a merge keeps other tables waiting. */
 const mergedRowsMax = 250_000
 
-/** The files that are never merged. */
+/** Whether a file is so large that it is never merged. */
 export const isLarge = ({ bytes, rows }: FileEntry, fileBytesMax: number): boolean =>
   bytes >= fileBytesMax / 4 || rows >= mergedRowsMax / 4
 

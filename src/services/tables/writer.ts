@@ -5,6 +5,7 @@
  *     load ──► copy up to the ends of the partitions ──► expire, merge and sweep ──► wait ──► copy …
  */
 import { backoffMs } from '../../base/backoff.ts'
+import type { Slots } from '../../base/concurrently.ts'
 import { asError, TidelogError } from '../../base/errors.ts'
 import type { TableSettings } from '../../config/topic-settings.ts'
 import { isFatal } from '../../engine/api/faults.ts'
@@ -14,7 +15,6 @@ import { type Change, type CommitDeps, commit, type FileChange, writeHint } from
 import { columnsOf, type Progress, progressOf, type TableMetadata } from './metadata.ts'
 import { type PartitionSource, resumeOffset } from './partition-reader.ts'
 import { type CopierDeps, type Pending, RowCopier, restarted } from './row-copier.ts'
-import type { Slots } from './slots.ts'
 import { readTable, type StoredTable } from './stored-tables.ts'
 import { sweep } from './sweep.ts'
 import { type Layout, mergedOrigin, oldestMsOf, originOf } from './table-files.ts'
@@ -24,7 +24,7 @@ export interface WriterDeps extends CopierDeps, CommitDeps {
   readonly topic: { readonly name: string; readonly id: string }
   /** Bounds how many tables hold records or files in memory. */
   readonly memory: Slots
-  /** The current ones. */
+  /** Returns the table's current settings. */
   settings(): TableSettings
   partitions(): readonly PartitionSource[]
   catchUp(): Promise<boolean>
@@ -67,7 +67,7 @@ export class TableWriter {
   #upkeepFailure: { readonly why: string; readonly sinceMs: number } | null = null
   #upkeptMs = Number.NEGATIVE_INFINITY
   #mayMerge = true
-  /** In a row. Each may have left files, which no sweep deletes until a commit succeeds. */
+  /** The number of consecutive failed commits. Each may have left files, which no sweep deletes until a commit succeeds. */
   #failedCommits = 0
   /** Shared by the calls of `flush` since the current pass began. */
   #flush: PromiseWithResolvers<void> | null = null
@@ -99,7 +99,7 @@ export class TableWriter {
     this.#wake()
   }
 
-  /** Rows that are being encoded are still committed, so a table advances however often its leader changes. */
+  /** Stops the writer. It first commits the rows that it is encoding, so a table advances even if leaders change often. */
   stop(): Promise<void> {
     this.#isStopped = true
     this.#wake()
@@ -119,7 +119,7 @@ export class TableWriter {
         flush?.resolve()
       } catch (error) {
         if (isFatal(error)) throw error
-        // A flush outlasts a lost race.
+        // If another writer has committed first, the flush waits for the next pass.
         if (error instanceof Overtaken) {
           if (flush !== null) this.flush().then(flush.resolve, flush.reject)
         } else {
@@ -175,7 +175,7 @@ export class TableWriter {
     return { problem }
   }
 
-  /** The files of a version that was replaced long ago are gone, so a failure makes the writer load the table again. */
+  /** Reads a version's manifests. After a failure the writer reloads the table, since a sweep may have deleted them. */
   #layoutOf({ snapshots }: TableMetadata): Promise<Layout> {
     return this.#deps.files.layoutOf(snapshots.at(-1)).catch(error => {
       this.#isLoaded = false
@@ -197,7 +197,7 @@ export class TableWriter {
     const unfit = await this.#deps.whyNoStore()
     if (unfit !== null) throw new TidelogError('REFUSED', unfit)
     if (this.#isLoaded && this.#table !== null) return this.#table
-    // A node that has missed the end of the config must not begin a removed table again.
+    // With outdated metadata, this node could miss that the config is off, and create a removed table again.
     if (!(await this.#deps.catchUp())) throw noController()
     const table = await readTable(files.tables, files.folder, this.#table)
     // The other writer may belong to a copy of this cluster that has taken the store.
@@ -238,7 +238,7 @@ export class TableWriter {
     return table
   }
 
-  /** Its failures do not keep new records out of the table. */
+  /** Expires, sweeps and merges files when that is due. A failure here does not keep new records out of the table. */
   async #upkeep(): Promise<void> {
     const { clock, files } = this.#deps
     const { retentionMs } = this.#deps.settings()
@@ -260,7 +260,7 @@ export class TableWriter {
     const since = this.#upkeepFailure?.sinceMs ?? clock.nowMs()
     this.#upkeepFailure =
       failures.length === 0 ? null : { why: `its upkeep fails: ${asError(failures[0]).message}`, sinceMs: since }
-    // A failure of the store passes sooner than that of a merge, which may have taken a minute of CPU time.
+    // Only a failure of the store is retried soon, because a failed merge may have taken a minute of CPU time.
     if (isStoreError(failures[0])) this.#upkeptMs = clock.monotonicMs() - upkeepMs + retryMsMax
   }
 

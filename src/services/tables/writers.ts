@@ -1,4 +1,6 @@
 /** Connects the writers of one node's tables to its partitions, its schema registry and its object store. */
+
+import { Slots } from '../../base/concurrently.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Access } from '../../broker/access/api-permissions.ts'
 import { nothingFound } from '../../broker/records/fetch-read.ts'
@@ -15,7 +17,6 @@ import type { Routing } from '../gateway/routing.ts'
 import { RegistryError } from '../registry/errors.ts'
 import { RegistryView } from '../registry/view.ts'
 import type { PartitionSource } from './partition-reader.ts'
-import { Slots } from './slots.ts'
 import { folderOf, type StoredTable } from './stored-tables.ts'
 import { TableFiles } from './table-files.ts'
 import { TableWriter } from './writer.ts'
@@ -31,11 +32,11 @@ export interface WritersDeps {
   readonly onFatal: (error: unknown) => void
 }
 
-/** The broker and the child process each hold a whole file in memory. */
+/** The size limit of a data file. The broker and the child process each hold a whole file in memory. */
 const fileBytesMax = 16 << 20
 /** How many tables may hold records or files in the broker's memory at once. */
 const copiesMax = 3
-/** A node learns soon after its start whether its cluster owns the store. */
+/** How long a writer waits for a starting node to learn whether its cluster owns the store. */
 const ownershipChecks = { count: 100, pauseMs: 100 }
 const removing =
   "the former table is being removed. If 'tidelog table rm' has failed, turn tidelog.table off and repeat it"
@@ -102,7 +103,7 @@ export class TableWriters {
     return storage.whyNotStored()
   }
 
-  /** A table uses only the schemas of its topic's tenant, because its columns would reveal any other. */
+  /** Looks up schemas of the topic's tenant only, because the table's columns would reveal another tenant's schema. */
   async #schemas(topic: Topic, keys: readonly SchemaKey[]): Promise<SchemasById> {
     const { storage } = this.#deps
     const tenantOf = (name: string) => storage.security.state.tenants.ofTopic(name)

@@ -1,4 +1,6 @@
 /** The production writer of a table on a simulated store and clock, and a reader that looks into the bucket directly. */
+
+import { Slots } from '../../../base/concurrently.ts'
 import { TidelogError } from '../../../base/errors.ts'
 import type { TableSettings } from '../../../config/topic-settings.ts'
 import type { TableStore } from '../../../engine/api/table-store.ts'
@@ -6,7 +8,6 @@ import type { TableFormat } from '../../../io/table-format.ts'
 import type { TableWork } from '../../../io/table-work.ts'
 import { decodeManifest, decodeManifestList, pathOf } from '../../../services/tables/manifests.ts'
 import { parseMetadata, type Snapshot, type TableMetadata } from '../../../services/tables/metadata.ts'
-import { Slots } from '../../../services/tables/slots.ts'
 import { TableFiles } from '../../../services/tables/table-files.ts'
 import { tableJobs } from '../../../services/tables/table-jobs.ts'
 import { TableWriter, type WriterDeps } from '../../../services/tables/writer.ts'
