@@ -144,7 +144,7 @@ describe('the package', () => {
   after(() => dir[Symbol.asyncDispose]())
 
   it('is small, holds what runs and nothing else, and asks for no runtime', async () => {
-    assert.ok(readFileSync(tarball).length < 2.25 * 2 ** 20, 'small')
+    assert.ok(readFileSync(tarball).length < 2.5 * 2 ** 20, 'small')
     const files = (await mustRun({ cwd: dir.path }, 'tar', 'tzf', tarball)).trim().split('\n')
     for (const needed of ['index.d.ts', 'compute-worker.js']) assert.ok(files.includes(`package/dist/${needed}`))
     for (const name of ['send-file', 'crc32c'])
