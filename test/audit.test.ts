@@ -220,10 +220,18 @@ it('records the logins of client certificates, and those that fail', async () =>
       const { certificate: cert, key } = issuer.issue(name, { hosts: [] })
       const socket = connect({ host: '127.0.0.1', port, ca: authority.certificate, cert, key }).on('error', () => {})
       await once(socket, 'secureConnect')
+      if (issuer === foreign) await new Promise(resolve => socket.resume().on('close', resolve))
       await tidelog.logs(new RegExp(logged))
       socket.destroy()
     }
   }
+  // The second refusal may be counted with the first, and is then written at the shutdown.
+  await tidelog.stop()
+  const refusals = tidelog.stderr.match(/^.*refused.*"login failed".*$/gm) ?? []
+  assert.equal(
+    refusals.reduce((sum, line) => sum + (JSON.parse(line).count ?? 1), 0),
+    2,
+  )
 })
 
 it('has an event or an exemption for every route of the schema registry', async t => {

@@ -9,6 +9,7 @@ import { decodeManifest, decodeManifestList } from '../src/services/tables/manif
 import { parseMetadata } from '../src/services/tables/metadata.ts'
 import { Cli } from './support/cli.ts'
 import { clientOf, quick, send } from './support/stored.ts'
+import { tableProcessesOf } from './support/table-folder.ts'
 import { tempDir } from './support/temp-dir.ts'
 import { Tidelog } from './support/tidelog.ts'
 
@@ -58,8 +59,8 @@ test('a table has each committed record once, and keeps the rows that a restore 
     folder = join(store, await until(async () => (await foldersIn(store))[0]))
     await expect()
 
-    const children = await readFile(`/proc/${tidelog.pid}/task/${tidelog.pid}/children`, 'utf8').catch(() => '')
-    for (const pid of children.match(/\d+/g) ?? []) process.kill(Number(pid), 'SIGKILL')
+    if (process.platform === 'linux')
+      process.kill(tableProcessesOf(tidelog.pid)[0] ?? assert.fail('no child'), 'SIGKILL')
     const producer = clientOf(tidelog).producer({ transactionalId: 'x', maxInFlightRequests: 1, idempotent: true })
     await producer.connect()
     for (const end of ['abort', 'commit'] as const) {

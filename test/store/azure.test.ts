@@ -165,7 +165,8 @@ describe("Azure's credentials", () => {
       [{ ...withKey, AZURE_STORAGE_SAS_TOKEN: sas }, /only one/],
       [withKey, /needs AZURE_CLIENT_ID and AZURE_TENANT_ID/, '&credentials=workload-identity'],
     ] as const) {
-      const opening = openStore(`azure://tide/logs?endpoint=http://127.0.0.1:9${query}`, environment)
+      await using mock = await AzureMock.start()
+      const opening = openStore(`${mock.storeUrl}${query}`, environment)
       await assert.rejects(opening, { code: 'CONFIG', message })
       await assert.rejects(opening, ({ message }: Error) => !message.includes('hush'))
     }

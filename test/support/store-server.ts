@@ -1,6 +1,6 @@
 /** The process of an object store's server on loopback, for as long as a test needs it. */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { openSync } from 'node:fs'
+import { closeSync, openSync } from 'node:fs'
 import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { eventually } from './waiting.ts'
@@ -48,6 +48,7 @@ export abstract class StoreServer implements AsyncDisposable {
     // The server inherits only PATH, so that it uses no proxy, credentials or configuration of this machine.
     const env = { PATH: PATH, HOME: this.folder, TMPDIR: this.folder, ...own }
     const child = spawn(program, words, { stdio: ['ignore', output, output], cwd: this.folder, env })
+    closeSync(output)
     running.add(child)
     child.on('close', () => running.delete(child))
     this.#child = child
