@@ -5,7 +5,8 @@
  *
  * The simulated year cannot see native memory, descriptors or timers. The nodes use TLS and an S3 server (versitygw). Their caches
  * are small and everything expires within minutes, so whatever has a bound reaches it in the first third. Exits with 1 if something
- * grows from the second third to the last, a client's call fails, or an acknowledged record or job is missing. Linux.
+ * grows from the second third to the last, a client's call fails, an acknowledged record or job is missing, the table or the audit
+ * topic is incomplete, or a node misses its erasure deadline. Linux.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
@@ -16,7 +17,7 @@ import { Machines } from '../test/support/machines.ts'
 import { S3Server, s3Environment } from '../test/support/s3-server.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { printMachine } from './machine.ts'
-import { openChurn, retentionMs } from './soak/churn.ts'
+import { eraseWithinMs, openChurn, retentionMs } from './soak/churn.ts'
 import { levelsOf, type Sample, sample, sampleHeaps } from './soak/levels.ts'
 import { insideEnv, Looks } from './table/look-inside.ts'
 
@@ -46,6 +47,9 @@ await using cluster = await Machines.start({
     'transaction.state.log.num.partitions': 3,
     'transactional.id.expiration.ms': 60_000,
     'producer.id.expiration.ms': 60_000,
+    'remote.log.manager.task.interval.ms': 5000,
+    'tidelog.audit.topic.enable': 'true',
+    'tidelog.erase.within.ms': eraseWithinMs,
     'tidelog.journal.bytes': 32 << 20,
     'tidelog.log.cache.bytes': 16 << 20,
     'tidelog.block.cache.bytes': 16 << 20,

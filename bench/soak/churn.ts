@@ -7,12 +7,14 @@ import { connect as connectTcp } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { connect as connectTls } from 'node:tls'
 import kafkajs, { type Producer } from 'kafkajs'
+import { auditTopicName } from '../../src/cluster/commands.ts'
 import { connect } from '../../src/queue.ts'
 import { leave } from '../../test/support/kafkajs.ts'
 import type { Machines } from '../../test/support/machines.ts'
 import { eventually } from '../../test/support/waiting.ts'
 
 export const retentionMs = 180_000
+export const eraseWithinMs = 120_000
 /** Records are read back this long before their retention ends. */
 const marginMs = 45_000
 const waitMs = 30_000
@@ -23,6 +25,7 @@ const configs = {
   diskless: { 'tidelog.flush': 'store' },
 }
 const topics = Object.keys(configs)
+const tableTopic = 'tiered'
 
 interface Sent {
   readonly topic: string
@@ -32,6 +35,7 @@ interface Sent {
   readonly atMs: number
 }
 
+const onPurpose = new Error('on purpose')
 const valueFor = (key: string) => key.repeat(50)
 
 export async function openChurn(cluster: Machines, ca: string) {
@@ -45,9 +49,11 @@ export async function openChurn(cluster: Machines, ca: string) {
     const configEntries = Object.entries(config).map(([name, value]) => ({ name, value }))
     return admin.createTopics({ topics: [{ topic, numPartitions: partitions, configEntries }] })
   }
-  for (const [topic, config] of Object.entries(configs)) await create(topic, config)
+  for (const [topic, config] of Object.entries(configs))
+    await create(topic, { ...config, 'tidelog.table': String(topic === tableTopic) })
   let unread: Sent[] = []
-  const counts = { records: 0, jobs: 0 }
+  const counts = { records: 0, jobs: 0, rows: 0, deletedTopics: 0 }
+  const beganMs = Date.now()
 
   async function readBack(records: readonly Sent[]): Promise<void> {
     if (records.length === 0) return
@@ -81,19 +87,20 @@ export async function openChurn(cluster: Machines, ca: string) {
     assert.equal(aborted, 0, 'records of aborted transactions')
     await consumer.commitOffsets(places.slice(0, 1))
     counts.records += records.length
+    counts.rows += records.filter(({ topic }) => topic === tableTopic).length
   }
 
   const queue = await stack.use(connect(urls, { tls: { ca } })).queue<number>('jobs', {
     ...{ attempts: 2, backoffMs: 100, deadLetters: 'dlq.jobs', partitions },
     ...{ idWindowMs: 60_000, keepResultsMs: 60_000, keepHistory: true },
-    onError: (error, job) => job === undefined && console.error(error),
+    onError: (error, job) => error !== onPurpose && console.error(job?.id, error),
   })
   const unfinished = new Set<string | null>()
   const ended = ({ id }: { readonly id: string | null }) => {
     if (unfinished.delete(id)) counts.jobs++
   }
   // Job 0 of each round dies, and job 1 is retried.
-  queue.work(({ value, attempt }) => (value + attempt > 2 ? value : Promise.reject(new Error('on purpose'))), {
+  queue.work(({ value, attempt }) => (value + attempt > 2 ? value : Promise.reject(onPurpose)), {
     concurrency: 10,
     onCompleted: ended,
     onDead: ended,
@@ -131,7 +138,9 @@ export async function openChurn(cluster: Machines, ca: string) {
     assert.equal((await short.take({ max: 1, waitMs })).length, 1)
     await short.close()
     // By then it has a sealed segment, and objects in the store.
-    if (round >= 8) await admin.deleteTopics({ topics: [`topic-${round - 8}`] })
+    if (round < 8) return
+    await admin.deleteTopics({ topics: [`topic-${round - 8}`] })
+    counts.deletedTopics++
   }
 
   async function jobs(round: number): Promise<void> {
@@ -154,9 +163,43 @@ export async function openChurn(cluster: Machines, ca: string) {
     secure.on('error', () => {}).write(Buffer.of(0, 0, 4, 0, 0), () => secure.destroy())
   }
 
+  async function metric(url: string, name: string): Promise<number[]> {
+    const [response] = await once(get(`${url}/metrics`, { ca, agent: false }), 'response')
+    const metrics = await text(response)
+    assert.match(metrics, /^tidelog_build_info/m)
+    return Array.from(metrics.matchAll(new RegExp(`^${name}\\{.*\\} (.+)$`, 'gm')), ([, value]) => Number(value))
+  }
+
   async function scrapes(round: number): Promise<void> {
-    const [response] = await once(get(`${urls[round % 3]}/metrics`, { ca, agent: false }), 'response')
-    assert.match(await text(response), /^tidelog_build_info/m)
+    const dueMs = Date.now() - eraseWithinMs
+    const times = await metric(urls[round % 3]!, 'tidelog_erased_through_timestamp_seconds')
+    const isInTime = times.length === 2 && times.every(seconds => 1000 * seconds >= dueMs)
+    assert.ok(dueMs < beganMs || isInTime, `the disk and the store are erased through ${times}, not ${dueMs / 1000}`)
+  }
+
+  /** Call this after all records have been read back. */
+  async function checkTable(): Promise<void> {
+    let rows = 0
+    await eventually(3 * waitMs, 'the rows of the table', async () => {
+      rows = Math.max(...(await Promise.all(urls.map(url => metric(url, 'tidelog_table_rows')))).flat())
+      return rows >= counts.rows
+    })
+    assert.equal(rows, counts.rows, 'rows of the table')
+  }
+
+  async function checkAuditTopic(): Promise<void> {
+    const deleted = new Set<string>()
+    const consumer = kafka().consumer({ groupId: randomUUID(), maxWaitTimeInMs: 100 })
+    await consumer.connect()
+    await using _ = { [Symbol.asyncDispose]: () => leave(consumer) }
+    await consumer.subscribe({ topics: [auditTopicName], fromBeginning: true })
+    await consumer.run({
+      eachMessage: async ({ message }) => {
+        const { action, details } = JSON.parse(`${message.value}`).data
+        if (action === 'topic deleted') deleted.add(details.topic)
+      },
+    })
+    await eventually(waitMs, 'an audit event for each deleted topic', () => deleted.size === counts.deletedTopics)
   }
 
   // A coordinator rewrites its log after 25 segments, so its descriptors rise and fall. With only two or three such
@@ -185,8 +228,12 @@ export async function openChurn(cluster: Machines, ca: string) {
     } as const,
     async finish(): Promise<string> {
       await readBack(unread)
-      await eventually(waitMs, 'the end of all jobs', () => unfinished.size === 0)
-      return `${counts.records} records were read back, and ${counts.jobs} jobs have ended`
+      await eventually(waitMs, 'the end of all jobs', () => unfinished.size === 0).catch(async () => {
+        const some = await Promise.all([...unfinished].slice(-5).map(async id => (await queue.get(`${id}`)) ?? id))
+        assert.fail(`${unfinished.size} jobs have not ended: ${JSON.stringify([await queue.info(), some])}`)
+      })
+      await Promise.all([checkTable(), checkAuditTopic()])
+      return `${counts.records} records were read back, the table has ${counts.rows} rows, and ${counts.jobs} jobs have ended`
     },
     [Symbol.asyncDispose]: () => stack.disposeAsync(),
   }

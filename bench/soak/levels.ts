@@ -3,6 +3,7 @@ import { readdirSync, statSync } from 'node:fs'
 import { glob } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Machines } from '../../test/support/machines.ts'
+import { tableProcessesOf } from '../../test/support/table-folder.ts'
 import { median } from '../machine.ts'
 import { residentBytes } from '../process.ts'
 import type { Looks } from '../table/look-inside.ts'
@@ -12,7 +13,12 @@ export type Sample = Record<string, number>
 const mib = (bytes: number) => Math.round((10 * bytes) / 2 ** 20) / 10
 
 export async function sample(cluster: Machines, storeDir: string): Promise<Sample> {
-  const found: Sample = { 'store, MiB': await mibIn(storeDir) }
+  const writers = cluster.nodes.flatMap(node => tableProcessesOf(node.process.pid))
+  const found: Sample = {
+    // A table keeps replaced files for longer than the soak runs. The suite `sim-tables` shows that they level off.
+    'store without tables, MiB': await mibIn(storeDir, path => !path.includes('/tables/')),
+    'table writers: resident, MiB': mib(writers.reduce((sum, pid) => sum + residentBytes(pid), 0)),
+  }
   for (const { nodeId, process: node } of cluster.nodes) {
     const used = {
       'resident, MiB': mib(residentBytes(node.pid)),
@@ -37,9 +43,10 @@ export async function sampleHeaps(nodes: readonly Looks[]): Promise<Sample> {
 }
 
 /** Folders count too, because empty ones can pile up. */
-async function mibIn(folder: string): Promise<number> {
+async function mibIn(folder: string, counts = (_path: string) => true): Promise<number> {
   let blocks = 0
-  for await (const path of glob(`${folder}/**`)) blocks += statSync(path, { throwIfNoEntry: false })?.blocks ?? 0
+  for await (const path of glob(`${folder}/**`))
+    if (counts(path)) blocks += statSync(path, { throwIfNoEntry: false })?.blocks ?? 0
   return mib(512 * blocks)
 }
 
