@@ -150,14 +150,10 @@ function yamlScalar(value: Json): string {
 }
 
 export { bytesText } from '../../base/bytes-text.ts'
+export { counted } from '../../base/counted.ts'
 
 /** Formats a timestamp as ISO 8601 in UTC. Returns null for a missing timestamp, such as -1. */
 export function timeText(timestampMs: number | null): string | null {
   if (timestampMs === null || timestampMs < 0 || !Number.isFinite(timestampMs) || timestampMs > 8.64e15) return null
   return new Date(timestampMs).toISOString()
-}
-
-/** Formats a count with its noun: `1 record`, `2 records`. */
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }

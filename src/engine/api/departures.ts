@@ -1,5 +1,7 @@
 /** The interface for draining and removing nodes, used by request handlers and the health report. */
+
 import { bytesText } from '../../base/bytes-text.ts'
+import { counted } from '../../base/counted.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { namesText } from './cluster-findings.ts'
@@ -69,5 +71,3 @@ export function drainText(drain: Drain): string {
   const whys = obstacles.map(({ message, topics }) => `; ${message}${namesText(topics, topics.length)}`)
   return `node ${nodeId} is ${state}: ${parts.join(', ')}${whys.join('')}`
 }
-
-const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`

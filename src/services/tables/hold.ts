@@ -3,6 +3,7 @@
  * (decision 136). Each node reads the table's positions from the object store, and never waits for that: older
  * positions only hold more, until the next check.
  */
+import { counted } from '../../base/counted.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import { isFatal } from '../../engine/api/faults.ts'
@@ -151,15 +152,15 @@ export class TableHolds {
     const node = `node ${storage.nodeId}`
     const notes: ClusterNote[] = []
     if (held.count > 0) {
-      const message = `retention or compaction of ${countOf(held.count, 'partition')} at ${node} waits for a table; in ${timeText(held.leftMs)} it removes records that the table lacks. 'tidelog table ls' shows why a table lags, and a higher tidelog.table.hold.ms gives it more time`
+      const message = `retention or compaction of ${counted(held.count, 'partition')} at ${node} waits for a table; in ${timeText(held.leftMs)} it removes records that the table lacks. 'tidelog table ls' shows why a table lags, and a higher tidelog.table.hold.ms gives it more time`
       notes.push({ code: 'TABLE_HOLDING', message })
     }
     if (lacking.ranOut > 0) {
-      const message = `in the last day, tidelog.table.hold.ms ran out for ${countOf(lacking.ranOut, 'table')} at ${node}, so retention and compaction no longer spared records that had not become rows; 'tidelog table ls' shows why a table lags`
+      const message = `in the last day, tidelog.table.hold.ms ran out for ${counted(lacking.ranOut, 'table')} at ${node}, so retention and compaction no longer spared records that had not become rows; 'tidelog table ls' shows why a table lags`
       notes.push({ code: 'TABLE_GAP', message })
     }
     if (lacking.deleted > 0) {
-      const message = `in the last day, ${countOf(lacking.deleted, 'table')} at ${node} skipped records that the topic had already deleted; 'tidelog table info' shows the offsets`
+      const message = `in the last day, ${counted(lacking.deleted, 'table')} at ${node} skipped records that the topic had already deleted; 'tidelog table info' shows the offsets`
       notes.push({ code: 'TABLE_GAP', message })
     }
     return notes
@@ -176,7 +177,5 @@ const neededFrom = ({ progress }: KnownTable, partition: PartitionStore) =>
 const sparedSinceMs = ({ progress, reads, turnedOnMs }: KnownTable, { sinceMs }: DueSegment) =>
   Math.max(sinceMs, turnedOnMs, progress === null ? (reads?.firstMs ?? never) : (progress.createdMs ?? -never))
 
-const countOf = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`
-
 const timeText = (ms: number) =>
-  ms < 2 * hourMs ? countOf(Math.max(Math.floor(ms / 60_000), 0), 'minute') : countOf(Math.floor(ms / hourMs), 'hour')
+  ms < 2 * hourMs ? counted(Math.max(Math.floor(ms / 60_000), 0), 'minute') : counted(Math.floor(ms / hourMs), 'hour')
