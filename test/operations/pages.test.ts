@@ -62,6 +62,7 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'One machine with many cores': 'test/operations/pages.test.ts',
   'Try tiered storage and restore a lost disk': 'test/clients/object-storage.test.ts',
   'Use S3': 'test/clients/cli-store.test.ts',
+  'Use Azure Blob Storage': 'test/other-stores/azurite.test.ts',
   'Try it without a cloud': 'test/operations/diskless.test.ts',
   'Move to S3': 'test/operations/diskless.test.ts',
   'Acknowledge in milliseconds with a volume': 'test/operations/diskless.test.ts',
@@ -212,6 +213,19 @@ describe('what one types who runs a broker', () => {
       })),
     )
     assert.match(await reader.type('tidelog schema ls'), / FULL\n/)
+  })
+
+  it('docs/audit.md', async () => {
+    await using reader = await Reader.at()
+    await typeAll(reader, typedOf('docs/audit.md'))
+    const hasEvent = async () => (await reader.type('tidelog consume __tidelog_audit')).includes('"orders"')
+    await eventually(30_000, "the new topic's event", hasEvent)
+  })
+
+  it('docs/tables.md', async () => {
+    await using reader = await Reader.at()
+    await typeAll(reader, typedOf('docs/tables.md', /^echo /))
+    assert.match(await reader.type('tidelog table ls'), /^orders +on /m)
   })
 
   it('docs/compaction.md, running.md, object-storage.md, cli.md and deploy/', async () => {
