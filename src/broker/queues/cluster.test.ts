@@ -313,3 +313,12 @@ test('workers at three nodes get even shares of one partition, and a node withou
   stops[0]?.abort()
   await world.until(Promise.all(working))
 })
+
+test('a leader whose metadata lacks a topic claims neither that it is deleted nor that its locks are lost', async t => {
+  await using world = await QueueWorld.start({ nodes: 3 })
+  await world.add(['a'])
+  const records = await world.take({}, 3)
+  const behind = t.mock.method(world.cluster.nodes.get(world.partition().leader)!, 'topicById', () => undefined)
+  assert.deepEqual(await world.acknowledge(records, 'accept', 3), ['NOT_LEADER_OR_FOLLOWER'])
+  behind.mock.restore()
+})

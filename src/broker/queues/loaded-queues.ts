@@ -204,14 +204,22 @@ export class LoadedQueues {
   }
 
   /** Returns the partition if this node leads it, otherwise a failure. */
-  led({ topicId, partition: index }: QueueId): PartitionStore | Refused {
-    const { storage } = this.#deps
-    const topic = storage.topicById(topicId)
-    if (topic === undefined) return failure('UNKNOWN_TOPIC_ID', 'The topic was deleted.')
-    const partition = topic.partitions[index]
-    if (partition === undefined)
-      return failure('UNKNOWN_TOPIC_OR_PARTITION', `The topic ${topic.name} has no partition ${index}.`)
+  led(id: QueueId): PartitionStore | Refused {
+    const { storage, forwarder } = this.#deps
+    const partition = this.known(id)
+    // This node's metadata may be behind, as after a start. The caller's retry finds out whether the topic is deleted.
+    if ('error' in partition) return forwarder.isStandalone ? partition : notLeader
     return partition.leader === storage.nodeId && !this.#lifetime.isOver ? partition : notLeader
+  }
+
+  /** Returns the partition if this node's metadata has it, otherwise Kafka's error for an unknown one. */
+  known({ topicId, partition: index }: QueueId): PartitionStore | Refused {
+    const topic = this.#deps.storage.topicById(topicId)
+    if (topic === undefined) return failure('UNKNOWN_TOPIC_ID', 'The topic was deleted.')
+    return (
+      topic.partitions[index] ??
+      failure('UNKNOWN_TOPIC_OR_PARTITION', `The topic ${topic.name} has no partition ${index}.`)
+    )
   }
 
   /** Returns the queue if it is loaded. */

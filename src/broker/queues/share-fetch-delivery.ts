@@ -38,7 +38,7 @@ export class ShareFetchDelivery implements LeaderQueues {
     const { groupId, partitions, signal } = request
     const untilMs = this.#clock.monotonicMs() + request.waitMs
     for (;;) {
-      const opening = partitions.map(id => this.#queues.open(groupId, id, 'latest'))
+      const opening = partitions.map(id => this.#whyUnknown(id) ?? this.#queues.open(groupId, id, 'latest'))
       const opened = await Promise.all(opening)
       const queues = opened.filter(one => one instanceof QueueDriver)
       const { acquired, hasNews } = await this.#acquireNow(request, opened)
@@ -59,7 +59,7 @@ export class ShareFetchDelivery implements LeaderQueues {
     id: QueuePartition,
     ranges: readonly AcknowledgedRange[],
   ): Promise<KafkaErrorName> {
-    const partition = this.#queues.led(id)
+    const partition = this.#whyUnknown(id) ?? this.#queues.led(id)
     if ('error' in partition) return partition.error
     const acknowledgements = acknowledgementsOf(ranges)
     if (acknowledgements === null) return 'INVALID_REQUEST'
@@ -86,6 +86,12 @@ export class ShareFetchDelivery implements LeaderQueues {
 
   lockMs(groupId: string): number {
     return this.#queues.configOf(groupId).lockDurationMs
+  }
+
+  /** Share consumers get Kafka's errors for unknown partitions also in a cluster, because they retry those. */
+  #whyUnknown(id: QueuePartition) {
+    const partition = this.#queues.known(id)
+    return 'error' in partition ? partition : null
   }
 
   async #acquireNow(
