@@ -318,7 +318,19 @@ test('a leader whose metadata lacks a topic claims neither that it is deleted no
   await using world = await QueueWorld.start({ nodes: 3 })
   await world.add(['a'])
   const records = await world.take({}, 3)
-  const behind = t.mock.method(world.cluster.nodes.get(world.partition().leader)!, 'topicById', () => undefined)
+  const leader = world.cluster.nodes.get(world.partition().leader)!
+  t.mock.method(leader, 'topicById', () => undefined)
   assert.deepEqual(await world.acknowledge(records, 'accept', 3), ['NOT_LEADER_OR_FOLLOWER'])
-  behind.mock.restore()
+  t.mock.method(leader, 'topicByName', () => undefined)
+  const gateway = world.broker(3).gateway('User:ada')
+  const calls = [
+    gateway.produce(topic, 0, [{ key: null, value: Buffer.from('b') }]),
+    gateway.offsetAt(topic, 0, 'latest'),
+  ]
+  await world.clock.run(200)
+  t.mock.restoreAll()
+  assert.deepEqual(
+    (await world.until(Promise.all(calls))).map(({ error }) => error),
+    ['NONE', 'NONE'],
+  )
 })

@@ -104,6 +104,12 @@ export class RequestForwarder {
     return partition?.leader ?? (-1 as NodeId)
   }
 
+  /** Whether a leader's error says that it lacks a topic which this node has. Its metadata may just be behind. */
+  isLeaderBehind(topicId: TopicId, error: KafkaErrorName): boolean {
+    const isUnknown = error === 'UNKNOWN_TOPIC_ID' || error === 'UNKNOWN_TOPIC_OR_PARTITION'
+    return isUnknown && this.#deps.storage.topicById(topicId) !== undefined
+  }
+
   /** This node if the offsets topic does not exist yet, because the handler then creates it. */
   coordinatorOf(groupId: string): NodeId {
     const { groups, storage } = this.#deps

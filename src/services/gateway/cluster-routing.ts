@@ -141,9 +141,9 @@ export class ClusterRouting implements Routing {
       },
       hasMoved: ({ responses }) => {
         const answered = responses[0]?.partitions[0]
-        const hasMoved = answered !== undefined && unreadable.has(errorOf(answered))
-        if (hasMoved) refusal = errorOf(answered)
-        return hasMoved
+        const error = errorOf(answered ?? {})
+        if (unreadable.has(error)) refusal = error
+        return unreadable.has(error) || this.#deps.forwarder.isLeaderBehind(topic.id, error)
       },
       waitMs: maxWaitMs + answerMs,
     })

@@ -219,8 +219,10 @@ export class IdempotentAppender {
         return { transactionalId: isExempt ? exemptMark : null, acks: -1, timeoutMs: waitMs, topicData }
       },
       leader: () => forwarder.leaderOf(topicId, index),
-      hasMoved: ({ responses }) =>
-        leaderMoved.has(kafkaErrorName(responses[0]?.partitionResponses[0]?.errorCode ?? -1)),
+      hasMoved: ({ responses }) => {
+        const error = kafkaErrorName(responses[0]?.partitionResponses[0]?.errorCode ?? -1)
+        return leaderMoved.has(error) || forwarder.isLeaderBehind(topicId, error)
+      },
       waitMs,
     })
     const place = answer?.responses[0]?.partitionResponses[0]

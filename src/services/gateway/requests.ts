@@ -68,11 +68,13 @@ export async function askLeaders<A extends Api, Result extends Coded & { readonl
   requestFor: (indexes: readonly number[]) => KafkaRequest<A>,
   resultsIn: (response: Draft<A['response']>) => readonly Result[],
 ): Promise<ReadonlyMap<number, Result>> {
-  const hasMoved = (response: Draft<A['response']>) => resultsIn(response).every(one => leaderMoved.has(errorOf(one)))
+  const { forwarder } = context.deps
   const asking = Array.from(Map.groupBy(partitions, ({ leader }) => leader).values(), async led => {
     const { topicId, index } = led[0] as PartitionStore
     const request = requestFor(led.map(one => one.index))
-    const response = await route(context, request, () => context.deps.forwarder.leaderOf(topicId, index), hasMoved)
+    const isRetried = (error: KafkaErrorName) => leaderMoved.has(error) || forwarder.isLeaderBehind(topicId, error)
+    const hasMoved = (response: Draft<A['response']>) => resultsIn(response).map(errorOf).every(isRetried)
+    const response = await route(context, request, () => forwarder.leaderOf(topicId, index), hasMoved)
     return response === null ? [] : resultsIn(response)
   })
   return new Map((await Promise.all(asking)).flat().map(result => [result.partitionIndex, result]))
