@@ -16,6 +16,7 @@ import { frameLengthBytes } from '../../wire/frame.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { leaderMoved } from '../../wire/moved-errors.ts'
 import type { Storage } from './storage.ts'
 
 export interface ForwardDeps {
@@ -104,8 +105,9 @@ export class RequestForwarder {
     return partition?.leader ?? (-1 as NodeId)
   }
 
-  /** Whether a leader's error says that it lacks a topic which this node has. Its metadata may just be behind. */
-  isLeaderBehind(topicId: TopicId, error: KafkaErrorName): boolean {
+  /** Whether to retry after a leader's error: the leader has moved, or its metadata lacks a topic that this node has. */
+  isLeaderStale(topicId: TopicId, error: KafkaErrorName): boolean {
+    if (leaderMoved.has(error)) return true
     const isUnknown = error === 'UNKNOWN_TOPIC_ID' || error === 'UNKNOWN_TOPIC_OR_PARTITION'
     return isUnknown && this.#deps.storage.topicById(topicId) !== undefined
   }

@@ -143,7 +143,7 @@ export class ClusterRouting implements Routing {
         const answered = responses[0]?.partitions[0]
         const error = errorOf(answered ?? {})
         if (unreadable.has(error)) refusal = error
-        return unreadable.has(error) || this.#deps.forwarder.isLeaderBehind(topic.id, error)
+        return unreadable.has(error) || this.#deps.forwarder.isLeaderStale(topic.id, error)
       },
       waitMs: maxWaitMs + answerMs,
     })

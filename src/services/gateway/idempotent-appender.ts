@@ -20,7 +20,6 @@ import type { Clock } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
-import { leaderMoved } from '../../wire/moved-errors.ts'
 
 export interface IdempotentAppenderDeps {
   readonly storage: Storage
@@ -219,10 +218,8 @@ export class IdempotentAppender {
         return { transactionalId: isExempt ? exemptMark : null, acks: -1, timeoutMs: waitMs, topicData }
       },
       leader: () => forwarder.leaderOf(topicId, index),
-      hasMoved: ({ responses }) => {
-        const error = kafkaErrorName(responses[0]?.partitionResponses[0]?.errorCode ?? -1)
-        return leaderMoved.has(error) || forwarder.isLeaderBehind(topicId, error)
-      },
+      hasMoved: ({ responses }) =>
+        forwarder.isLeaderStale(topicId, kafkaErrorName(responses[0]?.partitionResponses[0]?.errorCode ?? -1)),
       waitMs,
     })
     const place = answer?.responses[0]?.partitionResponses[0]

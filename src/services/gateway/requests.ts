@@ -17,7 +17,7 @@ import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
-import { coordinatorMoved, leaderMoved } from '../../wire/moved-errors.ts'
+import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import { denied, unknownTopic } from './outcomes.ts'
 
 export const timeoutMs = 30_000
@@ -72,8 +72,8 @@ export async function askLeaders<A extends Api, Result extends Coded & { readonl
   const asking = Array.from(Map.groupBy(partitions, ({ leader }) => leader).values(), async led => {
     const { topicId, index } = led[0] as PartitionStore
     const request = requestFor(led.map(one => one.index))
-    const isRetried = (error: KafkaErrorName) => leaderMoved.has(error) || forwarder.isLeaderBehind(topicId, error)
-    const hasMoved = (response: Draft<A['response']>) => resultsIn(response).map(errorOf).every(isRetried)
+    const hasMoved = (response: Draft<A['response']>) =>
+      resultsIn(response).every(one => forwarder.isLeaderStale(topicId, errorOf(one)))
     const response = await route(context, request, () => forwarder.leaderOf(topicId, index), hasMoved)
     return response === null ? [] : resultsIn(response)
   })
