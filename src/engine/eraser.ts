@@ -100,11 +100,7 @@ export class Eraser implements Erasure {
 
   start(): void {
     this.#startedMs = this.#deps.clock.monotonicMs()
-    const fail = (error: unknown) => {
-      this.stop()
-      this.#deps.fail(error)
-    }
-    this.#lifetime.repeat(this.checkMs, () => this.#check().catch(fail))
+    this.#lifetime.repeatOrFail(this.checkMs, () => this.#check(), this.#deps.fail)
   }
 
   stop(): void {

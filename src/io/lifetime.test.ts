@@ -59,6 +59,19 @@ test('the runs of a repeated task do not overlap, and stop when it is not wanted
   assert.equal(runs, 3)
 })
 
+test('a repeated task does not run again after a fatal error, even if it is resumed', async () => {
+  const clock = new ManualClock()
+  const lifetime = new ServiceLifetime(clock)
+  const errors: unknown[] = []
+  let runs = 0
+  const task = () => (++runs < 2 ? Promise.resolve() : Promise.reject(`run ${runs}`))
+  for (let i = 0; i < 5; i++) {
+    lifetime.repeatOrFail(10, task, error => errors.push(error))
+    await clock.run(100)
+  }
+  assert.deepEqual(errors, ['run 2'])
+})
+
 test('a service closes only after the one before it has closed', async () => {
   const done: number[] = []
   const slow = { close: () => Promise.resolve().then(() => void done.push(1)) }

@@ -103,6 +103,15 @@ export class ServiceLifetime {
     this.setTimer(pauseMs, () => task()?.then(again) ?? again())
   }
 
+  /** Like `repeat`, for a task whose errors are fatal: the first one ends the lifetime, and is passed to `fail`. */
+  repeatOrFail(pauseMs: number, task: () => Promise<void>, fail: (error: unknown) => void, isWanted?: () => boolean) {
+    const end = (error: unknown) => {
+      this.end()
+      fail(error)
+    }
+    this.repeat(pauseMs, () => task().catch(end), isWanted)
+  }
+
   /** Returns the result of `task`, or rejects with `CLOSED` as soon as `end` is called. */
   within<T>(task: () => Promise<T>): Promise<T> {
     if (this.#isOver) return Promise.reject(closed())

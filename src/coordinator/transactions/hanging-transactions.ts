@@ -75,8 +75,8 @@ export class HangingTransactions {
   /** To be called when this node may have a new open transaction: a producer began one, or the node became a leader. */
   wake(): void {
     this.#isScanDue ||= this.#deps.storage.topicByName(transactionTopicName) !== undefined
-    const scan = () => this.#scan().catch(this.#deps.fail)
-    this.#lifetime.repeat(scanMs, scan, () => this.#isScanDue)
+    const scan = () => this.#scan()
+    this.#lifetime.repeatOrFail(scanMs, scan, this.#deps.fail, () => this.#isScanDue)
   }
 
   close(): void {
