@@ -18,6 +18,7 @@ for (const { name, Kind, program } of otherStores) {
     ignoresChecksums: isSeaweed,
     sortsFoldersFirst: isSeaweed,
     races,
+    timeoutMs: 120_000,
     async open() {
       const stack = new AsyncDisposableStack()
       const server = stack.use(await startServer(Kind, stack.use(await tempDir()).path))

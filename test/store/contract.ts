@@ -17,6 +17,7 @@ export interface ContractOptions {
   readonly ignoresChecksums?: boolean
   readonly sortsFoldersFirst?: boolean
   readonly races?: number
+  readonly timeoutMs?: number
   /** Declares more tests with the same store. */
   readonly more?: (store: () => ObjectStore) => void
 }
@@ -39,7 +40,7 @@ const keysOf = (entries: readonly ObjectEntry[]) => entries.map(({ key }) => key
 
 export function storeContract(name: string, options: ContractOptions): void {
   const { skip = false, open, ignoresChecksums = false, sortsFoldersFirst = false, races = 10 } = options
-  describe(`${name} as an object store`, { skip, timeout: 120_000 }, () => {
+  describe(`${name} as an object store`, { skip, timeout: options.timeoutMs ?? 60_000 }, () => {
     let tested: StoreUnderTest
     let store: ObjectStore
     before(async () => {
