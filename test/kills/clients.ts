@@ -69,6 +69,11 @@ export class Clients {
     })
   }
 
+  /** Waits until compaction has removed records. It needs two sealed segments, which a short run may not yet have written. */
+  async compaction(): Promise<void> {
+    await eventually(progressMsMax, 'compaction', async () => compactedAway(await this.#readTable()) > 0, 500)
+  }
+
   /** The clients for which `progress` waits. */
   get stalled(): string[] {
     return [...this.#counts()].filter(([name, count]) => count === this.#countsBefore.get(name)).map(([name]) => name)
@@ -85,7 +90,7 @@ export class Clients {
   /** Reads everything anew. */
   async judgeStored(): Promise<string[]> {
     await readWhole(this.#fleet, this.logs)
-    const { batches } = await readPartition(this.#fleet, { topic: table, partition: 0 })
+    const batches = await this.#readTable()
     assert.ok(compactedAway(batches) > 0, 'compaction was at work')
     const read = await new LedgerReader(this.#fleet.runningAddress).finish(this.writers)
     const anomalies = [...this.table.judge(batches), ...this.writers.flatMap(writer => judgeLedger(writer, read))]
@@ -106,6 +111,10 @@ export class Clients {
       ...findAnomalies(this.history, this.logs),
       ...this.logs.filter(log => log.earliest > 0).map(({ place }) => `${place.topic} has lost its beginning`),
     ]
+  }
+
+  async #readTable() {
+    return (await readPartition(this.#fleet, { topic: table, partition: 0 })).batches
   }
 
   #counts(): Map<string, number> {

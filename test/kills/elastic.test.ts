@@ -59,7 +59,7 @@ it(`1, 3, 6 and 3 nodes lose and repeat nothing (KILLS_SEED=${seed})`, { skip: w
     }
     const operator = new Operator(fleet, { prng: prng.fork(), killChance, note, afterEach })
     const changes = clients.progress().then(() => change(fleet, operator, prng))
-    await Promise.race([changes, clients.ended]).finally(() => clients.stop())
+    await Promise.race([changes.then(() => clients.compaction()), clients.ended]).finally(() => clients.stop())
     await within(endMsMax, 'the end of the clients', clients.ended)
     test.diagnostic(`${operator.kills} kills; acknowledged: ${clients.summary}`)
     note('the clients have ended')

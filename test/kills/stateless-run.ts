@@ -80,6 +80,7 @@ export async function killStatelessNodes(
         await progress()
         story.tell(`${cycle + 1}. ${name}: ready after ${served} s, all clients continue after ${seconds()} s`)
       }
+      await story.step('compaction', clients.compaction())
     }
     await Promise.race([strike(), clients.ended]).finally(() => clients.stop())
     await story.step('the end of the clients', clients.ended)
