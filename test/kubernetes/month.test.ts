@@ -147,11 +147,11 @@ describe('a release with generated Secrets', { skip }, () => {
     await operator.assertWhole()
     await whileDown(`rm -r ${volume} && mv old ${volume}`)
     await operator.untilLogged('tidelog rejoin', 1)
-    const [copy = '', wait = '', rejoin = '', end = ''] = linesUnder('Rejoin a crashing pod')
+    const [copy = '', wait = '', rejoin = '', ...end] = linesUnder('Rejoin a crashing pod')
     await type(copy, wait)
     assert.doesNotMatch(await type('kubectl get pod repair -o yaml'), /livenessProbe|app: tidelog\n.*pod-index/)
     await operator.until(rejoin)
-    await type(end, rolledOut)
+    await type(...end, rolledOut)
     await operator.assertWhole()
   })
 

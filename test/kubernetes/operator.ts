@@ -134,7 +134,8 @@ export class Operator {
   }
 
   async #fail(what: string): Promise<never> {
-    const { output } = await this.#run('kubectl get pods -o wide; tail -n 8 $(ls -t logs/*@* | head -n 4)')
+    const warnings = 'kubectl events --types=Warning | tail -n 8'
+    const { output } = await this.#run(`kubectl get pods -o wide; ${warnings}; tail -n 8 $(ls -t logs/*@* | head -n 4)`)
     assert.fail(`${what}\n${output}`)
   }
 }
