@@ -11,18 +11,18 @@ import { skipWithout } from '../support/tools.ts'
 
 for (const { name, Kind, program } of otherStores) {
   const isSeaweed = name === 'SeaweedFS'
-  // SeaweedFS keeps the losers of a race waiting for seconds.
+  // SeaweedFS keeps the losers of a race waiting, and the last of sixteen for about a minute.
   const races = isSeaweed ? 1 : 25
   storeContract(name, {
     skip: skipWithout(program),
     ignoresChecksums: isSeaweed,
     sortsFoldersFirst: isSeaweed,
     races,
-    timeoutMs: 120_000,
+    ...(isSeaweed && { timeoutMs: 300_000 }),
     async open() {
       const stack = new AsyncDisposableStack()
       const server = stack.use(await startServer(Kind, stack.use(await tempDir()).path))
-      const limits = { baseMs: 60_000, perMebibyteMs: 0 }
+      const limits = { baseMs: isSeaweed ? 180_000 : 60_000, perMebibyteMs: 0 }
       const store = (await openStore(server.storeUrl('env=test/a'), server.credentials, { limits })) as ObjectStore
       return { store, close: () => store.close().then(() => stack.disposeAsync()) }
     },
