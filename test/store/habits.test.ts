@@ -45,6 +45,20 @@ for (const putError of ['InvalidDigest', 'NoSuchKey']) {
   })
 }
 
+it('a request does not use the connection on which MinIO has refused a put', async () => {
+  await using store = await storeWith({ hangsUpAs: 'MinIO' })
+  await put(store, 'a', 'first')
+  assert.equal(await put(store, 'a', 'second', true), 'exists')
+  assert.equal(await put(store, 'b', 'third'), 'stored')
+})
+
+it('the error of a connection that has worked does not advise TLS', async () => {
+  await using store = await storeWith({ hangsUpAs: 'another server' })
+  await put(store, 'a', 'first')
+  await put(store, 'a', 'second', true)
+  await assert.rejects(put(store, 'b', 'third'), { code: 'STORE_UNKNOWN', message: /socket hang up$/ })
+})
+
 it('an unsorted list is named as such at a start', async () => {
   await using store = await storeWith({ order: keys => keys })
   await assert.rejects(checkReadsBack(store), { code: 'STORE_UNFIT', message: /not sorted/ })

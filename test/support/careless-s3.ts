@@ -35,11 +35,14 @@ export class CarelessS3 implements AsyncDisposable {
   sendsContentRange = true
   /** Whether a request for the end of an empty object gets an empty range instead of 416, as from MinIO. */
   sendsEmptyRanges = false
+  /** After a 412 the connection ends without notice, just as the next request arrives. The value is the `Server` header. */
+  hangsUpAs: string | null = null
   /** Orders the keys of a list. It gets them in the order in which they were put. */
   order = (keys: string[]) => keys.sort()
   /** The request is read, and gets no response. With `done` it takes effect. */
   loses: (request: IncomingMessage, key: string) => 'done' | 'undone' | null = () => null
   readonly #writtenMs = new Map<string, number>()
+  readonly #refusedSockets = new WeakSet<object>()
   readonly #server: Server
   #silence: Promise<void> | null = null
 
@@ -70,6 +73,10 @@ export class CarelessS3 implements AsyncDisposable {
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const body = Buffer.concat(await request.toArray())
     await this.#silence
+    if (this.hangsUpAs !== null) {
+      if (this.#refusedSockets.has(request.socket)) return void request.socket.destroy()
+      response.setHeader('server', this.hangsUpAs)
+    }
     const url = new URL(request.url ?? '/', 'http://localhost')
     const key = decodeURIComponent(url.pathname.replace(/^\/tide\/?/, ''))
     const lost = this.loses(request, key)
@@ -89,7 +96,8 @@ export class CarelessS3 implements AsyncDisposable {
       const isTaken = isOnlyNew && this.objects.has(key)
       // Others who ask meanwhile are told the same.
       if (!this.isAtomic) await sleep(5)
-      if (!isTaken) this.objects.set(key, body)
+      if (isTaken) this.#refusedSockets.add(request.socket)
+      else this.objects.set(key, body)
       response.writeHead(isTaken ? 412 : 200, this.sendsVersionIds ? { 'x-amz-version-id': '7e5f' } : {}).end()
     } else if (key === '') response.end(this.#list(url.searchParams))
     else this.#get(key, request.headers.range, response)

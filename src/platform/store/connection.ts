@@ -152,7 +152,7 @@ export class StoreConnection {
       reject(
         error instanceof TidelogError
           ? error
-          : failureOf(error, isConnected, doing, url.protocol === 'http:' && !isResponding),
+          : failureOf(error, isConnected, doing, url.protocol === 'http:' && !isResponding && !sent.reusedSocket),
       )
       sent.destroy()
     }
@@ -163,7 +163,11 @@ export class StoreConnection {
       isResponding = true
       progress()
       response.on('data', progress)
-      collect(response, isSuccessStatus(response.statusCode ?? 0) ? answerBytesMax : errorBytesMax).then(bytes => {
+      const isSuccess = isSuccessStatus(response.statusCode ?? 0)
+      // MinIO may close the connection of a refused upload without notice, which would fail the next request on it.
+      // Other servers keep theirs, because the puts of a race in `store check` only arrive together on open connections.
+      if (!isSuccess && body.length > 0 && response.headers.server?.startsWith('MinIO')) sent.shouldKeepAlive = false
+      collect(response, isSuccess ? answerBytesMax : errorBytesMax).then(bytes => {
         silence.cancel()
         resolve({ status: response.statusCode ?? 0, headers: response.headers, body: bytes })
       }, fail)
