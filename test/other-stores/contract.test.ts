@@ -11,7 +11,7 @@ import { skipWithout } from '../support/tools.ts'
 
 for (const { name, Kind, program } of otherStores) {
   const isSeaweed = name === 'SeaweedFS'
-  // SeaweedFS keeps the losers of a race waiting, and the last of sixteen for about a minute.
+  // SeaweedFS keeps the losers of a race waiting, and the last of sixteen for up to 100 s.
   const races = isSeaweed ? 1 : 25
   storeContract(name, {
     skip: skipWithout(program),

@@ -166,7 +166,7 @@ export class StoreConnection {
       const isSuccess = isSuccessStatus(response.statusCode ?? 0)
       // MinIO may close the connection of a refused upload without notice, which would fail the next request on it.
       // Other servers keep theirs, because the puts of a race in `store check` only arrive together on open connections.
-      if (!isSuccess && body.length > 0 && response.headers.server?.startsWith('MinIO')) sent.shouldKeepAlive = false
+      if (!isSuccess && body.length > 0 && isFromMinio(response)) sent.shouldKeepAlive = false
       collect(response, isSuccess ? answerBytesMax : errorBytesMax).then(bytes => {
         silence.cancel()
         resolve({ status: response.statusCode ?? 0, headers: response.headers, body: bytes })
@@ -181,6 +181,8 @@ export class StoreConnection {
     this.#agent.destroy()
   }
 }
+
+const isFromMinio = ({ headers: { server } }: http.IncomingMessage) => String(server).startsWith('MinIO')
 
 const cancelled = (doing: string) => new TidelogError('CLOSED', `${doing} was cancelled`)
 
