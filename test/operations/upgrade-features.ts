@@ -17,12 +17,7 @@ import { tempDir } from '../support/temp-dir.ts'
 import { Program } from './program.ts'
 import { administrator, restart, todays } from './rolling-restart.ts'
 
-for (const [commit, level] of [
-  ['001570d', 12],
-  ['198ae79', 13],
-  ['bfb291b', 14],
-  ['1db316c', 15],
-] as const)
+export function describeUpgradeWithFeatures(commit: string, level: number): void {
   describe(`a cluster of ${commit} at feature level ${level}`, { skip: whyNoUpgradeFrom(commit) }, () => {
     // Only `cluster` rolls segments often enough for merges.
     for (const sample of samples.filter(name => name !== 'cluster' || level >= 14))
@@ -62,3 +57,4 @@ for (const [commit, level] of [
         test.diagnostic(`${await service.stop()} records written and read`)
       })
   })
+}

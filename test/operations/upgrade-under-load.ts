@@ -83,7 +83,7 @@ async function underLoad(cluster: Machines, steps: readonly (() => Promise<void>
   }
 }
 
-for (const commit of ['c701309', '001570d', '198ae79', 'bfb291b', '1db316c'])
+export function describeUpgradeUnderLoad(commit: string): void {
   describe(`release ${commit}`, { skip: whyNoUpgradeFrom(commit) }, () => {
     const releaseIn = (folder: string) => ({ program: programOf(commit, folder), under: [process.execPath] })
 
@@ -144,3 +144,4 @@ for (const commit of ['c701309', '001570d', '198ae79', 'bfb291b', '1db316c'])
       for (const { process } of cluster.nodes) assert.deepEqual(process.logged('error'), [])
     })
   })
+}
