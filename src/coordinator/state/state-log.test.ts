@@ -668,6 +668,35 @@ describe('a log that has grown', () => {
     assert.equal(whenStored.mock.callCount(), 2)
   })
 
+  for (const tooMany of ['bytes', 'segments'])
+    test(`with too many ${tooMany} is rewritten by the next leader, even if no client writes to it`, async () => {
+      const { store, clock, log, model, write, stage, replay } = await scene()
+      await replay()
+      stage(7, committed('h', 0, 1))
+      for (let i = 0; i < 60; i++) {
+        write(committed('g', i % 2, i))
+        await settle()
+      }
+      await log.close()
+      const sealed = (_: unknown, base: number) => ({ state: 'sealed', base })
+      if (tooMany === 'segments') store.segments = () => Array.from({ length: 30 }, sealed) as never
+      const lead = async (forMs: number) => {
+        const next = openLog(store, clock, tooMany === 'bytes' ? { rewriteBytesMin: 3000 } : {})
+        await next.replay()
+        assert.deepEqual(next.model.sorted, model.sorted)
+        await clock.run(forMs)
+        await next.log.close()
+        await clock.run(60_000)
+      }
+      const end = store.highWatermark
+      await lead(0)
+      assert.equal(store.highWatermark, end)
+      await lead(60_000)
+      assert.equal(store.highWatermark, end + model.sorted.length)
+      assert.ok(store.logStartOffset > 0)
+      await lead(0)
+    })
+
   test('is left as it is when the rewrite is refused, and rewritten later', async () => {
     const { store, clock, write, outcomes, model, open } = await written(3000)
     let appends = 0

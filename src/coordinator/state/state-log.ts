@@ -38,7 +38,7 @@ import type {
   ReadOutcome,
   TransactionMarker,
 } from '../../engine/api/storage.ts'
-import { sleep } from '../../io/clock.ts'
+import { sleep, type Timer } from '../../io/clock.ts'
 import { nextTurn } from '../../io/turns.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readMarker } from '../../wire/control-batch.ts'
@@ -133,7 +133,7 @@ const queuedWritesMax = 20_000
 const countedBytesMax = queuedBytesMax / 2
 /** The log is rewritten when it is this many times larger than its live state. */
 const growthFactor = 4
-/** The delay before a failed rewrite is retried. */
+/** The delay before a failed rewrite is retried, by this leader or the next. */
 const rewriteRetryMs = 10_000
 const readBytesMax = 1 << 20
 /** How often a new leader polls whether the partition is ready for reads. */
@@ -171,6 +171,7 @@ export class CoordinatorStateLog<R> {
   readonly #outdated: OutdatedContents
   #rewrite: Rewrite | null = null
   #rewriteNotBeforeMs = 0
+  #overdueRewrite: Timer | null = null
   /** True while the log start offset is being moved to the start of a rewrite. */
   #movingStart = false
   #pumping: Promise<void> | null = null
@@ -178,13 +179,7 @@ export class CoordinatorStateLog<R> {
 
   constructor(deps: CoordinatorStateLogDeps<R>) {
     this.#deps = deps
-    this.#outdated = new OutdatedContents({
-      ...deps,
-      live: () => this.#liveRecords(),
-      onDue: () => {
-        this.#pumping ??= this.#pump()
-      },
-    })
+    this.#outdated = new OutdatedContents({ ...deps, live: () => this.#liveRecords(), onDue: () => this.#wake() })
   }
 
   /**
@@ -247,7 +242,10 @@ export class CoordinatorStateLog<R> {
     if (hasLost || gaps.length > 0) for (const each of open.values()) await this.#endAsItDid(each, to)
     for (const sentence of odd.sentences()) this.#deps.report(`${this.#deps.name}: ${sentence}`)
     this.#liveBytes = this.#measure()
-    if (!this.#isOver()) this.#outdated.start()
+    if (this.#isOver()) return
+    this.#outdated.start()
+    // A leader change cancels a rewrite, and a quiet log may get no write that would begin it again.
+    if (this.#isRewriteDue()) this.#overdueRewrite = this.#deps.clock.setTimer(rewriteRetryMs, () => this.#wake())
   }
 
   /**
@@ -282,6 +280,7 @@ export class CoordinatorStateLog<R> {
   async close(): Promise<void> {
     this.#closed = true
     this.#outdated.stop()
+    this.#overdueRewrite?.cancel()
     this.#refuseQueue('COORDINATOR_NOT_AVAILABLE')
     if (this.#pumping === null) return
     const idle = this.#pumping.then(() => 'idle')
@@ -291,6 +290,10 @@ export class CoordinatorStateLog<R> {
   #enqueue(each: Write | Mark, bytes: number): void {
     this.#queue.push(each)
     this.#queuedBytes += counted(bytes)
+    this.#wake()
+  }
+
+  #wake(): void {
     this.#pumping ??= this.#pump()
   }
 
@@ -306,10 +309,10 @@ export class CoordinatorStateLog<R> {
     try {
       // Yield once, so that writes made in the same tick are appended together.
       await null
-      while (!this.#closed && (this.#queue.length > 0 || this.#rewrite !== null || this.#mustErase)) {
+      do {
         if (this.#queue.length > 0) await this.#appendRound(this.#takeWrites(), this.#takeMarks())
         if (!this.#closed) await this.#rewriteWhenDue()
-      }
+      } while (!this.#closed && (this.#queue.length > 0 || this.#rewrite !== null || this.#mustErase))
     } catch (error) {
       this.#end(error)
     } finally {
