@@ -38,7 +38,8 @@ import type {
   ReadOutcome,
   TransactionMarker,
 } from '../../engine/api/storage.ts'
-import { sleep, type Timer } from '../../io/clock.ts'
+import { sleep } from '../../io/clock.ts'
+import { ServiceLifetime } from '../../io/lifetime.ts'
 import { nextTurn } from '../../io/turns.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readMarker } from '../../wire/control-batch.ts'
@@ -133,7 +134,10 @@ const queuedWritesMax = 20_000
 const countedBytesMax = queuedBytesMax / 2
 /** The log is rewritten when it is this many times larger than its live state. */
 const growthFactor = 4
-/** The delay before a failed rewrite is retried, by this leader or the next. */
+/**
+ * The delay before a failed rewrite is retried, by this leader or the next. It must exceed the time between two counts
+ * of `SegmentGrowth`, or the retry would not notice that the log has too many segments.
+ */
 const rewriteRetryMs = 10_000
 const readBytesMax = 1 << 20
 /** How often a new leader polls whether the partition is ready for reads. */
@@ -169,16 +173,16 @@ export class CoordinatorStateLog<R> {
   #liveBytes = 0
   readonly #segments = new SegmentGrowth()
   readonly #outdated: OutdatedContents
+  readonly #lifetime: ServiceLifetime
   #rewrite: Rewrite | null = null
   #rewriteNotBeforeMs = 0
-  #overdueRewrite: Timer | null = null
   /** True while the log start offset is being moved to the start of a rewrite. */
   #movingStart = false
   #pumping: Promise<void> | null = null
-  #closed = false
 
   constructor(deps: CoordinatorStateLogDeps<R>) {
     this.#deps = deps
+    this.#lifetime = new ServiceLifetime(deps.clock)
     this.#outdated = new OutdatedContents({ ...deps, live: () => this.#liveRecords(), onDue: () => this.#wake() })
   }
 
@@ -245,7 +249,7 @@ export class CoordinatorStateLog<R> {
     if (this.#isOver()) return
     this.#outdated.start()
     // A leader change cancels a rewrite, and a quiet log may get no write that would begin it again.
-    if (this.#isRewriteDue()) this.#overdueRewrite = this.#deps.clock.setTimer(rewriteRetryMs, () => this.#wake())
+    if (this.#isRewriteDue()) this.#lifetime.schedule(rewriteRetryMs, () => this.#wake())
   }
 
   /**
@@ -278,9 +282,8 @@ export class CoordinatorStateLog<R> {
 
   /** Fails the queued writes, and waits up to `closeMsMax` for the appends in flight. */
   async close(): Promise<void> {
-    this.#closed = true
+    this.#lifetime.end()
     this.#outdated.stop()
-    this.#overdueRewrite?.cancel()
     this.#refuseQueue('COORDINATOR_NOT_AVAILABLE')
     if (this.#pumping === null) return
     const idle = this.#pumping.then(() => 'idle')
@@ -298,7 +301,7 @@ export class CoordinatorStateLog<R> {
   }
 
   #refuses(records: readonly KeyAndValue[] | null, bytes: number): KafkaErrorName | null {
-    if (this.#closed) return 'COORDINATOR_NOT_AVAILABLE'
+    if (this.#lifetime.isOver) return 'COORDINATOR_NOT_AVAILABLE'
     const bytesMax = Math.max(this.#recordsBytesMax(), this.#deps.recordBytesMax ?? 0)
     if (records === null || records.some(record => sizeOf([record]) > bytesMax)) return 'MESSAGE_TOO_LARGE'
     const isFull = this.#queue.length >= queuedWritesMax || this.#queuedBytes + counted(bytes) > queuedBytesMax
@@ -311,8 +314,8 @@ export class CoordinatorStateLog<R> {
       await null
       do {
         if (this.#queue.length > 0) await this.#appendRound(this.#takeWrites(), this.#takeMarks())
-        if (!this.#closed) await this.#rewriteWhenDue()
-      } while (!this.#closed && (this.#queue.length > 0 || this.#rewrite !== null || this.#mustErase))
+        if (!this.#lifetime.isOver) await this.#rewriteWhenDue()
+      } while (!this.#lifetime.isOver && (this.#queue.length > 0 || this.#rewrite !== null || this.#mustErase))
     } catch (error) {
       this.#end(error)
     } finally {
@@ -322,14 +325,14 @@ export class CoordinatorStateLog<R> {
 
   /** Any exception from the storage is fatal, because the storage reports transient failures as error codes. */
   #end(error: unknown): void {
-    this.#closed = true
+    this.#lifetime.end()
     this.#refuseQueue('COORDINATOR_NOT_AVAILABLE')
     this.#deps.fail(error)
   }
 
   /** Whether this log is closed or another leader may have taken over the partition. */
   #isOver(): boolean {
-    return this.#closed || !this.#deps.isOurs()
+    return this.#lifetime.isOver || !this.#deps.isOurs()
   }
 
   #recordsBytesMax(): number {
