@@ -31,7 +31,8 @@ interface Load {
   askedMs: number
 }
 
-/** The approximate memory cost of each entry in an object's index: an offset range, a block and a transaction. */
+/** The approximate memory cost of a directory with its key, and of each offset range, block and transaction in it. */
+const directoryBytes = 550
 const partBytes = 400
 const blockBytes = 100
 const transactionBytes = 60
@@ -86,7 +87,7 @@ export class ObjectDirectoryCache {
   /** Caches an object's directory. The uploader calls this after reading the object back, which saves a GET. */
   note(key: string, parts: readonly ObjectPart[]): void {
     const directory: Map<string, TieredPart> = new Map()
-    let bytes = 0
+    let bytes = directoryBytes
     for (const part of parts) {
       directory.set(`${part.topicId}-${part.partition}@${part.base}`, tieredPart(key, part))
       bytes += partBytes + part.blocks.length * blockBytes
