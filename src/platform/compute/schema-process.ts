@@ -49,6 +49,8 @@ const forTables: ProcessKind<TableJobs> = {
 
 const waitingMax = 1000
 const checkMs = 250
+/** The environment variables that the child gets. In a small container, the broker has set the last two for glibc. */
+const inheritedEnv = ['PATH', 'LD_LIBRARY_PATH', 'SystemRoot', 'MALLOC_MMAP_THRESHOLD_', 'MALLOC_ARENA_MAX']
 
 /** `ended` has the signal or the error with which the child ended. */
 type Event = Reply | { readonly ended: string }
@@ -107,7 +109,7 @@ class JobProcess<Jobs extends AnyJobs<Jobs>> {
     const { worker, does, waitMsMax } = this.#kind
     const ready = this.#nextEvent()
     // The broker's credentials and preloaded agents stay out, except where Yarn's loader finds the packages.
-    const names = ['PATH', 'LD_LIBRARY_PATH', 'SystemRoot', ...('pnp' in process.versions ? ['NODE_OPTIONS'] : [])]
+    const names = [...inheritedEnv, ...('pnp' in process.versions ? ['NODE_OPTIONS'] : [])]
     const file = join(import.meta.dirname, `${worker}.${import.meta.filename.endsWith('.ts') ? 'ts' : 'js'}`)
     const child = fork(file, [String(this.#heapMibMax), String(2 * waitMsMax)], {
       execArgv: [`--max-old-space-size=${this.#heapMibMax}`, '--max-semi-space-size=2', '--v8-pool-size=1'],

@@ -2,10 +2,11 @@
  * The pages of one column in a file. They use only what every reader knows: data pages of version 1 with plain values,
  * levels as runs, and zstd.
  */
-import { crc32, zstdCompressSync, zstdDecompressSync } from 'node:zlib'
+import { constants, crc32, zstdCompressSync, zstdDecompressSync } from 'node:zlib'
 import { deserializeTCompactProtocol } from 'hyparquet/src/thrift.js'
 import { ByteWriter } from 'hyparquet-writer/src/bytewriter.js'
 import { writePageHeader } from 'hyparquet-writer/src/datapage.js'
+import { noteDeadBuffer } from '../../garbage.ts'
 import { Bounds } from './bounds.ts'
 import { Bytes, type Scalar, type Storage, storageOf } from './values.ts'
 
@@ -137,16 +138,18 @@ export class Chunk {
 export function* pagesIn(bytes: Buffer, storage: Storage, levels: Levels): Generator<Page> {
   const reader = { view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length), offset: 0 }
   while (reader.offset < bytes.length) {
-    const { field_3: length, field_4: crc, field_5: header } = deserializeTCompactProtocol(reader)
+    const { field_2: plainBytes, field_3: length, field_4: crc, field_5: header } = deserializeTCompactProtocol(reader)
     const compressed = bytes.subarray(reader.offset, reader.offset + length)
     reader.offset += length
     if ((crc32(compressed) | 0) !== crc) throw new Error('a page of a data file has a wrong checksum')
     const [repetitions, definitions] = [new Uint8Array(header.field_1), new Uint8Array(header.field_1)]
-    let rest: Buffer = zstdDecompressSync(compressed)
+    // One buffer holds the page. By default, zlib allocates small pieces and then a copy of them all.
+    let rest: Buffer = zstdDecompressSync(compressed, { chunkSize: plainBytes + constants.Z_MIN_CHUNK })
     if (levels.repetition > 0) rest = readRuns(rest, repetitions)
     rest = readRuns(rest, definitions)
     if (storage.width === 1) rest = unpacked(rest, definitions.filter(level => level === levels.definition).length)
     yield { repetitions, definitions, values: rest }
+    noteDeadBuffer(plainBytes)
   }
 }
 
