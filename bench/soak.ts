@@ -4,9 +4,12 @@
  *     node bench/soak.ts [--minutes N]
  *
  * The simulated year cannot see native memory, descriptors or timers. The nodes use TLS and an S3 server (versitygw). Their caches
- * are small and everything expires within minutes, so whatever has a bound reaches it in the first third. Exits with 1 if something
- * grows from the second third to the last, a client's call fails, an acknowledged record or job is missing, the table or the audit
- * topic is incomplete, or a node misses its erasure deadline. Linux.
+ * are small and everything expires within minutes, so the large buffers reach their bounds in the first third. Exits with 1 if
+ * something grows from the second third to the last, a client's call fails, an acknowledged record or job is missing, the table or
+ * the audit topic is incomplete, or a node misses its erasure deadline. Linux.
+ *
+ * Run it on a quiet machine: a node that takes over another's work, such as the table, loads more code. Even then the heaps rise by
+ * a few MiB, because V8 goes on optimizing functions that are rarely called, and some small caches take longer to fill.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'

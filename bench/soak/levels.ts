@@ -37,6 +37,7 @@ export async function sampleHeaps(nodes: readonly Looks[]): Promise<Sample> {
   for (const [index, looks] of nodes.entries()) {
     const { inside } = await looks.during(() => sleep(100))
     found[`${index + 1}: heap, MiB`] = mib(inside.heapUsed)
+    found[`${index + 1}: heap without code, MiB`] = mib(inside.heapUsed - inside.code)
     found[`${index + 1}: buffers, MiB`] = mib(inside.external)
   }
   return found
