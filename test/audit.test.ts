@@ -52,7 +52,7 @@ describe('the audit trail', () => {
   }
   async function stored(): Promise<string> {
     await using client = await kafka()
-    const { batches } = await client.fetch(auditTopicName, 0, 0)
+    const batches = await client.readAll(auditTopicName, 0)
     return batches.flatMap(({ records }) => records.map(({ value }) => String(value))).join('\n')
   }
 
