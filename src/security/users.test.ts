@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
 import { describe, it, test } from 'node:test'
-import { collectGarbage } from '../base/testing/garbage.ts'
+import { heapBytes } from '../base/testing/garbage.ts'
 import type { Clock } from '../io/clock.ts'
 import { AuthenticationBusy, AuthenticationFailed, type SaslExchange } from './authentication.ts'
 import { credentialOf, type ScramMechanism, saltPassword } from './scram.ts'
@@ -312,10 +312,6 @@ describe('an address from which somebody guesses as fast as he can', () => {
 
   it('leaves next to nothing in memory, however long the names are', async () => {
     const { doors } = await world()
-    const heapBytes = () => {
-      collectGarbage()
-      return process.memoryUsage().heapUsed
-    }
     const beforeBytes = heapBytes()
     for (let i = 0; i < 500; i++) {
       await guess(doors, `${i}${'x'.repeat(60_000)}`, { ...place, address: `198.51.100.${i % 10}` })

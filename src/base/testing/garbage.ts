@@ -8,6 +8,12 @@ export function collectGarbage(): void {
   runInNewContext('gc')()
 }
 
+/** The size of the heap after a full collection. */
+export function heapBytes(): number {
+  collectGarbage()
+  return process.memoryUsage().heapUsed
+}
+
 /** How many of them somebody holds. In a turn of its own: what was looked at in this one stays until it is over. */
 export async function countHeld(things: readonly WeakRef<object>[]): Promise<number> {
   await new Promise(resolve => setImmediate(resolve))
