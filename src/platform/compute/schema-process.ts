@@ -11,6 +11,7 @@ import { memoryLimit } from '../../base/memory-budget.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { TableJobs } from '../../io/table-work.ts'
+import { allocatorSettings } from '../allocator.ts'
 import type { Reply, Jobs as SchemaWorkerJobs } from './schema-worker.ts'
 
 type AnyJobs<Jobs> = { readonly [Name in keyof Jobs]: (job: never) => unknown }
@@ -49,8 +50,8 @@ const forTables: ProcessKind<TableJobs> = {
 
 const waitingMax = 1000
 const checkMs = 250
-/** The environment variables that the child gets. In a small container, the broker has set the last two for glibc. */
-const inheritedEnv = ['PATH', 'LD_LIBRARY_PATH', 'SystemRoot', 'MALLOC_MMAP_THRESHOLD_', 'MALLOC_ARENA_MAX']
+/** The environment variables that the child gets. */
+const inheritedEnv = ['PATH', 'LD_LIBRARY_PATH', 'SystemRoot', ...Object.keys(allocatorSettings)]
 
 /** `ended` has the signal or the error with which the child ended. */
 type Event = Reply | { readonly ended: string }

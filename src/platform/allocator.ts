@@ -10,7 +10,7 @@ import { accessSync, constants } from 'node:fs'
  * reusing memory is faster than mapping new pages.
  */
 const limitBytesMax = 2 ** 30
-const settings = { MALLOC_MMAP_THRESHOLD_: '131072', MALLOC_ARENA_MAX: '2' }
+export const allocatorSettings = { MALLOC_MMAP_THRESHOLD_: '131072', MALLOC_ARENA_MAX: '2' }
 
 /**
  * Re-executes the program under the same process ID. Returns if that is unnecessary or impossible. Call it before
@@ -27,7 +27,7 @@ export function restartForSmallMemory(limitBytes: number): void {
   try {
     // Check first, because Node aborts if `execve` fails.
     accessSync(execPath, constants.X_OK)
-    process.execve?.(execPath, [execPath, ...execArgv, ...argv.slice(1)], { ...settings, ...env })
+    process.execve?.(execPath, [execPath, ...execArgv, ...argv.slice(1)], { ...allocatorSettings, ...env })
   } catch {
     // This is only tuning. The broker also runs without it.
   }
