@@ -21,11 +21,12 @@ import { apis } from '../src/wire/api-keys.ts'
 import { buildBatch, updateBatchCrc } from '../src/wire/build-batch.ts'
 import { batchHeaderBytes } from '../src/wire/record-batch.ts'
 import { KafkaClient } from '../test/support/kafka-client.ts'
+import { residentBytes } from '../test/support/resident-memory.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { Tidelog } from '../test/support/tidelog.ts'
 import { printMachine, watchIdle } from './machine.ts'
 import { buildPaced, describeLatency, describeP99Ratio, produceBeside, type Sample } from './pace.ts'
-import { cpuMs, putAhead, residentBytes } from './process.ts'
+import { cpuMs, putAhead } from './process.ts'
 
 const { values } = parseArgs({
   options: {

@@ -17,10 +17,11 @@ import { buildBatch, updateBatchCrc } from '../src/wire/build-batch.ts'
 import { writeInt64 } from '../src/wire/record-batch.ts'
 import { json } from '../test/support/http.ts'
 import { KafkaClient } from '../test/support/kafka-client.ts'
+import { residentBytes } from '../test/support/resident-memory.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { Tidelog } from '../test/support/tidelog.ts'
 import { printMachine } from './machine.ts'
-import { cpuMs, residentBytes, threadCpuMs } from './process.ts'
+import { cpuMs, threadCpuMs } from './process.ts'
 
 const { values } = parseArgs({
   options: {

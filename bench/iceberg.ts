@@ -28,12 +28,13 @@ import { ask } from '../test/support/http.ts'
 import { KafkaClient } from '../test/support/kafka-client.ts'
 import { MemoryGroup } from '../test/support/memory-group.ts'
 import { framed, registryAt } from '../test/support/registry.ts'
+import { peakResidentBytes, residentBytes } from '../test/support/resident-memory.ts'
 import { rowCountIn, tableFolder, tableProcessesOf } from '../test/support/table-folder.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { program, steadyPort, Tidelog } from '../test/support/tidelog.ts'
 import { eventually } from '../test/support/waiting.ts'
 import { median, printMachine } from './machine.ts'
-import { cpuMs, peakResidentBytes, residentBytes } from './process.ts'
+import { cpuMs } from './process.ts'
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,

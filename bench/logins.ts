@@ -16,11 +16,12 @@ import { apis } from '../src/wire/api-keys.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
 import { KafkaClient } from '../test/support/kafka-client.ts'
 import { loginOf } from '../test/support/login-flood.ts'
+import { residentBytes } from '../test/support/resident-memory.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { Tidelog } from '../test/support/tidelog.ts'
 import { compile, type Program } from './compile.ts'
 import { printMachine } from './machine.ts'
-import { cpuMs, putAhead, residentBytes } from './process.ts'
+import { cpuMs, putAhead } from './process.ts'
 
 /** More than are ever open at a time, so that nothing of the flood waits for the broker. */
 const openMax = 12_000

@@ -9,11 +9,11 @@
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { KafkaClient } from '../test/support/kafka-client.ts'
+import { residentBytes } from '../test/support/resident-memory.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { Tidelog } from '../test/support/tidelog.ts'
 import { printMachine } from './machine.ts'
 import { describeLatency } from './pace.ts'
-import { residentBytes } from './process.ts'
 import { createPartitions, loadPartitions } from './systems/many-partitions.ts'
 
 /** One partition in so many takes most of a skewed load. */

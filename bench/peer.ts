@@ -19,8 +19,9 @@ import { type PeerAddress, PeerNetwork } from '../src/server/peers/network.ts'
 import type { PeerListener } from '../src/server/peers/types.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
 import { readBatchHeader } from '../src/wire/record-batch.ts'
+import { residentBytes } from '../test/support/resident-memory.ts'
 import { printMachine } from './machine.ts'
-import { cpuMs, residentBytes } from './process.ts'
+import { cpuMs } from './process.ts'
 
 const [sender, receiver] = [1, 2] as NodeId[] as [NodeId, NodeId]
 const inFlightBytesMax = 8 << 20

@@ -46,14 +46,6 @@ export function diskReadBytes(pid: number): number {
   return Number(/^read_bytes: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1])
 }
 
-export const residentBytes = (pid: number): number => statusBytes(pid, 'VmRSS')
-export const peakResidentBytes = (pid: number): number => statusBytes(pid, 'VmHWM')
-
-function statusBytes(pid: number, name: string): number {
-  const status = readFileSync(`/proc/${pid}/status`, 'utf8')
-  return Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, 'm').exec(status)?.[1]) * 1024
-}
-
 /** All its threads get only what others leave of the processors, as if it had a machine of its own. */
 export function makeIdle(pid: number): void {
   execFileSync('chrt', ['--idle', '--all-tasks', '--pid', '0', String(pid)])

@@ -10,10 +10,11 @@
 import { availableParallelism } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
+import { residentBytes } from '../test/support/resident-memory.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { Tidelog } from '../test/support/tidelog.ts'
 import { median, printMachine } from './machine.ts'
-import { cpuMs, residentBytes } from './process.ts'
+import { cpuMs } from './process.ts'
 import { buildClient, type Client } from './rdkafka.ts'
 
 const partitions = 6

@@ -6,11 +6,12 @@ import { test } from 'node:test'
 import { nodeClock } from '../src/platform/clock.ts'
 import { TableProcess } from '../src/platform/compute/schema-process.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
+import { peakResidentBytes } from './support/resident-memory.ts'
 import { tableProcessesOf } from './support/table-folder.ts'
 
 const onLinux = { skip: process.platform !== 'linux' }
-const ofChild = (file: string) => readFileSync(`/proc/${tableProcessesOf(process.pid)[0]}/${file}`, 'utf8')
-const peakMib = () => Number(/VmHWM:\s+(\d+)/.exec(ofChild('status'))?.[1]) / 1024
+const childPid = () => tableProcessesOf(process.pid)[0] ?? assert.fail('there is no child process')
+const peakMib = () => peakResidentBytes(childPid()) / 2 ** 20
 
 test('a merge does not gather the pages that it has copied', onLinux, async t => {
   const writer = new TableProcess(nodeClock)
@@ -34,5 +35,5 @@ test('the child gets the allocator settings of a broker in a small container', o
   t.after(() => writer.close())
   await writer.do('', 'begin', { columns: null })
   for (const [name, value] of Object.entries(settings))
-    assert.ok(ofChild('environ').includes(`${name}=${value}\0`), name)
+    assert.ok(readFileSync(`/proc/${childPid()}/environ`, 'utf8').includes(`${name}=${value}\0`), name)
 })

@@ -3,9 +3,9 @@ import { readdirSync, statSync } from 'node:fs'
 import { glob } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Machines } from '../../test/support/machines.ts'
+import { residentBytes } from '../../test/support/resident-memory.ts'
 import { tableProcessesOf } from '../../test/support/table-folder.ts'
 import { median } from '../machine.ts'
-import { residentBytes } from '../process.ts'
 import type { Looks } from '../table/look-inside.ts'
 
 export type Sample = Record<string, number>

@@ -2,10 +2,10 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { asReleased, startApacheKafka } from '../../conformance/apache-kafka/start.ts'
+import { residentBytes } from '../../test/support/resident-memory.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { Tidelog } from '../../test/support/tidelog.ts'
 import { produceFirst } from '../first-record.ts'
-import { residentBytes } from '../process.ts'
 import { type Column, columns, type Figures } from '../table/figures.ts'
 import { whyNoKafka } from './brokers.ts'
 

@@ -4,9 +4,10 @@
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { residentBytes } from '../../test/support/resident-memory.ts'
 import type { Program } from '../compile.ts'
 import type { Paced } from '../pace.ts'
-import { cpuMs, residentBytes } from '../process.ts'
+import { cpuMs } from '../process.ts'
 import type { Client } from '../rdkafka.ts'
 import { type Column, columns, type Figures } from '../table/figures.ts'
 import { type Broker, type Brokers, createTopic, deleteTopic } from './brokers.ts'

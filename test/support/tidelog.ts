@@ -5,9 +5,9 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
+import { residentBytes } from './resident-memory.ts'
 import { root } from './source.ts'
 import { within } from './waiting.ts'
 
@@ -168,8 +168,7 @@ export class Tidelog implements AsyncDisposable {
 
   /** Resident memory as the kernel counts it. */
   get residentBytes(): number {
-    const status = readFileSync(`/proc/${this.pid}/status`, 'utf8')
-    return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1]) * 1024
+    return residentBytes(this.pid)
   }
 
   signal(signal: NodeJS.Signals): void {
