@@ -4,12 +4,14 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { unpack } from '../support/archive.ts'
 import type { Machines } from '../support/machines.ts'
+import { tempDir } from '../support/temp-dir.ts'
 import { TransactionalProducer } from '../support/transactional-producer.ts'
 import { eventually } from '../support/waiting.ts'
 import { type ClusterContents, clusterContentsOf, clusterIn, type Sample } from './cluster-contents.ts'
 import { assertLevel13, hasLevel13 } from './level-13.ts'
 import { continueLevel14, hasLevel14 } from './level-14.ts'
 import { continueLevel15, hasLevel15 } from './level-15.ts'
+import { assertJobs } from './queues.ts'
 import { folderOf, soonAfter } from './releases.ts'
 
 const waitMs = 60_000
@@ -67,4 +69,14 @@ export function recorded(release: string, sample: Sample) {
     return clusterIn(dir, sample, soonAfter(leftAtMs))
   }
   return { contents, unpacked }
+}
+
+export async function assertOpensWithJobs(release: string, sample: Sample): Promise<void> {
+  const { contents, unpacked } = recorded(release, sample)
+  await using dir = await tempDir()
+  await using cluster = await unpacked(dir.path)
+  await cluster.startAll()
+  await assertHolds(cluster, now => assert.deepEqual(now, contents))
+  await assertJobs(cluster.node(1).httpPort, admin, hasLevel13(contents) ? 'either' : 'lost')
+  await goOn(cluster, contents)
 }
