@@ -29,7 +29,7 @@ const v8Options = [
 
 /** A hook outside `describe` applies to all tests of its process; the other calls observe or change the process. */
 const needsOwnProcess =
-  /^(before|after)(Each)?\(|memoryUsage|getActiveResourcesInfo|mock\.timers|syncBuiltinESMExports|process\.env\.\w+ =/m
+  /^(before|after)(Each)?\(|memoryUsage|heapBytes|getActiveResourcesInfo|mock\.timers|syncBuiltinESMExports|process\.env\.\w+ =/m
 
 /** The files of each process. */
 function groupsOf(files: readonly string[]): string[][] {
