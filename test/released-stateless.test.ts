@@ -1,9 +1,9 @@
 /** The promise to those who run a stateless cluster: its object store, as a release left it, opens with today's code. */
 import { it } from 'node:test'
-import { assertOpensWithJobs } from './released/cluster-checks.ts'
+import { assertOpens } from './released/cluster-checks.ts'
 import { releasesWith } from './released/releases.ts'
 
 for (const release of releasesWith('stateless')) {
   it(`release ${release}: a stateless cluster comes back whole from its object store, and goes on`, () =>
-    assertOpensWithJobs(release, 'stateless'))
+    assertOpens(release, 'stateless'))
 }

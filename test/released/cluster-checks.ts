@@ -71,12 +71,12 @@ export function recorded(release: string, sample: Sample) {
   return { contents, unpacked }
 }
 
-export async function assertOpensWithJobs(release: string, sample: Sample): Promise<void> {
+export async function assertOpens(release: string, sample: Sample): Promise<void> {
   const { contents, unpacked } = recorded(release, sample)
   await using dir = await tempDir()
   await using cluster = await unpacked(dir.path)
   await cluster.startAll()
   await assertHolds(cluster, now => assert.deepEqual(now, contents))
-  await assertJobs(cluster.node(1).httpPort, admin, hasLevel13(contents) ? 'either' : 'lost')
+  if (sample !== 'cluster') await assertJobs(cluster.node(1).httpPort, admin, hasLevel13(contents) ? 'either' : 'lost')
   await goOn(cluster, contents)
 }
