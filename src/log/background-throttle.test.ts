@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
 import { ManualClock } from '../sim/testing/clock.ts'
-import { BackgroundIoQueue } from './background-throttle.ts'
+import { BackgroundIoQueue, slackOf } from './background-throttle.ts'
 
 const workMs = 2
 
@@ -69,5 +69,18 @@ describe('background work on a disk', () => {
     await clock.run(100)
     await next
     assert.deepEqual(began, ['next at 0'])
+  })
+})
+
+describe('slackOf', () => {
+  it('is 1 while the work keeps up, and falls evenly to 0', () => {
+    assert.deepEqual(
+      [0, 10, 15, 25, 30, 1000].map(backlog => slackOf(backlog, 10, 30)),
+      [1, 1, 0.75, 0.25, 0, 0],
+    )
+  })
+
+  it('is a step if both bounds are equal', () => {
+    assert.deepEqual([slackOf(0, 0, 0), slackOf(1, 0, 0)], [1, 0])
   })
 })

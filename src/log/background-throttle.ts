@@ -26,6 +26,15 @@ const restMsMax = 50
  */
 const threadRestMsMax = 5
 
+/**
+ * How far background work can afford to yield to producers: 1 while `backlog` is at most `keepsUp`, falling evenly to 0
+ * at `behind`. Flushing, compaction and repair multiply their pauses by it, each with its own measure of backlog.
+ */
+export function slackOf(backlog: number, keepsUp: number, behind: number): number {
+  if (backlog <= keepsUp) return 1
+  return backlog >= behind ? 0 : (behind - backlog) / (behind - keepsUp)
+}
+
 /** Above this ingest rate, throttled flushing would soon fill memory. */
 const floodBytesPerMs = 32 * 1024
 /** Above this ingest rate, the CPU cost of many short writes outweighs the latency that one long write causes. */
