@@ -88,13 +88,16 @@ export function readBatchHeader(buffer: Buffer, at = 0): BatchHeader {
     attributes: buffer.readInt16BE(at + 21),
     lastOffsetDelta: buffer.readInt32BE(at + 23),
     baseTimestamp: readRounded(buffer, at + 27),
-    maxTimestamp: saturated(readRounded(buffer, at + 35)),
+    maxTimestamp: readMaxTimestamp(buffer, at),
     producerId: readInt64(buffer, at + 43),
     producerEpoch: buffer.readInt16BE(at + 51),
     baseSequence: buffer.readInt32BE(at + 53),
     recordCount: buffer.readInt32BE(at + 57),
   }
 }
+
+/** Reads only the maximum timestamp of the header at `at`. */
+export const readMaxTimestamp = (buffer: Buffer, at: number): number => saturated(readRounded(buffer, at + 35))
 
 /** Reads the header at the start of a rope; null when fewer than 61 bytes are there. */
 export function readBatchHeaderOfRope(rope: Rope): BatchHeader | null {

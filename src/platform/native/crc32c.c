@@ -4,6 +4,7 @@
  *
  *   crc32c(bytes: Uint8Array, previous: number): number
  *   threeWay: the same, always with SSE4.2 alone
+ *   verifyBatches(bytes: Uint8Array, state: Float64Array): void, as `wire/verify-batches.ts` describes it
  *
  * A CRC is the remainder of a polynomial division. So 16 bytes can be folded forward: replaced by a value that leaves
  * the same remainder 128 bytes further on, and XORed into the bytes there. Eight such 16-byte lanes are folded in
@@ -102,6 +103,51 @@ static napi_value crc32c(napi_env env, napi_callback_info info) {
   return result;
 }
 
+static inline int32_t int32_at(const uint8_t *at) {
+  uint32_t word;
+  memcpy(&word, at, 4);
+  return (int32_t)__builtin_bswap32(word);
+}
+
+static inline int64_t int64_at(const uint8_t *at) {
+  uint64_t word;
+  memcpy(&word, at, 8);
+  return (int64_t)__builtin_bswap64(word);
+}
+
+static napi_value verify_batches(napi_env env, napi_callback_info info) {
+  enum { header_bytes = 61, prefix_bytes = 12, crc_from = 21 };
+  const double safe_max = 9007199254740991;
+  size_t count = 2, length, fields, at = 0;
+  napi_value args[2];
+  napi_typedarray_type type;
+  void *bytes, *numbers, *chosen;
+  napi_get_cb_info(env, info, &count, args, NULL, &chosen);
+  if (napi_get_buffer_info(env, args[0], &bytes, &length) != napi_ok ||
+      napi_get_typedarray_info(env, args[1], &type, &fields, &numbers, NULL, NULL) != napi_ok ||
+      type != napi_float64_array || fields < 5)
+    return refuse(env, "verifyBatches(bytes, state)");
+  double *state = numbers, offset = state[0], max_timestamp = -1;
+  const double epoch = state[1], limit = state[2], until_ms = state[3], enough_bytes = state[4];
+  while (at < enough_bytes && at + header_bytes <= length) {
+    const uint8_t *batch = (const uint8_t *)bytes + at;
+    int64_t size = (int64_t)int32_at(batch + 8) + prefix_bytes;
+    double end = offset + int32_at(batch + 23) + 1, timestamp = (double)int64_at(batch + 35);
+    timestamp = timestamp > safe_max ? safe_max : timestamp < -safe_max ? -safe_max : timestamp;
+    if (size < header_bytes || (size_t)size > length - at || end <= offset || end > limit) break;
+    if ((double)int64_at(batch) != offset || int32_at(batch + 12) != epoch || batch[16] != 2) break;
+    if (timestamp >= until_ms) break;
+    if (~((routine *)chosen)(~0u, batch + crc_from, size - crc_from) != (uint32_t)int32_at(batch + 17)) break;
+    if (timestamp > max_timestamp) max_timestamp = timestamp;
+    offset = end;
+    at += size;
+  }
+  state[0] = offset;
+  state[1] = at;
+  state[2] = max_timestamp;
+  return NULL;
+}
+
 /*
  * Runs once, however many threads load the add-on. The exponents are adjusted by 1 because a product of two
  * bit-reflected values is one bit short, and by 32 because a CRC is shifted by 32 bits against its bytes.
@@ -124,5 +170,7 @@ NAPI_MODULE_INIT() {
   napi_set_named_property(env, exports, "crc32c", value);
   napi_create_function(env, "threeWay", NAPI_AUTO_LENGTH, crc32c, three_way, &value);
   napi_set_named_property(env, exports, "threeWay", value);
+  napi_create_function(env, "verifyBatches", NAPI_AUTO_LENGTH, verify_batches, best, &value);
+  napi_set_named_property(env, exports, "verifyBatches", value);
   return exports;
 }

@@ -6,8 +6,15 @@
 import { readFile } from 'node:fs/promises'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
 import { type Crc32c, crc32cShort, setLongCrc32c } from '../../base/crc32c.ts'
+import { buildBatch } from '../../wire/build-batch.ts'
+import { setVerifyRoutine, type VerifyRoutine, verifyInScript } from '../../wire/verify-batches.ts'
 import type { LoadOptions } from './add-on.ts'
 import { openAddOn } from './open-add-on.ts'
+
+export interface SumsAddOn {
+  readonly crc32c: Crc32c
+  readonly verifyBatches: VerifyRoutine
+}
 
 const pathKey = 'tidelog.crc32c'
 /**
@@ -26,9 +33,9 @@ export async function useFastSums(options: LoadOptions): Promise<boolean> {
     return false
   }
   const { loadAddOn } = await import('./add-on.ts')
-  const loaded = await loadAddOn<{ crc32c: Crc32c }>({ name: 'crc32c', trial }, options)
+  const loaded = await loadAddOn<SumsAddOn>({ name: 'crc32c', trial }, options)
   if (loaded === null) return false
-  setLongCrc32c(loaded.exports.crc32c)
+  install(loaded.exports)
   setEnvironmentData(pathKey, loaded.path)
   return true
 }
@@ -37,21 +44,36 @@ export function inheritFastSums(): void {
   const path = getEnvironmentData(pathKey)
   if (typeof path !== 'string') return
   try {
-    setLongCrc32c(openAddOn<{ crc32c: Crc32c }>(path).crc32c)
+    install(openAddOn<SumsAddOn>(path))
   } catch {
     // The cache folder may be emptied at any time. The npm package computes the same checksums.
   }
 }
 
-/** The add-on's self-test. Each checksum continues from the previous one, so the last is correct only if all are. */
+function install({ crc32c, verifyBatches }: SumsAddOn): void {
+  setLongCrc32c(crc32c)
+  setVerifyRoutine(verifyBatches)
+}
+
+/**
+ * The add-on's self-test. Each checksum continues from the previous one, so the last is correct only if all are. Of
+ * the two batches, the second has a wrong checksum.
+ */
 async function trial(source: string) {
+  const batches = Buffer.concat([0, 1].map(() => buildBatch([{ value: 'trial', timestampMs: 7 }])))
+  batches.writeUInt8(1, batches.length / 2 + 7)
+  batches.writeUInt8(1, batches.length - 1)
+  const state = Float64Array.of(0, batches.readInt32BE(12), 9, 9, batches.length)
   const program = `
     const bytes = require('node:fs').readFileSync(${JSON.stringify(source)})
     let sum = 0
     for (let end = 0; end <= ${trialBytesMax}; end++) sum = addOn.crc32c(bytes.subarray(end % 7, end), sum)
-    process.stdout.write(String(sum))`
+    const state = Float64Array.of(${state})
+    addOn.verifyBatches(Buffer.from('${batches.toString('hex')}', 'hex'), state)
+    process.stdout.write(sum + ' ' + state)`
   const bytes = await readFile(source)
   let sum = 0
   for (let end = 0; end <= trialBytesMax; end++) sum = crc32cShort(bytes.subarray(end % 7, end), sum)
-  return { program, prints: Buffer.from(String(sum)) }
+  verifyInScript(batches, state)
+  return { program, prints: Buffer.from(`${sum} ${state}`) }
 }
