@@ -11,6 +11,7 @@ import {
   joinNeighbours,
   peekRope,
   type Rope,
+  RopeCursor,
   ropeFrom,
   ropeOf,
   sliceRope,
@@ -35,6 +36,22 @@ test('the length of a rope is that of its bytes', () => {
   assert.equal(emptyRope.length, 0)
   assert.equal(ropeOf(Buffer.from('ab'), Buffer.from('c')).length, 3)
   fc.assert(fc.property(ropes, rope => rope.length === joined(rope).length))
+})
+
+test('a cursor cuts the same bytes as a buffer does, in any order', () => {
+  fc.assert(
+    fc.property(ropes, fc.array(fc.tuple(fc.nat(), fc.nat())), (rope, pairs) => {
+      const cursor = new RopeCursor(rope)
+      for (const pair of pairs) {
+        const [from = 0, to = 0] = pair.map(at => at % (rope.length + 1)).sort((x, y) => x - y)
+        const expected = joined(rope).subarray(from, to)
+        const slice = cursor.slice(from, to)
+        assert.deepEqual([joined(slice), slice.length], [expected, to - from])
+        assert.deepEqual(cursor.startingAt(from, to - from).subarray(0, to - from), expected)
+      }
+      assert.throws(() => cursor.startingAt(rope.length, 1), InvariantViolation)
+    }),
+  )
 })
 
 test('flattening joins', () => {

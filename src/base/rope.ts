@@ -29,7 +29,7 @@ export function concatRopes(ropes: readonly Rope[]): Rope {
   return ropeFrom(ropes.flatMap(rope => rope.chunks))
 }
 
-/** A view of `[from, to)`; no bytes are copied. */
+/** A view of `[from, to)`; no bytes are copied. It scans the chunks from the start, so a loop uses a `RopeCursor`. */
 export function sliceRope(rope: Rope, from: number, to: number): Rope {
   invariant(from >= 0 && from <= to && to <= rope.length, 'a slice lies inside its rope')
   if (from === 0 && to === rope.length) return rope
@@ -42,6 +42,53 @@ export function sliceRope(rope: Rope, from: number, to: number): Rope {
     start = end
   }
   return { chunks, length: to - from }
+}
+
+/**
+ * Cuts many pieces out of one rope. Each call starts at the chunk where the last piece began, so a walk through a rope
+ * with a chunk for each batch takes linear time.
+ */
+export class RopeCursor {
+  readonly #rope: Rope
+  #index = 0
+  /** The position of the chunk at `#index` in the rope. */
+  #start = 0
+
+  constructor(rope: Rope) {
+    this.#rope = rope
+  }
+
+  /** Like `sliceRope`. */
+  slice(from: number, to: number): Rope {
+    this.#moveTo(from, to)
+    const chunks: Buffer[] = []
+    for (let index = this.#index, start = this.#start; start < to; index++) {
+      const chunk = this.#rope.chunks[index] as Buffer
+      const end = start + chunk.length
+      chunks.push(start >= from && end <= to ? chunk : chunk.subarray(Math.max(from - start, 0), to - start))
+      start = end
+    }
+    return { chunks, length: to - from }
+  }
+
+  /** Like `startingWith`, for the bytes at `from`. */
+  startingAt(from: number, bytes: number): Buffer {
+    this.#moveTo(from, from + bytes)
+    const chunk = this.#rope.chunks[this.#index]
+    const at = from - this.#start
+    if (chunk === undefined || at + bytes > chunk.length) return flattenRope(this.slice(from, from + bytes))
+    return at === 0 ? chunk : chunk.subarray(at)
+  }
+
+  #moveTo(from: number, to: number): void {
+    const { chunks, length } = this.#rope
+    invariant(from >= 0 && from <= to && to <= length, 'a slice lies inside its rope')
+    while (this.#start > from) this.#start -= (chunks[--this.#index] as Buffer).length
+    for (let chunk = chunks[this.#index]; chunk !== undefined && this.#start + chunk.length <= from; ) {
+      this.#start += chunk.length
+      chunk = chunks[++this.#index]
+    }
+  }
 }
 
 /** Merges chunks that are adjacent in the same memory. No bytes are copied. */

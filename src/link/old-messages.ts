@@ -6,7 +6,7 @@
  *
  * The value of a compressed message is a list of messages, and its offset is that of the last one.
  */
-import { concatRopes, peekRope, type Rope, ropeOf, sliceRope } from '../base/rope.ts'
+import { concatRopes, type Rope, RopeCursor, ropeOf, sliceRope } from '../base/rope.ts'
 import { codecs as codecNames, decompressedBytesMax, isPermanentDecompressionError } from '../io/compute.ts'
 import type { Codecs } from '../log/compaction/clean-batch.ts'
 import { buildBatch, updateBatchCrc } from '../wire/build-batch.ts'
@@ -25,16 +25,17 @@ const magicAt = 16
 /** Keeps batches, and drops an incomplete message. With a `problem`, the records end before the bad message. */
 export function inFormat2(records: Rope, codecs: MessageCodecs): { records: Rope; problem: string | null } {
   const parts: Rope[] = []
+  const cursor = new RopeCursor(records)
   let done = 0
   for (let at = 0, end = 0; at + magicAt < records.length; at = end) {
-    const start = peekRope(records, at, at + magicAt + 1)
+    const start = cursor.startingAt(at, magicAt + 1)
     const isOld = start.readUInt8(magicAt) < 2
-    end = at + Math.max(batchPrefixBytes + start.readInt32BE(8), start.length)
+    end = at + Math.max(batchPrefixBytes + start.readInt32BE(8), magicAt + 1)
     if (!isOld) continue
-    if (at > done) parts.push(sliceRope(records, done, at))
+    if (at > done) parts.push(cursor.slice(done, at))
     if (end > records.length) return { records: concatRopes(parts), problem: null }
     try {
-      parts.push(ropeOf(batchOf(readMessage(new WireReader(sliceRope(records, at, end)), codecs), codecs)))
+      parts.push(ropeOf(batchOf(readMessage(new WireReader(cursor.slice(at, end)), codecs), codecs)))
     } catch (error) {
       if (!(error instanceof ProtocolError) && !isPermanentDecompressionError(error)) throw error
       const problem = `the message at offset ${readInt64(start, 0)} cannot be read: ${error.message}`

@@ -10,7 +10,16 @@
  */
 import { holdMemory } from '../base/buffer-pool.ts'
 import { crc32cOfRange } from '../base/crc32c.ts'
-import { crc32cOfRope, emptyRope, flattenRope, peekRope, type Rope, sliceRope, startingWith } from '../base/rope.ts'
+import {
+  crc32cOfRope,
+  emptyRope,
+  flattenRope,
+  peekRope,
+  type Rope,
+  RopeCursor,
+  sliceRope,
+  startingWith,
+} from '../base/rope.ts'
 import { type ArrivedFrame, frameLengthBytes } from './frame.ts'
 import { ProtocolError } from './protocol-error.ts'
 import {
@@ -164,18 +173,19 @@ function summed(body: number, rest: Rope, batches: readonly StoredBatch[], check
 /** Splits a body into record batches, and verifies that each is valid enough to be stored. */
 function cutBatches(rope: Rope, isLent: boolean): StoredBatch[] {
   const batches: StoredBatch[] = []
-  for (let rest = rope; rest.length > 0; ) {
-    if (rest.length < batchHeaderBytes) throw new ProtocolError('a record batch between nodes is truncated')
-    const header = readBatchHeader(startingWith(rest, batchHeaderBytes))
-    if (header.magic !== 2 || header.bytes < batchHeaderBytes || header.bytes > rest.length) {
+  const cursor = new RopeCursor(rope)
+  for (let at = 0; at < rope.length; ) {
+    if (rope.length - at < batchHeaderBytes) throw new ProtocolError('a record batch between nodes is truncated')
+    const header = readBatchHeader(cursor.startingAt(at, batchHeaderBytes))
+    if (header.magic !== 2 || header.bytes < batchHeaderBytes || header.bytes > rope.length - at) {
       throw new ProtocolError('a record batch between nodes has no valid header')
     }
-    const bytes = sliceRope(rest, 0, header.bytes)
+    const bytes = header.bytes === rope.length ? rope : cursor.slice(at, at + header.bytes)
     // The comparisons are written so that NaN fails too.
     const isPlaced = header.baseOffset >= 0 && header.lastOffsetDelta >= 0 && header.producerId >= -1
     if (!isPlaced || !batchCrcMatches(bytes, header)) throw new ProtocolError('a record batch between nodes is corrupt')
     batches.push(isLent ? { header, bytes, hold: () => holdMemory(bytes.chunks) } : { header, bytes })
-    rest = header.bytes === rest.length ? emptyRope : sliceRope(rest, header.bytes, rest.length)
+    at += header.bytes
   }
   return batches
 }

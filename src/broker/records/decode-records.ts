@@ -3,7 +3,7 @@
  * themselves; the broker does it for gateway clients.
  */
 import { advance, type Offset } from '../../base/ids.ts'
-import { peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
+import { type Rope, RopeCursor, ropeOf } from '../../base/rope.ts'
 import type { AbortedTransaction } from '../../engine/api/storage.ts'
 import { type Compute, decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
@@ -45,11 +45,12 @@ export async function decodeRecords(
 ): Promise<Decoded> {
   const isHidden = hiddenBy(aborted)
   const records: KafkaRecord[] = []
+  const cursor = new RopeCursor(batches)
   let next = from
   let bytes = 0
   for (let at = 0; at + batchHeaderBytes <= batches.length && bytes < bytesMax; ) {
-    const header = readBatchHeader(peekRope(batches, at, at + batchHeaderBytes))
-    const body = sliceRope(batches, at + batchHeaderBytes, at + header.bytes)
+    const header = readBatchHeader(cursor.startingAt(at, batchHeaderBytes))
+    const body = cursor.slice(at + batchHeaderBytes, at + header.bytes)
     at += header.bytes
     const end = advance(header.baseOffset, header.lastOffsetDelta + 1)
     const isLeftOut = isHidden(header) || (header.attributes & controlBit) !== 0
@@ -73,14 +74,14 @@ export async function decodeRecords(
  * batches are hidden from the transaction's first offset up to its abort marker.
  */
 export function hiddenBy(aborted: readonly AbortedTransaction[]): (header: BatchHeader) => boolean {
-  const begins = new Map<number, number[]>()
-  for (const { producerId, firstOffset } of aborted)
-    begins.set(producerId, [...(begins.get(producerId) ?? []), firstOffset])
+  // Each producer's next transaction comes last, because `shift` copies a long array.
+  const byProducer = Map.groupBy(aborted.toReversed(), ({ producerId }) => producerId)
   return ({ attributes, producerId, baseOffset }) => {
-    const firsts = begins.size === 0 ? undefined : begins.get(producerId)
-    if (firsts?.[0] === undefined || firsts[0] > baseOffset || (attributes & transactionalBit) === 0) return false
+    const left = byProducer.size === 0 ? undefined : byProducer.get(producerId)
+    const next = left?.at(-1)
+    if (next === undefined || next.firstOffset > baseOffset || (attributes & transactionalBit) === 0) return false
     // The producer's first marker after the transaction's first offset ends that transaction.
-    if (attributes & controlBit) firsts.shift()
+    if (attributes & controlBit) left?.pop()
     return true
   }
 }

@@ -2,7 +2,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import { advance, type LeaderEpoch, type NodeId, type Offset } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
-import { emptyRope, peekRope, type Rope, sliceRope } from '../../base/rope.ts'
+import { emptyRope, type Rope, RopeCursor, sliceRope } from '../../base/rope.ts'
 import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { AbortedTransaction, PartitionStore, ReadOutcome } from '../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -274,9 +274,10 @@ export function wholeBatches(records: Rope, limit = Number.POSITIVE_INFINITY): {
     return { bytes: records.length, end }
   }
   let end: Offset | null = null
+  const cursor = new RopeCursor(records)
   let at = 0
   while (at + batchHeaderBytes <= records.length) {
-    const header = readBatchHeader(peekRope(records, at, at + batchHeaderBytes))
+    const header = readBatchHeader(cursor.startingAt(at, batchHeaderBytes))
     invariant(header.bytes >= batchHeaderBytes, 'a partition gives whole batches')
     const next = advance(header.baseOffset, header.lastOffsetDelta + 1)
     if (next > limit) break

@@ -26,7 +26,7 @@ import { queueMicrotask } from '../../base/fake-timers.ts'
 import { advance, type Offset } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { ownCopy } from '../../base/own-copy.ts'
-import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
+import { type Rope, RopeCursor, ropeOf, sliceRope } from '../../base/rope.ts'
 import { isGivenUp } from '../../chain/segment.ts'
 import { isWithin } from '../../cluster/redundancy.ts'
 import { within } from '../../engine/api/deadline.ts'
@@ -51,7 +51,6 @@ import {
   codecMask,
   controlBit,
   readBatchHeader,
-  readBatchHeaderOfRope,
   transactionalBit,
 } from '../../wire/record-batch.ts'
 import { readRecords } from '../../wire/records.ts'
@@ -557,10 +556,11 @@ export class CoordinatorStateLog<R> {
   /** Applies whole batches and returns the offset after them. */
   #replayBatches(records: Rope, from: Offset, replaying: Replaying<R>): Offset {
     let next = from
+    const cursor = new RopeCursor(records)
     for (let at = 0; at < records.length; ) {
-      const header = readBatchHeaderOfRope(sliceRope(records, at, records.length))
-      invariant(header !== null && at + header.bytes <= records.length, 'the log gives whole batches')
-      this.#replayBatch(header, sliceRope(records, at, at + header.bytes), from, replaying)
+      const header = readBatchHeader(cursor.startingAt(at, batchHeaderBytes))
+      invariant(at + header.bytes <= records.length, 'the log gives whole batches')
+      this.#replayBatch(header, cursor.slice(at, at + header.bytes), from, replaying)
       this.#bytes += header.bytes
       at += header.bytes
       next = advance(header.baseOffset, header.lastOffsetDelta + 1)

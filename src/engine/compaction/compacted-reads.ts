@@ -4,7 +4,7 @@
  * because some clients stall if a fetch returns only empty batches. A link covers the gaps of its source in the same way.
  */
 import type { Offset } from '../../base/ids.ts'
-import { concatRopes, peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
+import { concatRopes, type Rope, RopeCursor, ropeOf } from '../../base/rope.ts'
 import { type Partition, segmentAt } from '../../chain/segment.ts'
 import { endOf } from '../../log/read.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
@@ -79,19 +79,20 @@ async function withoutEmpty(
 /** Returns the batches that have records, and the end offset of the whole input. */
 function sift(all: Rope): { readonly records: Rope; readonly end: Offset } {
   const kept: Rope[] = []
+  const cursor = new RopeCursor(all)
   let end = 0 as Offset
   let from = 0
   let at = 0
   while (at + batchHeaderBytes <= all.length) {
-    const header = readBatchHeader(peekRope(all, at, at + batchHeaderBytes))
+    const header = readBatchHeader(cursor.startingAt(at, batchHeaderBytes))
     end = endOf(header)
     if (header.recordCount === 0) {
-      if (at > from) kept.push(sliceRope(all, from, at))
+      if (at > from) kept.push(cursor.slice(from, at))
       from = at + header.bytes
     }
     at += header.bytes
   }
   if (from === 0) return { records: all, end }
-  if (at > from) kept.push(sliceRope(all, from, at))
+  if (at > from) kept.push(cursor.slice(from, at))
   return { records: concatRopes(kept), end }
 }

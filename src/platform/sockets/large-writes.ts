@@ -7,7 +7,7 @@
  */
 
 import type { Writable } from 'node:stream'
-import { type Rope, sliceRope } from '../../base/rope.ts'
+import { type Rope, RopeCursor } from '../../base/rope.ts'
 import { TimeSlicer } from '../../objects/time-slicer.ts'
 import { nodeClock } from '../clock.ts'
 import { bulkPieceBytes, smallPieceBytes } from '../disk/single-records.ts'
@@ -25,9 +25,10 @@ export const isLong = ({ length }: Rope): boolean => length > smallPieceBytes &&
  * not write to the socket meanwhile.
  */
 export async function sendLong(socket: Writable, answer: Rope, moved: () => void): Promise<boolean> {
+  const cursor = new RopeCursor(answer)
   try {
     for (let at = 0; at < answer.length; ) {
-      const { chunks, length } = sliceRope(answer, at, Math.min(at + bulkPieceBytes(), answer.length))
+      const { chunks, length } = cursor.slice(at, Math.min(at + bulkPieceBytes(), answer.length))
       at += length
       // Only start the write inside `turns.run`, and await it outside: the client may be slow to read.
       const { taken } = await turns.run(() => ({ taken: written(socket, chunks) }))

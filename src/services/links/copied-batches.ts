@@ -2,7 +2,7 @@
  * Splits and checks the batches that a link copies. They stay as the source stored them, so only their framing, their
  * checksums and their offsets are checked, and not their sequence numbers, timestamps, codecs or sizes.
  */
-import { peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
+import { type Rope, RopeCursor, ropeOf } from '../../base/rope.ts'
 import { endOf } from '../../log/read.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import {
@@ -32,8 +32,9 @@ export const isFiller = ({ recordCount, producerId }: BatchHeader): boolean => r
 /** Ignores an incomplete batch at the end, because Kafka cuts a fetch response at its size limit. */
 export function splitBatches(records: Rope): Batches {
   const batches: StoredBatch[] = []
+  const cursor = new RopeCursor(records)
   for (let at = 0; at + magicAt < records.length; ) {
-    const start = peekRope(records, at, Math.min(at + batchHeaderBytes, records.length))
+    const start = cursor.startingAt(at, Math.min(batchHeaderBytes, records.length - at))
     const magic = start.readInt8(magicAt)
     if (magic !== 2) {
       const problem = `the source has message format ${magic} at offset ${readInt64(start, 0)}, which this release does not know`
@@ -43,7 +44,7 @@ export function splitBatches(records: Rope): Batches {
     const header = readBatchHeader(start)
     if (header.bytes < batchHeaderBytes) return { batches, problem: `${nameOf(header)} has an invalid length` }
     if (at + header.bytes > records.length) break
-    batches.push({ header, bytes: sliceRope(records, at, at + header.bytes) })
+    batches.push({ header, bytes: cursor.slice(at, at + header.bytes) })
     at += header.bytes
   }
   return { batches, problem: null }
