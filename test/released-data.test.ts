@@ -13,6 +13,7 @@ import { type Contents, contentsOf } from './released/contents.ts'
 import { assertLevel13, continueLevel13, hasLevel13 } from './released/level-13.ts'
 import { continueLevel14, hasLevel14 } from './released/level-14.ts'
 import { continueLevel15, hasLevel15 } from './released/level-15.ts'
+import { assertAuditTopic, assertLevel16, hasLevel16, validatedTopic } from './released/level-16.ts'
 import { assertDelayedJobs, delayMs, finishJobs } from './released/queues.ts'
 import { folderOf, releases, soonAfter } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
@@ -49,6 +50,7 @@ async function goOn(tidelog: Tidelog, { topics }: Contents): Promise<void> {
       const batch = buildBatch([{ key: 'k', value: 'by a later release', timestampMs: 1_700_000_000_000 }])
       const { error, baseOffset } = await client.produce(name, partition, batch)
       if (name === 'linked') assert.equal(error, 'POLICY_VIOLATION')
+      else if (name === validatedTopic) assert.equal(error, 'INVALID_RECORD')
       else assert.deepEqual([name, error, baseOffset], [name, 'NONE', name === 'sequences' ? end + 1 : end])
     }
   }
@@ -98,6 +100,7 @@ for (const release of releases)
             if (hasLevel13(contents)) await assertLevel13(tidelog)
             if (hasLevel14(contents)) await continueLevel14(tidelog.httpPort)
             if (hasLevel15(contents)) await continueLevel15(tidelog.httpPort)
+            if (hasLevel16(contents)) await Promise.all([assertLevel16(tidelog.httpPort), assertAuditTopic(tidelog)])
           }
           await using tidelog = await startAfter(leftAtMs + delayMs)
           await assertDelayedJobs(tidelog.httpPort, lock)

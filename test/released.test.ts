@@ -24,6 +24,8 @@ import { program as secondProgram } from './released/c701309/program.ts'
 import type * as second from './released/c701309/types.ts'
 import { program } from './released/cc061a2/program.ts'
 import type { Module } from './released/cc061a2/types.ts'
+import { program as seventhProgram } from './released/f258459/program.ts'
+import type * as seventh from './released/f258459/types.ts'
 import { folderOf, releases } from './released/releases.ts'
 import { type CommandSurface, type Surface, surfaceOf } from './released/surface.ts'
 import { root } from './support/source.ts'
@@ -156,4 +158,10 @@ it('a program written for release 1db316c compiles and runs', async () => {
   const modules: [sixth.Module, sixth.TestingModule, sixth.QueueModule] = [today, testing, queue]
   assert.equal(typeof modules[2].connect, 'function')
   await sixthProgram()
+})
+
+it('a program written for release f258459 compiles and runs', async () => {
+  const modules: [seventh.Module, seventh.TestingModule, seventh.QueueModule] = [today, testing, queue]
+  assert.equal(typeof modules[2].connect, 'function')
+  await seventhProgram()
 })

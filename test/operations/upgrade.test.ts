@@ -19,7 +19,9 @@ import { restart, todays } from './rolling-restart.ts'
 const withoutUsers = 'f1ea62d'
 const { UPGRADE_FROM } = process.env
 const commits =
-  UPGRADE_FROM === undefined ? [withoutUsers, 'c701309', '001570d', '198ae79', 'bfb291b', '1db316c'] : [UPGRADE_FROM]
+  UPGRADE_FROM === undefined
+    ? [withoutUsers, 'c701309', '001570d', '198ae79', 'bfb291b', '1db316c', 'f258459']
+    : [UPGRADE_FROM]
 
 for (const commit of commits)
   describe(`a cluster of ${commit}`, { skip: whyNoUpgradeFrom(commit) }, () => {

@@ -11,6 +11,7 @@ import { type ClusterContents, clusterContentsOf, clusterIn, type Sample } from 
 import { assertLevel13, hasLevel13 } from './level-13.ts'
 import { continueLevel14, hasLevel14 } from './level-14.ts'
 import { continueLevel15, hasLevel15 } from './level-15.ts'
+import { addRow, assertLevel16, hasLevel16 } from './level-16.ts'
 import { assertJobs } from './queues.ts'
 import { folderOf, soonAfter } from './releases.ts'
 
@@ -56,6 +57,8 @@ export async function goOn(cluster: Machines, contents: ClusterContents): Promis
   if (hasLevel13(contents)) await assertLevel13(cluster.node(1), admin)
   if (hasLevel14(contents)) await continueLevel14(cluster.node(1).httpPort, admin)
   if (hasLevel15(contents)) await continueLevel15(cluster.node(1).httpPort, admin)
+  if (hasLevel16(contents))
+    await Promise.all([assertLevel16(cluster.node(1).httpPort, admin), addRow(cluster, 3, admin)])
 }
 
 export function recorded(release: string, sample: Sample) {

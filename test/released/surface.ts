@@ -75,6 +75,8 @@ const paths = [
   '/schemas/ids/1',
   '/config',
   '/mode',
+  '/iceberg/v1/config',
+  '/iceberg/v1/namespaces',
 ]
 
 export async function surfaceOf(checkout: string): Promise<Surface> {

@@ -11,7 +11,7 @@
  *
  * From release 198ae79 on, each also has the contents of `level-13.ts`, and so that feature level.
  * From release bfb291b on, the same holds for `level-14.ts`. Only `cluster` has its merged segments.
- * From release 1db316c on, it holds for `level-15.ts`.
+ * From release 1db316c on, it holds for `level-15.ts`, and from release f258459 on for `level-16.ts`, with its table.
  *
  * `SAMPLE.tar.gz` has the files, and `SAMPLE.json` what the release itself read last. Both are made once, by the release, and never again.
  */
@@ -29,6 +29,7 @@ import { clusterContentsOf, clusterIn, samples } from './cluster-contents.ts'
 import { leaveLevel13, tenantCommands } from './level-13.ts'
 import { leaveLevel14, leaveMergedSegments } from './level-14.ts'
 import { leaveLevel15 } from './level-15.ts'
+import { leaveLevel16, leaveTable } from './level-16.ts'
 import { leaveJobs } from './queues.ts'
 
 const [checkout, target] = process.argv.slice(2, 4).map(path => resolve(path))
@@ -72,6 +73,8 @@ async function fillCluster(): Promise<void> {
   await leaveLevel13(first, { program })
   await leaveLevel14(first.httpPort)
   await leaveLevel15(first.httpPort)
+  await leaveLevel16(first, { hasTable: true })
+  await leaveTable(cluster)
   await leaveMergedSegments(cluster)
   await secure()
   await cluster.whole()
@@ -109,6 +112,8 @@ async function useLevelsFrom12(): Promise<void> {
   await leaveLevel13(first, { program })
   await leaveLevel14(first.httpPort)
   await leaveLevel15(first.httpPort)
+  await leaveLevel16(first, { hasTable: true })
+  await leaveTable(cluster)
   await leaveMember(client)
   run('cluster health --wait 1m')
   await secure()

@@ -4,7 +4,7 @@
  *     node test/released/write-data.ts CHECKOUT test/released/NAME
  *
  * `stopped` was left in order, `killed` by SIGKILL, twice, with a damaged record between; `log` was written by `openLog`. The
- * first two have the contents of `queues.ts` and of `level-13.ts` to `level-15.ts`. Beside each archive stands what the release itself read from it last.
+ * first two have the contents of `queues.ts` and of `level-13.ts` to `level-16.ts`. Beside each archive stands what the release itself read from it last.
  * They are made once, by the release, and never again.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -25,10 +25,15 @@ import { contentsOf } from './contents.ts'
 import { leaveLevel13 } from './level-13.ts'
 import { leaveLevel14 } from './level-14.ts'
 import { leaveLevel15 } from './level-15.ts'
+import { leaveLevel16 } from './level-16.ts'
 import { leaveJobs } from './queues.ts'
 
 /** The smallest there are: journal files are mostly zeros. */
-const set = { 'tidelog.journal.bytes': 16 << 20, 'offsets.topic.num.partitions': 2 }
+const set = {
+  'tidelog.journal.bytes': 16 << 20,
+  'offsets.topic.num.partitions': 2,
+  'tidelog.audit.topic.enable': 'true',
+}
 const keepForEver = { 'retention.ms': -1 }
 const rot = 'this value will be damaged'
 
@@ -71,6 +76,7 @@ async function writeBroker(name: string, leave: (dir: string, tidelog: Tidelog) 
   await leaveLevel13(tidelog, { program: join(checkout!, 'bin', 'tidelog') })
   await leaveLevel14(tidelog.httpPort)
   await leaveLevel15(tidelog.httpPort)
+  await leaveLevel16(tidelog, { hasTable: false })
   // Last, so that it is still in the journal alone.
   await client.createTopic('damaged', 1, { ...keepForEver, 'tidelog.segment.records': 4 })
   await produce(client, 'damaged', [{ value: 'before the damage' }])
