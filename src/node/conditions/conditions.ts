@@ -2,10 +2,12 @@
  * How slow the cluster is, and which nodes are sick (decision 112). Each node reports its observations with its lease
  * renewals, and grants return those of all nodes. Every node draws the same conclusions, so a new controller has them.
  *
+ * A node that registers with another disk is a replacement, and inherits none of its predecessor's failures.
+ *
  * The `slowdown` multiplies the timeouts after which a silent node counts as dead. It follows the delays that proved
  * harmless: stalls of this process, and silences of a peer that ended. Safety does not depend on anything here.
  */
-import type { NodeId } from '../../base/ids.ts'
+import type { DiskId, NodeId } from '../../base/ids.ts'
 import type { Chain } from '../../chain/core.ts'
 import type { Peer } from '../../chain/messages.ts'
 import type { Throughput } from '../../cluster/control/load-reports.ts'
@@ -57,6 +59,8 @@ type QuietTimes = Map<NodeId, RelapseBackoff>
 const calm: ConditionReport = { slowdown: 1, symptoms: [] }
 /** A report counts for this long, which bridges an election. */
 const reportLifetimeMs = 10_000
+/** For this long after a replacement, reports and grants may still be about its predecessor. */
+const staleReportMs = 3000
 /** A busy event loop alone can make a timer this late. */
 const lateMsMin = 40
 const starvedSamplesMin = 3
@@ -78,6 +82,8 @@ export class ClusterConditions {
   readonly #quietTimes: QuietTimes = new Map()
   /** Like `#quietTimes`, but only for crashes and broken connections. */
   readonly #dropOutTimes: QuietTimes = new Map()
+  /** The disk with which each node is registered, and until when symptoms of the node are ignored. */
+  readonly #disks = new Map<NodeId, { readonly diskId: DiskId; readonly staleUntilMs: number }>()
   #relapsing: readonly NodeId[] = []
   #cuts: Links = new Map()
   readonly #heartbeats = new Map<NodeId, { incarnation: number; term: number; atMs: number }>()
@@ -138,6 +144,7 @@ export class ClusterConditions {
     // A starved process can stall for seconds on its next large task, so its delays so far are no guide.
     if (this.#starvedSamples >= starvedSamplesMin) this.#starvedUntilMs = nowMs + memoryMs
     this.#sampledMs = nowMs
+    for (const nodeId of new Set([...this.#disks.keys(), ...this.#node.metadata.nodes.keys()])) this.#checkDisk(nodeId)
     this.#stalledMs = 0
     // One delay proves nothing, so the second longest counts. The election timeout becomes twice as long as that.
     const [, secondMs = 1] = this.#delays.lengths(nowMs)
@@ -187,6 +194,8 @@ export class ClusterConditions {
     nodeId: NodeId,
     { slowdown, symptoms, load }: ConditionReport & { readonly load: Throughput | null },
   ): void {
+    // The grant that follows must not tell a replacement that it is sick.
+    this.#checkDisk(nodeId)
     if (load !== null) this.#traffic.set(nodeId, load.bytesIn + load.bytesOut)
     // Record this at once, because the controller could hand partitions back before the next sample.
     if (symptoms.some(({ kind }) => kind === 'dns')) this.#unresolved.add(nodeId)
@@ -196,6 +205,27 @@ export class ClusterConditions {
 
   takeGrant({ slowdown, symptoms }: ConditionReport): void {
     this.#granted = { slowdown, symptoms, atMs: this.#nowMs }
+  }
+
+  /** Forgets what is known about a node that has been replaced or removed. */
+  #checkDisk(nodeId: NodeId): void {
+    const [known, diskId] = [this.#disks.get(nodeId), this.#node.metadata.nodes.get(nodeId)?.diskId]
+    if (known?.diskId === diskId) return
+    const staleUntilMs = known === undefined ? 0 : this.#nowMs + staleReportMs * this.slowdown
+    if (diskId === undefined) this.#disks.delete(nodeId)
+    else this.#disks.set(nodeId, { diskId, staleUntilMs })
+    if (known === undefined) return
+    for (const table of [this.#quietTimes, this.#dropOutTimes, this.#reports, this.#traffic]) table.delete(nodeId)
+    this.#monitor.forget(nodeId)
+    this.#links.forget(nodeId)
+    this.all = this.#withoutStale(this.all)
+    this.#judge(this.#nowMs)
+  }
+
+  #withoutStale({ slowdown, symptoms }: ConditionReport): ConditionReport {
+    const isNew = (nodeId: NodeId) => this.#nowMs < (this.#disks.get(nodeId)?.staleUntilMs ?? 0)
+    const isStale = ({ kind, nodeId, peerId }: Symptom) => kind !== 'dns' && (isNew(nodeId) || isNew(peerId))
+    return { slowdown, symptoms: symptoms.filter(symptom => !isStale(symptom)) }
   }
 
   #sample(chain: Chain, nowMs: number, isStarved: boolean): Symptom[] {
@@ -229,10 +259,10 @@ export class ClusterConditions {
     const granted = isFresh(this.#granted) ? this.#granted : null
     for (const nodeId of this.#traffic.keys())
       if (!this.#node.isLeader || !this.#node.metadata.nodes.get(nodeId)?.isUp) this.#traffic.delete(nodeId)
-    if (!this.#node.isLeader) this.all = granted ?? this.own
+    if (!this.#node.isLeader) this.all = this.#withoutStale(granted ?? this.own)
     else {
       const slowdowns = Array.from(this.#reports, ([nodeId, { slowdown }]) => (this.isSick(nodeId) ? 1 : slowdown))
-      const reported = [...this.#reports.values()].flatMap(report => report.symptoms)
+      const reported = [...this.#reports.values()].flatMap(report => this.#withoutStale(report).symptoms)
       const symptoms = this.#links.complete(reported, this.#node.metadata.nodes.size, nowMs)
       const overloaded = overloadedNodes(symptoms, this.#traffic, nodesWith(this.all.symptoms, 'load'))
       for (const nodeId of overloaded) this.#links.forget(nodeId)

@@ -63,6 +63,12 @@ export class PeerFailures {
     history.linkBefore = history.link
   }
 
+  /** Forgets a peer's failures, but not when it has started. */
+  forget(peerId: NodeId): void {
+    const met = this.#peers.get(peerId)?.met
+    this.#peers.set(peerId, met === undefined ? {} : { met })
+  }
+
   /** Whether the peer or this node has restarted recently. */
   isStarting(self: Peer, peerId: NodeId, nowMs: number): boolean {
     if (peerId === self.nodeId) return self.incarnation > 1 && nowMs - this.#firstMetMs < startMs

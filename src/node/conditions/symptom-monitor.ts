@@ -43,6 +43,13 @@ export class SymptomMonitor {
   /** For how many samples in a row each peer has counted as up without a connection. */
   #unconnected = new Map<NodeId, number>()
 
+  /** Forgets the symptoms of a peer that has been replaced or removed. */
+  forget(peerId: NodeId): void {
+    this.#scores.delete(peerId)
+    this.#unconnected.delete(peerId)
+    this.failures.forget(peerId)
+  }
+
   /** Call it before each sample. */
   noteUnconnected(peerIds: readonly NodeId[]): void {
     this.#unconnected = new Map(peerIds.map(peerId => [peerId, (this.#unconnected.get(peerId) ?? 0) + 1]))
