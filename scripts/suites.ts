@@ -8,7 +8,7 @@ export const root = join(import.meta.dirname, '..')
 export const suites: Readonly<Record<string, readonly string[]>> = {
   // Simulator runs, planted bugs and long random walks. They need CPU time, and wait for nothing.
   simulated: [
-    'src/sim/full/{forwarding,losses,metadata-log,nodes,sole-replicas,zones}.test.ts',
+    'src/sim/full/{forwarding,losses,metadata-log,nodes,rebuilds,sole-replicas,zones}.test.ts',
     'src/sim/full/{diskless,links,scenarios}/*.test.ts',
     'src/sim/cores/{mutants,scenarios}/*.test.ts',
     'src/sim/single/{determinism,mutants,store-hours}.test.ts',

@@ -3,11 +3,15 @@
  * with a complete replica, starting at the local end, or at the base if the local data is damaged. It then verifies the
  * checksum against the metadata, seals the replica, and only then proposes `addReplica`.
  *
+ * Repairs pause between pieces while the node lacks little, and take what the disk gives when it is far behind. They
+ * share the store's `repairBytesMax` evenly, so that none waits for another, which an operator may have throttled.
+ *
  * Other replicas are not touched, so a repair never reduces their number. A store that verifies its replicas
  * (`ReplicaChecks`) decides when a damaged one may be dropped, and when a sealed one may be counted as complete.
  */
 
 import type { Offset, SegmentId } from '../base/ids.ts'
+import { slackOf } from '../log/background-throttle.ts'
 import type { ChainEvent, ProposalOutcome } from './events.ts'
 import { truncate, verifyAndSeal } from './local-replicas.ts'
 import type { MessageOf } from './messages.ts'
@@ -27,6 +31,13 @@ import {
 } from './state.ts'
 import { later } from './store.ts'
 
+/** The backlog of a node's repairs, as time at `repairBytesPerSecond`, between which their pauses shrink to nothing. */
+const backlogMs = { keepsUp: 250, behind: 1000 }
+/** While the store's flusher is behind, all repairs together get this share of `repairBytesPerSecond`. */
+const rateShareBehindFlusher = 1 / 4
+/** Smaller pieces would cost more in messages than they save in waiting. */
+const pieceBytesMin = 64 << 10
+
 export function onRepair(
   context: StepContext,
   { partition, segment: id, sources }: Extract<ChainEvent, { type: 'repair' }>,
@@ -43,6 +54,7 @@ export function onRepair(
   // A writer's cache copy of the segment cannot become the replica, because a restart deletes it.
   const local = chain.segments.get(id)
   if (local?.isCache === true) dropReplica(context, local)
+  const missingBytes = missingBytesOf(segment, chain.segments.get(id))
   const repair: Repair = {
     partition,
     segment: id,
@@ -51,11 +63,20 @@ export function onRepair(
     askedMs: chain.pacedMs,
     nextMs: chain.pacedMs,
     isReading: false,
+    missingBytes,
+    pieceBytes: Math.min(missingBytes, pieceBytesMin),
+    unsyncedBytes: 0,
     proposal: null,
     shownAt: null,
   }
   chain.repairs.set(id, repair)
   goOn(context, repair, segment)
+}
+
+/** An estimate, which takes all records of the segment to be equally large. */
+function missingBytesOf({ base, end, bytes }: Segment, local: LocalSegment | undefined): number {
+  if (local === undefined || local.standing === 'damaged') return bytes
+  return local.end < end! ? Math.ceil((bytes * (end! - local.end)) / Math.max(1, end! - base)) : 0
 }
 
 /**
@@ -114,6 +135,7 @@ function goOn(context: StepContext, repair: Repair, segment: Segment): void {
   }
   if (keepsDamaged(context, segment)) return
   const local = usableReplica(context, segment)
+  if (local === null || local.durableEnd >= local.end) repair.unsyncedBytes = 0
   if (local === null || local.end < segment.end!) readNext(context, repair, local?.end ?? segment.base)
   else if (local.isSealDurable) tell(context, repair)
   else if (local.sealedEnd === null && local.durableEnd >= segment.end!) finishCopy(context, repair, local, segment)
@@ -177,11 +199,22 @@ function readNext(context: StepContext, repair: Repair, from: Offset): void {
   const { chain, store } = context
   const source = repair.sources[repair.source % Math.max(1, repair.sources.length)]
   if (source === undefined || repair.isReading || chain.pacedMs < repair.nextMs) return
-  const bytesMax = chain.settings.appendBytesMax
-  if (!store.hasRoom(repair.partition, bytesMax)) return
+  const shareBytes = Math.max(pieceBytesMin, Math.floor((store.repairBytesMax ?? Infinity) / chain.repairs.size))
+  const bytesMax = Math.min(shareBytes, chain.settings.appendBytesMax)
+  if (yieldsToStore(context, repair, shareBytes) || !store.hasRoom(repair.partition, bytesMax)) return
   repair.isReading = true
   repair.askedMs = chain.pacedMs
   send(context, source, 'data', { type: 'read', segment: repair.segment, epoch: null, from, bytesMax })
+}
+
+/**
+ * A copy passes through the journal and the log cache, which producers need. So it waits while half of its share is not
+ * synced yet, and while the flusher is behind. The second wait is limited, because producers may keep the flusher behind.
+ */
+function yieldsToStore({ chain, store }: StepContext, repair: Repair, shareBytes: number): boolean {
+  if (2 * repair.unsyncedBytes >= shareBytes) return true
+  const waitMs = msFor(chain, repair.pieceBytes * chain.repairs.size) / rateShareBehindFlusher
+  return !isDue(chain, repair.askedMs, waitMs) && store.isFlusherBehind === true
 }
 
 export function onCopyRead(context: StepContext, message: MessageOf<'readReply'>): void {
@@ -207,8 +240,19 @@ export function onCopyRead(context: StepContext, message: MessageOf<'readReply'>
   const local = usable ?? newReplica(context, repair, segment, message.producers)
   learnProducers(context, local, message.producers)
   takeBatches(context, local, batches, 'copy')
-  repair.nextMs = chain.pacedMs + Math.floor((bytes * 1000) / chain.settings.repairBytesPerSecond)
+  repair.unsyncedBytes += bytes
+  repair.pieceBytes = bytes
+  repair.nextMs = chain.pacedMs + Math.floor(msFor(chain, bytes) * slackOfRepairs(chain))
   if (local.end < segment.end) readNext(context, repair, local.end)
+}
+
+/** The time that `bytes` take at the configured rate. */
+const msFor = ({ settings }: Chain, bytes: number) => (bytes * 1000) / settings.repairBytesPerSecond
+
+function slackOfRepairs(chain: Chain): number {
+  let backlogBytes = 0
+  for (const { missingBytes } of chain.repairs.values()) backlogBytes += missingBytes
+  return slackOf(msFor(chain, backlogBytes), backlogMs.keepsUp, backlogMs.behind)
 }
 
 /** Switches to the next source after a delay. An immediate retry would spin among sources that have nothing. */
@@ -218,12 +262,14 @@ function askAnother({ chain }: StepContext, repair: Repair): void {
   repair.nextMs = chain.pacedMs + chain.settings.resendMs
 }
 
-/** Called when copied batches are durable. Once all are, it verifies the replica against the metadata and seals it. */
+/** Called when copied batches are durable. Requests more, or verifies the whole replica and seals it. */
 export function onCopied(context: StepContext, local: LocalSegment): void {
   const repair = context.chain.repairs.get(local.id)
   const segment = repair && segmentRecord(context.chain, repair.partition, local.id)
   if (repair === undefined || segment === undefined || segment.end === null) return
-  if (local.sealedEnd === null && local.durableEnd >= segment.end) finishCopy(context, repair, local, segment)
+  if (local.sealedEnd !== null || local.durableEnd < Math.min(local.end, segment.end)) return
+  if (local.durableEnd >= segment.end) finishCopy(context, repair, local, segment)
+  else if (repair.proposal === null) goOn(context, repair, segment)
 }
 
 function finishCopy(context: StepContext, repair: Repair, local: LocalSegment, segment: Segment): void {

@@ -64,7 +64,7 @@ export interface ChainSettings {
   readonly fenceWaitMs: number
   /** With `uncleanSeal`, a segment whose only replica does not reply to a fence for this long is given up. */
   readonly uncleanWaitMs: number
-  /** Rate limit for copying a sealed segment to this node, per repair. The next read is delayed accordingly. */
+  /** The rate at which each repair copies a sealed segment to this node while the node lacks little (`repair.ts`). */
   readonly repairBytesPerSecond: number
   /**
    * The most time that one tick adds to timeouts, so that a node which stalled does not mistake its stall for silence

@@ -426,6 +426,12 @@ export interface Repair {
   /** When the next read may be sent. */
   nextMs: number
   isReading: boolean
+  /** What the replica lacked when the repair began. It stays, so that a large segment does not slow down near its end. */
+  readonly missingBytes: number
+  /** The bytes copied since the replica was last durable to its end. */
+  unsyncedBytes: number
+  /** The size of the last piece, or a guess before the first. */
+  pieceBytes: number
   proposal: Proposal | null
   /**
    * Once the repair's metadata command has an outcome, the version of the partition's metadata that reflects it. The

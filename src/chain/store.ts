@@ -63,6 +63,10 @@ export interface SegmentStore {
    * memory, which all partitions share.
    */
   readonly stuckBytesMax: number
+  /** The bytes that all repairs together may request at a time. Omitted if there is no limit. */
+  readonly repairBytesMax?: number
+  /** Whether unflushed batches take so much memory or journal space that producers may soon have to wait. */
+  readonly isFlusherBehind?: boolean
   /** Returns the producer state at the base of a sealed replica, which is not kept in memory. Null if it is unknown. */
   producersAtBase(segment: SegmentId): readonly ProducerState[] | null | Later
   /**

@@ -149,6 +149,14 @@ const stuckCacheShare = 1 / 4
  * one more share waits to be sent. The last quarter of the budget is for requests that need no other node.
  */
 const stuckRequestShare = 1 / 4
+/**
+ * Producers' batches wait behind what repairs have requested, on the connection and in the journal's queue. An ordinary
+ * cloud volume writes this much in 30 ms. A small cache or journal lowers it to `repairShare` of its size.
+ */
+const repairBytesMax = 4 << 20
+const repairShare = 1 / 16
+/** Beyond these shares of the log cache or of the journal's limit, repairs leave the rest to producers. */
+const flusherBehindShares = { cache: 3 / 4, journal: 1 / 2 }
 
 export class LocalReplicas implements SegmentStore {
   readonly writes: DurableWriteTracker
@@ -470,6 +478,17 @@ export class LocalReplicas implements SegmentStore {
     const { cacheBytes, journal } = store.settings
     const journalShare = (journal.bytesMax * forwardedShare) / 2
     return Math.min(cacheBytes * stuckCacheShare, journalShare, requestBytesMax * stuckRequestShare)
+  }
+
+  get repairBytesMax(): number {
+    const { cacheBytes, journal } = this.#deps.store.settings
+    return Math.min(repairBytesMax, Math.min(cacheBytes, journal.bytesMax) * repairShare)
+  }
+
+  get isFlusherBehind(): boolean {
+    const { cache, files, settings, isDiskFull } = this.#deps.store
+    const isJournalLong = files.liveBytes > settings.journal.bytesMax * flusherBehindShares.journal
+    return isDiskFull || isJournalLong || cache.pressure > flusherBehindShares.cache
   }
 
   producersAtBase(id: SegmentId): readonly ProducerState[] | null | Later {

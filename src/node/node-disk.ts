@@ -179,6 +179,14 @@ export class DiskBackedNodeStore implements NodeStore {
     return this.#deps.replicas.stuckBytesMax
   }
 
+  get repairBytesMax() {
+    return this.#deps.replicas.repairBytesMax
+  }
+
+  get isFlusherBehind() {
+    return this.#deps.replicas.isFlusherBehind
+  }
+
   producersAtBase(segment: SegmentId) {
     return this.#deps.replicas.producersAtBase(segment)
   }

@@ -52,10 +52,12 @@ const round = () =>
     nowMs,
     wallMs: 1_600_000_000_000 + nowMs,
     freeSpaceOf,
+    spaceOf: () => space,
     isRelapsing,
     cutPeersOf: nodeId => cuts.get(nodeId) ?? [],
   })
 
+let space: { totalBytes: number; freeBytes: number } | null = null
 const cuts = new Map<number, NodeId[]>()
 const relapsing = new Set<number>()
 const isRelapsing = (nodeId: NodeId) => relapsing.has(nodeId)
@@ -502,11 +504,14 @@ describe('copies of sealed segments', () => {
     assert.equal(counts[0], 1)
   })
 
-  it('come to a node in small numbers, by bytes and by count, and a single large one alone', () => {
-    for (const [bytesMax, countMax, expected] of [
-      [450, 30, 4],
-      [1000, 6, 6],
-      [50, 6, 1],
+  it('come to a node in small numbers, by bytes and by count, and large ones as far as the free space allows', () => {
+    for (const [bytesMax, countMax, free, expected] of [
+      [550, 30, 10_000, 5],
+      [1000, 6, 10_000, 6],
+      [50, 6, 10_000, 4],
+      [50, 3, 10_000, 3],
+      [50, 6, 500, 2],
+      [50, 6, 300, 1],
     ] as const) {
       start(['', '', ''])
       nowMs = 0
@@ -514,7 +519,9 @@ describe('copies of sealed segments', () => {
       const topicId = cluster.createTopic(1, 20)
       for (let index = 0; index < 20; index++) cluster.roll({ topicId, index })
       cluster.wipe(1)
+      space = { totalBytes: free, freeBytes: free }
       const repairs = run(100).filter(order => order.do === 'order' && order.event.type === 'repair')
+      space = null
       assert.equal(repairs.length, expected)
     }
   })
@@ -561,6 +568,20 @@ describe('copies of sealed segments', () => {
     const before = sinceMs()
     run(10 * settings.repairMs)
     assert.ok(before !== undefined && sinceMs() === before)
+  })
+
+  it('share their time when several large ones come to a node', () => {
+    start(['', '', ''])
+    const topicId = cluster.createTopic(1, 4)
+    for (let index = 0; index < 4; index++) cluster.roll({ topicId, index }, undefined, 1 << 20)
+    cluster.wipe(1)
+    run(100)
+    const [first] = controller.repairs.underWay.values()
+    const isUnderWay = () => [...controller.repairs.underWay.values()].includes(first!)
+    run(3.5 * settings.repairMs)
+    assert.ok(isUnderWay())
+    run(settings.repairMs)
+    assert.ok(!isUnderWay())
   })
 
   /** Throttles what is sent of the partition's topic; null lifts the rate. */

@@ -24,6 +24,11 @@ const slowestBytesPerMs = 4096
  * this long.
  */
 const yieldMs = 2000
+/**
+ * A node copies this many segments at once even if they exceed `repairBytesPerNodeMax`. A single copy would leave the
+ * sources idle while the node syncs, and the node idle while a source reads.
+ */
+const largeCopiesMax = 4
 
 /**
  * The reasons for copying a segment, most urgent first. For all but `missing`, the segment already has enough replicas.
@@ -52,7 +57,7 @@ export interface Copying {
   sources: readonly NodeId[]
   /**
    * The time from which the copy's timeout counts. It starts as the time of the order, and is advanced by the delay
-   * that a replication throttle may have caused up to the time `excusedMs`.
+   * that a replication throttle or other large copies may have caused up to the time `excusedMs`.
    */
   sinceMs: number
   excusedMs: number
@@ -96,15 +101,18 @@ const emptyLanes = (): CopyOrders['lanes'] => ({
 
 /**
  * Drops copies that have timed out or whose target is down or has restarted, so that they are ordered again. Time spent
- * waiting for a throttle does not count.
+ * waiting for a throttle does not count, and large segments that are copied to one node share the time.
  */
-export function dropStalledCopies({ underWay }: CopyOrders, settings: ControllerSettings, round: Round): void {
+export function dropStalledCopies(orders: CopyOrders, settings: ControllerSettings, round: Round): void {
+  const { underWay } = orders
   const { metadata, isLive, nowMs } = round
   for (const [segment, copying] of underWay) {
     const { target, incarnation, bytes } = copying
     // In the worst case this copy shares the throttled rate with all other copies.
     const bytesPerMs = throttleOf(round, copying) / 1000 / underWay.size
-    copying.sinceMs += (nowMs - copying.excusedMs) * Math.max(0, 1 - bytesPerMs / slowestBytesPerMs)
+    const toTarget = laneOf(orders, round, copying).byTarget.get(target)
+    const share = toTarget !== undefined && toTarget.bytes > settings.repairBytesPerNodeMax ? 1 / toTarget.count : 1
+    copying.sinceMs += (nowMs - copying.excusedMs) * (1 - Math.min(share, bytesPerMs / slowestBytesPerMs))
     copying.excusedMs = nowMs
     const isSame = isLive(target) && metadata.nodes.get(target)?.incarnation === incarnation
     if (!isSame || nowMs - copying.sinceMs >= settings.repairMs + bytes / slowestBytesPerMs) underWay.delete(segment)
@@ -229,7 +237,12 @@ function chooseTarget(
     const lane = laneTo(nodeId)
     const { count, bytes } = lane.byTarget.get(nodeId) ?? { count: 0, bytes: 0 }
     if (lane.count >= repairsMax) return false
-    return count === 0 || (count < repairsPerNodeMax && bytes + segment.bytes <= repairBytesPerNodeMax)
+    if (count === 0) return true
+    if (count >= repairsPerNodeMax) return false
+    if (bytes + segment.bytes <= repairBytesPerNodeMax) return true
+    // Large copies leave half of the free space to the journal and the open segments. A size of 0 means unknown.
+    const { totalBytes = 0, freeBytes = 0 } = round.spaceOf?.(nodeId) ?? {}
+    return count < largeCopiesMax && (totalBytes === 0 || 2 * (bytes + segment.bytes) <= freeBytes)
   }
   const isFull = lanes.free.count >= repairsMax && metadata.brokerConfigs.scopes.size === 0
   const idle = able.filter(id => !isFull && hasTime(id) && (from === undefined || relief.fits(id, segment.bytes)))

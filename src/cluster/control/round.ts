@@ -37,8 +37,8 @@ export interface ControllerSettings {
   /** An ordered segment copy times out after this plus an allowance for its size, and is then ordered again. */
   readonly repairMs: number
   /**
-   * Limits on concurrent segment copies: the bytes per target node (a single larger segment is still copied, alone),
-   * the number per target node, and the total number.
+   * Limits on concurrent segment copies: the bytes per target node (a few large segments may exceed them), the
+   * number per target node, and the total number.
    */
   readonly repairBytesPerNodeMax: number
   readonly repairsPerNodeMax: number

@@ -46,7 +46,13 @@ function projectedChain(chain: Chain, { publishes }: Projection): unknown {
       })),
     })),
     recoveries: [...chain.recoveries.values()].map(numbered),
-    repairs: [...chain.repairs.values()].map(numbered),
+    // The counts of bytes only pace a repair, and the search has neither a rate nor a limit.
+    repairs: [...chain.repairs.values()].map(each => ({
+      ...numbered(each),
+      missingBytes: 0,
+      unsyncedBytes: 0,
+      pieceBytes: 0,
+    })),
     removals: [...chain.removals.values()].map(numbered),
     unpublished: publishes ? chain.unpublished : null,
     // Used only for reminders, which are resends and so are not modelled.
