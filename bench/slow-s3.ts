@@ -12,11 +12,20 @@ const sigma = Math.log(4) / 2.326
 export interface Traffic {
   readonly requests: Record<'put' | 'get' | 'list' | 'delete', number>
   putBytes: number
+  getBytes: number
+  /** The sum of the times of all gets. Divided by the elapsed time, it gives the mean number in flight. */
+  getMs: number
   /** With the time that the server itself took. */
   readonly putMs: number[]
 }
 
-const noTraffic = (): Traffic => ({ requests: { put: 0, get: 0, list: 0, delete: 0 }, putBytes: 0, putMs: [] })
+const noTraffic = (): Traffic => ({
+  requests: { put: 0, get: 0, list: 0, delete: 0 },
+  putBytes: 0,
+  getBytes: 0,
+  getMs: 0,
+  putMs: [],
+})
 
 export class SlowS3 implements AsyncDisposable {
   traffic = noTraffic()
@@ -60,10 +69,12 @@ export class SlowS3 implements AsyncDisposable {
     if (kind === 'put') traffic.putBytes += Number(headers['content-length'] ?? 0)
     const { hostname, port } = this.#target
     const onward = request({ hostname, port, method, path, headers, agent: this.#agent }, response => {
+      if (kind === 'get' && method === 'GET') traffic.getBytes += Number(response.headers['content-length'] ?? 0)
       const respond = () => {
         // Its node was killed meanwhile.
         if (to.destroyed) return void response.destroy()
         if (kind === 'put') traffic.putMs.push(performance.now() - startMs)
+        if (kind === 'get') traffic.getMs += performance.now() - startMs
         to.writeHead(response.statusCode ?? 502, response.headers)
         pipeline(response, to, () => undefined)
       }

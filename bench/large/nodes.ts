@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
+import type { ApacheKafka } from '../../conformance/apache-kafka/start.ts'
 import { Machines } from '../../test/support/machines.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { cpuMs, endedChildrenCpuMs } from '../process.ts'
@@ -56,13 +57,15 @@ async function tidelogNodes(checkout: string, { diskless, logs, size }: Setup, s
 async function kafkaNodes(stack: AsyncDisposableStack): Promise<Node[]> {
   return (await startKafkas()).map((kafka, index) => {
     stack.defer(() => kafka.kill().then(() => kafka.stop()))
-    return {
-      nodeId: index + 1,
-      port: kafka.port,
-      pid: () => kafka.pid,
-      start: () => kafka.startAgain(stepMsMax),
-      stop: () => kafka.shutDown(stepMsMax),
-      kill: () => kafka.kill(),
-    }
+    return kafkaNode(index + 1, kafka)
   })
 }
+
+export const kafkaNode = (nodeId: number, kafka: ApacheKafka): Node => ({
+  nodeId,
+  port: kafka.port,
+  pid: () => kafka.pid,
+  start: () => kafka.startAgain(stepMsMax),
+  stop: () => kafka.shutDown(stepMsMax),
+  kill: () => kafka.kill(),
+})
