@@ -28,7 +28,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/server/own-name.test.ts',
     'src/engine/{eraser,reassignments,remote-reads,replaced-disks,shrinking,stale-leader,stop-wait,unknown-producers}.test.ts',
     'src/engine/{health/clock-skew,health/survival,integrity/integrity,partition/transactions}.test.ts',
-    'src/engine/compaction/{compaction,lag,tenant-pressure}.test.ts',
+    'src/engine/compaction/{catching-up,compaction,lag,tenant-pressure}.test.ts',
     'src/engine/tiering/{cleaner,local-retention,scrub,uploader}.test.ts',
     'src/embed/{broker,clock,failed-start,queue,resets,stateless,users}.test.ts',
     'src/embed/tables/table.test.ts',

@@ -66,6 +66,7 @@ Each leader reports the deliveries and acknowledgements that it has served, so s
 | a queue's backlog, and its age | \`sum by (group) (tidelog_queue_ready_records)\`, \`max by (group) (tidelog_queue_oldest_age_seconds)\` |
 | jobs finished per second | \`sum by (group) (rate(tidelog_queue_acknowledgements_total{type="accept"}[5m]))\` |
 | cache hit ratio | \`rate(tidelog_cache_hit_bytes_total[5m]) / rate(tidelog_fetched_bytes_total[5m])\` |
+| the [backlogs](troubleshooting.md#a-backlog-keeps-growing) of flushing, compaction and repair | \`tidelog_journal_live_bytes\` and \`tidelog_cache_unflushed_bytes\`, \`tidelog_compaction_backlog_bytes\`, \`tidelog_cluster_missing_replica_bytes\` |
 | free disk space, as a ratio | \`tidelog_disk_free_bytes / tidelog_disk_total_bytes\` |
 `
 

@@ -37,7 +37,7 @@ const unused: Readonly<Record<string, string>> = {
   'every record is synced before it is acknowledged': `log.flush.offset.checkpoint.interval.ms log.flush.scheduler.interval.ms
     log.flush.start.offset.checkpoint.interval.ms`,
   'a disk failure stops the process': 'log.dir.failure.timeout.ms',
-  'compaction runs in one worker, which leaves most disk and CPU capacity to other work': `log.cleaner.io.buffer.load.factor
+  'compaction runs in one worker, which yields to producers while it keeps up': `log.cleaner.io.buffer.load.factor
     log.cleaner.io.buffer.size log.cleaner.io.max.bytes.per.second log.cleaner.threads`,
   'metrics are served at /metrics': `kafka.metrics.polling.interval.secs metrics.num.samples metrics.recording.level
     metrics.sample.window.ms telemetry.max.bytes`,

@@ -390,7 +390,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
 
   figures(): EngineFigures {
     const erased = this.erasure?.erasedThrough ?? {}
-    return figuresOf(this.#store, this.#settings.log, this.compactor.counts, this.integrity.figures, erased)
+    return figuresOf(this.#store, this.#settings.log, this.compactor, this.integrity.figures, erased)
   }
 
   /** Seals a partition's open segment now, as a roll by size would. An empty segment stays open. */

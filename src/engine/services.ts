@@ -26,6 +26,7 @@ import { Compactor } from './compaction/compactor.ts'
 import { DisklessService } from './diskless/diskless.ts'
 import { StoreFencingCheck } from './diskless/store-check.ts'
 import { Eraser } from './eraser.ts'
+import { BacklogMonitor } from './health/backlogs.ts'
 import { ClusterHealth, type ClusterHealthDeps } from './health/cluster-health.ts'
 import { nodeHealthApi } from './health/node-health.ts'
 import { ReplicaIntegrity } from './integrity/integrity.ts'
@@ -73,6 +74,7 @@ export class BackgroundServices {
   readonly health: ClusterHealth
   /** All services as one, for the shutdown. The engine saves its metadata between their handover and their close. */
   readonly all: ReturnType<typeof asOneService>
+  readonly #backlogs: BacklogMonitor
   readonly #replication: MinInsyncUpdater
   readonly #deps: BackgroundServicesDeps
 
@@ -147,9 +149,19 @@ export class BackgroundServices {
             isBackingUp: () => this.backups.isRunning,
           })
     this.health.addNotes(() => this.erasure?.notes() ?? [])
+    const compactionBytes = () => this.compactor.backlog.bytes
+    this.#backlogs = new BacklogMonitor({
+      clock,
+      replicas,
+      node,
+      topics: () => storage.topics(),
+      compactionBytes,
+      fail,
+    })
+    this.health.addNotes(() => this.#backlogs.notes())
     this.#replication = new MinInsyncUpdater({ clock, node, storage, whyNotStored: () => this.whyNotStored(), fail })
     this.all = asOneService([
-      ...[this.retention, this.erasure ?? {}, this.health, this.#replication],
+      ...[this.retention, this.erasure ?? {}, this.health, this.#backlogs, this.#replication],
       { handOver: () => this.#leaveStore(!deps.hasFailed()) },
       // Both may be waiting for proposals. The node stops concurrently, which ends those waits.
       { close: async () => void (await Promise.all([this.compactor.close(), this.integrity.close()])) },
@@ -167,6 +179,7 @@ export class BackgroundServices {
     this.integrity.start()
     this.erasure?.start()
     this.health.start()
+    this.#backlogs.start()
     this.#replication.start()
   }
 

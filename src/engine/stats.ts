@@ -1,7 +1,7 @@
 /** Statistics about a node's journal, cache and disk, for operators. Collecting them reads nothing from disk. */
 import type { Histogram } from '../base/histogram.ts'
 import type { LogStore, LogStoreSettings } from '../log/log-store.ts'
-import type { CompactionCounts } from './compaction/compactor.ts'
+import type { CompactionCounts, Compactor } from './compaction/compactor.ts'
 import type { ErasedThrough } from './eraser.ts'
 import type { IntegrityFigures } from './integrity/deps.ts'
 
@@ -11,6 +11,8 @@ export interface EngineFigures {
     /** The size of all journal files, including spare ones. */
     readonly bytes: number
     readonly bytesMax: number
+    /** The size of the journal files that are still needed. */
+    readonly liveBytes: number
     /** The number of journal files that are still needed. */
     readonly files: number
     readonly groups: number
@@ -34,6 +36,7 @@ export interface EngineFigures {
   }
   /** The totals that log compaction has removed. */
   readonly compacted: CompactionCounts
+  readonly compactionBacklogBytes: number
   readonly integrity: IntegrityFigures
   readonly appended: { readonly records: number; readonly bytes: number }
   readonly isDiskFull: boolean
@@ -43,7 +46,7 @@ export interface EngineFigures {
 export function figuresOf(
   store: LogStore,
   settings: LogStoreSettings,
-  compacted: CompactionCounts,
+  compactor: Pick<Compactor, 'counts' | 'backlog'>,
   integrity: IntegrityFigures,
   erasedThrough: ErasedThrough,
 ): EngineFigures {
@@ -53,6 +56,7 @@ export function figuresOf(
     journal: {
       bytes: files.bytes,
       bytesMax: settings.journal.bytesMax,
+      liveBytes: files.liveBytes,
       files: files.live.length,
       groups,
       entries,
@@ -63,7 +67,8 @@ export function figuresOf(
     },
     cache: { bytes: cache.bytes, bytesMax: cache.bytesMax, unflushedBytes: cache.unflushedBytes, ...reads },
     appended,
-    compacted,
+    compacted: compactor.counts,
+    compactionBacklogBytes: compactor.backlog.bytes,
     integrity,
     erasedThrough,
     isDiskFull: store.room.isFull,

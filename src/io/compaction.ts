@@ -120,9 +120,9 @@ export interface RoundWork<Inherited> {
   startSegment(segment: NewSegmentStart): void
   /**
    * Returns the next bytes of the compacted segment's file, possibly none. Two output buffers alternate, so the result
-   * stays valid until two more outputs have been returned.
+   * stays valid until two more outputs have been returned. Less than `bytesMin` is held back for a later call.
    */
-  clean(piece: FilePiece): Uint8Array
+  clean(piece: FilePiece, bytesMin?: number): Uint8Array
   /** `inherited` is the state that the new seal file takes over from the seal files of the old segments. */
   endSegment(inherited: Inherited): NewSegmentEnd
 }

@@ -123,9 +123,9 @@ export class BackgroundWriteThrottle {
 const busyMs = 100
 
 /**
- * Serializes the disk I/O of compaction, backups and replica copying for other nodes. These jobs run one small read or
- * write at a time, in order of arrival, with a pause after each while clients are producing. Together they use no more
- * of the disk than one job would, and none is starved.
+ * Serializes the disk I/O of compaction, backups and replica copying for other nodes. These jobs run one read or write
+ * at a time, in order of arrival, with a pause after each while clients are producing. Together they use no more of the
+ * disk than one job would. A job that is behind shortens only its own pauses, so none is starved.
  */
 export class BackgroundIoQueue {
   readonly #clock: Clock
@@ -171,12 +171,11 @@ export class BackgroundIoQueue {
    * time to producers: with few cores, each record would otherwise wait for a core that the thread or its garbage
    * collector occupies.
    */
-  async think<T>(work: () => Promise<T>): Promise<T> {
+  async think<T>(work: () => Promise<T>, perWork = restPerLightWork): Promise<T> {
     const beganMs = this.#clock.monotonicMs()
     const result = await work()
-    const workMs = this.#clock.monotonicMs() - beganMs
-    if (workMs > 0 && this.hasRecentWrites)
-      await sleep(this.#clock, Math.min(workMs * restPerLightWork, threadRestMsMax))
+    const restMs = Math.min(this.#clock.monotonicMs() - beganMs, threadRestMsMax) * perWork
+    if (restMs > 0 && this.hasRecentWrites) await sleep(this.#clock, restMs)
     return result
   }
 

@@ -21,13 +21,18 @@ const aboutOf = ({
 export function stagingHandlers(storage: Storage): readonly Handler[] {
   return [
     internalHandler(pieceApi, async request => {
-      const { isSeal, position, data } = request
-      const error = await storage.compactor.received.take(aboutOf(request), { isSeal, position, data })
+      const { isSeal, position, data, behindPercent } = request
+      const error = await storage.compactor.received.take(aboutOf(request), { isSeal, position, data, behindPercent })
       return { errorCode: kafkaErrors[error] }
     }),
     internalHandler(vouchApi, async request => {
-      const { version, bytes: size, checksum } = request
-      const vouched = await storage.compactor.received.vouch(aboutOf(request), { version, bytes: size, checksum })
+      const { version, bytes: size, checksum, behindPercent } = request
+      const vouched = await storage.compactor.received.vouch(aboutOf(request), {
+        version,
+        bytes: size,
+        checksum,
+        behindPercent,
+      })
       return vouched === null ? failureOf(vouchApi, 'KAFKA_STORAGE_ERROR') : { errorCode: 0, ...vouched }
     }),
   ]

@@ -51,6 +51,8 @@ export interface EngineClusterOptions {
   readonly erasure?: ErasureSettings
   /** In place of the machine's. */
   readonly clockOf?: (nodeId: number) => Clock
+  /** Makes the first disk of each node. */
+  readonly diskOf?: (clock: Clock) => MemoryDisk
   readonly onEvent?: (nodeId: number, event: BrokerEvent) => void
   /** Nodes that go by their own clock, and that the others take for those of release 0.2.0. */
   readonly oldNodes?: readonly number[]
@@ -88,7 +90,7 @@ export class EngineCluster implements AsyncDisposable {
     const { clusterId } = newIdentity(random, 1 as NodeId)
     for (let id = 1; id <= count; id++) {
       const identity = { ...newIdentity(random, id as NodeId), clusterId, isGuest: id > 1 }
-      await cluster.#open(identity, count)
+      await cluster.#open(identity, count, options.diskOf?.(options.clockOf?.(id) ?? machineClock))
     }
     const engines = [...cluster.#members.values()].map(({ engine }) => engine)
     const registered = [...cluster.#members.values()].map(member => cluster.#register(member))

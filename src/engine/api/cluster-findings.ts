@@ -82,6 +82,7 @@ export interface ClusterNote {
     | 'UNEVEN_ASSIGNMENTS'
     | 'STORE_FAILING'
     | 'ERASURE_LATE'
+    | 'BACKLOG_GROWING'
     | 'METADATA_LARGE'
     | 'ONE_ADDRESS'
     | 'FOREIGN_CLUSTER'

@@ -68,9 +68,11 @@ export interface Piece {
   readonly isSeal: boolean
   readonly position: number
   readonly data: Buffer
+  /** How far the sender's compaction is behind, from 0 to 100. */
+  readonly behindPercent?: number
 }
 
-export interface ReplicaConfirmation {
+export interface ReplicaConfirmation extends Pick<Piece, 'behindPercent'> {
   readonly version: number
   readonly bytes: number
   readonly checksum: number

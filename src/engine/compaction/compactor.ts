@@ -34,6 +34,7 @@ import type { Compute } from '../../io/compute.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { Turns } from '../../io/turns.ts'
+import { CompactionPace } from '../../log/compaction/pace.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
 import {
   type CompactedSegment,
@@ -52,6 +53,7 @@ import type { HoldList } from '../api/holds.ts'
 import type { PartitionStore, RemoteReplicas, Topic } from '../api/storage.ts'
 import { mergesTiered } from '../rewriting/merge-policy.ts'
 import { type Rewritten, type SegmentRewriteDeps, spansEpochs } from '../rewriting/rewrite.ts'
+import { CompactionBacklog } from './backlog.ts'
 import { segmentToEmpty, writeEmptied } from './emptied-segment.ts'
 import { compactsHere, gather, type PlannerDeps, placeOf, prospectOf } from './planner.ts'
 import { CompactedReplicaReceiver } from './replica-receiver.ts'
@@ -137,6 +139,7 @@ export class Compactor {
   counts: CompactionCounts = { rounds: 0, segments: 0, records: 0, bytes: 0 }
   /** Receives the segments that other nodes have compacted. */
   readonly received: CompactedReplicaReceiver
+  readonly backlog: CompactionBacklog
   readonly #lifetime: ServiceLifetime
   readonly #deps: CompactorDeps
   readonly #settings: CompactionSettings
@@ -168,6 +171,7 @@ export class Compactor {
     this.#deps = deps
     this.#lifetime = new ServiceLifetime(deps.store.io.clock)
     this.#settings = deps.settings ?? compactionSettings
+    this.backlog = new CompactionBacklog(deps.store.io.clock, deps)
     this.#pressure = new TenantPressure(deps.store.io.clock)
     this.#tombstones = new TombstoneSchedule(deps.store.io.clock, deps.erasureWaitMs ?? Number.POSITIVE_INFINITY)
     this.#merges = deps.rewriting === undefined ? null : new ReplicatedMerges(deps.rewriting)
@@ -339,12 +343,14 @@ export class Compactor {
     const nowMs = this.#deps.store.io.clock.monotonicMs()
     let dirtiest: Candidate | null = null
     const turns = new Turns(this.#deps.store.io.clock)
+    this.backlog.beginScan()
     for (const topic of this.#deps.topics()) {
       if (!topic.settings.compacts || topic.internal) continue
       for (const partition of topic.partitions) {
         const id = { topicId: topic.id, index: partition.index }
-        if ((this.#postponed.get(partition) ?? 0) > nowMs) continue
         if (!partition.isReady && !compactsHere(this.#planning, partition, id)) continue
+        this.backlog.keep(partition)
+        if ((this.#postponed.get(partition) ?? 0) > nowMs) continue
         const plan = await this.#planOf(topic, partition, id).catch(error =>
           this.#leave({ topic, partition, id }, error),
         )
@@ -355,6 +361,7 @@ export class Compactor {
         if (dirtiest === null || plan.dirtyRatio > dirtiest.plan.dirtyRatio) dirtiest = { topic, partition, id, plan }
       }
     }
+    this.backlog.endScan()
     return dirtiest
   }
 
@@ -369,7 +376,9 @@ export class Compactor {
     if (topic.settings.isTiered && rewriting !== undefined && node().metadata.featureLevel < diskless)
       await prepareStore(rewriting)
     const pressure = this.#pressure.on(topic, partition)
-    const { plan, obstacle: why, againMs } = await prospectOf(this.#planning, topic, partition, id, pressure)
+    const prospect = await prospectOf(this.#planning, topic, partition, id, pressure)
+    const { plan, obstacle: why, againMs, uncompacted } = prospect
+    if (uncompacted !== undefined) this.backlog.note(partition, id, uncompacted, plan !== null)
     if (plan === null) this.#againMs = Math.min(this.#againMs, pressure === 'none' ? againMs : 0)
     if (plan === null && why === null && againMs === 0) this.#imminent = topic.name
     if (why === null) this.#obstacles.delete(partition)
@@ -413,6 +422,7 @@ export class Compactor {
         store: await roundStoreOf(this.#deps.rewriting ?? null, id, plan, isWanted),
         log,
         compute,
+        pace: new CompactionPace(log.store, this.backlog.slack),
         mapBytesMax: this.#settings.mapBytesMax,
         segmentBytes,
         indexIntervalBytes,
@@ -629,7 +639,8 @@ export class Compactor {
     const holders = newest?.complete ?? newest?.replicas.map(({ nodeId }) => nodeId) ?? []
     const to = holders.filter(one => one !== node().peer.nodeId && node().isLive(one))
     if (ask === undefined || newest === undefined || to.length === 0) return null
-    return { replicas: new CompactedReplicaSender({ store, ask, check, needed: newest.ackQuorum - 1 }, id, made), to }
+    const deps = { store, ask, check, slack: this.backlog.slack, needed: newest.ackQuorum - 1 }
+    return { replicas: new CompactedReplicaSender(deps, id, made), to }
   }
 }
 

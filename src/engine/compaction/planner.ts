@@ -26,6 +26,7 @@ import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
 import { type HoldList, heldBy } from '../api/holds.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
+import type { Uncompacted } from './backlog.ts'
 import { type Pressure, rulesUnder, segmentsUnder } from './tenant-pressure.ts'
 import type { TombstoneSchedule } from './tombstone-schedule.ts'
 
@@ -47,6 +48,8 @@ export interface Prospect {
   readonly obstacle: string | null
   /** The delay after which compaction may become due even without new records. */
   readonly againMs: number
+  /** Absent if this node does not compact the partition now. */
+  readonly uncompacted?: Uncompacted
 }
 
 /** The maximum number of missing segments of one partition that are fetched at a time. */
@@ -117,17 +120,22 @@ export async function prospectOf(
     const due = plan.segments.map(({ id, end }) => ({ end, sinceMs: (sealedAtMs.get(id) ?? nowMs) + minLagMs }))
     plan = duePlanBelow(Math.min(usableEnd, await heldBy(deps.holds, topic)(partition, due)))
   }
+  const uncompacted = {
+    sealedBytes: sealed.reduce((sum, one) => sum + (one.cleanedTo < one.end ? one.bytes : 0), 0),
+    from: sealed.at(-1)?.end ?? (0 as Offset),
+    isDue: plan !== null,
+  }
   if (plan === null) {
     // A test's clock waits for the upload that a round needs.
     const isWaitedFor = awaited !== undefined && deps.isStoreOpen && clock.calendar?.isMoved() === true
     if (isWaitedFor && planOf(sealed, lastStableOffset, rules, nowMs)?.isDue) return { ...nothing, againMs: 0 }
     const dirty = sealed.find(({ cleanedTo, end }) => cleanedTo < end)
     const overdueMs = dirty === undefined ? never : dirty.createdAtMs + maxLagMs - nowMs
-    return { ...nothing, againMs: overdueMs < 0 ? rollMs : Math.min(rollMs, overdueMs + 1) }
+    return { ...nothing, uncompacted, againMs: overdueMs < 0 ? rollMs : Math.min(rollMs, overdueMs + 1) }
   }
   const needed = segments.filter((_, i) => plan.segments[i]?.place === 'disk')
   const { isAtHand, obstacle } = gather(deps, id, record, needed)
-  return { plan: isAtHand ? plan : null, obstacle, againMs: 0 }
+  return { plan: isAtHand ? plan : null, obstacle, uncompacted, againMs: 0 }
 }
 
 /** Whether this node can rewrite these segments now. It starts fetching those that it lacks. */

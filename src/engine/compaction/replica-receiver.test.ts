@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { inlineCompute } from '../../broker/testing/inline-compute.ts'
+import { backgroundIoOf } from '../../log/background-throttle.ts'
 import { PartitionFiles } from '../../log/partition-files.ts'
 import { folderOfPartition } from '../../log/paths.ts'
 import { openStore, topicId } from '../../log/testing/log.ts'
@@ -11,11 +12,15 @@ import { CompactedReplicaReceiver } from './replica-receiver.ts'
 
 const segment = { partition: { topicId, index: 0 }, id: 9 as SegmentId, base: 0 as Offset }
 
-async function start(silentMsMax?: number) {
+async function start(silentMsMax?: number, isStrained = false) {
   const { disk, store } = await openStore(new MemoryDisk())
   const staged = new StagedReplicas({ disk, descriptors: store.descriptors })
   const files = new PartitionFiles(store, folderOfPartition(topicId, 0), () => 4096)
-  const node = { metadata: { partition: () => ({ version: 1, chain: [] }) }, peer: { diskId: 'disk', incarnation: 1 } }
+  const node = {
+    metadata: { partition: () => ({ version: 1, chain: [] }) },
+    peer: { diskId: 'disk', incarnation: 1 },
+    conditions: { isStrained },
+  }
   const received = new CompactedReplicaReceiver(
     {
       store,
@@ -37,6 +42,19 @@ test('a node that was started again between the pieces of a segment vouches for 
   assert.equal(staged.has(segment.id), false)
   assert.deepEqual(await disk.list(folderOfPartition(topicId, 0)).catch(() => []), [])
   await store.close()
+})
+
+test('a receiver shortens its pauses for a sender that is behind, unless it is about to count as slow', async t => {
+  const pausesPerWork = async (isStrained: boolean) => {
+    const { store, received } = await start(undefined, isStrained)
+    const take = t.mock.method(backgroundIoOf(store), 'take')
+    for (const [position, behindPercent] of [0, 50, 100].entries())
+      await received.take(segment, { isSeal: false, position, data: Buffer.of(0), behindPercent })
+    await store.close()
+    return take.mock.calls.map(call => call.arguments[1])
+  }
+  assert.deepEqual(await pausesPerWork(false), [3, 1.5, 0])
+  assert.deepEqual(await pausesPerWork(true), [3, 3, 3])
 })
 
 test('a sweep and a piece never work on the same files at once', async () => {

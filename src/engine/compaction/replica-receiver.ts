@@ -11,8 +11,9 @@
 import { isTransient, systemCode, TidelogError } from '../../base/errors.ts'
 import type { DiskId, SegmentId } from '../../base/ids.ts'
 import type { Compute } from '../../io/compute.ts'
-import { backgroundIoOf } from '../../log/background-throttle.ts'
+import { slackOf } from '../../log/background-throttle.ts'
 import { sumOfFile } from '../../log/compaction/file-sum.ts'
+import { CompactionPace } from '../../log/compaction/pace.ts'
 import type { LogStore } from '../../log/log-store.ts'
 import { removeSegmentFiles } from '../../log/partition-files.ts'
 import { folderOfPartition, segmentPath, topicsFolder } from '../../log/paths.ts'
@@ -88,11 +89,11 @@ export class CompactedReplicaReceiver {
     }
   }
 
-  async #write(staged: Staged, { isSeal, position, data }: Piece): Promise<KafkaErrorName> {
+  async #write(staged: Staged, { isSeal, position, data, behindPercent }: Piece): Promise<KafkaErrorName> {
     const { store } = this.#deps
     if ((await store.io.disk.space()).freeBytes < freeBytesMin) return 'KAFKA_STORAGE_ERROR'
     try {
-      return await backgroundIoOf(store).take(async () => {
+      return await this.#paceAt(behindPercent).write(data.length, async () => {
         if (this.#isTooLate(staged)) return 'INVALID_REQUEST'
         const path = `${pathOf(staged)}.${isSeal ? 'seal' : 'log'}.tmp`
         await this.#beforeReplica(staged, store.descriptors.writeSynced(path, [data], position))
@@ -135,7 +136,7 @@ export class CompactedReplicaReceiver {
    * Renames the files to their final names and verifies their whole content. This node may have restarted during the
    * transfer and have only the later pieces.
    */
-  async #isWhole(staged: Staged, { bytes, checksum }: ReplicaConfirmation): Promise<boolean> {
+  async #isWhole(staged: Staged, { bytes, checksum, behindPercent }: ReplicaConfirmation): Promise<boolean> {
     const { store, replicas, compute } = this.#deps
     const { disk } = store.io
     const path = pathOf(staged)
@@ -148,12 +149,19 @@ export class CompactedReplicaReceiver {
       const seal = await SealFile.open(`${path}.seal`, store.descriptors)
       const record = recordOfSeal(staged.partition, staged, seal)
       const replica = SegmentReplica.flushed({ record, path, descriptors: store.descriptors, seal })
-      const sum = await sumOfFile(replica, replicas.logOf(staged.partition), compute)
+      const pace = this.#paceAt(behindPercent)
+      const sum = await sumOfFile(replica, replicas.logOf(staged.partition), compute, undefined, pace)
       return sum.bytes === bytes && sum.checksum === checksum
     } catch (error) {
       if ((error instanceof TidelogError && error.code === 'CORRUPT') || systemCode(error) === 'ENOENT') return false
       throw error
     }
+  }
+
+  /** The sender's round waits for this node, which therefore takes on its slack. */
+  #paceAt(behindPercent = 0): CompactionPace {
+    const { store, node } = this.#deps
+    return new CompactionPace(store, () => (node().conditions.isStrained ? 1 : slackOf(behindPercent, 0, 100)))
   }
 
   /** Deletes the received segments that can no longer be added to their partition's segment chain. */

@@ -5,7 +5,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { PartitionId, Replica } from '../../chain/segment.ts'
 import type { Timer } from '../../io/clock.ts'
-import { backgroundIoOf, pieceBytes } from '../../log/background-throttle.ts'
+import { CompactionPace } from '../../log/compaction/pace.ts'
 import type { CompactedSegment } from '../../log/compaction/round.ts'
 import type { LogStore } from '../../log/log-store.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
@@ -17,6 +17,7 @@ export interface ReplicaSenderDeps {
   /** The number of other nodes that must have the segment. */
   readonly needed: number
   readonly ask: AskNode
+  readonly slack: () => number
   /** Throws if the compaction round has been abandoned. */
   readonly check: () => void
 }
@@ -61,7 +62,8 @@ export class CompactedReplicaSender {
     const waitMs = pieceMsMax + bytes / bytesPerMsMin
     const replicas = await this.#enough(
       this.#holders.map(async nodeId => {
-        const answer = await this.#deps.ask(nodeId, vouchApi, { ...this.#about, version, bytes, checksum }, waitMs)
+        const said = { ...this.#about, version, bytes, checksum, behindPercent: this.#behindPercent }
+        const answer = await this.#deps.ask(nodeId, vouchApi, said, waitMs)
         return answer?.errorCode === 0 ? { nodeId, diskId: answer.diskId, incarnation: answer.incarnation } : null
       }),
     )
@@ -96,22 +98,30 @@ export class CompactedReplicaSender {
     return [...found]
   }
 
+  get #behindPercent(): number {
+    return Math.round(100 * (1 - this.#deps.slack()))
+  }
+
   async #giveOne(nodeId: NodeId): Promise<boolean> {
-    const { store, ask, check } = this.#deps
+    const { store, ask, check, slack } = this.#deps
+    // The size of a piece follows the link and the receiver's disk, because forwarded requests queue behind it.
+    const [reads, sends] = [new CompactionPace(store, slack), new CompactionPace(store, slack)]
     const { topicId, index } = this.#about
     const path = segmentPath(folderOfPartition(topicId, index), this.#made)
     for (const ending of ['log', 'seal'] as const) {
       if (this.#isOver) return false
       const size = await store.descriptors.use(`${path}.${ending}`, 'read', file => file.size())
-      for (let position = 0; position < size; position += pieceBytes) {
+      for (let position = 0; position < size; ) {
         check()
-        const data = Buffer.allocUnsafe(Math.min(pieceBytes, size - position))
-        await backgroundIoOf(store).take(async () => {
+        const data = Buffer.allocUnsafe(Math.min(sends.pieceBytes, size - position))
+        await reads.read(data.length, async () => {
           if (!this.#isOver) await store.descriptors.use(`${path}.${ending}`, 'read', file => file.read(data, position))
         })
         if (this.#isOver) return false
-        const piece = { ...this.#about, isSeal: ending === 'seal', position, data }
-        if ((await ask(nodeId, pieceApi, piece, pieceMsMax))?.errorCode !== 0) return false
+        const piece = { ...this.#about, isSeal: ending === 'seal', position, data, behindPercent: this.#behindPercent }
+        const answer = await sends.timed(data.length, () => ask(nodeId, pieceApi, piece, pieceMsMax))
+        if (answer?.errorCode !== 0) return false
+        position += data.length
       }
     }
     return true

@@ -4,30 +4,37 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
+import { memoryLimit } from '../../base/memory-budget.ts'
 import type { FilePiece, SealedFile } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { DiskFile } from '../../io/disk.ts'
-import { backgroundIoOf, restPerLightWork } from '../background-throttle.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { SegmentReplica } from '../segment-replica.ts'
+import type { CompactionPace } from './pace.ts'
 
 const readBytes = 2 << 20
 /**
- * The size of one read while clients are producing. Such a read occupies the drive for a quarter of a millisecond, and
- * a CPU for one millisecond.
+ * While clients are producing, one read is this many pieces. While compaction keeps up, such a read occupies the drive
+ * for a quarter of a millisecond, and a CPU for one millisecond.
  */
-const readBytesBesideWriters = 512 << 10
+const piecesPerRead = 2
 /**
  * If the segments total at least this size, reads bypass the page cache. A smaller amount stays cached until
  * compaction's second pass, and evicts little else.
  */
 const scannedBytesMin = 32 << 20
+/**
+ * While compaction is behind, segments of up to this size, or half of a memory limit, go through the page cache after
+ * all. The second pass and the next round then need not read them from a disk that has no time to spare.
+ */
+const cachedBytesMax = 1 << 30
 
 export interface FeedContext {
   readonly log: PartitionLog
   /** Throws if the work has been cancelled. */
   readonly check: () => void
   readonly memory: FeedMemory
+  readonly pace: CompactionPace
 }
 
 /** Two read buffers, in memory shared with worker threads. */
@@ -35,21 +42,25 @@ export interface FeedMemory {
   readonly pieces: readonly [Buffer, Buffer]
   /** True if reads bypass the page cache. */
   readonly isForScans: boolean
+  /** True if the page cache is likely to keep the segments until they are read again. */
+  readonly fitsCache: boolean
 }
 
 export function feedMemory(
   replicas: readonly { readonly bytes: number }[],
   compute: Pick<Compute, 'sharedPages'>,
 ): FeedMemory {
-  const isLong = replicas.reduce((sum, { bytes }) => sum + bytes, 0) >= scannedBytesMin
-  const pages = isLong ? (compute.sharedPages?.(2 * readBytes) ?? null) : null
-  if (pages !== null) return { pieces: [pages.subarray(0, readBytes), pages.subarray(readBytes)], isForScans: true }
+  const totalBytes = replicas.reduce((sum, { bytes }) => sum + bytes, 0)
+  const fitsCache = totalBytes <= Math.min(cachedBytesMax, memoryLimit() / 2 || cachedBytesMax)
+  const pages = totalBytes >= scannedBytesMin ? (compute.sharedPages?.(2 * readBytes) ?? null) : null
+  if (pages !== null)
+    return { pieces: [pages.subarray(0, readBytes), pages.subarray(readBytes)], isForScans: true, fitsCache }
   const bytes = Math.min(
     readBytes,
     replicas.reduce((largest, replica) => Math.max(largest, replica.bytes), 0),
   )
   const piece = () => Buffer.from(new SharedArrayBuffer(bytes))
-  return { pieces: [piece(), piece()], isForScans: false }
+  return { pieces: [piece(), piece()], isForScans: false, fitsCache }
 }
 
 /** Like `feed`, for a segment that is not read from the local disk and arrives in chunks of any length. */
@@ -75,22 +86,22 @@ export async function feedFrom(
 /** Passes pieces to `take` until the file ends or `take` resolves to false. */
 export async function feed(
   replica: SegmentReplica,
-  { log, check, memory }: FeedContext,
+  { log, check, memory, pace }: FeedContext,
   take: (piece: FilePiece) => Promise<boolean>,
 ): Promise<void> {
   const { base, end, leaderEpoch, bytes, logPath: path } = replica
   invariant(end !== null && replica.isFlushed, 'only sealed segments are compacted')
   const file = { path, base, end, leaderEpoch, bytes }
   const read = async (position: number, turn: number): Promise<Buffer> => {
-    const turns = backgroundIoOf(log.store)
     const pages = (memory.pieces[turn % 2] as Buffer).subarray(
       0,
-      turns.hasRecentWrites ? readBytesBesideWriters : readBytes,
+      pace.hasRecentWrites ? piecesPerRead * pace.pieceBytes : readBytes,
     )
     const target = pages.subarray(0, bytes - position)
+    const isScan = memory.isForScans && !(memory.fitsCache && pace.slack() < 1)
     const fill = (from: DiskFile) =>
-      memory.isForScans && from.scan !== undefined ? from.scan(pages, position) : from.read(target, position)
-    const count = await turns.take(() => log.store.descriptors.use(path, 'read', fill), restPerLightWork)
+      isScan && from.scan !== undefined ? from.scan(pages, position) : from.read(target, position)
+    const count = await pace.read(target.length, () => log.store.descriptors.use(path, 'read', fill))
     if (count < target.length) throw new TidelogError('CORRUPT', `${path} is too short`)
     return target
   }

@@ -3,10 +3,10 @@
  * counts as a segment only after it is renamed to its final name. A start removes leftover temporary files.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
-import { backgroundIoOf, pieceBytes } from '../background-throttle.ts'
 import type { LogStore } from '../log-store.ts'
 import { segmentPath } from '../paths.ts'
 import { replaceFile, syncFolder } from '../whole-file.ts'
+import { CompactionPace } from './pace.ts'
 
 export interface NewSegment {
   readonly id: SegmentId
@@ -19,11 +19,13 @@ export class NewSegmentFile {
   readonly #store: LogStore
   readonly #folder: string
   readonly #path: string
+  readonly #pace: CompactionPace
   #bytes = 0
   /** The write in progress. Writes run in order while the caller continues, and at most one more chunk waits. */
   #writing: Promise<void> = Promise.resolve()
 
-  constructor(store: LogStore, folder: string, segment: NewSegment) {
+  constructor(store: LogStore, folder: string, segment: NewSegment, pace = new CompactionPace(store)) {
+    this.#pace = pace
     this.#store = store
     this.#folder = folder
     this.#path = segmentPath(folder, segment)
@@ -38,10 +40,12 @@ export class NewSegmentFile {
   }
 
   async #write(bytes: Buffer): Promise<void> {
-    const turns = backgroundIoOf(this.#store)
+    const pace = this.#pace
     for (let from = 0; from < bytes.length; ) {
-      const piece = bytes.subarray(from, turns.hasRecentWrites ? from + pieceBytes : bytes.length)
-      await turns.take(() => this.#store.descriptors.writeSynced(`${this.#path}.log.tmp`, [piece], this.#bytes))
+      const piece = bytes.subarray(from, pace.hasRecentWrites ? from + pace.pieceBytes : bytes.length)
+      await pace.write(piece.length, () =>
+        this.#store.descriptors.writeSynced(`${this.#path}.log.tmp`, [piece], this.#bytes),
+      )
       from += piece.length
       this.#bytes += piece.length
     }

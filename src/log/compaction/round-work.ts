@@ -104,13 +104,13 @@ export class CompactionRound implements RoundWork<Inherited> {
     this.#horizonMs = Number.POSITIVE_INFINITY
   }
 
-  clean(piece: FilePiece): Uint8Array {
+  clean(piece: FilePiece, bytesMin = 0): Uint8Array {
     const draft = this.#draft
     invariant(draft !== null, 'a segment has begun')
     const batches = this.#batches
     batches.add(piece)
     for (let header = batches.next(); header !== null; header = batches.next()) this.#clean(header, draft)
-    return this.#out.untakenBytes < pieceBytes ? nothing : this.#out.take()
+    return this.#out.untakenBytes < Math.max(bytesMin, pieceBytes) ? nothing : this.#out.take()
   }
 
   #clean(header: BatchHeader, draft: CompactedSegmentBuilder): void {

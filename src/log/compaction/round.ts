@@ -19,18 +19,19 @@ import type {
   RoundWork,
 } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
-import { backgroundIoOf } from '../background-throttle.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { SealBody } from '../seal-file.ts'
 import type { SegmentReplica } from '../segment-replica.ts'
 import { type FeedContext, feed, feedFrom, feedMemory } from './feed.ts'
 import { type NewSegment, NewSegmentFile } from './new-segment.ts'
+import type { CompactionPace } from './pace.ts'
 import { groupsOf, type Plan, type SealedSegment } from './plan.ts'
 import type { Inherited } from './segment-builder.ts'
 
 export interface RoundDeps {
   readonly log: PartitionLog
   readonly compute: Compute
+  readonly pace: CompactionPace
   /** Memory limit of the map from keys to their newest offsets. */
   readonly mapBytesMax: number
   readonly segmentBytes: number
@@ -119,6 +120,7 @@ async function withKeyMap<T>(
   const feeding = {
     log,
     check,
+    pace: deps.pace,
     store: deps.store,
     memory: feedMemory(
       segments.map(one => (one.place === 'disk' ? replicaOf(log, one) : one)),
@@ -149,11 +151,10 @@ async function mapNewest(
   work: Remote<RoundWork<Inherited>>,
   feeding: Sources,
 ): Promise<Offset | null> {
-  const turns = backgroundIoOf(feeding.log.store)
   let full: Offset | null = null
   for (const segment of dirty) {
     await feedSegment(segment, feeding, async piece => {
-      full = await turns.think(() => work.noteKeys(piece))
+      full = await feeding.pace.think(() => work.noteKeys(piece))
       return full === null
     })
     if (full !== null) return full
@@ -273,7 +274,8 @@ async function cleanInto(
 ): Promise<void> {
   for (const segment of group) {
     await feedSegment(segment, feeding, async piece => {
-      const bytes = await backgroundIoOf(feeding.log.store).think(() => work.clean(piece))
+      // Output is gathered to half a piece, so that the rest of the input that completes it seldom needs a second sync.
+      const bytes = await feeding.pace.think(() => work.clean(piece, feeding.pace.pieceBytes / 2))
       if (bytes.length > 0) await target.add(bytes)
       return true
     })
@@ -299,7 +301,7 @@ async function makeOne(
   invariant(first !== undefined && last !== undefined, 'a group has a segment')
   const { base, leaderEpoch } = first
   const segment: NewSegment = { id: await deps.takeId(), base, end: last.end, leaderEpoch }
-  const file = new NewSegmentFile(log.store, log.folder, segment)
+  const file = new NewSegmentFile(log.store, log.folder, segment, deps.pace)
   try {
     const replicas = first.place === 'disk' ? group.map(one => replicaOf(log, one)) : null
     await making.work.startSegment({ ...segment, indexIntervalBytes })

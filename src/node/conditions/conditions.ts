@@ -110,6 +110,11 @@ export class ClusterConditions {
     return this.#node.settings.slowdown?.min ?? 1
   }
 
+  /** Background work that is behind must pause as usual while this holds, or catching up could make the node sick. */
+  get isStrained(): boolean {
+    return this.#monitor.isStrained
+  }
+
   readonly isSick = (nodeId: NodeId): boolean => this.sick.has(nodeId)
 
   /** Whether a node should lead only the partitions that no other can. */

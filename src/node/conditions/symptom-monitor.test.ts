@@ -40,6 +40,19 @@ test('a lag counts, unless the observer is starved, or the peer is saturated or 
   assert.deepEqual(reported({ isLeaving: true }), [])
 })
 
+test('a node is strained well before its own disk or process counts as slow, and recovers as quickly', () => {
+  for (const kind of ['disk', 'cpu']) {
+    const monitor = new SymptomMonitor()
+    const strained = [false, true, true, false].map((isLate, at) => {
+      const durableWrite = kind === 'disk' && isLate ? 0 : 1
+      const chain = { self: { nodeId: 1 }, full: [], durableWrite, nextWrite: 2, watched: [] } as unknown as Chain
+      assert.deepEqual(monitor.sample(chain, at * sampleMs, kind === 'cpu' && isLate, running), [])
+      return monitor.isStrained
+    })
+    assert.deepEqual(strained, [false, false, true, false])
+  }
+})
+
 /** What node 1 reports when its connection with node 2 has broken once, and `next` happens ten seconds later. */
 function afterBreak(next: (monitor: SymptomMonitor, nowMs: number) => void): string[] {
   const monitor = new SymptomMonitor()

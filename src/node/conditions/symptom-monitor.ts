@@ -10,7 +10,7 @@ import { RecentDelays } from './recent-delays.ts'
 
 export const sampleMs = 500
 /** A late sample raises a node's score, and a timely one lowers it. */
-const score = { slow: 6, max: 10 }
+const score = { strained: 2, slow: 6, max: 10 }
 /** A replica that stores this many bytes between two samples is saturated, not sick: some replica is always slowest. */
 const saturatedBytes = 8 << 20
 /** Peers close the connections of a node that stalls for this long, and it notices that within the same time. */
@@ -48,6 +48,11 @@ export class SymptomMonitor {
     this.#scores.delete(peerId)
     this.#unconnected.delete(peerId)
     this.failures.forget(peerId)
+  }
+
+  /** Whether this node's own disk or process has been late so often that it would soon count as slow. */
+  get isStrained(): boolean {
+    return Math.max(this.#scores.get('disk') ?? 0, this.#scores.get('cpu') ?? 0) >= score.strained
   }
 
   /** Call it before each sample. */

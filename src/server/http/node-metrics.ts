@@ -198,6 +198,12 @@ export const nodeMetrics: readonly Metric[] = [
     help: 'Bytes that log compaction saved.',
     tell: ({ figures }) => figures.compacted.bytes,
   },
+  {
+    name: 'tidelog_compaction_backlog_bytes',
+    type: 'gauge',
+    help: 'Uncompacted bytes of the partitions that are due for compaction on this node, including their open segments.',
+    tell: ({ figures }) => figures.compactionBacklogBytes,
+  },
 
   // The journal.
   {
@@ -229,6 +235,12 @@ export const nodeMetrics: readonly Metric[] = [
     type: 'gauge',
     help: 'Bytes of the journal files, including spare files.',
     tell: ({ figures }) => figures.journal.bytes,
+  },
+  {
+    name: 'tidelog_journal_live_bytes',
+    type: 'gauge',
+    help: 'Bytes of the journal files that cannot be reused yet. Above a quarter of tidelog_journal_bytes_max, flushing is catching up.',
+    tell: ({ figures }) => figures.journal.liveBytes,
   },
   {
     name: 'tidelog_journal_bytes_max',

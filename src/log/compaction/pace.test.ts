@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setMemoryLimit } from '../../base/memory-budget.ts'
+import { sleep } from '../../io/clock.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
+import { backgroundIoOf, pieceBytes } from '../background-throttle.ts'
+import type { LogStore } from '../log-store.ts'
+import { CompactionPace } from './pace.ts'
+
+/** Writes ten pieces beside producers. Each is listed with its size in KiB and the pause before it. */
+async function write(slack: number, pieceMs: number, beside?: (store: LogStore) => Promise<void>) {
+  const clock = new ManualClock()
+  const stats = { groups: 0 }
+  const store = { io: { clock }, journal: { stats } } as unknown as LogStore
+  const pace = new CompactionPace(store, () => slack)
+  const pieces: { kib: number; pauseMs: number }[] = []
+  const writing = async () => {
+    while (pieces.length < 10) {
+      const [bytes, askedMs] = [pace.pieceBytes, clock.monotonicMs()]
+      await pace.write(bytes, () => {
+        stats.groups++
+        pieces.push({ kib: bytes >> 10, pauseMs: clock.monotonicMs() - askedMs })
+        return sleep(clock, (pieceMs * bytes) / pieceBytes)
+      })
+    }
+  }
+  await Promise.all([writing(), beside?.(store), clock.run(10_000)])
+  return pieces.at(-1)
+}
+
+test('pieces grow and pauses shrink as the slack falls', async () => {
+  assert.deepEqual(await write(1, 2), { kib: 256, pauseMs: 6 })
+  assert.deepEqual(await write(0.25, 2), { kib: 1024, pauseMs: 6 })
+  assert.deepEqual(await write(0, 2), { kib: 2048, pauseMs: 0 })
+})
+
+test('on a slow disk, no larger piece delays a journal sync by more than a tenth of a second', async () => {
+  assert.equal((await write(0, 20))?.kib, 1024)
+  assert.equal((await write(0, 60))?.kib, 256)
+})
+
+test('a memory limit keeps pieces smaller', async t => {
+  t.after(() => setMemoryLimit(0))
+  setMemoryLimit(256 << 20)
+  assert.equal((await write(0, 2))?.kib, 1024)
+})
+
+test('other background work waits for one piece of a compaction that is behind', async () => {
+  const waitsMs: number[] = []
+  await write(0, 2, async store => {
+    const { clock } = store.io
+    for (let turn = 0; turn < 6; turn++) {
+      const askedMs = clock.monotonicMs()
+      await backgroundIoOf(store).take(async () => void waitsMs.push(clock.monotonicMs() - askedMs))
+    }
+  })
+  assert.deepEqual(waitsMs, [2, 4, 8, 16, 16, 16])
+})

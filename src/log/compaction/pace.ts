@@ -1,0 +1,72 @@
+/**
+ * The pace of one compaction job on a disk: small pieces with pauses while compaction keeps up, and larger pieces with
+ * shorter pauses as its slack falls. Every piece still waits for its turn in the disk's `BackgroundIoQueue`, so backups,
+ * the scrubber and erasure keep theirs.
+ */
+import { withinBudget } from '../../base/memory-budget.ts'
+import type { Clock } from '../../io/clock.ts'
+import {
+  type BackgroundIoQueue,
+  backgroundIoOf,
+  pieceBytes,
+  restPerLightWork,
+  restPerWork,
+} from '../background-throttle.ts'
+import type { LogStore } from '../log-store.ts'
+
+/** Without slack, a piece is doubled this often, to 2 MiB. A cloud volume then spends most of its time on transfers. */
+const doublingsMax = 3
+/**
+ * A journal sync may have to wait for one piece, and a disk counts as slow if syncs keep taking half a second. So pieces
+ * shrink when one takes longer than this, and grow only after one that took less than half of it.
+ */
+const pieceMsMax = 100
+
+export class CompactionPace {
+  /** 1 while compaction keeps up, and 0 when it is behind: see `slackOf`. */
+  readonly slack: () => number
+  readonly #clock: Clock
+  readonly #queue: BackgroundIoQueue
+  /** The doublings that the speed of recent pieces allows. */
+  #doublings = 0
+
+  constructor(store: LogStore, slack = () => 1) {
+    this.#clock = store.io.clock
+    this.#queue = backgroundIoOf(store)
+    this.slack = slack
+  }
+
+  get hasRecentWrites(): boolean {
+    return this.#queue.hasRecentWrites
+  }
+
+  /** The size of a piece beside producers: a power of two. A memory limit keeps it within an eighth of the key map's share. */
+  get pieceBytes(): number {
+    const bytes = pieceBytes << Math.min(this.#doublings, Math.round(doublingsMax * (1 - this.slack())))
+    return Math.min(bytes, 2 ** Math.floor(Math.log2(withinBudget('keyMap', 8 * bytes) / 8)))
+  }
+
+  read<T>(bytes: number, work: () => Promise<T>): Promise<T> {
+    return this.#queue.take(() => this.timed(bytes, work), restPerLightWork * this.slack())
+  }
+
+  write<T>(bytes: number, work: () => Promise<T>): Promise<T> {
+    return this.#queue.take(() => this.timed(bytes, work), restPerWork * this.slack())
+  }
+
+  think<T>(work: () => Promise<T>): Promise<T> {
+    return this.#queue.think(work, restPerLightWork * this.slack())
+  }
+
+  /** Runs `work`, which moves `bytes`, and adapts the size of later pieces to its duration. */
+  async timed<T>(bytes: number, work: () => Promise<T>): Promise<T> {
+    const beganMs = this.#clock.monotonicMs()
+    const result = await work()
+    const tookMs = this.#clock.monotonicMs() - beganMs
+    // A short piece, such as the end of a file, says nothing about a larger one.
+    const mayGrow = 2 * tookMs < pieceMsMax && bytes >= pieceBytes << this.#doublings
+    if (tookMs > pieceMsMax) this.#doublings = Math.max(this.#doublings - 1, 0)
+    else if (mayGrow) this.#doublings = Math.min(this.#doublings + 1, doublingsMax)
+    return result
+  }
+}
