@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ropeOf } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
-import { BlockCache, type HeldBlock } from './block-cache.ts'
+import { ManualClock } from '../sim/testing/clock.ts'
+import { BlockCache, type HeldBlock, wantedMs } from './block-cache.ts'
 
 const blockBytes = 16 * 1024
 
@@ -13,7 +14,7 @@ function add(cache: BlockCache, name: string, onUnread: () => void = () => {}): 
 
 describe('the block cache', () => {
   it('lets go of what was not looked at for longest', () => {
-    const cache = new BlockCache(3 * blockBytes)
+    const cache = new BlockCache(new ManualClock(), 3 * blockBytes)
     for (const name of ['a', 'b', 'c']) add(cache, name)
     cache.hold('a')?.release()
     add(cache, 'd')
@@ -23,8 +24,24 @@ describe('the block cache', () => {
     )
   })
 
+  it('evicts wanted blocks last, and only keeps them wanted for a time and within their share', () => {
+    const clock = new ManualClock()
+    const cache = new BlockCache(clock, 4 * blockBytes)
+    const cached = () => [...'abcdefgh'].filter(name => cache.has(name)).join('')
+    for (const name of 'abcd') {
+      add(cache, name)
+      cache.setWanted(name, true)
+    }
+    for (const name of 'efg') add(cache, name)
+    assert.deepEqual([cached(), cache.spareWantedBytes], ['bcdg', 0])
+    cache.setWanted('b', false)
+    assert.equal(cache.spareWantedBytes, blockBytes)
+    clock.advance(wantedMs)
+    assert.equal(cache.spareWantedBytes, 3 * blockBytes)
+  })
+
   it('counts what is being sent, and does not touch it', () => {
-    const cache = new BlockCache(2 * blockBytes, true)
+    const cache = new BlockCache(new ManualClock(), 2 * blockBytes, true)
     add(cache, 'a')
     const held = cache.hold('a') as HeldBlock
     for (const name of ['b', 'c', 'd']) add(cache, name)
@@ -36,7 +53,7 @@ describe('the block cache', () => {
   })
 
   it('keeps nothing that is not sound', () => {
-    const cache = new BlockCache(2 * blockBytes)
+    const cache = new BlockCache(new ManualClock(), 2 * blockBytes)
     const bytes = ropeOf(Buffer.alloc(100))
     assert.equal(cache.add('a', { bytes, isSound: () => false, onUnread: () => {} }), false)
     assert.equal(cache.has('a'), false)
@@ -44,7 +61,7 @@ describe('the block cache', () => {
   })
 
   it('tells of blocks that went before anybody looked at them', () => {
-    const cache = new BlockCache(2 * blockBytes)
+    const cache = new BlockCache(new ManualClock(), 2 * blockBytes)
     const unread: string[] = []
     for (const name of ['a', 'b']) add(cache, name, () => unread.push(name))
     cache.hold('a')?.release()
@@ -56,7 +73,7 @@ describe('the block cache', () => {
     const step = fc.record({ name: fc.integer({ min: 0, max: 9 }), does: fc.constantFrom('add', 'hold', 'release') })
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), steps => {
-        const cache = new BlockCache(4 * blockBytes, true)
+        const cache = new BlockCache(new ManualClock(), 4 * blockBytes, true)
         const held: { readonly name: string; readonly block: HeldBlock }[] = []
         for (const { name: number, does } of steps) {
           const name = String(number)

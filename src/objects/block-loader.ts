@@ -9,11 +9,11 @@ import { TidelogError } from '../base/errors.ts'
 import { type Rope, sliceRope } from '../base/rope.ts'
 import type { Clock } from '../io/clock.ts'
 import type { ObjectBytes, ObjectRange } from '../io/object-store.ts'
+import { TimeSlicer } from '../io/time-slicer.ts'
 import type { BlockCache, HeldBlock, NewBlock } from './block-cache.ts'
 import { blockName, isValidBlock, type PlacedBlock, type TieredPart } from './object-part.ts'
 import { RecentStoreProblems } from './recent-problems.ts'
 import type { RetryingStoreGets } from './store-gets.ts'
-import { TimeSlicer } from './time-slicer.ts'
 
 /**
  * Why a block is unavailable. `late`: it has not arrived yet. `missing`: the object is gone. `damaged`: it is corrupt.
@@ -25,6 +25,8 @@ interface Load {
   readonly waiting: Set<(outcome: HeldBlock | NoBlock) => void>
   readonly beganMs: number
   askedMs: number
+  /** See `BlockCache.setWanted`. */
+  readonly isWanted: boolean
 }
 
 /** For this long, a block that has not arrived counts as `late`; afterwards as `unreadable`. */
@@ -68,10 +70,10 @@ export class BlockLoader {
    * Starts one GET for adjacent blocks, for none of which `isSettled` is true. `onUnread` is called when one of them is
    * evicted without having been read.
    */
-  begin(part: TieredPart, run: readonly PlacedBlock[], onUnread: () => void): void {
+  begin(part: TieredPart, run: readonly PlacedBlock[], isWanted: boolean, onUnread: () => void): void {
     const askedMs = this.#clock.monotonicMs()
     const loads = run.map(block => {
-      const load: Load = { waiting: new Set(), beganMs: askedMs, askedMs }
+      const load: Load = { waiting: new Set(), beganMs: askedMs, askedMs, isWanted }
       this.#underWay.set(blockName(part, block), load)
       return load
     })
@@ -160,9 +162,10 @@ export class BlockLoader {
     return this.#cache.add(blockName(part, block), { ...came, isSound, onUnread })
   }
 
-  #settle(part: TieredPart, block: PlacedBlock, { waiting }: Load, outcome: NoBlock | null): void {
+  #settle(part: TieredPart, block: PlacedBlock, { waiting, isWanted }: Load, outcome: NoBlock | null): void {
     const name = blockName(part, block)
     this.#underWay.delete(name)
+    if (isWanted) this.#cache.setWanted(name, true)
     for (const done of waiting) done(outcome ?? this.#cache.hold(name) ?? 'late')
   }
 }

@@ -65,6 +65,12 @@ export class ObjectDirectoryCache {
     return this.#bytes
   }
 
+  /** Whether `find` needs no new GET. */
+  isSettled(wanted: RangeInStore): boolean {
+    const key = nameOf(wanted)
+    return this.#kept.has(key) || this.#underWay.has(key) || this.#unusable.get(key) !== undefined
+  }
+
   /**
    * Returns the index entry for this offset range if the object's directory is cached. Otherwise loads the directory
    * and waits up to `waitMs` for it.

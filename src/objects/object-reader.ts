@@ -3,7 +3,7 @@
  * Everything that it returns is verified to be the acknowledged bytes.
  *
  * A slow store is not an error. A read that has waited long enough returns `late`, the GET continues, and a later read
- * finds the result.
+ * finds the result. A read is also `late` if its fetch may start no further GET (`fetch-budget.ts`).
  */
 import { TidelogError } from '../base/errors.ts'
 import type { LeaderEpoch, Offset } from '../base/ids.ts'
@@ -17,8 +17,9 @@ import { type BatchHeader, batchHeaderBytes, readBatchHeader } from '../wire/rec
 import { BlockCache, type HeldBlock } from './block-cache.ts'
 import { BlockLoader, type NoBlock, slowMsMax } from './block-loader.ts'
 import { directoryName, ObjectDirectoryCache, type RangeInStore } from './directory-cache.ts'
+import type { FetchBudget } from './fetch-budget.ts'
 import { type ClusterId, parsePartitionRef, partitionObjectKey } from './keys.ts'
-import type { ObjectPart } from './object-format.ts'
+import { blockBytesMax, type ObjectPart } from './object-format.ts'
 import { blockAt, blockName, needsScan, type PlacedBlock, type TieredPart } from './object-part.ts'
 import { ObjectTransactionScanner } from './part-scans.ts'
 import { ObjectReadAheadPolicy, type Reader } from './read-ahead.ts'
@@ -37,6 +38,8 @@ export interface ObjectReadRequest {
   /** Return the first batch however large it is. */
   readonly minOne: boolean
   readonly waitMs: number
+  /** Absent if the read is not part of a fetch. It is then never postponed. */
+  readonly budget?: FetchBudget | undefined
 }
 
 export type ObjectRead =
@@ -92,6 +95,7 @@ interface Place {
   /** The index of the current block in `part.blocks`. */
   readonly at: number
   readonly reader: Reader
+  readonly budget?: FetchBudget | undefined
 }
 
 export class ObjectReader {
@@ -110,7 +114,7 @@ export class ObjectReader {
     const { store, clock, cacheBytes, onDamage, wipesMemory = false } = options
     this.#options = options
     const blockBytes = Math.floor((cacheBytes * 7) / 8)
-    this.cache = new BlockCache(blockBytes, wipesMemory)
+    this.cache = new BlockCache(clock, blockBytes, wipesMemory)
     this.gets = new RetryingStoreGets(store, clock, options.bytesPerSecondMax)
     this.#directories = new ObjectDirectoryCache({
       bytesMax: cacheBytes - blockBytes,
@@ -148,13 +152,14 @@ export class ObjectReader {
   async read(id: PartitionId, segments: TieredSegments, request: ObjectReadRequest): Promise<ObjectRead> {
     const { clock } = this.#options
     const untilMs = clock.monotonicMs() + request.waitMs
-    const part = await this.#partAt(id, segments, request.from, untilMs)
+    const { budget } = request
+    const part = await this.#partAt(id, segments, request.from, untilMs, budget)
     if ('kind' in part) return part
     const at = blockAt(part, request.from)
     const block = part.blocks[at]
     if (block === undefined || block.offset > request.from) return { kind: 'damaged', end: block?.offset ?? part.end }
     const reader = this.#ahead.at(id, request.from) ?? this.#ahead.begin()
-    const first = await this.#blockAt({ id, segments, part, at, reader }, untilMs)
+    const first = await this.#blockAt({ id, segments, part, at, reader, budget }, untilMs)
     if ('kind' in first) return first
     const { records, release, end } = this.#collect(part, at, first, request)
     if (end > request.from) this.#ahead.moved(id, reader, request.from, end)
@@ -246,6 +251,7 @@ export class ObjectReader {
     segments: TieredSegments,
     from: Offset,
     untilMs: number,
+    budget?: FetchBudget,
   ): Promise<TieredPart | ObjectReadMiss> {
     let lost: RangeInStore | null = null
     for (let check = 1; check <= checksMax; check++) {
@@ -255,6 +261,8 @@ export class ObjectReader {
       const key = partitionObjectKey({ clusterId, partition: id, base: range.base, object: range.object })
       if (this.#missing.get(key) !== undefined) return { kind: 'damaged', end: range.end }
       lost = { key, partition: id, range }
+      if (!this.#directories.isSettled(lost) && !this.#takeGet(budget, 'directory', blockBytesMax))
+        return this.#miss('late', range.end)
       const finding = this.#directories.find(lost, untilMs - clock.monotonicMs())
       const part = finding instanceof Promise ? await finding : finding
       if (typeof part !== 'string') return part
@@ -271,7 +279,8 @@ export class ObjectReader {
     const { part, at } = place
     const block = part.blocks[at] as PlacedBlock
     if (this.#loads.isSettled(part, block)) this.counts.hits++
-    else this.counts.misses++
+    else if (this.#takeGet(place.budget, 'block', block.length)) this.counts.misses++
+    else return this.#miss('late', block.end)
     this.#askAhead(place)
     const taking = this.#loads.take(part, block, untilMs - this.#options.clock.monotonicMs())
     const taken = taking instanceof Promise ? await taking : taking
@@ -280,6 +289,12 @@ export class ObjectReader {
     // again.
     if (taken === 'missing') this.#directories.forget(directoryName(part.key, part.blocks[0]?.position))
     return taken === 'missing' ? late : this.#miss(taken, block.end)
+  }
+
+  /** Whether a read may start a GET that leads to a block of `bytes`. */
+  #takeGet(budget: FetchBudget | undefined, of: 'directory' | 'block', bytes: number): boolean {
+    const hasSpace = budget?.isShared !== true || bytes <= this.cache.spareWantedBytes
+    return budget?.takeGet(of, hasSpace, this.#options.clock.monotonicMs()) ?? true
   }
 
   #miss(why: Exclude<NoBlock, 'missing'>, end: Offset): ObjectReadMiss {
@@ -301,13 +316,16 @@ export class ObjectReader {
     const isNeeded = next === at
     const windowBytes = this.#ahead.windowOf(reader)
     if (!isNeeded && (!this.#ahead.isDue(reader, aheadBytes) || this.gets.isBusy)) return
+    const isShared = place.budget?.isShared === true
+    const spareBytes = isShared ? this.cache.spareWantedBytes : this.cache.spareBytes
+    if (!isNeeded && isShared && spareBytes < blockBytesMax) return
     if (next === blocks.length) {
       void this.#readOn(place)
       return
     }
     const run: PlacedBlock[] = []
     let bytes = 0
-    const bytesMax = Math.min(windowBytes, this.cache.spareBytes)
+    const bytesMax = Math.min(windowBytes, spareBytes)
     for (; next < blocks.length; next++) {
       const block = blocks[next] as PlacedBlock
       const isFirst = isNeeded && run.length === 0
@@ -316,29 +334,31 @@ export class ObjectReader {
       bytes += block.length
     }
     if (run.length === 0) return
-    this.#loads.begin(part, run, () => {
+    this.#loads.begin(part, run, isShared, () => {
       reader.windowBytes = 0
     })
     this.#ahead.grow(reader)
   }
 
   /** Near the end of an object, prefetches the next object's directory and first blocks. */
-  async #readOn({ id, segments, part: { end }, reader }: Place): Promise<void> {
+  async #readOn({ id, segments, part: { end }, reader, budget }: Place): Promise<void> {
     if (reader.isReadingOn || reader.windowBytes === 0) return
     reader.isReadingOn = true
     const part = await this.#partAt(id, segments, end, this.#options.clock.monotonicMs() + slowMsMax)
     reader.isReadingOn = false
-    if (!('kind' in part) && part.blocks.length > 0) this.#askAhead({ id, segments, part, at: 0, reader })
+    if (!('kind' in part) && part.blocks.length > 0) this.#askAhead({ id, segments, part, at: 0, reader, budget })
   }
 
   /** Collects batches from the first block, and from the following blocks that are already cached. */
-  #collect(part: TieredPart, at: number, first: HeldBlock, { from, bytesMax, minOne }: ObjectReadRequest) {
+  #collect(part: TieredPart, at: number, first: HeldBlock, { from, bytesMax, minOne, budget }: ObjectReadRequest) {
     const chunks: Buffer[] = []
     const held: HeldBlock[] = []
     let bytes = 0
     let end = from
     for (let next = at, block: HeldBlock | null = first; block !== null; ) {
       const cut = cutBatches(block.bytes, end, bytesMax - bytes, minOne && bytes === 0)
+      if (cut.isToEnd || budget?.isShared === true)
+        this.cache.setWanted(blockName(part, part.blocks[next] as PlacedBlock), !cut.isToEnd)
       if (cut.bytes.length === 0) {
         block.release()
         break

@@ -323,11 +323,17 @@ async function find(
   const signal = context.endOfWait ?? context.connection.signal
   // If the memory budget for responses has less free space than `minBytes`, do not wait for more data than fits.
   const isCut = answerMemory !== undefined && answerMemory.roomBytes < Math.min(request.minBytes, bytesMax)
-  let found = wanted.length === 0 ? [] : await readInOrder(wanted, bytesMax, nothingChanged, answerMemory)
+  const read = (changed: ReadonlySet<number>) =>
+    request.sessionId === 0 && partitions.length > 1 && context.connection !== peerConnection
+      ? context.deps.fetchSessions.rotation.read(context.connection, partitions, start =>
+          readInOrder(wanted, bytesMax, changed, answerMemory, start),
+        )
+      : readInOrder(wanted, bytesMax, changed, answerMemory)
+  let found = wanted.length === 0 ? [] : await read(nothingChanged)
   const bytes = bytesOf(found)
   const bytesMissing = isCut && bytes > 0 ? 0 : Math.min(request.minBytes, bytesMax) - bytes
   const waitMs = waitMsWithin(context, Math.min(request.maxWaitMs, fetchWaitMsMax))
-  // Respond now if an object store read is still pending: the fetch has already waited for it, and the next fetch finds
+  // Respond now if a read is late: the fetch has already waited for the object store or is full, and the next fetch finds
   // the data. Also respond now for records sent directly from a file, whose range may end before the available data
   // does.
   const isEnough =
@@ -355,7 +361,7 @@ async function find(
   // never be caught up at the moment a fetch arrives.
   wanted = readReferrals.refer(wanted, rackId, context)
   if (rackId !== '') await whenStableKnown(wanted)
-  return checked(await readInOrder(wanted, bytesMax, changed, answerMemory))
+  return checked(await read(changed))
 }
 
 function withWoken(active: readonly FetchPartition[], idle: IdlePartitions | null): readonly FetchPartition[] {

@@ -7,6 +7,7 @@
  * in 9+, and the earliest offset pending upload in 11+.
  */
 
+import { forEachConcurrently } from '../../base/concurrently.ts'
 import { type LeaderEpoch, noTopicId, type Offset } from '../../base/ids.ts'
 import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { FoundRecord, PartitionStore } from '../../engine/api/storage.ts'
@@ -25,6 +26,7 @@ import { handler } from '../request/handler.ts'
 
 type AskedTopic = ListOffsetsRequest['topics'][number]
 type AskedPartition = AskedTopic['partitions'][number]
+type ListedPartition = ListOffsetsResponse['topics'][number]['partitions'][number]
 
 interface Listed {
   readonly error: KafkaErrorName
@@ -33,6 +35,8 @@ interface Listed {
   readonly leaderEpoch: number
 }
 
+/** The most lookups of one request that run at once. A lookup by time may wait for a file or the object store. */
+const lookupsMax = 16
 const readCommitted = 1
 const nothing: Listed = { error: 'NONE', offset: -1, timestamp: -1, leaderEpoch: -1 }
 
@@ -44,8 +48,15 @@ export const listOffsets = handler({
   async handle(request: ListOffsetsRequest, context): Promise<ListOffsetsResponse> {
     const findLed = await confirmedFinder(context, topicsOf(request))
     const turns = new Turns(context.deps.clock)
-    const topics = []
-    for (const asked of request.topics) topics.push(await listTopic(asked, request, context, findLed, turns))
+    const topics = request.topics.map(({ name }) => ({ name, partitions: [] as ListedPartition[] }))
+    function* lookups() {
+      for (const [place, asked] of request.topics.entries())
+        yield* lookupsOf(asked, topics[place]!.partitions, request, context, findLed)
+    }
+    await forEachConcurrently(lookupsMax, lookups(), async lookup => {
+      if (turns.isOver()) await turns.next()
+      await lookup()
+    })
     return { topics }
   },
 
@@ -61,33 +72,34 @@ function topicsOf({ topics }: ListOffsetsRequest) {
   return topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(one => one.partitionIndex) }))
 }
 
-async function listTopic(
+/** Returns a task for each of the topic's partitions. A task puts its result into `listed`, in request order. */
+function* lookupsOf(
   { name, partitions }: AskedTopic,
+  listed: ListedPartition[],
   { replicaId, isolationLevel }: ListOffsetsRequest,
   context: RequestContext,
   findLed: PartitionFinder,
-  turns: Turns,
-) {
+): Generator<() => Promise<void>> {
   const topic = findTopic(context, accessRules.listOffsets, false, name, noTopicId)
-  const listed = []
   const seen = new Set<number>()
-  for (const asked of partitions) {
-    if (turns.isOver()) await turns.next()
+  for (const [place, asked] of partitions.entries()) {
     const { partitionIndex, currentLeaderEpoch } = asked
-    const partition = seen.has(partitionIndex)
-      ? 'INVALID_REQUEST'
-      : replicaId >= 0
-        ? accessRules.listOffsets.refusal
-        : findLed(topic, partitionIndex, currentLeaderEpoch)
+    const isRepeated = seen.has(partitionIndex)
     seen.add(partitionIndex)
-    const { error, leaderEpoch, offset, timestamp } =
-      typeof partition === 'string'
-        ? failure(partition)
-        : await list(partition, asked, isolationLevel === readCommitted, context.version)
-    const epoch = context.version >= 4 ? { leaderEpoch } : {}
-    listed.push({ partitionIndex, errorCode: kafkaErrors[error], offset, timestamp, ...epoch })
+    yield async () => {
+      const partition = isRepeated
+        ? 'INVALID_REQUEST'
+        : replicaId >= 0
+          ? accessRules.listOffsets.refusal
+          : findLed(topic, partitionIndex, currentLeaderEpoch)
+      const { error, leaderEpoch, offset, timestamp } =
+        typeof partition === 'string'
+          ? failure(partition)
+          : await list(partition, asked, isolationLevel === readCommitted, context.version)
+      const epoch = context.version >= 4 ? { leaderEpoch } : {}
+      listed[place] = { partitionIndex, errorCode: kafkaErrors[error], offset, timestamp, ...epoch }
+    }
   }
-  return { name, partitions: listed }
 }
 
 async function list(

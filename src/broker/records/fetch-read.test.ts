@@ -10,7 +10,7 @@ import { buildBatch } from '../../wire/build-batch.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
 import { settle } from '../testing/test-broker.ts'
 import { TestStorage } from '../testing/test-storage.ts'
-import { type ResponseMemory, readInOrder, wantedFrom } from './fetch-read.ts'
+import { bytesOf, type ResponseMemory, readInOrder, wantedFrom } from './fetch-read.ts'
 
 /** What a partition was asked for, and has not answered. */
 interface Asked {
@@ -99,6 +99,28 @@ test('as long as nothing was found each partition may be the one that gives more
   assert.equal(asked[1]!.request.minOne, true)
   asked[1]!.answer(500)
   assert.equal((await done)[1]!.records.length, 500)
+})
+
+test('a batch that does not fit ends the fetch, and the partitions behind it are late without being read', async () => {
+  const { asked, done } = await fetchOf({ partitions: 50, bytesMax: 150, each: 100 })
+  asked[0]!.answer(100)
+  await settle()
+  asked[1]!.answer(0)
+  const found = await done
+  assert.deepEqual(placesOf(asked), [0, 1])
+  assert.deepEqual(
+    found.map(({ isLate, highWatermark }) => [isLate === true, highWatermark]),
+    found.map((_, place) => [place > 0, 100]),
+  )
+})
+
+test('partitions with few records are all read, although each might have filled the fetch', async () => {
+  const { asked, done } = await fetchOf({ partitions: 5, bytesMax: 100, each: 100 })
+  for (let place = 0; place < 5; place++) {
+    asked[place]!.answer(10)
+    await settle()
+  }
+  assert.equal(bytesOf(await done), 50)
 })
 
 test('when a read fails, what was read before and ahead of it is given back', async () => {

@@ -5,6 +5,7 @@ import { invariant } from '../../base/invariant.ts'
 import { emptyRope, type Rope, RopeCursor, sliceRope } from '../../base/rope.ts'
 import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { AbortedTransaction, PartitionStore, ReadOutcome } from '../../engine/api/storage.ts'
+import { FetchBudget } from '../../objects/fetch-budget.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
@@ -85,19 +86,25 @@ export interface ReadResult {
   readonly logStartOffset: number
   /** The node that the consumer should fetch from instead. */
   readonly readReplica?: NodeId
-  /** True if the result is empty because an object store read is still pending. See `ReadOutcome`. */
+  /** True if the result is empty because its read is still pending in the object store, or was postponed. */
   readonly isLate?: boolean
   /** Releases the records' memory. See `ReadOutcome`. */
   readonly release?: (() => void) | undefined
 }
 
+/** The most reads of one fetch that are begun and not yet collected. */
+const readsMax = 64
+/** Of those, the most that wait for a file or another node. They are few, because producers need the same few threads. */
+const fileReadsMax = 2
+
 /**
- * Reads whole batches from each partition in order. The very first batch is returned however large it is, so that a
- * consumer never gets stuck behind it. After that both the partition's and the total limit apply, and partitions beyond
- * the total come back empty.
+ * Reads whole batches from each partition in order, beginning at the index `start`. The very first batch is returned
+ * however large it is, so that a consumer never gets stuck behind it. After that both the partition's and the total limit
+ * apply, and partitions beyond the total come back empty.
  *
- * While one partition is read from its file, the next one's read is started, so that the disk is busy while the first
- * result is verified. Only one read runs ahead, because producers need the same few threads.
+ * Reads overlap while the total limit has space for all of them. A read that waited for a batch which then did not fit
+ * ends the fetch, because each further partition might be read for nothing too. A fetch from the object store may end
+ * when it is half full. The partitions that are postponed in these ways are marked as late.
  *
  * `changed` holds the indexes of partitions to read even if their high watermark shows nothing new. The records read
  * are charged to `memory` until they are released, and are limited by its free space.
@@ -107,73 +114,117 @@ export async function readInOrder(
   bytesMax: number,
   changed: ReadonlySet<number>,
   memory: ResponseMemory = unbounded,
+  start = 0,
 ): Promise<ReadResult[]> {
-  const found: ReadResult[] = []
-  let left = Math.min(bytesMax, memory.roomBytes)
+  const found = new Array<ReadResult>(wanted.length)
+  const total = Math.min(bytesMax, memory.roomBytes)
+  let left = total
   let first = true
-  const waitBudget = { spentMs: 0 }
-  let ahead: Reading | null = null
+  let isCutShort = false
+  const budget = new FetchBudget(total, wanted.length)
+  const begun: Reading[] = []
   try {
-    for (let place = 0; place < wanted.length; place++) {
-      const want = wanted[place]!
-      const known = ahead === null ? withoutReading(want, left, first, changed.has(place)) : null
-      if (known !== null) {
-        found.push(known)
-        continue
+    for (let step = 0; step < wanted.length || begun.length > 0; ) {
+      if (step < wanted.length) {
+        const place = (start + step) % wanted.length
+        const want = wanted[place]!
+        const known = withoutReading(want, isCutShort ? 0 : left, first, changed.has(place))
+        if (known !== null) {
+          found[place] = (isCutShort || budget.reads > 0) && isBehind(want, known) ? asLate(known) : known
+          step++
+          continue
+        }
+        const fits = begun.reduce((bytes, one) => bytes + one.want.bytesMax, want.bytesMax) <= left
+        // Filling the rest would take many round trips to the store, with ever fewer reads in each.
+        isCutShort = !fits && !first && budget.reads > 0 && left <= total / 2
+        if (isCutShort) continue
+        if (begun.length === 0 || (fits && want.bytesMax <= memory.roomBytes && mayOverlap(begun, first))) {
+          begun.push(begin(place, want, left, first && begun.length === 0, budget, memory))
+          step++
+          continue
+        }
       }
-      const { partition, lastStableOffset, to, read } = ahead ?? begin(want, left, first, waitBudget, memory)
-      const next = wanted[place + 1]
-      ahead = null
-      // Start the next read early only if this read's result cannot change its limits.
-      const isNextSure =
-        read instanceof Promise && !first && next !== undefined && left - want.bytesMax >= next.bytesMax
-      if (isNextSure && withoutReading(next, left, first, changed.has(place + 1)) === null) {
-        ahead = begin(next, left, first, waitBudget, memory)
-      }
+      const { place, want, lastStableOffset, end, to, minOne, read } = begun.shift()!
+      const partition = want.partition!
       const told: ReadOutcome = read instanceof Promise ? await read : read
       const isAsRead = to === null || isAllCommitted(partition, want.from, to, told)
       const outcome = isAsRead ? told : await committedOnly(partition, want.from, to, told)
-      found.push(foundOf(outcome, lastStableOffset ?? -1))
-      if (outcome.records.length > 0) first = false
-      left = Math.max(left - outcome.records.length, 0)
+      const result = foundOf(outcome, lastStableOffset ?? -1)
+      const bytes = result.records.length
+      const isTooLarge = bytes === 0 && !minOne && want.from < end && result.error === 'NONE' && result.isLate !== true
+      if (isTooLarge && first) {
+        // The reads before this one returned nothing, so it has the first batch after all.
+        result.release?.()
+        begun.unshift(begin(place, want, left, true, budget, memory))
+      } else if ((isTooLarge && read instanceof Promise) || (!first && bytes > left)) {
+        // A read exceeds what is left only if it overlapped with a first batch that exceeded its own limit.
+        found[place] = asLate(withoutRecords(result))
+        isCutShort = true
+      } else {
+        found[place] = result
+        first &&= bytes === 0
+        left = Math.max(left - bytes, 0)
+      }
     }
   } catch (error) {
-    if (ahead?.read instanceof Promise) ahead.read.then(read => read.release?.()).catch(() => undefined)
-    else ahead?.read.release?.()
-    for (const { release } of found) release?.()
+    for (const { read } of begun) Promise.resolve(read).then(releaseOf, () => undefined)
+    found.forEach(releaseOf)
     throw error
   }
   return found
 }
 
+const releaseOf = ({ release }: Pick<ReadResult, 'release'>) => release?.()
+const asLate = (result: ReadResult): ReadResult => ({ ...result, isLate: true })
+
+/** Whether the partition has records for the consumer. */
+function isBehind({ partition, from, isCommitted }: PartitionRead, result: ReadResult): boolean {
+  return partition !== null && from < (isCommitted ? result.lastStableOffset : result.highWatermark)
+}
+
 interface Reading {
-  readonly partition: PartitionStore
+  /** The index of `want` in the fetch. */
+  readonly place: number
+  readonly want: PartitionRead
   readonly lastStableOffset: Offset | null
+  /** The end of the readable offsets when the read began. */
+  readonly end: Offset
   /** The last stable offset for a `read_committed` read, otherwise null. */
   readonly to: Offset | null
+  readonly minOne: boolean
+  readonly isOfStore: boolean
   readonly read: ReadOutcome | Promise<ReadOutcome>
 }
 
+/** Whether another read may begin before the results of `begun` are known. */
+function mayOverlap(begun: readonly Reading[], first: boolean): boolean {
+  const oldest = begun[0]!
+  // The first batch may take the whole response. Only the store is slow enough to risk that.
+  if (!(oldest.read instanceof Promise) || (first && !oldest.isOfStore) || begun.length >= readsMax) return false
+  return begun.filter(({ read, isOfStore }) => read instanceof Promise && !isOfStore).length < fileReadsMax
+}
+
 function begin(
+  place: number,
   want: PartitionRead,
   left: number,
   minOne: boolean,
-  waitBudget: { spentMs: number },
+  budget: FetchBudget,
   memory: ResponseMemory,
 ): Reading {
   const partition = want.partition!
   const { lastStableOffset } = partition
   const to = want.isCommitted ? lastStableOffset : null
+  const end = to ?? partition.highWatermark
   const { from, isUnseen } = want
   const bytesMax = Math.min(want.bytesMax, left, memory.roomBytes)
   const request =
-    to === null
-      ? { from, bytesMax, minOne, waitBudget, isUnseen }
-      : { from, bytesMax, minOne, waitBudget, isUnseen, to }
+    to === null ? { from, bytesMax, minOne, budget, isUnseen } : { from, bytesMax, minOne, budget, isUnseen, to }
+  const storeReads = budget.reads
   const read = charged(memory, bytesMax, () => partition.read(request))
   // Prevent an unhandled rejection; the caller awaits the read later and gets the error then.
   if (read instanceof Promise) read.catch(() => undefined)
-  return { partition, lastStableOffset, to, read }
+  return { place, want, lastStableOffset, end, to, minOne, isOfStore: budget.reads > storeReads, read }
 }
 
 /** Maximum size of a single file read. */

@@ -11,6 +11,7 @@ import type { TopicId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { FetchRotation } from './fetch-rotation.ts'
 import { type FetchPartition, IdlePartitions } from './idle-partitions.ts'
 import { SessionlessFetchCache } from './sessionless-fetch-cache.ts'
 
@@ -42,6 +43,7 @@ const partitionsMaxDefault = 500_000
 export class FetchSessions {
   /** The last fetches of consumers that have no session. */
   readonly repeated = new SessionlessFetchCache()
+  readonly rotation = new FetchRotation()
   readonly #clock: Clock
   readonly #random: Random
   readonly #sessionsMax: number

@@ -62,6 +62,8 @@ interface Reading {
   /** The high watermark, last stable offset and log start offset from the leader's latest response, without records. */
   ends: ReadResult
   endsAtMs: number
+  /** When the leader last returned records. Polls begin with the partitions that have waited longest. */
+  servedAtMs: number
 }
 
 interface Relayed {
@@ -113,7 +115,7 @@ export class FetchRelay {
       const topic = findTopic(context, accessRules.fetch, context.version >= topicIdsSince, asked.topic, asked.topicId)
       const partition = typeof topic === 'string' ? undefined : topic.partitions[asked.partition]
       if (partition === undefined || !isRelayed(partition) || seen.has(partition)) return []
-      const reading = readings.get(partition) ?? { read: null, ends: nothingFound('NONE'), endsAtMs: 0 }
+      const reading = readings.get(partition) ?? { read: null, ends: nothingFound('NONE'), endsAtMs: 0, servedAtMs: -1 }
       readings.set(partition, reading)
       seen.add(partition)
       // Copy `asked`, because a later request may change the session while this one waits.
@@ -193,6 +195,7 @@ export class FetchRelay {
       for (let isFirst = true; ; isFirst = false) {
         const leftMs = Math.max(Math.floor(untilMs - clock.monotonicMs()), 0)
         const missing = relayed.filter(one => readOf(one, request) === null)
+        missing.sort((a, b) => a.reading.servedAtMs - b.reading.servedAtMs)
         if (isFirst || leftMs > 0) {
           for (const [writer, some] of Map.groupBy(missing, one => one.partition.leader)) {
             void this.#ask(writer, some, request, Math.min(leftMs, pollMsMax))
@@ -235,6 +238,7 @@ export class FetchRelay {
         if (found.error === 'NONE') {
           reading.ends = withoutRecords(found)
           reading.endsAtMs = this.#clock.monotonicMs()
+          if (found.records.length > 0) reading.servedAtMs = reading.endsAtMs
         }
         if (isNews(found)) this.#keep(reading, read, { ...found, aborted: (aborted ?? []) as AbortedTransaction[] })
         else reading.read = null

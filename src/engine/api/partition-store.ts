@@ -4,6 +4,7 @@ import type { Rope } from '../../base/rope.ts'
 import type { SealReason, SegmentState } from '../../chain/segment.ts'
 import type { Redundancy } from '../../cluster/redundancy.ts'
 import type { SegmentTransactions } from '../../log/transactions.ts'
+import type { FetchBudget } from '../../objects/fetch-budget.ts'
 import type { TransactionPart } from '../../wire/control-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
@@ -314,8 +315,8 @@ export interface ReadRequest {
   readonly isOfReplica?: boolean
   /** True if the result should include the empty batches that cover gaps. */
   readonly keepsEmpty?: boolean
-  /** The total time that all reads of one fetch have waited for the object store. Each read adds its wait. */
-  readonly waitBudget?: { spentMs: number }
+  /** Shared by all reads of one fetch. */
+  readonly budget?: FetchBudget
 }
 
 export interface ReadOutcome {
@@ -328,7 +329,7 @@ export interface ReadOutcome {
   readonly records: Rope
   readonly highWatermark: Offset
   readonly logStartOffset: Offset
-  /** True if records exist at `from` but the object store has not returned them in time. The next read may get them. */
+  /** True if records exist at `from`, but their read from the object store is pending or postponed. The caller reads again. */
   readonly isLate?: boolean
   /**
    * For a compacted topic: whether compaction has replaced these records since the read. The partition may then no

@@ -45,11 +45,9 @@ export class TieredReads {
 
   async read(request: ReadRequest): Promise<TieredReadOutcome> {
     const { clock, reader, fetchWaitMs } = this.#deps
-    const { from, bytesMax, minOne, waitBudget } = request
-    const beganMs = clock.monotonicMs()
-    const waitMs = Math.max(fetchWaitMs() - (waitBudget?.spentMs ?? 0), 0)
-    const read = await reader.read(this.#id, this.#segmentsFor(from), { from, bytesMax, minOne, waitMs })
-    if (waitBudget !== undefined) waitBudget.spentMs += clock.monotonicMs() - beganMs
+    const { from, bytesMax, minOne, budget } = request
+    const waitMs = budget?.beginRead(clock.monotonicMs(), fetchWaitMs()) ?? fetchWaitMs()
+    const read = await reader.read(this.#id, this.#segmentsFor(from), { from, bytesMax, minOne, waitMs, budget })
     switch (read.kind) {
       case 'records':
         return { error: 'NONE', records: read.records, release: read.release }

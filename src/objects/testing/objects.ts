@@ -43,6 +43,9 @@ export interface LogDraft {
   /** Of each object, its batches; each is of so many bytes at least. */
   readonly objects: readonly { readonly batches: number; readonly batchBytes: number }[]
   readonly cacheBytes?: number
+  /** How many partitions of the topic have these same batches. */
+  readonly partitions?: number
+  readonly clock?: ManualClock
 }
 
 export interface TieredLog {
@@ -58,8 +61,12 @@ export interface TieredLog {
 }
 
 /** Each object is a segment; each batch has two records, and its number times 1000 as their time. */
-export function tieredLog({ objects, cacheBytes = 64 << 20 }: LogDraft): TieredLog {
-  const clock = new ManualClock()
+export function tieredLog({
+  objects,
+  cacheBytes = 64 << 20,
+  partitions = 1,
+  clock = new ManualClock(),
+}: LogDraft): TieredLog {
   const store = new ObjectsInMemory(clock)
   const damage: ObjectCorruption[] = []
   const batches: Buffer[] = []
@@ -67,18 +74,22 @@ export function tieredLog({ objects, cacheBytes = 64 << 20 }: LogDraft): TieredL
     const base = (batches.length * 2) as Offset
     const name = { nodeId: 1 as NodeId, incarnation: 2, number }
     const segment = { id: (number + 1) as SegmentId, leaderEpoch: 3 as LeaderEpoch }
-    const writer = new PartitionObjectWriter(clusterId, name, { ...segment, partition, base })
+    const ids = Array.from({ length: partitions }, (_, index) => ({ ...partition, index }))
+    const writers = ids.map(id => new PartitionObjectWriter(clusterId, name, { ...segment, partition: id, base }))
     for (let i = 0; i < draft.batches; i++) {
       const values = [{ value: Buffer.alloc(draft.batchBytes, batches.length) }, { value: 'second' }]
       const times = { baseOffset: batches.length * 2, leaderEpoch: 3, baseTimestamp: batches.length * 1000 }
       const batch = buildBatch(values, times)
       batches.push(batch)
-      writer.add(batch, 0)
+      for (const writer of writers) writer.add(batch, 0)
     }
-    const { body, part } = writer.finish(null, true)
-    const range = rangeOf(partitionRef(name), part)
-    store.objects.set(keyOf(range), flattenRope(body))
-    return range
+    const [range] = writers.map((writer, index) => {
+      const { body, part } = writer.finish(null, true)
+      const range = rangeOf(partitionRef(name), part)
+      store.objects.set(keyOf(range, index), flattenRope(body))
+      return range
+    })
+    return range as UploadedRange
   })
   const reader = new ObjectReader({
     store,
@@ -95,8 +106,8 @@ export function tieredLog({ objects, cacheBytes = 64 << 20 }: LogDraft): TieredL
   return { clock, store, reader, segments, ranges, damage, batches, end: (batches.length * 2) as Offset }
 }
 
-export function keyOf({ base, object }: UploadedRange): string {
-  return partitionObjectKey({ clusterId, partition, base, object })
+export function keyOf({ base, object }: UploadedRange, index = 0): string {
+  return partitionObjectKey({ clusterId, partition: { ...partition, index }, base, object })
 }
 
 /** Reads on from `from` as a consumer does, until there is nothing more or `untilBytes` came; what it got, if that is `kept`. */

@@ -8,7 +8,7 @@
 
 import type { Writable } from 'node:stream'
 import { type Rope, RopeCursor } from '../../base/rope.ts'
-import { TimeSlicer } from '../../objects/time-slicer.ts'
+import { TimeSlicer } from '../../io/time-slicer.ts'
 import { nodeClock } from '../clock.ts'
 import { bulkPieceBytes, smallPieceBytes } from '../disk/single-records.ts'
 import { nextIteration } from '../real-time.ts'

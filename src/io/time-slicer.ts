@@ -5,7 +5,7 @@
  * A slice is as long as the other work took during the last yield, within limits. Light foreground work thus waits
  * little, and heavy foreground work does not starve these callers.
  */
-import { type Clock, sleep } from '../io/clock.ts'
+import { type Clock, sleep } from './clock.ts'
 
 const turnMsMin = 0.1
 const turnMsMax = 1
