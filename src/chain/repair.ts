@@ -66,6 +66,7 @@ export function onRepair(
     missingBytes,
     pieceBytes: Math.min(missingBytes, pieceBytesMin),
     unsyncedBytes: 0,
+    isBehind: false,
     proposal: null,
     shownAt: null,
   }
@@ -242,7 +243,9 @@ export function onCopyRead(context: StepContext, message: MessageOf<'readReply'>
   takeBatches(context, local, batches, 'copy')
   repair.unsyncedBytes += bytes
   repair.pieceBytes = bytes
-  repair.nextMs = chain.pacedMs + Math.floor(msFor(chain, bytes) * slackOfRepairs(chain))
+  const slack = slackOfRepairs(chain)
+  repair.isBehind = slack === 0
+  repair.nextMs = chain.pacedMs + Math.floor(msFor(chain, bytes) * slack)
   if (local.end < segment.end) readNext(context, repair, local.end)
 }
 
@@ -331,6 +334,8 @@ export function watchRepair(context: StepContext, repair: Repair): void {
     chain.repairs.delete(repair.segment)
     return
   }
+  // A new replica counts only once it is flushed, so the flusher's pauses would be the repair's.
+  if (repair.isBehind) context.store.hurryFlush?.(repair.partition)
   const { resendMs } = chain.settings
   if (repair.isReading && isDue(chain, repair.askedMs, resendMs)) askAnother(context, repair)
   goOn(context, repair, segment)

@@ -432,6 +432,8 @@ export interface Repair {
   unsyncedBytes: number
   /** The size of the last piece, or a guess before the first. */
   pieceBytes: number
+  /** Whether the node lacked so much at the last piece that its repairs do not pause. */
+  isBehind: boolean
   proposal: Proposal | null
   /**
    * Once the repair's metadata command has an outcome, the version of the partition's metadata that reflects it. The

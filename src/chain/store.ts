@@ -67,6 +67,8 @@ export interface SegmentStore {
   readonly repairBytesMax?: number
   /** Whether unflushed batches take so much memory or journal space that producers may soon have to wait. */
   readonly isFlusherBehind?: boolean
+  /** Ends the flusher's pauses for a while, if the partition has much to flush. */
+  hurryFlush?(partition: PartitionId): void
   /** Returns the producer state at the base of a sealed replica, which is not kept in memory. Null if it is unknown. */
   producersAtBase(segment: SegmentId): readonly ProducerState[] | null | Later
   /**

@@ -491,6 +491,12 @@ export class LocalReplicas implements SegmentStore {
     return isDiskFull || isJournalLong || cache.pressure > flusherBehindShares.cache
   }
 
+  hurryFlush(partition: PartitionId): void {
+    const { flusher, settings } = this.#deps.store
+    const unflushedBytes = this.#logs.get(partitionKey(partition))?.flush.unflushedBytes ?? 0
+    if (unflushedBytes >= settings.flush.runBytes) flusher.freeJournal()
+  }
+
   producersAtBase(id: SegmentId): readonly ProducerState[] | null | Later {
     const stored = this.#replicas.get(id)
     if (stored === undefined) return null

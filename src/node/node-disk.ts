@@ -187,6 +187,10 @@ export class DiskBackedNodeStore implements NodeStore {
     return this.#deps.replicas.isFlusherBehind
   }
 
+  hurryFlush(partition: PartitionId) {
+    this.#deps.replicas.hurryFlush(partition)
+  }
+
   producersAtBase(segment: SegmentId) {
     return this.#deps.replicas.producersAtBase(segment)
   }

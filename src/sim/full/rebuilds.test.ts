@@ -1,8 +1,9 @@
 /** A node that comes back with an empty disk, among whole nodes in simulated time. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
+import type { SegmentStore } from '../../chain/store.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { nodeSettings } from '../../node/settings.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
@@ -74,11 +75,12 @@ async function withSegments(count: number, bytes: number) {
   }
 }
 
-/** The rate of a rebuild as a multiple of the configured one, and the most segments that were copied at once. */
+/** The rate of a rebuild as a multiple of the configured one, the most segments copied at once, and how often it hurried the flusher. */
 async function rebuild(count: number, bytes: number) {
   const { run, replace, engine, isRebuilt } = await withSegments(count, bytes)
   await replace()
   const beganMs = run.scheduler.nowMs
+  const hurries = mock.method(engine().node.ports.store as Required<SegmentStore>, 'hurryFlush')
   let atOnce = 0
   const isDone = () => {
     atOnce = Math.max(atOnce, engine().node.chain?.repairs.size ?? 0)
@@ -88,17 +90,19 @@ async function rebuild(count: number, bytes: number) {
   const speed = (count * bytes) / bytesPerSecond / ((run.scheduler.nowMs - beganMs) / 1000)
   assert.deepEqual(run.anomalies, [])
   run.end()
-  return { speed, atOnce }
+  return { speed, atOnce, hurries: hurries.mock.callCount() }
 }
 
 test('a node that is far behind copies four large segments at once, without pauses', async () => {
-  const { speed, atOnce } = await rebuild(6, MiB)
+  const { speed, atOnce, hurries } = await rebuild(6, MiB)
   assert.equal(atOnce, 4)
+  assert.ok(hurries > 0, 'the flusher does not pause either')
   assert.ok(speed > 8, `${speed} times the rate`)
 })
 
 test('a node that lacks little copies it with pauses', async () => {
-  const { speed } = await rebuild(1, 3 * batchBytes)
+  const { speed, hurries } = await rebuild(1, 3 * batchBytes)
+  assert.equal(hurries, 0)
   assert.ok(speed < 2, `${speed} times the rate`)
 })
 
