@@ -8,7 +8,7 @@
  * files are deleted.
  */
 import { systemCode } from '../base/errors.ts'
-import type { Disk, DiskFile, DiskSpace, OpenMode } from '../io/disk.ts'
+import { type Disk, type DiskFile, type DiskSpace, defaultDiskThreads, type OpenMode } from '../io/disk.ts'
 
 /** Folder that holds removed files until the backup ends. After a kill, the next start cleans it up. */
 export const keptFolder = 'kept'
@@ -34,6 +34,8 @@ export class SnapshotDisk implements Disk {
   readonly #disk: Disk
   readonly #kept = new Map<string, KeptFile>()
   #keeping: KeepOptions | null = null
+  /** Renames in flight, by target. One that began before the backup may still replace a kept file. */
+  readonly #renaming = new Map<string, Promise<unknown>>()
   #goneBytes = 0
   #places = 0
   /** Pending while a backup reads the top-level files of the data directory. Changes to those files wait for it. */
@@ -78,6 +80,7 @@ export class SnapshotDisk implements Disk {
     for (;;) {
       const kept = this.#kept.get(path)
       if (kept === undefined) return null
+      await this.#renaming.get(path)
       await kept.moving
       const { place } = kept
       const file = await this.#disk.open(place, 'read').catch(error => {
@@ -108,7 +111,10 @@ export class SnapshotDisk implements Disk {
   }
 
   rename(from: string, to: string): Promise<void> {
-    return this.#inTurn(to, () => this.#disk.rename(from, to))
+    const renaming = this.#inTurn(to, () => this.#disk.rename(from, to))
+    const forget = () => this.#renaming.delete(to)
+    if (to.includes('/')) this.#renaming.set(to, renaming.then(forget, forget))
+    return renaming
   }
 
   remove(path: string): Promise<void> {
@@ -138,6 +144,10 @@ export class SnapshotDisk implements Disk {
 
   get hasJournalApart(): boolean {
     return this.#disk.hasJournalApart === true
+  }
+
+  threads(): number {
+    return this.#disk.threads?.() ?? defaultDiskThreads
   }
 
   space(path?: string): Promise<DiskSpace> {

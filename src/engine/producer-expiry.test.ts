@@ -31,7 +31,7 @@ async function flush(engine: Engine): Promise<void> {
 function remembered(engine: Engine): number[] {
   const { log } = partitionOf(engine)
   const states = [
-    ...checkpointRows(log).flatMap(row => row.producers),
+    ...checkpointRows(new Set([log])).flatMap(row => row.producers),
     ...replicaRows(log).flatMap(row => row.producersAtBase),
     ...[...engine.node.chain!.segments.values()].flatMap(local => [
       ...(local.producers?.values() ?? []),

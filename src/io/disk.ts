@@ -25,12 +25,17 @@ export interface Disk {
   isKept?(path: string): boolean
   /** True if the journal has a separate directory, usually on another file system. */
   readonly hasJournalApart?: boolean
+  /** How many operations can run at once; further ones wait in order. `defaultDiskThreads` if absent. */
+  threads?(): number
   /**
    * The path of the data directory and the capacity of its file system, for health checks and reports. With `path`,
    * describes the file system that holds that path, which must exist.
    */
   space(path?: string): Promise<DiskSpace>
 }
+
+/** The default size of libuv's thread pool. */
+export const defaultDiskThreads = 4
 
 export interface DiskSpace {
   readonly path: string

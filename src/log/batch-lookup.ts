@@ -3,6 +3,7 @@ import type { Offset, Position } from '../base/ids.ts'
 import type { Rope } from '../base/rope.ts'
 import type { BatchHeader } from '../wire/record-batch.ts'
 import { lend } from './log-cache.ts'
+import { pointNearTime } from './near-time.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { type BatchInFile, endOf, readBatchAt, walkFile } from './read.ts'
 import type { IndexPoint } from './segment-index.ts'
@@ -16,7 +17,7 @@ export interface FoundBatchBytes {
   readonly bytes: Rope | null
 }
 
-/** How many matching batches a lookup collects from the headers before it reads them. */
+/** The most matching batches that a lookup collects before it reads them. It begins with one, which most lookups need. */
 const lookupBatchesMax = 16
 
 /**
@@ -29,7 +30,7 @@ export function batchesSince(
   timestampMs: number,
   isWanted: BatchFilter = () => true,
 ): AsyncGenerator<FoundBatchBytes> {
-  const from = () => replica.pointBeforeTime(timestampMs)
+  const from = () => pointNearTime(log, replica, timestampMs)
   return walk(log, replica, from, (header, base) => header.maxTimestamp >= timestampMs && isWanted(header, base))
 }
 
@@ -59,7 +60,7 @@ async function* walk(
     let { position, offset: from } = await start()
     // While the caller handles one batch, others may be flushed and evicted from memory. So each iteration decides
     // again whether to continue in the file or in memory.
-    for (;;) {
+    for (let count = 1; ; count = Math.min(2 * count, lookupBatchesMax)) {
       if (from < replica.cachedFrom && position < replica.progress.flushedBytes) {
         const found: BatchInFile[] = []
         const start = position
@@ -70,7 +71,7 @@ async function* walk(
           position = (one.position + one.header.bytes) as Position
           from = endOf(one.header)
           if (isWanted(one.header, one.header.baseOffset)) found.push(one)
-          return found.length < lookupBatchesMax
+          return found.length < count
         })
         for (const one of found) {
           const bytes = await readBatchAt(replica, log.store.descriptors, one)

@@ -11,7 +11,6 @@ import {
   checkpointEntry,
   fromAborted,
   heldRow,
-  indexPointsMax,
 } from './checkpoint.ts'
 import type { JournalEntry } from './journal.ts'
 import { entryKinds } from './journal-format.ts'
@@ -75,14 +74,29 @@ export class CheckpointJournalEntry implements JournalEntry {
   written(): void {}
 }
 
-/** The rows that one partition contributes to a checkpoint table. */
-export function checkpointRows(log: PartitionLog): CheckpointRow[] {
+/**
+ * A row of the table has at least `rowPointsMin` index points, if its index has them. Large segments get one for each
+ * `pointBytesMin`, or fewer if that would add more than `tablePointsMax` to the table, which is written again and again.
+ */
+const rowPointsMin = 64
+const pointBytesMin = 256 << 10
+const tablePointsMax = 16_384
+
+/** The rows of a checkpoint table for the segment files that have no seal file. */
+export function checkpointRows(logs: ReadonlySet<PartitionLog>): CheckpointRow[] {
+  let bytes = 0
+  for (const log of logs) for (const { progress } of log.unflushed()) bytes += progress.flushedBytes
+  return [...logs].flatMap(log => rowsOf(log, Math.max(bytes / tablePointsMax, pointBytesMin)))
+}
+
+function rowsOf(log: PartitionLog, pointBytes: number): CheckpointRow[] {
   const rows: CheckpointRow[] = []
   for (const replica of log.unflushed()) {
     if (replica.isCache) continue
     const { progress, held } = replica
     const isFirst = rows.length === 0
     if (!isFirst && held.bytes === 0 && !progress.suspect && progress.holes.length === 0) continue
+    const points = replica.index?.thinned(Math.max(progress.flushedBytes / pointBytes, rowPointsMin)) ?? []
     rows.push({
       ...progress,
       ...heldRow(replica),
@@ -90,7 +104,7 @@ export function checkpointRows(log: PartitionLog): CheckpointRow[] {
       durableEnd: replica.durableEnd,
       producers: [...(replica.producers?.values() ?? [])],
       aborted: fromAborted(replica.aborted),
-      points: replica.index?.thinned(indexPointsMax).filter(point => point.position < progress.flushedBytes) ?? [],
+      points: points.filter(point => point.position < progress.flushedBytes),
     })
   }
   return rows

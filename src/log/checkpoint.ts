@@ -167,8 +167,6 @@ export function toHeld({ heldEnd, heldBytes }: HeldRow, known: Held | null): Hel
   return { end: heldEnd as Offset, bytes: heldBytes as Position }
 }
 
-export const indexPointsMax = 64
-
 export function toPoints(rows: CheckpointRow['points']): IndexPoint[] {
   return rows.map(row => ({ ...row, offset: row.offset as Offset, position: row.position as Position }))
 }

@@ -5,7 +5,7 @@
  */
 import { isDiskFull, systemCode, TidelogError } from '../base/errors.ts'
 import type { Disk, DiskFile, OpenMode } from '../io/disk.ts'
-import { IndexPageCache } from './index-page-cache.ts'
+import { SegmentMemory } from './segment-memory.ts'
 import { syncFile } from './whole-file.ts'
 
 interface OpenDescriptor {
@@ -18,8 +18,8 @@ interface OpenDescriptor {
 export class FileDescriptorCache {
   /** Called when a read finds a file missing or corrupt. The file may simply have been deleted a moment ago. */
   onUnreadable: (path: string) => void = () => {}
-  /** Of the seal files that are read through these descriptors. */
-  readonly indexPages = new IndexPageCache()
+  /** Of the segments that are read through these descriptors. */
+  readonly memory: SegmentMemory
   readonly #disk: Disk
   readonly #limit: number
   /** Least recently used first. */
@@ -28,7 +28,8 @@ export class FileDescriptorCache {
   readonly #replacing = new Set<string>()
   #closed = false
 
-  constructor(disk: Disk, limit: number) {
+  constructor(disk: Disk, limit: number, memory = new SegmentMemory()) {
+    this.memory = memory
     this.#disk = disk
     this.#limit = limit
   }

@@ -309,6 +309,56 @@ describe('many small sealed segments', () => {
   })
 })
 
+describe('short runs of many partitions', () => {
+  /** Forty partitions whose flushes wait until `finish` ends those that have begun. */
+  function dirtyMany(bytes: number, change: Partial<ReturnType<typeof setUp>['state']>) {
+    const made = setUp()
+    const begun: (() => void)[] = []
+    const logs = Array.from({ length: 40 }, (_, n) =>
+      made.make(`${n}`, bytes, () => new Promise(resolve => void begun.push(resolve))),
+    )
+    Object.assign(made.state, change)
+    const finish = async (count = begun.length) => {
+      for (const end of begun.splice(0, count)) end()
+      await rest()
+    }
+    return { ...made, logs, begun, finish }
+  }
+
+  it('are flushed one at a time while the flusher keeps up, and more at once the further it is behind', async () => {
+    const counts = []
+    for (const change of [{}, { flushSlack: 0.75 }, { pressure: 0.5 }, { flushSlack: 0 }, { pressure: 0.8 }]) {
+      const { clock, begun } = dirtyMany(100, change)
+      await clock.run(6000)
+      counts.push(begun.length)
+    }
+    assert.deepEqual(counts, [1, 4, 8, 10, 10], 'ten of them are the size of one run')
+  })
+
+  it('all settle before the flusher retries after a transient error, and each is flushed once', async () => {
+    const { clock, logs, begun, finish, told, diary } = dirtyMany(10, { pressure: 0.8 })
+    await clock.run(500)
+    const first = logs[0] as FakeLog
+    first.trouble = full()
+    await finish(15)
+    await clock.run(10_000)
+    assert.deepEqual([begun.length, told], [1, []])
+    await finish()
+    assert.match(told.join(), /^blocked/)
+    first.trouble = null
+    for (let round = 0; round < 5; round++) await clock.run(500).then(() => finish())
+    assert.deepEqual(diary.toSorted(), logs.map(({ name }) => name).toSorted())
+  })
+
+  it('do not delay the stop after a failed sync', async () => {
+    const { clock, logs, finish, told } = dirtyMany(10, { pressure: 0.8 })
+    await clock.run(500)
+    ;(logs[0] as FakeLog).trouble = new TidelogError('DISK_FAILED', 'the sync failed')
+    await finish(1)
+    assert.deepEqual(told, ['failed: DISK_FAILED'])
+  })
+})
+
 describe('a full disk blocks the flusher', () => {
   it('once told, until there is room: then it goes on by itself', async () => {
     const { diary, told, make, clock, flusher } = setUp()

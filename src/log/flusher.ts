@@ -1,6 +1,6 @@
 /**
  * Writes batches that are durable in the journal to their segment files in the background, so that memory and journal
- * files can be freed. It flushes one run (a partition's consecutive unflushed batches) at a time: write, sync,
+ * files can be freed. The unit is a run (a partition's consecutive unflushed batches): write, sync,
  * checkpoint. Partitions are chosen in this order:
  *
  * 1. those that pin the oldest journal file, if the journal is over its target size or full;
@@ -9,15 +9,16 @@
  * 4. any run of some size that has waited for a while. Under a steady load, runs may grow for longer and are written in
  *    fewer pieces.
  *
- * While no append is waiting for it, a run is written in pieces with pauses, which leaves the disk to the journal. The
- * pauses shrink as the journal nears its size limit, at which all producers would have to wait.
+ * While the flusher keeps up, it writes one run at a time, in pieces with pauses, which leaves the disk to the journal.
+ * As the journal or the log cache fills, the pauses shrink, and short runs of several partitions are flushed side by
+ * side. Their syncs are most of their cost, and a volume takes many at once.
  *
  * A full disk blocks the flusher but never fails it. It retries, and `blocked` signals to appends that they should not
  * wait for memory. A failed sync ends the process.
  */
 import { isTransient, TidelogError } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
-import { BackgroundWriteThrottle, IngestRate, pieceBytes, restPerWork } from './background-throttle.ts'
+import { BackgroundWriteThrottle, IngestRate, pieceBytes, restPerWork, slackOf } from './background-throttle.ts'
 import type { PartitionFlusher } from './partition-flush.ts'
 
 export interface FlushSettings {
@@ -44,7 +45,7 @@ export interface FlushJournal {
   trim(): Promise<boolean>
 }
 
-/** How many small sealed segments are flushed at once. Together they are at most two pieces. */
+/** The most partitions that are flushed at once. As many small sealed segments are at most two pieces. */
 const togetherMax = 16
 const isSmallSeal = (log: PartitionFlusher) => log.awaitsSeal && log.unflushedBytes <= (2 * pieceBytes) / togetherMax
 
@@ -136,7 +137,7 @@ export class Flusher {
     const isDue = log.awaitsSeal || log.unflushedBytes >= this.#settings.runBytes
     // Force a new scan, unless the next partition waits for its seal file and so would come first anyway.
     if (isDue && this.#next.at(-1)?.awaitsSeal !== true) this.#next = []
-    if (isDue || this.#isHurried || this.#pressure() >= urgentPressure || this.#journal.isLong()) this.kick()
+    if (isDue || this.#isShortOfMemory || this.#journal.isLong()) this.kick()
     else this.#schedule(tickMs)
   }
 
@@ -220,29 +221,8 @@ export class Flusher {
     }
   }
 
-  /**
-   * Flushes a partition. Small sealed segments are flushed several at a time, so that the file system can combine their
-   * syncs, which are most of their cost. A node that stops or returns seals thousands of them.
-   */
+  /** Flushes a partition, side by side with the next ones if their syncs can overlap. */
   async #flushWithOthers(log: PartitionFlusher): Promise<void> {
-    const others: PartitionFlusher[] = []
-    for (let next = this.#next.at(-1); isSmallSeal(log) && others.length < togetherMax - 1; next = this.#next.at(-1)) {
-      if (next === undefined || !this.#dirty.has(next) || !isSmallSeal(next)) break
-      others.push(this.#next.pop() as PartitionFlusher)
-    }
-    if (others.length === 0) return this.#flushOne(log)
-    const beganMs = this.#clock.monotonicMs()
-    const transient: unknown[] = []
-    // A fatal error does not wait for the other flushes, because the node must stop at once after a failed sync.
-    const keep = (error: unknown) => (isTransient(error) ? transient.push(error) : Promise.reject(error))
-    await Promise.all([log, ...others].map(one => this.#flushRun(one, pieceBytes, null).catch(keep)))
-    if (transient.length > 0) throw transient[0]
-    if (!this.#mayRest(log, beganMs) || beganMs - this.#addedAtMs >= quietMs || this.#stopped) return
-    this.#pace.relax()
-    await this.#pace.rest(beganMs, restPerWork * this.#journal.flushSlack())
-  }
-
-  async #flushOne(log: PartitionFlusher): Promise<void> {
     const beganMs = this.#clock.monotonicMs()
     const isCalm = this.#mayRest(log, beganMs)
     if (isCalm && !this.#stopped) this.#pace.relax()
@@ -251,8 +231,44 @@ export class Flusher {
     const isLong = this.#inflow.isSteady || isQuiet || log.isCacheNext
     const calmBytes = isLong ? steadyPieceBytes : pieceBytes
     const bytesMax = Math.min(isCalm ? calmBytes : Number.POSITIVE_INFINITY, this.#settings.runBytesMax)
-    const didSomething = await this.#flushRun(log, bytesMax, isCalm && !isLong ? this.#pace : null)
-    if (isCalm && !isQuiet && didSomething) await this.#pace.rest(beganMs, restPerWork * this.#journal.flushSlack())
+    const logs = this.#withOthers(log, isCalm ? this.#slack() : 0)
+    const pace = isCalm && !isLong && logs.length === 1 ? this.#pace : null
+    const transient: unknown[] = []
+    // A fatal error does not wait for the other flushes, because the node must stop at once after a failed sync.
+    const keep = (error: unknown) => (isTransient(error) ? void transient.push(error) : Promise.reject(error))
+    const results = await Promise.all(logs.map(one => this.#flushRun(one, bytesMax, pace).catch(keep)))
+    if (transient.length > 0) throw transient[0]
+    if (isCalm && !isQuiet && results.includes(true)) await this.#pace.rest(beganMs, restPerWork * this.#slack())
+  }
+
+  /**
+   * The partitions to flush together with `log`: the less slack, the more. They have no more than `runBytes` in all, so
+   * they take no more time and space on the disk than one run. Small sealed segments always go together, because a node
+   * that stops or returns seals thousands of them.
+   */
+  #withOthers(log: PartitionFlusher, slack: number): PartitionFlusher[] {
+    const logs = [log]
+    const countMax = 1 + Math.floor((1 - slack) * (togetherMax - 1))
+    // Unless memory is short, the journal moves the shortest runs on (`forwarding.ts`), which costs no sync.
+    const bytesMin = this.#isShortOfMemory ? 0 : this.#settings.thinBytes
+    let bytes = log.unflushedBytes
+    for (let next = this.#next.at(-1); next !== undefined && logs.length < togetherMax; next = this.#next.at(-1)) {
+      const nextBytes = next.unflushedBytes
+      bytes += nextBytes
+      const fits = logs.length < countMax && nextBytes >= bytesMin && bytes <= this.#settings.runBytes
+      if (!this.#dirty.has(next) || !(fits || (isSmallSeal(log) && isSmallSeal(next)))) break
+      logs.push(this.#next.pop() as PartitionFlusher)
+    }
+    return logs
+  }
+
+  get #isShortOfMemory(): boolean {
+    return this.#isHurried || this.#pressure() >= urgentPressure
+  }
+
+  /** The backlog is the fuller of the journal and the log cache. */
+  #slack(): number {
+    return Math.min(this.#journal.flushSlack(), slackOf(this.#pressure(), steadyPressure, urgentPressure))
   }
 
   /** Resolves to whether there was anything to flush. */
@@ -312,8 +328,8 @@ export class Flusher {
       const score = scoreOf(log, since)
       if (score > 0) found.push({ log, score })
     }
-    const seals = Math.min(found.filter(({ log }) => log.awaitsSeal).length, togetherMax)
-    const count = Math.max(1, seals, Math.floor(found.length * nextShare))
+    const short = found.filter(({ log }) => log.awaitsSeal || 2 * log.unflushedBytes <= this.#settings.runBytes)
+    const count = Math.max(1, Math.min(short.length, togetherMax), Math.floor(found.length * nextShare))
     const first = found.sort((a, b) => b.score - a.score).slice(0, count)
     this.#next = first.reverse().map(({ log }) => log)
     return this.#next.pop() ?? null
@@ -325,7 +341,7 @@ export class Flusher {
   #scoring(): (log: PartitionFlusher, since: number) => number {
     const { runBytes, thinBytes, idleMs } = this.#settings
     const isLong = this.#journal.isLong()
-    const isUrgent = this.#isHurried || this.#pressure() >= urgentPressure
+    const isUrgent = this.#isShortOfMemory
     const mayGrow = this.#inflow.isSteady && this.#pressure() < steadyPressure
     const waitingBefore = this.#clock.monotonicMs() - (mayGrow ? steadyIdleTimes * idleMs : idleMs)
     return (log, since) => {

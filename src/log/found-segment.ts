@@ -33,7 +33,7 @@ export interface FoundBatch {
 /** What recovery found about this node's replica of one segment. */
 export interface FoundSegment {
   progress: Progress | null
-  points: readonly IndexPoint[]
+  points: IndexPoint[]
   /**
    * The complete producer state, from the checkpoint table or from an entry with `allProducers`. Null if there is
    * neither.
@@ -161,7 +161,7 @@ export function takeCheckpoint(found: FoundSegment, entry: CheckpointEntry, isNe
   // file.
   if (entry.flushedEnd < known || (entry.flushedEnd === known && !isNews)) return
   const progress = toProgress(entry)
-  if (entry.flushedEnd > known) found.points = [...found.points, pointOf(progress)]
+  if (entry.flushedEnd > known) found.points.push(pointOf(progress))
   found.aborted.push(...toAborted(entry.aborted))
   found.progress = progress
   if (!entry.allProducers) found.producersSince.push(...toProducers(entry.producers))

@@ -12,6 +12,7 @@ import type { Rope } from '../base/rope.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
+import { slackOf } from './background-throttle.ts'
 import { checkpointEntry, loadCheckpointTable, saveCheckpointTable } from './checkpoint.ts'
 import { checkpointRows, replicaRows } from './checkpoint-entry.ts'
 import { FileDescriptorCache } from './descriptors.ts'
@@ -45,6 +46,8 @@ import { describeDamage, whyFull } from './problem-texts.ts'
 import { ReadAhead, type ReadAheadSettings } from './read-ahead.ts'
 import { JournalRecoveryBatchCache } from './replay-cache.ts'
 import { dropEntry, factsOf, type ReplicaFacts, replicaEntry } from './replica-facts.ts'
+import { SealFiller } from './seal-filler.ts'
+import { SegmentMemory } from './segment-memory.ts'
 import { SpaceReserve } from './space-reserve.ts'
 import { VerifiedRanges } from './verified-ranges.ts'
 import { watchedDisk } from './watched-disk.ts'
@@ -128,6 +131,7 @@ export class LogStore {
   readonly flusher: Flusher
   readonly straight: JournalBypass
   readonly eraser = new JournalEraser(this, error => this.#fail(error))
+  readonly sealFiller = new SealFiller(this, error => this.#fail(error))
   readonly raft: FoundRaft[] = []
   /** Dropped replicas whose files are not deleted yet. */
   readonly dropped = new Set<DropJournalEntry>()
@@ -171,7 +175,7 @@ export class LogStore {
     this.hooks = hooks
     this.room = new DiskFullTracker(full => this.#roomChanged(full))
     this.cache = new LogCache(settings.cacheBytes, settings.wipesMemory)
-    this.descriptors = new FileDescriptorCache(io.disk, settings.openFilesMax)
+    this.descriptors = new FileDescriptorCache(io.disk, settings.openFilesMax, new SegmentMemory(settings.cacheBytes))
     this.readBuffers = new BufferPool(Math.min(idleReadBytesMax, settings.cacheBytes / 16), settings.wipesMemory)
     this.#replayCache = new JournalRecoveryBatchCache(Math.min(replayCacheBytesMax, settings.cacheBytes / 8))
     this.checked = new VerifiedRanges(settings.lentBytesMin)
@@ -308,6 +312,7 @@ export class LogStore {
   unregister(log: PartitionLog): void {
     this.#partitions.delete(log)
     this.flusher.remove(log.flush)
+    for (const replica of log.replicas) replica.leaveBudgets()
   }
 
   /**
@@ -410,7 +415,7 @@ export class LogStore {
   async close(): Promise<void> {
     this.spaceMonitor.stop()
     this.readAhead?.close()
-    await Promise.all([this.eraser.close(), this.flusher.stop()])
+    await Promise.all([this.eraser.close(), this.sealFiller.close(), this.flusher.stop()])
     await this.straight.close()
     if (this.#journal !== null) for (const log of this.#partitions) log.flush.giveHeld()
     await this.#journal?.close()
@@ -611,7 +616,7 @@ export class LogStore {
 
   #flushSlack(): number {
     const share = this.files.liveBytes / this.settings.journal.bytesMax
-    return Math.min(1, Math.max(0, (fullJournalShare - share) / (fullJournalShare - longJournalShare)))
+    return slackOf(share, longJournalShare, fullJournalShare)
   }
 
   #journalSurplus(freed = 0, moreBytes = 0): number {
@@ -639,7 +644,7 @@ export class LogStore {
       fromFileSeq: this.files.live[count]?.seq ?? 0,
       durableThrough: this.journal.durableThrough,
       boot: this.hooks.boot?.() ?? 0,
-      segments: [...this.#partitions].flatMap(log => checkpointRows(log)),
+      segments: checkpointRows(this.#partitions),
       copies: this.recordsReplicas ? [...this.#partitions].flatMap(log => replicaRows(log)) : [],
     })
   }
@@ -679,6 +684,7 @@ export class LogStore {
   #fail(error: unknown): void {
     void this.flusher.stop()
     void this.eraser.close()
+    void this.sealFiller.close()
     this.hooks.fail(error instanceof TidelogError ? error : new TidelogError('DISK_FAILED', 'the log failed', error))
   }
 }

@@ -15,21 +15,16 @@ import type { FileDescriptorCache } from './descriptors.ts'
 import { lend } from './log-cache.ts'
 import type { LogStore } from './log-store.ts'
 import { cacheFolder, isSegmentFile, topicsFolder } from './paths.ts'
-import { walkFile } from './read.ts'
+import { isLost } from './replay.ts'
 import { writeSealFile } from './seal-file.ts'
-import type { IndexPoint } from './segment-index.ts'
+import { densePoints } from './seal-filler.ts'
+import { SegmentIndex } from './segment-index.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 import { syncFile, syncFolder, syncFolderIfThere } from './whole-file.ts'
-
-/**
- * Before a seal file is written, the index gets more points wherever two points are more than this many bytes apart.
- */
-const sparseGapBytes = 64 * 1024
 
 export class PartitionFiles {
   readonly #store: LogStore
   readonly #folder: string
-  readonly #indexIntervalBytes: () => number
   #folderIsDurable = false
   /**
    * Pending work on files that belong to no current replica, by segment file path. A new replica may be opened under
@@ -37,10 +32,9 @@ export class PartitionFiles {
    */
   readonly #busy = new Map<string, Promise<unknown>>()
 
-  constructor(store: LogStore, folder: string, indexIntervalBytes: () => number) {
+  constructor(store: LogStore, folder: string) {
     this.#store = store
     this.#folder = folder
-    this.#indexIntervalBytes = indexIntervalBytes
   }
 
   /**
@@ -82,11 +76,10 @@ export class PartitionFiles {
     invariant(index !== null && end !== null, 'a copy is sealed once')
     await this.#make(replica)
     if (replica.mayHaveRest) await this.#cutRest(replica)
-    await this.#fillIndex(replica).catch(error => {
-      // Ignore a missing segment file, because the replica is repaired once it is sealed. A sparse index is enough
-      // until then.
-      if (systemCode(error) !== 'ENOENT') throw error
-    })
+    // A scan that is longer than a flush is left to the background.
+    const isFilledLater = index.sparseTo > this.#store.settings.flush.runBytes
+    const isFilledNow = !isFilledLater && index.sparseTo > index.intervalBytes
+    const { points } = isFilledNow ? await this.#filled(replica, index) : index
     const summary = {
       ...progress,
       base: replica.base,
@@ -98,8 +91,11 @@ export class PartitionFiles {
       producersAtBase: facts.producersAtBase,
       knowsProducers: producers !== null,
     }
-    await writeSealFile(this.#store.io.disk, replica.sealPath, summary, index.points)
-    if (!replica.isDropped) replica.becomeFlushed()
+    await writeSealFile(this.#store.io.disk, replica.sealPath, summary, points)
+    if (replica.isDropped) return
+    replica.becomeFlushed()
+    if (isFilledLater) this.#store.sealFiller.add(replica, index.intervalBytes)
+    else replica.releaseIndex()
   }
 
   /**
@@ -114,29 +110,17 @@ export class PartitionFiles {
     replica.mayHaveRest = false
   }
 
-  /** Scans the parts of the file that an earlier process wrote, so that the seal file gets a dense index. */
-  async #fillIndex(replica: SegmentReplica): Promise<void> {
-    const interval = Math.max(this.#indexIntervalBytes(), 1)
-    for (const gap of replica.index?.gaps(Math.max(sparseGapBytes, interval), replica.progress.flushedBytes) ?? []) {
-      // Later gaps are just long batches, and a scan would read the whole file for nothing.
-      if (gap.from.position >= replica.indexedFrom) return
-      const points: IndexPoint[] = []
-      let maxTimestampBefore = gap.from.maxTimestampBefore
-      let last = gap.from.position
-      await walkFile(
-        replica,
-        this.#store.descriptors,
-        { from: gap.from.position, fromOffset: gap.from.offset, to: gap.to },
-        ({ header, position }) => {
-          if (position - last >= interval) {
-            points.push({ offset: header.baseOffset, position, maxTimestampBefore })
-            last = position
-          }
-          maxTimestampBefore = Math.max(maxTimestampBefore, header.maxTimestamp)
-          return true
-        },
-      )
-      replica.index?.insert(points)
+  /** Scans the sparse part of the file, so that the seal file gets a dense index. */
+  async #filled(replica: SegmentReplica, sparse: SegmentIndex): Promise<SegmentIndex> {
+    const dense = new SegmentIndex(replica.base, sparse.intervalBytes)
+    try {
+      for await (const points of densePoints(this.#store, replica, sparse))
+        for (const point of points) dense.note(point)
+      return dense
+    } catch (error) {
+      // An unreadable file must not block the seal, because a replica is repaired only once it is sealed.
+      if (isLost(error) || systemCode(error) === 'EIO') return sparse
+      throw error
     }
   }
 

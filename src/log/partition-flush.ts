@@ -252,7 +252,7 @@ export class PartitionFlusher {
       if (producers !== null) noteBatch(producers, header, base, end, nowMs, part)
       noteBatch(touched, header, base, end, nowMs, part)
     }
-    replica.aborted.push(...aborted)
+    replica.noteAborted(aborted)
     // Use the full state for transactional producers, because these batches alone do not show where their transactions
     // began.
     for (const producerId of inTransactions) {

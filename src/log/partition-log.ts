@@ -28,6 +28,7 @@ import {
   type SegmentReadRequest,
 } from './read.ts'
 import { recoverPartition } from './recovery.ts'
+import { gapBytesMax } from './scan.ts'
 import { type ReplicaRecord, SegmentReplica } from './segment-replica.ts'
 import { type SegmentSummary, segmentSummary, summaryOfFile } from './segment-summary.ts'
 
@@ -120,7 +121,7 @@ export class PartitionLog implements BatchOwner {
 
   /** Created on first use, because the batches of a low-traffic partition stay in the journal for a long time. */
   get files(): PartitionFiles {
-    this.#madeFiles ??= new PartitionFiles(this.store, this.folder, this.options.indexIntervalBytes)
+    this.#madeFiles ??= new PartitionFiles(this.store, this.folder)
     return this.#madeFiles
   }
 
@@ -187,7 +188,12 @@ export class PartitionLog implements BatchOwner {
     const read = readSegment(replica, this.store, { ...request, limit })
     if (!(read instanceof Promise)) return read
     replica.beginRead()
-    return read.finally(() => replica.endRead())
+    return read.finally(() => {
+      replica.endRead()
+      if (replica.index !== null || replica.longestScanBytes <= gapBytesMax) return
+      const intervalBytes = this.options.indexIntervalBytes()
+      if (replica.longestScanBytes > intervalBytes) this.store.sealFiller.add(replica, intervalBytes)
+    })
   }
 
   /**
@@ -241,13 +247,15 @@ export class PartitionLog implements BatchOwner {
     const at = this.#replicas.findLastIndex(
       ({ base, id }) => base < replica.base || (base === replica.base && id < replica.id),
     )
-    this.#replicas.splice(at + 1, this.#replicas[at + 1]?.id === replica.id ? 1 : 0, replica)
+    const [replaced] = this.#replicas.splice(at + 1, this.#replicas[at + 1]?.id === replica.id ? 1 : 0, replica)
+    replaced?.leaveBudgets()
     this.#doneCount = Math.min(this.#doneCount, at + 1)
   }
 
   /** Removes a dropped replica from the log. Only its files remain. */
   forgetReplica(replica: SegmentReplica): void {
     replica.isDropped = true
+    replica.leaveBudgets()
     if (!replica.isCache && !replica.isBlank) this.store.eraser.noteReleased()
     this.#replicas = this.#replicas.filter(one => one !== replica)
     this.#doneCount = 0

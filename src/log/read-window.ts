@@ -2,10 +2,16 @@
  * Reads a file in large windows and returns views into them, so that scanning batch headers does not cost one read
  * each.
  */
+import type { DiskFile } from '../io/disk.ts'
+
+const firstWindowBytes = 4096
+const grownWindowBytes = 1 << 20
+
 export class BufferedFileReader {
-  readonly #file: { read(target: Buffer, position: number): Promise<number> }
-  readonly #end: number
-  readonly #windowBytes: number
+  readonly end: number
+  readonly #file: Pick<DiskFile, 'read'>
+  #windowBytes: number
+  #grows = false
   /** A single buffer for all windows, for callers that do not keep the views. */
   readonly #reused: Buffer | null
   readonly #larger: (bytes: number) => Buffer
@@ -18,7 +24,7 @@ export class BufferedFileReader {
    * does not fit in `reused`; earlier windows are no longer used by then.
    */
   constructor(
-    file: { read(target: Buffer, position: number): Promise<number> },
+    file: Pick<DiskFile, 'read'>,
     end: number,
     windowBytes: number,
     reused: Buffer | null = null,
@@ -27,8 +33,20 @@ export class BufferedFileReader {
     this.#reused = reused
     this.#larger = larger
     this.#file = file
-    this.#end = end
+    this.end = end
     this.#windowBytes = windowBytes
+  }
+
+  /** For a scan that may end soon: each window is twice as large as the last, so it reads at most twice what it uses. */
+  static growing(file: Pick<DiskFile, 'read'>, end: number): BufferedFileReader {
+    const reader = new BufferedFileReader(file, end, firstWindowBytes)
+    reader.#grows = true
+    return reader
+  }
+
+  /** Like `load`, but the view goes on to the end of the window. */
+  async loadAtLeast(position: number, length: number): Promise<Buffer | null> {
+    return (await this.load(position, length)) && this.#window.subarray(position - this.#from)
   }
 
   /** How many bytes from `position` on are available without another read. */
@@ -44,13 +62,14 @@ export class BufferedFileReader {
   async load(position: number, length: number): Promise<Buffer | null> {
     const start = position - this.#from
     if (start >= 0 && start + length <= this.#window.length) return this.#window.subarray(start, start + length)
-    if (position + length > this.#end) return null
-    const wanted = Math.min(Math.max(length, this.#windowBytes), this.#end - position)
+    if (position + length > this.end) return null
+    const wanted = Math.min(Math.max(length, this.#windowBytes), this.end - position)
     const fits = this.#reused !== null && wanted <= this.#reused.length
     const window = fits ? this.#reused.subarray(0, wanted) : this.#larger(wanted).subarray(0, wanted)
     const count = await this.#file.read(window, position)
     this.#window = window.subarray(0, count)
     this.#from = position
+    if (this.#grows) this.#windowBytes = Math.min(2 * wanted, grownWindowBytes)
     return count >= length ? this.#window.subarray(0, length) : null
   }
 }

@@ -8,14 +8,19 @@
 import type { BufferPool } from '../base/buffer-pool.ts'
 import type { Offset, Position } from '../base/ids.ts'
 import { emptyRope, type Rope, ropeFrom, ropeOf } from '../base/rope.ts'
-import { type BatchHeader, batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
+import { type BatchHeader, batchCrcMatches } from '../wire/record-batch.ts'
 import { RecordsInFile } from '../wire/records-in-file.ts'
+import { verifyBatches } from '../wire/verify-batches.ts'
 import type { FileDescriptorCache } from './descriptors.ts'
 import { lend, type Slab } from './log-cache.ts'
 import type { ReadAhead } from './read-ahead.ts'
 import { BufferedFileReader } from './read-window.ts'
+import { endOf, gapBytesMax, headerAt, pointAfterCorruptHeader, scanFile } from './scan.ts'
+import type { IndexPoint } from './segment-index.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 import type { VerifiedRanges } from './verified-ranges.ts'
+
+export { endOf }
 
 export interface SegmentRead {
   /** CORRUPT_MESSAGE means that the batch at `from` is lost or fails its checksum. */
@@ -50,10 +55,9 @@ export interface ReadDeps {
 
 const nothing: SegmentRead = { error: 'NONE', records: emptyRope }
 const corrupt: SegmentRead = { error: 'CORRUPT_MESSAGE', records: emptyRope }
+const unknownMs = Number.POSITIVE_INFINITY
 const windowBytesMin = 64 * 1024
 const windowBytesMax = 4 << 20
-/** The distance between the batch boundaries that a read reports to its caller, for use by later reads. */
-const borderBytes = 64 * 1024
 
 export function readSegment(
   replica: SegmentReplica,
@@ -114,6 +118,8 @@ function readCached(replica: SegmentReplica, request: SegmentReadRequest): Segme
 export interface BatchBoundary {
   readonly offset: Offset
   readonly position: Position
+  /** As in an index point. Absent if it is not known. */
+  readonly maxTimestampBefore?: number
 }
 
 export interface FileRead extends SegmentRead {
@@ -152,7 +158,8 @@ export async function readChecked(
   borders: BatchBoundary[],
 ): Promise<FileRead> {
   if (limitBeforeHoles(replica, request) === null) return corrupt
-  const point = border ?? (await replica.pointAtOffset(request.from))
+  const point =
+    border === null ? await replica.pointAtOffset(request.from) : { maxTimestampBefore: unknownMs, ...border }
   // The index lookup may have loaded the seal file, which can list more holes.
   const limit = limitBeforeHoles(replica, request)
   if (limit === null) return corrupt
@@ -172,11 +179,8 @@ export async function readChecked(
   try {
     read = await deps.descriptors.use(replica.logPath, 'read', async file => {
       const window = new BufferedFileReader(file, end, windowBytes, buffer.bytes, larger)
-      const sound = new BatchContinuityCheck(replica, point.offset)
-      const first = await seek(window, point.position, end, sound, header => endOf(header) > request.from)
-      if (first === null || first.header.baseOffset > request.from) return corrupt
-      const continuity = new BatchContinuityCheck(replica, first.header.baseOffset)
-      return collect(window, first, end, { ...request, limit }, continuity, borders)
+      const first = point.offset === request.from ? point : await seek(replica, window, point, request.from)
+      return collect(replica, window, first, { ...request, limit }, borders)
     })
   } finally {
     if (read.records.length === 0) release()
@@ -184,94 +188,60 @@ export async function readChecked(
   return read.records.length === 0 ? read : { ...read, release }
 }
 
-/** Collects whole, verified batches from `first` on, within one window of the file. */
-async function collect(
-  window: BufferedFileReader,
-  first: BatchInFile,
-  end: Position,
-  request: SegmentReadRequest,
-  sound: BatchContinuityCheck,
-  borders: BatchBoundary[],
-): Promise<FileRead> {
-  // The offset limit is always a batch boundary, so a batch that seems to cross it has a corrupt header.
-  if (endOf(first.header) > request.limit) return corrupt
-  const bytesFirst = first.header.bytes
-  if (bytesFirst > request.bytesMax && !request.minOne) return nothing
-  const wanted = Math.min(Math.max(Math.min(request.bytesMax, windowBytesMax), bytesFirst), end - first.position)
-  const atHand = window.loadedFrom(first.position)
-  const isEnough = atHand >= bytesFirst && atHand * 2 >= wanted
-  const loaded = await window.load(first.position, isEnough ? Math.min(atHand, wanted) : wanted)
-  // If the file is shorter than expected, serve the batches that it still has.
-  const bytes = loaded ?? (await window.load(first.position, window.loadedFrom(first.position)))
-  if (bytes === null) return corrupt
-  const checked = checkedPrefix(bytes, request.limit, sound, first.position, borders)
-  if (checked === 0) return corrupt
-  return { error: 'NONE', records: ropeOf(bytes.subarray(0, checked)), position: first.position }
+/** Scans to the batch with offset `from`, and adds the points on the way to a sparse index. */
+async function seek(replica: SegmentReplica, window: BufferedFileReader, start: IndexPoint, from: Offset) {
+  const { end, points } = await scanFile(replica, window, start, { limit: from })
+  if (start.maxTimestampBefore === unknownMs) return end
+  const { index } = replica
+  if (index !== null && start.position < index.sparseTo) index.insert(points)
+  replica.longestScanBytes = Math.max(replica.longestScanBytes, end.position - start.position)
+  return end
 }
 
-/**
- * Returns the length of the prefix of `bytes` that consists of whole batches that match their checksums and end at or
- * below `limit`. `position` is the file position of `bytes`.
- */
-function checkedPrefix(
-  bytes: Buffer,
-  limit: Offset,
-  sound: BatchContinuityCheck,
-  position: Position,
+/** Collects whole, verified batches from `first` on, within one window of the file. */
+async function collect(
+  replica: SegmentReplica,
+  window: BufferedFileReader,
+  first: IndexPoint,
+  request: SegmentReadRequest,
   borders: BatchBoundary[],
-): number {
-  let at = 0
-  let end: Offset | null = null
-  let noted = Number.NEGATIVE_INFINITY
-  while (at + batchHeaderBytes <= bytes.length) {
-    const header = readBatchHeader(bytes, at)
-    if (header.bytes < batchHeaderBytes || at + header.bytes > bytes.length) break
-    if (!sound.takes(header) || endOf(header) > limit) break
-    if (!batchCrcMatches(ropeOf(bytes.subarray(at, at + header.bytes)), header)) break
-    if (at - noted >= borderBytes) {
-      borders.push({ offset: header.baseOffset, position: (position + at) as Position })
-      noted = at
-    }
-    at += header.bytes
-    end = endOf(header)
+): Promise<FileRead> {
+  const { position } = first
+  const header = await headerAt(replica, window, position, first.offset)
+  // The offset limit is always a batch boundary, so a batch that seems to cross it has a corrupt header.
+  if (header === null || header.baseOffset > request.from || endOf(header) > request.limit) return corrupt
+  if (endOf(header) <= request.from) return corrupt
+  if (header.bytes > request.bytesMax && !request.minOne) return nothing
+  const wanted = Math.min(Math.max(Math.min(request.bytesMax, windowBytesMax), header.bytes), window.end - position)
+  const atHand = window.loadedFrom(position)
+  const isEnough = atHand >= header.bytes && atHand * 2 >= wanted
+  const loaded = await window.load(position, isEnough ? Math.min(atHand, wanted) : wanted)
+  // If the file is shorter than expected, serve the batches that it still has.
+  const bytes = loaded ?? (await window.load(position, window.loadedFrom(position)))
+  if (bytes === null) return corrupt
+  const points = verifiedPoints(replica, bytes, { ...first, offset: header.baseOffset }, request.limit)
+  const end = points.at(-1) as IndexPoint
+  if (end.position === position) return corrupt
+  borders.push(...points)
+  if (end.maxTimestampBefore !== unknownMs) replica.index?.noteRead(request.from, end)
+  return { error: 'NONE', records: ropeOf(bytes.subarray(0, end.position - position)), position }
+}
+
+/** Verifies `bytes`, which begin at `start`. Returns batch boundaries from there to the end of the valid batches. */
+function verifiedPoints({ leaderEpoch }: SegmentReplica, bytes: Buffer, start: IndexPoint, limit: Offset) {
+  const points = [start]
+  for (let point = start; ; points.push(point)) {
+    const rest = bytes.subarray(point.position - start.position)
+    const run = verifyBatches(rest, { base: point.offset, leaderEpoch, limit, enoughBytes: gapBytesMax })
+    if (run.bytes === 0) return points
+    const maxTimestampBefore = Math.max(point.maxTimestampBefore, run.maxTimestamp)
+    point = { offset: run.end, position: (point.position + run.bytes) as Position, maxTimestampBefore }
   }
-  if (end !== null) borders.push({ offset: end, position: (position + at) as Position })
-  return at
 }
 
 export interface BatchInFile {
   readonly header: BatchHeader
   readonly position: Position
-}
-
-/**
- * Returns the first batch from `position` on for which `satisfies` is true. Returns null at the end of the file, or if
- * the remaining headers are invalid.
- */
-async function seek(
-  window: BufferedFileReader,
-  position: Position,
-  end: Position,
-  sound: BatchContinuityCheck,
-  satisfies: (header: BatchHeader) => boolean,
-): Promise<BatchInFile | null> {
-  let at = position
-  while (at + batchHeaderBytes <= end) {
-    const bytes = await window.load(at, batchHeaderBytes)
-    if (bytes === null) return null
-    const header = readBatchHeader(bytes)
-    if (!isPlausible(header, end - at) || !sound.takes(header)) {
-      // One corrupt length must not hide the rest of the segment. Resume only at a boundary from the index, because a
-      // record may contain bytes that resemble a batch.
-      const next = await sound.nextKnownBorder(at)
-      if (next === null) return null
-      at = next
-      continue
-    }
-    if (satisfies(header)) return { header, position: at }
-    at = (at + header.bytes) as Position
-  }
-  return null
 }
 
 /**
@@ -285,18 +255,23 @@ export async function walkFile(
   visit: (found: BatchInFile) => boolean,
 ): Promise<void> {
   await descriptors.use(replica.logPath, 'read', async file => {
-    const window = new BufferedFileReader(file, range.to, windowBytesMax)
-    const sound = new BatchContinuityCheck(replica, range.fromOffset)
-    let position = range.from
-    for (;;) {
-      const found = await seek(window, position, range.to, sound, () => true)
-      if ((found?.position ?? range.to) > position) descriptors.onUnreadable(replica.logPath)
-      if (found !== null && range.isChecked === true) {
-        const bytes = await window.load(found.position, found.header.bytes)
-        if (bytes === null || !batchCrcMatches(ropeOf(bytes), found.header)) descriptors.onUnreadable(replica.logPath)
+    const window = BufferedFileReader.growing(file, range.to)
+    for (let at = { position: range.from, offset: range.fromOffset }; at.position < range.to; ) {
+      const { position } = at
+      const header = await headerAt(replica, window, position, at.offset)
+      if (header === null) {
+        descriptors.onUnreadable(replica.logPath)
+        // One corrupt header must not hide the rest of the segment.
+        at = await pointAfterCorruptHeader(replica, window, at)
+        if (at.position <= position) return
+        continue
       }
-      if (found === null || !visit(found)) return
-      position = (found.position + found.header.bytes) as Position
+      if (range.isChecked === true) {
+        const bytes = await window.load(position, header.bytes)
+        if (bytes === null || !batchCrcMatches(ropeOf(bytes), header)) descriptors.onUnreadable(replica.logPath)
+      }
+      if (!visit({ header, position })) return
+      at = { position: (position + header.bytes) as Position, offset: endOf(header) }
     }
   })
 }
@@ -315,48 +290,6 @@ export async function readBatchAt(
     descriptors.onUnreadable(replica.logPath)
     return null
   })
-}
-
-/**
- * Verifies the header fields that a batch's own checksum does not cover. Offsets must be contiguous, except for
- * recorded holes, and the leader epoch must be the segment's.
- */
-class BatchContinuityCheck {
-  readonly #replica: SegmentReplica
-  #expected: Offset
-
-  constructor(replica: SegmentReplica, expected: Offset) {
-    this.#replica = replica
-    this.#expected = expected
-  }
-
-  /** Whether the header is the expected next one. If so, advances the expected offset past it. */
-  takes(header: BatchHeader): boolean {
-    const base = header.baseOffset
-    const isNext =
-      base === this.#expected || this.#replica.holes.some(hole => hole.from === this.#expected && hole.to === base)
-    if (!isNext || header.magic !== 2 || header.leaderEpoch !== this.#replica.leaderEpoch) return false
-    this.#expected = endOf(header)
-    return true
-  }
-
-  /** Returns the position of the next index point after `position`, and expects that point's offset next. */
-  async nextKnownBorder(position: Position): Promise<Position | null> {
-    const point = await this.#replica.pointBehind(position)
-    if (point === null) return null
-    this.#expected = point.offset
-    return point.position
-  }
-}
-
-export function endOf(header: Pick<BatchHeader, 'baseOffset' | 'lastOffsetDelta'>): Offset {
-  return (header.baseOffset + header.lastOffsetDelta + 1) as Offset
-}
-
-function isPlausible(header: BatchHeader, bytesLeft: number): boolean {
-  return (
-    header.magic === 2 && header.bytes >= batchHeaderBytes && header.bytes <= bytesLeft && header.lastOffsetDelta >= 0
-  )
 }
 
 /**

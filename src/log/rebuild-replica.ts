@@ -73,6 +73,7 @@ export async function rebuildReplica(
   if ((await io.disk.space()).freeBytes < replica.bytes + freeBytesMin)
     throw new TidelogError('DISK_FULL', 'the disk has no space for a new segment file')
   refuseDuringBackup(log, replica)
+  await log.store.sealFiller.cancel(replica)
   await io.disk.makeDirectory(log.folder)
   await syncFolder(io.disk, topicsFolder)
   const sum = new SegmentChecksummer(segment)

@@ -611,7 +611,7 @@ describe('damage of the journal', () => {
     await again.flush()
     await again.store.journal.close()
     const { durableThrough } = again.store.journal
-    const [row] = checkpointRows(again.log)
+    const [row] = checkpointRows(new Set([again.log]))
     assert.ok(row)
     await saveCheckpointTable(again.disk, 1, { fromFileSeq: 1, durableThrough, segments: [{ ...row, suspect: true }] })
     assert.equal((await TestPartition.open(again.disk.kill({}), t.chain)).isSuspect, true)
@@ -692,7 +692,7 @@ describe('damage of the journal', () => {
     assert.ok(third.open.holes.length > 0)
     assert.equal(third.log.replicas[0]?.isFlushed, false)
     // The table is written while the sealed segment waits for its flush: it has a row for each.
-    const rows = checkpointRows(third.log)
+    const rows = checkpointRows(new Set([third.log]))
     assert.deepEqual(
       rows.map(row => row.segmentId),
       [1, 2],

@@ -209,6 +209,7 @@ class PartitionRecovery {
       replica.leaderEpoch = await epochOf(replica, this.#store.descriptors)
     const salvaged = await this.#checkFile(replica, hasFile, found)
     if (salvaged !== null) {
+      replica.leaveBudgets()
       this.#salvaged.push(salvaged)
       found.held = null
     }
@@ -246,6 +247,7 @@ class PartitionRecovery {
       batch.file.pins--
     }
     replica.isDropped = true
+    replica.leaveBudgets()
     this.#replicas.push(replica)
   }
 

@@ -1,10 +1,10 @@
 /**
  * The `.seal` file of a sealed segment (docs/formats/seal.md): its index in pages, then a summary of the segment
- * (producers, holes, aborted transactions, the directory of pages), then a footer. It is written once, when the segment
+ * (producers, holes, aborted transactions, the directory of pages), then a footer. It is written when the segment
  * file is complete and synced, and its presence is the proof of that.
  *
  * An index lookup reads at most one page, which it finds through the directory in memory. Pages that were used
- * recently are cached (`index-page-cache.ts`).
+ * recently are cached (`seal-cache.ts`).
  */
 import { countWhere } from '../base/binary-search.ts'
 import { crc32c } from '../base/crc32c.ts'
@@ -76,32 +76,57 @@ export const sealBody = message({
 })
 
 export type SealBody = Body<typeof sealBody>
+type Summary = Omit<Draft<typeof sealBody>, 'pages'>
 
 /** Writes the file atomically. */
 export async function writeSealFile(
   disk: Disk,
   path: string,
-  summary: Omit<Draft<typeof sealBody>, 'pages'>,
-  points: readonly IndexPoint[],
+  summary: Summary,
+  points: Iterable<IndexPoint>,
 ): Promise<void> {
   await replaceFile(disk, path, encodeSealFile(summary, points))
 }
 
-export function encodeSealFile(
-  summary: Omit<Draft<typeof sealBody>, 'pages'>,
-  points: readonly IndexPoint[],
-): Buffer[] {
-  const pages: { offset: number; position: number; maxTimestampBefore: number; points: number; crc: number }[] = []
-  const chunks: Buffer[] = [fileHeader()]
-  for (let from = 0; from < points.length; from += pagePoints) {
-    const slice = points.slice(from, from + pagePoints)
-    const page = encodePage(slice)
-    chunks.push(page)
-    pages.push({ ...(slice[0] as IndexPoint), points: slice.length, crc: crc32c(page) })
+export function encodeSealFile(summary: Summary, points: Iterable<IndexPoint>): Buffer[] {
+  const encoder = new SealFileEncoder()
+  for (const point of points) encoder.add(point)
+  return encoder.finish(summary)
+}
+
+/** Encodes a seal file page by page, so that a large index need not be in memory at once. */
+export class SealFileEncoder {
+  readonly #pages: SealBody['pages'][number][] = []
+  readonly #chunks = [fileHeader()]
+  readonly #points: IndexPoint[] = []
+
+  /** About as many bytes as `take` would return. */
+  get bytes(): number {
+    return this.#chunks.length * pageBytes
   }
-  const body = encodeRecord(sealBody, { ...summary, pages })
-  chunks.push(body, fileFooter(headerBytes + pages.length * pageBytes, body))
-  return chunks
+
+  add(point: IndexPoint): void {
+    if (this.#points.push(point) === pagePoints) this.#endPage()
+  }
+
+  /** Returns the next bytes of the file. */
+  take(): Buffer[] {
+    return this.#chunks.splice(0)
+  }
+
+  /** Returns the rest of the file. */
+  finish(summary: Summary): Buffer[] {
+    if (this.#points.length > 0) this.#endPage()
+    const body = encodeRecord(sealBody, { ...summary, pages: this.#pages })
+    return [...this.take(), body, fileFooter(headerBytes + this.#pages.length * pageBytes, body)]
+  }
+
+  #endPage(): void {
+    const points = this.#points.splice(0)
+    const page = encodePage(points)
+    this.#chunks.push(page)
+    this.#pages.push({ ...(points[0] as IndexPoint), points: points.length, crc: crc32c(page) })
+  }
 }
 
 /** A sealed segment's summary and index, read on demand. */
@@ -154,6 +179,14 @@ export class SealFile {
     return null
   }
 
+  /** The index, one page at a time. */
+  async *pages(): AsyncGenerator<IndexPoint[]> {
+    for (const index of this.body.pages.keys()) {
+      const { page, points } = await this.#page(index)
+      yield Array.from({ length: points }, (_, i) => pointAt(page, i))
+    }
+  }
+
   /** `holds` must be true for a prefix of the points. Falls back to the first point. */
   async #lastWhere(holds: (point: Point) => boolean): Promise<IndexPoint> {
     const { pages, base } = this.body
@@ -164,12 +197,12 @@ export class SealFile {
 
   async #page(index: number): Promise<{ readonly page: Buffer; readonly points: number }> {
     const entry = this.body.pages[index] as SealBody['pages'][number]
-    const { indexPages } = this.#descriptors
+    const { indexPages } = this.#descriptors.memory
     const read = async (file: DiskFile) => {
       const page = await readExactly(file, headerBytes + index * pageBytes, pageBytes, this.#path)
       if (crc32c(page) !== entry.crc)
         throw new TidelogError('CORRUPT', `page ${index} of ${this.#path} does not match its checksum`)
-      indexPages.add(entry, page)
+      indexPages.set(entry, page, page.length)
       return page
     }
     const page = indexPages.get(entry) ?? (await this.#descriptors.use(this.#path, 'read', read))

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset, Position } from '../base/ids.ts'
 import fc from '../base/testing/fast-check.ts'
-import { type IndexPoint, SegmentIndex } from './segment-index.ts'
+import { IndexBudget, type IndexPoint, SegmentIndex } from './segment-index.ts'
 
 /** Batches as they might follow each other: how many offsets, how many bytes, the highest timestamp. */
 const batches = fc.array(
@@ -68,7 +68,7 @@ describe('the index of a segment', () => {
     fc.assert(
       fc.property(fc.nat(1000), batches, interval, (base, list, every) => {
         const index = indexOf(base, every, bordersOf(base, list))
-        const points = index.points
+        const points = [...index.points]
         for (let offset = base; offset < base + 200; offset += 7) {
           assert.deepEqual(
             index.atOffset(offset as Offset),
@@ -98,49 +98,87 @@ describe('the index of a segment', () => {
   it('has its origin even when it was made out of points that begin later, and below the base there is nothing else', () => {
     const point = { offset: 50 as Offset, position: 700 as Position, maxTimestampBefore: 9 }
     const index = new SegmentIndex(10 as Offset, 100, [point])
-    assert.deepEqual(index.points, [{ offset: 10, position: 0, maxTimestampBefore: -1 }, point])
+    assert.deepEqual([...index.points], [{ offset: 10, position: 0, maxTimestampBefore: -1 }, point])
     assert.equal(index.atOffset(49 as Offset).position, 0)
     assert.equal(index.atOffset(50 as Offset).position, 700)
     assert.equal(index.atOffset(3 as Offset).position, 0)
   })
 
-  it('thinned is a part of it, its origin included, no longer than asked', () => {
+  it('is thinned to points that are evenly spaced in the file, however uneven it was', () => {
     fc.assert(
-      fc.property(batches, fc.integer({ min: 1, max: 70 }), (list, count) => {
-        const index = indexOf(5, 0, bordersOf(5, list))
-        const thin = index.thinned(count)
-        assert.ok(thin.length <= count && thin.length > 0)
-        assert.equal(thin[0], index.points[0])
-        assert.ok(thin.every(point => index.points.includes(point)))
-        const again = new SegmentIndex(5 as Offset, 0, thin)
-        for (const { offset } of index.points) assert.ok(again.atOffset(offset).offset <= offset)
+      fc.property(batches, fc.integer({ min: 3, max: 70 }), fc.nat(60), (list, count, denseFrom) => {
+        const all = bordersOf(5, list).filter((_, i) => i >= denseFrom || i % 9 === 0)
+        const points = [...indexOf(5, 0, all).points]
+        const thin = indexOf(5, 0, all).thinned(count)
+        assert.ok(thin.length <= count)
+        assert.deepEqual([thin[0], thin.at(-1)], [points[0], points.at(-1)])
+        const places = thin.map(({ position }) => points.findIndex(point => point.position === position))
+        assert.deepEqual(
+          thin,
+          places.map(place => points[place]),
+        )
+        for (let i = 1; i < thin.length; i++) {
+          const gap = thin[i]!.position - thin[i - 1]!.position
+          assert.ok(places[i] === places[i - 1]! + 1 || gap <= (2 * points.at(-1)!.position) / (count - 2))
+        }
       }),
     )
   })
 
-  it('tells its long stretches, and takes the points of a scan without doubling or disorder', () => {
+  it('takes the points of a scan without doubles, and without a timestamp that descends', () => {
     fc.assert(
-      fc.property(batches, list => {
+      fc.property(batches, fc.nat(60), (list, overstated) => {
         const borders = bordersOf(0, list)
-        const end = list.reduce((sum, batch) => sum + batch.bytes, 0) as Position
         const index = indexOf(
           0,
-          100_000,
+          0,
           borders.filter((_, i) => i % 9 === 0),
         )
-        for (const gap of index.gaps(2000, end)) {
-          assert.ok(gap.to - gap.from.position > 2000)
-          index.insert(borders.filter(({ position }) => position >= gap.from.position && position < gap.to))
-        }
-        const positions = index.points.map(point => point.position as number)
+        const scanned = borders.map((border, i) => (i === overstated ? { ...border, maxTimestampBefore: 99 } : border))
+        for (let round = 0; round < 2; round++)
+          for (let i = 0; i < borders.length; i += 9) index.insert(scanned.slice(i))
+        const points = [...index.points].slice(0, borders.length)
         assert.deepEqual(
-          positions,
-          [...new Set(positions)].sort((a, b) => a - b),
+          points.map(({ position }) => position),
+          borders.map(({ position }) => position),
         )
-        const longest = Math.max(0, ...list.map(batch => batch.bytes))
-        assert.deepEqual(index.gaps(2000 + longest, end), [])
+        for (const [i, { maxTimestampBefore }] of points.entries())
+          assert.ok(
+            maxTimestampBefore >= Math.max(borders[i]!.maxTimestampBefore, points[i - 1]?.maxTimestampBefore ?? -1),
+          )
       }),
     )
+  })
+})
+
+describe('the budget of indexes', () => {
+  const bytesMax = 24_000
+  const note = (index: SegmentIndex, at: number) =>
+    index.note({ offset: at as Offset, position: (4200 * at) as Position, maxTimestampBefore: at - 1 })
+  const widestGap = (index: SegmentIndex) =>
+    Math.max(...[...index.points].map(({ position }, i, all) => position - (all[i - 1]?.position ?? 0)))
+
+  it('holds while segments grow, and thins large and small segments to the same spacing', () => {
+    const budget = new IndexBudget(bytesMax)
+    const indexes = [1, 1, 10, 100].map(() => new SegmentIndex(0 as Offset, 4096, [], budget))
+    for (let at = 0; at < 100_000; at++) {
+      for (const [i, share] of [1, 1, 10, 100].entries()) if (at % share === 0) note(indexes[i]!, at / share)
+      assert.ok(budget.bytes <= bytesMax)
+    }
+    assert.equal(budget.bytes, 24 * indexes.reduce((sum, { points }) => sum + points.toArray().length - 2, 0))
+    const evenGap = (211_000 * 4200) / (bytesMax / 24)
+    for (const index of indexes) assert.ok(widestGap(index) < 4 * evenGap && index.sparseTo > 0)
+  })
+
+  it('leaves indexes dense while they fit, and again once the large ones are released', () => {
+    const budget = new IndexBudget(bytesMax)
+    for (const count of [1000, 50_000, 1000]) {
+      const index = new SegmentIndex(0 as Offset, 4096, [], budget)
+      for (let at = 0; at < count; at++) note(index, at)
+      assert.equal(widestGap(index) === 4200 && index.sparseTo === 0, count === 1000)
+      index.release()
+      assert.equal(budget.bytes, 0)
+    }
   })
 })
 
@@ -149,7 +187,7 @@ it('with an interval of 0, the first batch gets no second point, which inspect a
   for (const at of [0, 1])
     index.note({ offset: at as Offset, position: (100 * at) as Position, maxTimestampBefore: -1 })
   assert.deepEqual(
-    index.points.map(({ position }) => position),
+    Array.from(index.points, ({ position }) => position),
     [0, 100],
   )
 })

@@ -22,11 +22,11 @@ import { type Hole, type Progress, toAborted } from './checkpoint.ts'
 import type { FileDescriptorCache } from './descriptors.ts'
 import { toProducers } from './producer-table.ts'
 import { expireProducers, isExpired, type ProducerTable, unexpired } from './producers.ts'
-import { walkFile } from './read.ts'
 import { isLost, replayTransactions } from './replay.ts'
 import type { ReplicaFacts } from './replica-facts.ts'
 import { SealFile } from './seal-file.ts'
 import { type IndexPoint, SegmentIndex } from './segment-index.ts'
+import { rowBytes } from './segment-memory.ts'
 import {
   type AbortedRange,
   noneKnown,
@@ -60,8 +60,8 @@ export interface ReplicaRecord {
 }
 
 const none = -1 as Offset
-/** The bytes between index points when an index is rebuilt because the seal file is lost. */
-const indexAnewIntervalBytes = 4096
+/** The heap that a seal file's summary takes without its lists, and that each producer adds. */
+const summaryBytes = 1024
 
 export class SegmentReplica {
   readonly id: SegmentId
@@ -82,8 +82,8 @@ export class SegmentReplica {
    * once the seal file has it.
    */
   producers: ProducerTable | null
-  /** Transactions whose abort marker is in the file. Saved and cleared together with `producers`. */
-  aborted: AbortedRange[]
+  #aborted: AbortedRange[] = []
+  #abortedInBudget = 0
   /** Transaction state up to the newest batch. Null while the replica has no transactions. */
   #tail: ReplicaTransactionIndex | null = null
   /** For a replica with a seal file: whether that file lists aborted or open transactions. Null until it is read. */
@@ -134,8 +134,8 @@ export class SegmentReplica {
   #readers = 0
   #onUnread: (() => void) | null = null
   #index: SegmentIndex | null
-  /** This process has appended, and so indexed, every batch from this position on. */
-  readonly indexedFrom: Position
+  /** The most bytes that a read has had to skip after an index point. It shows whether the seal file's index is sparse. */
+  longestScanBytes = 0
   #seal: Promise<SealFile> | null = null
   /** The body of `#seal`, once it has been read. */
   #sealBody: SealFile['body'] | null = null
@@ -155,7 +155,7 @@ export class SegmentReplica {
     indexIntervalBytes: number
     producers: ProducerTable | null
     progress?: Progress
-    points?: readonly IndexPoint[]
+    points?: Iterable<IndexPoint>
     aborted?: readonly AbortedRange[]
   }) {
     const { record, progress } = options
@@ -169,9 +169,9 @@ export class SegmentReplica {
     this.producers = options.producers
     const open = record.facts.isOnDisk ? [] : openAmong(options.producers?.values() ?? [])
     if (open.length > 0) this.#openAtBase = new Set(open.map(({ producerId }) => producerId))
-    this.aborted = [...(options.aborted ?? [])]
     this.#path = options.path
     this.#descriptors = options.descriptors
+    this.noteAborted(options.aborted ?? [])
     this.progress = progress ?? emptyProgress(record)
     this.nextOffset = this.progress.flushedEnd
     this.durableEnd = this.progress.flushedEnd
@@ -181,8 +181,7 @@ export class SegmentReplica {
     this.maxTimestamp = this.progress.maxTimestamp
     this.maxTimestampBase = this.progress.maxTimestampBase
     this.#maxTimestampGiven = this.progress.maxTimestamp
-    this.indexedFrom = this.progress.flushedBytes
-    this.#index = new SegmentIndex(record.base, options.indexIntervalBytes, options.points)
+    this.#index = this.#sparseIndex(options.indexIntervalBytes, options.points)
     if (this.progress.flushedBytes > 0) this.#noteBorder(this.progress.flushedEnd)
     this.trackTransactions()
   }
@@ -207,7 +206,10 @@ export class SegmentReplica {
     // A placeholder until the seal file is read.
     const timesSettled = false
     replica.progress = { ...replica.progress, flushedEnd: replica.end, flushedBytes: replica.bytes, timesSettled }
-    if (options.seal !== null) replica.#adoptSeal(options.seal)
+    if (options.seal === null) return replica
+    replica.#adoptSeal(options.seal)
+    replica.#seal = Promise.resolve(options.seal)
+    replica.#keepSummary(options.seal.body)
     return replica
   }
 
@@ -261,9 +263,20 @@ export class SegmentReplica {
     return { end: last.end, bytes: (last.position + last.body.length) as Position }
   }
 
-  /** The index in memory; null once the seal file has it. */
+  /** The index in memory; null once the seal file has all of it. */
   get index(): SegmentIndex | null {
     return this.#index
+  }
+
+  /** Transactions whose abort marker is in the file. Saved and cleared together with `producers`. */
+  get aborted(): readonly AbortedRange[] {
+    return this.#aborted
+  }
+
+  noteAborted(ranges: readonly AbortedRange[]): void {
+    for (const range of ranges) this.#aborted.push(range)
+    this.#descriptors.memory.abortedCount += ranges.length
+    this.#abortedInBudget += ranges.length
   }
 
   get holes(): readonly Hole[] {
@@ -497,8 +510,8 @@ export class SegmentReplica {
   }
 
   /**
-   * Returns the index in memory, or else the seal file. If the seal file is lost, rebuilds the index from the segment
-   * file.
+   * Returns the index in memory, or else the seal file. If the seal file is lost, an empty index takes its place, which
+   * reads fill as they scan.
    */
   async #lookup(): Promise<SegmentIndex | SealFile> {
     if (this.#index !== null) return this.#index
@@ -506,23 +519,38 @@ export class SegmentReplica {
       return await this.seal()
     } catch (error) {
       if (!isLost(error)) throw error
-      this.#index ??= await this.#indexAnew()
+      this.#index ??= this.#sparseIndex(0)
       return this.#index
     }
   }
 
-  async #indexAnew(): Promise<SegmentIndex> {
-    const index = new SegmentIndex(this.base, indexAnewIntervalBytes)
-    // Install an empty index meanwhile, so that lookups by the scan itself do not recurse.
-    this.#index = new SegmentIndex(this.base, indexAnewIntervalBytes)
-    let maxTimestampBefore = -1
-    const range = { from: 0 as Position, fromOffset: this.base, to: this.progress.flushedBytes }
-    await walkFile(this, this.#descriptors, range, ({ header, position }) => {
-      index.note({ offset: header.baseOffset, position, maxTimestampBefore })
-      maxTimestampBefore = Math.max(maxTimestampBefore, header.maxTimestamp)
-      return true
-    })
+  /** Serves lookups from memory until `releaseIndex`, so that the seal file can be replaced meanwhile. */
+  async loadIndex(intervalBytes: number): Promise<SegmentIndex> {
+    if (this.#index !== null) return this.#index
+    const index = this.#sparseIndex(intervalBytes)
+    try {
+      for await (const page of (await this.seal()).pages()) for (const point of page) index.note(point)
+    } catch (error) {
+      index.release()
+      throw error
+    }
+    this.releaseIndex()
+    this.#index = index
+    return index
+  }
+
+  /** Leaves lookups to the seal file, which is opened anew. */
+  releaseIndex(): void {
+    this.#index?.release()
     this.#index = null
+    this.forgetSeal()
+  }
+
+  /** An index in which the present contents of the file count as sparse. */
+  #sparseIndex(intervalBytes: number, points: Iterable<IndexPoint> = []): SegmentIndex {
+    const budget = this.isDropped ? undefined : this.#descriptors.memory.indexes
+    const index = new SegmentIndex(this.base, intervalBytes, points, budget)
+    index.sparseTo = this.progress.flushedBytes
     return index
   }
 
@@ -536,12 +564,41 @@ export class SegmentReplica {
       if (segmentId !== this.id || base !== this.base || end !== this.end)
         throw new TidelogError('CORRUPT', `${this.sealPath} is the seal of another segment`)
       if (!this.#knowsSummary) this.#adoptSeal(seal)
-      this.#sealBody = seal.body
+      this.#keepSummary(seal.body)
       return seal
     } catch (error) {
       this.#seal = null
       throw error
     }
+  }
+
+  #keepSummary(body: SealFile['body']): void {
+    const { summaries } = this.#descriptors.memory
+    if (this.isDropped || summaries.get(this) === body) return
+    this.#sealBody = body
+    const producers = body.producers.length + (body.producersAtBase?.length ?? 0)
+    // `#transactionsOfFile` has the aborted transactions a second time.
+    summaries.set(this, body, (1 + producers) * summaryBytes + (body.pages.length + 2 * body.aborted.length) * rowBytes)
+  }
+
+  /** Frees the seal file's summary. It is read again when needed. */
+  forgetSeal(): void {
+    this.#descriptors.memory.summaries.delete(this)
+    this.#seal = null
+    this.#sealBody = null
+    this.#transactionsOfFile = null
+  }
+
+  /** Takes the replica out of the disk's memory budgets, when the log no longer has it. Reads in flight go on. */
+  leaveBudgets(): void {
+    this.#index?.release()
+    this.#descriptors.memory.summaries.delete(this)
+    this.#uncountAborted()
+  }
+
+  #uncountAborted(): void {
+    this.#descriptors.memory.abortedCount -= this.#abortedInBudget
+    this.#abortedInBudget = 0
   }
 
   /** Removes expired producers from memory, and so from later checkpoints. A seal file is read again when needed. */
@@ -550,20 +607,18 @@ export class SegmentReplica {
     const producersAtBase = unexpired(this.facts.producersAtBase, beforeMs)
     if (producersAtBase !== this.facts.producersAtBase) this.facts = { ...this.facts, producersAtBase }
     const lists = [this.#sealBody?.producers, this.#sealBody?.producersAtBase]
-    if (!lists.some(list => list?.some(state => isExpired(state, beforeMs)))) return
-    this.#seal = null
-    this.#sealBody = null
+    if (lists.some(list => list?.some(state => isExpired(state, beforeMs)))) this.forgetSeal()
   }
 
-  /** Called once the seal file exists. Releases the index and the producer state in memory. */
+  /** Called once the seal file exists. Releases the producer state in memory, but not the index. */
   becomeFlushed(): void {
     invariant(this.end === this.progress.flushedEnd, 'a sealed segment is flushed when its file reaches its end')
     this.#sealNamesTransactions = this.mayNameTransactions
     this.isFlushed = true
     this.#knowsSummary = true
-    this.#index = null
     this.producers = null
-    this.aborted = []
+    this.#aborted = []
+    this.#uncountAborted()
     this.#tail = null
   }
 
@@ -572,7 +627,6 @@ export class SegmentReplica {
     this.#knowsSummary = true
     const isAnyOpen = body.producers.some(({ transactionStart }) => transactionStart >= 0)
     this.#sealNamesTransactions = !body.knowsProducers || body.aborted.length > 0 || isAnyOpen
-    this.#seal ??= Promise.resolve(seal)
     this.bytes = body.bytes as Position
     this.durableBytes = this.bytes
     this.maxTimestamp = body.maxTimestamp

@@ -15,7 +15,7 @@ const segment = { partition: { topicId, index: 0 }, id: 9 as SegmentId, base: 0 
 async function start(silentMsMax?: number, isStrained = false) {
   const { disk, store } = await openStore(new MemoryDisk())
   const staged = new StagedReplicas({ disk, descriptors: store.descriptors })
-  const files = new PartitionFiles(store, folderOfPartition(topicId, 0), () => 4096)
+  const files = new PartitionFiles(store, folderOfPartition(topicId, 0))
   const node = {
     metadata: { partition: () => ({ version: 1, chain: [] }) },
     peer: { diskId: 'disk', incarnation: 1 },

@@ -12,6 +12,8 @@ import type { PartitionState } from './state.ts'
 const segmentOffsetsMax = 0x7fff_ffff
 /** The maximum number of aborted transactions in one segment, because an open segment keeps them in memory. */
 const segmentAbortedMax = 20_000
+/** The same maximum while all open segments together have more than their memory budget allows. */
+const crowdedAbortedMax = 500
 /** A requested roll that has not happened is requested again after this time. */
 const rollAgainMs = 1000
 /**
@@ -57,9 +59,10 @@ export class SegmentRoller {
   #isDueFor(open: SegmentReplica, batch: Batch): boolean {
     if (open.isEmpty) return false
     const records = open.nextOffset - open.base
+    const { memory } = this.#state.log.store.descriptors
     return (
       records + batch.header.lastOffsetDelta > segmentOffsetsMax ||
-      open.abortedCount >= segmentAbortedMax ||
+      open.abortedCount >= (memory.hasTooManyAborted ? crowdedAbortedMax : segmentAbortedMax) ||
       this.#isAged(open)
     )
   }

@@ -186,6 +186,7 @@ export interface NodeOptions extends PartitionOptions {
 /** A partition's log and those who decide about it. */
 export class TestPartition {
   readonly disk: MemoryDisk
+  readonly clock: ManualClock
   readonly store: LogStore
   readonly reports: LogEvent[]
   readonly failures: Error[]
@@ -193,8 +194,9 @@ export class TestPartition {
   readonly log: PartitionLog
   readonly #writes: TestWrites
 
-  private constructor({ disk, store, reports, failures, writes }: OpenStore, chain: Chain, log: PartitionLog) {
+  private constructor({ disk, clock, store, reports, failures, writes }: OpenStore, chain: Chain, log: PartitionLog) {
     this.disk = disk
+    this.clock = clock
     this.store = store
     this.reports = reports
     this.failures = failures

@@ -17,7 +17,7 @@ const wasmPageBytes = 64 * 1024
 /** The size of each buffer from `takeMemory`. */
 export const lentBytes = 4 << 20
 /** The most idle buffers that are kept for reuse. At most as many are in use at once as libuv has threads. */
-const idleMax = 4
+export const idleMax = 4
 const idle: Buffer[] = []
 
 /** Returns null if the address space is limited. With `shared`, other threads can access the memory. */

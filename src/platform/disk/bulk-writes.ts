@@ -9,7 +9,7 @@
  */
 import * as fs from 'node:fs'
 import { systemCode } from '../../base/errors.ts'
-import { giveMemory, takeMemory } from './aligned-memory.ts'
+import { giveMemory, idleMax, takeMemory } from './aligned-memory.ts'
 import { writeAligned } from './direct-writes.ts'
 import type { FileCalls } from './file-calls.ts'
 
@@ -26,6 +26,9 @@ const blockBytes = 4096
  */
 const knownTypes: ReadonlySet<number> = new Set([0xef53, 0x58465342])
 
+/** Each write takes megabytes of aligned memory, so there are no more at once than buffers are kept for. */
+let underWay = 0
+
 /** Whether the file is on a file system that supports these direct writes. */
 export function takesBulk(fd: number): Promise<boolean> {
   if (process.platform !== 'linux' || fs.constants.O_DIRECT === undefined) return Promise.resolve(false)
@@ -41,10 +44,21 @@ export function wholeBlocks(position: number, bytes: number): { readonly from: n
 }
 
 /**
- * Writes whole blocks past the page cache. Returns false if the system refuses. The blocks' state is then unknown, and
+ * Writes whole blocks past the page cache. Returns false if the system refuses or is busy. The blocks' state is then unknown, and
  * the caller must write all of them normally.
  */
 export async function writeBulk(
+  calls: FileCalls,
+  fd: number,
+  chunks: readonly Buffer[],
+  position: number,
+): Promise<boolean> {
+  if (underWay >= idleMax) return false
+  underWay++
+  return writeDirectly(calls, fd, chunks, position).finally(() => underWay--)
+}
+
+async function writeDirectly(
   calls: FileCalls,
   fd: number,
   chunks: readonly Buffer[],

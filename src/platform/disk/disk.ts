@@ -77,6 +77,8 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
     return join(root, path)
   }
   return {
+    threads: () => calls().threads,
+
     async open(path, mode) {
       const fd = await whileHeld(() => openDescriptor(at(path), mode)).catch(error => throwWithTrueCause(error, root))
       return new FileSystemFile(at(path), fd, { calls, readers, waiters, lent, onCached })

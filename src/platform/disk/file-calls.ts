@@ -3,6 +3,7 @@
  * `platform/native/io-ring.ts` makes them through io_uring.
  */
 import * as fs from 'node:fs'
+import { defaultDiskThreads } from '../../io/disk.ts'
 
 /** The most chunks that one `writev` accepts (IOV_MAX on Linux and macOS). */
 export const chunksPerWriteMax = 1024
@@ -12,6 +13,8 @@ export const chunksPerWriteMax = 1024
  * buffers until the promise settles.
  */
 export interface FileCalls {
+  /** How many calls can run at once. */
+  readonly threads: number
   read(fd: number, target: Buffer, position: number): Promise<number>
   /** `chunks` must not be empty. */
   write(fd: number, chunks: readonly Buffer[], position: number): Promise<number>
@@ -32,6 +35,8 @@ export interface FileCalls {
 
 /** Uses the callback API of `node:fs`, which costs a third less per call than file handles. */
 export const threadCalls: FileCalls = {
+  threads: Number(process.env['UV_THREADPOOL_SIZE']) || defaultDiskThreads,
+
   read: (fd, target, position) =>
     new Promise((resolve, reject) => {
       fs.read(fd, target, 0, target.length, position, (error, count) => (error ? reject(error) : resolve(count)))

@@ -41,8 +41,8 @@ let blocks: readonly Block[] | null = null
 export class DirectReadAhead {
   readonly #calls: () => FileCalls
   readonly #fd: number
-  /** The indexes of the cold blocks. */
-  readonly #cold = new Set<number>()
+  /** One bit for each block, set if it is cold. */
+  #cold = 0n
   readonly #held = new Map<number, Block>()
   readonly #loading = new Set<Promise<unknown>>()
   /** Open while the file holds or fills a block, so there are no more of these than blocks. */
@@ -56,18 +56,19 @@ export class DirectReadAhead {
 
   /** Records that `[from, to)` was written past the page cache. A block counts as cold once its end is written. */
   note(from: number, to: number): void {
-    for (let i = Math.floor(from / blockBytes); (i + 1) * blockBytes <= to; i++) this.#cold.add(i)
+    for (let i = Math.floor(from / blockBytes); (i + 1) * blockBytes <= to; i++) this.#cold |= bitOf(i)
   }
 
   /** Called when the file's contents from `position` on change. */
   forgetFrom(position: number): void {
     const first = Math.floor(position / blockBytes)
-    for (const index of this.#cold) if (index >= first) this.#forget(index)
+    if (this.#cold !== 0n) this.#cold &= bitOf(first) - 1n
+    for (const index of this.#held.keys()) if (index >= first) this.#forget(index)
   }
 
   /** Fills `target` from cold blocks. Returns false if the range is not cold or cannot be read this way. */
   async read(target: Buffer, position: number): Promise<boolean> {
-    if (this.#cold.size === 0 || target.length === 0) return false
+    if (this.#cold === 0n || target.length === 0) return false
     const first = Math.floor(position / blockBytes)
     const last = Math.floor((position + target.length - 1) / blockBytes)
     // Release the blocks that the reader has passed. Its next read may start in the block in which the last one ended.
@@ -104,7 +105,7 @@ export class DirectReadAhead {
   }
 
   #load(index: number): Block | null {
-    if (!this.#cold.has(index)) return null
+    if ((this.#cold & bitOf(index)) === 0n) return null
     const block = this.#held.get(index) ?? this.#take(index)
     if (block !== null) block.usedAtMs = monotonicMs()
     return block
@@ -139,7 +140,7 @@ export class DirectReadAhead {
   }
 
   #forget(index: number): void {
-    this.#cold.delete(index)
+    this.#cold &= ~bitOf(index)
     const block = this.#held.get(index)
     if (block !== undefined) this.release(block)
   }
@@ -158,6 +159,8 @@ export class DirectReadAhead {
     this.#reader = null
   }
 }
+
+const bitOf = (index: number): bigint => 1n << BigInt(index)
 
 function makeBlocks(): Block[] {
   const count = Math.floor(withinBudget('coldBlocks', blocksMax * blockBytes) / blockBytes)

@@ -10,7 +10,7 @@
  * that the kernel did not start falls back to those threads. One that it started and that failed is never repeated.
  */
 
-import { constants } from 'node:os'
+import { availableParallelism, constants } from 'node:os'
 import { getSystemErrorMessage, getSystemErrorName } from 'node:util'
 import { queueMicrotask } from '../../base/fake-timers.ts'
 import { alignedMemory } from '../disk/aligned-memory.ts'
@@ -19,6 +19,8 @@ import type { LastingLock } from '../disk/file-lock.ts'
 import { type LoadOptions, loadAddOn } from './add-on.ts'
 
 const slots = 64
+/** The kernel starts at most four workers for each processor. */
+const workers = Math.min(slots, 4 * availableParallelism())
 /**
  * The size of the buffer that is registered with the kernel, and so always resident. It suffices for the journal's
  * commits, except those so large that registration makes no difference.
@@ -103,6 +105,10 @@ export class IoRing implements FileCalls {
       addOn.close(this.#ring)
       throw error
     }
+  }
+
+  get threads(): number {
+    return this.#isOn ? workers : threadCalls.threads
   }
 
   read(fd: number, target: Buffer, position: number): Promise<number> {

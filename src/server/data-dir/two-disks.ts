@@ -12,6 +12,7 @@ export function withJournalOn(data: Disk, journal: Disk): Disk {
     path === journalFolder || path.startsWith(`${journalFolder}/`) || setAside.has(path) ? journal : data
   return {
     hasJournalApart: true,
+    ...(data.threads && { threads: data.threads.bind(data) }),
     open: (path, mode) => diskOf(path).open(path, mode),
     async list(path) {
       const names = await diskOf(path).list(path)

@@ -211,7 +211,11 @@ export const mutants: readonly Mutant[] = [
     name: 'serves bytes that do not match their checksum',
     scenario: 'rot',
     seedsMax: 100,
-    bug: edit('log/read.ts', 'if (!batchCrcMatches(ropeOf(bytes.subarray(at, at + header.bytes)), header)) break', ''),
+    bug: edit(
+      'wire/verify-batches.ts',
+      ' || crc32cOfRange(bytes, at + batchCrcFrom, next) !== bytes.readUInt32BE(at + 17)',
+      '',
+    ),
   },
   {
     name: 'hands out what it has read ahead after it has given the memory back',
