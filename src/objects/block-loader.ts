@@ -80,6 +80,15 @@ export class BlockLoader {
     void this.#load(part, run, loads, onUnread)
   }
 
+  /** Caches all of a part's blocks from `bytes`. One that is invalid is left to a GET of its own. */
+  offer(part: TieredPart, bytes: Rope): void {
+    for (const block of part.blocks) {
+      const place = block.position - (part.blocks[0] as PlacedBlock).position
+      if (this.isSettled(part, block)) continue
+      this.#keep(part, block, { bytes: pieceOf(bytes, place, place + block.length) }, () => {})
+    }
+  }
+
   /** Returns a block that is cached or being fetched. Waits up to `waitMs` for it. */
   take(part: TieredPart, block: PlacedBlock, waitMs: number): HeldBlock | NoBlock | Promise<HeldBlock | NoBlock> {
     const name = blockName(part, block)

@@ -4,12 +4,13 @@
  */
 
 import { TidelogError } from '../base/errors.ts'
+import type { Rope } from '../base/rope.ts'
 import type { PartitionId, UploadedRange } from '../chain/segment.ts'
 import { isShared } from '../cluster/uploaded-segments.ts'
 import type { Clock } from '../io/clock.ts'
 import type { ObjectRange } from '../io/object-store.ts'
 import { type NoBlock, slowMsMax } from './block-loader.ts'
-import { loadParts } from './directory.ts'
+import { loadPartsWithBlocks } from './directory.ts'
 import { parseJournalKey } from './keys.ts'
 import type { ObjectPart } from './object-format.ts'
 import { type TieredPart, tieredPart } from './object-part.ts'
@@ -42,6 +43,7 @@ export class ObjectDirectoryCache {
   readonly #gets: RetryingStoreGets
   readonly #clock: Clock
   readonly #onUnusable: (wanted: RangeInStore, sentence: string) => void
+  readonly #onBlocks: (part: TieredPart, bytes: Rope) => void
   readonly #kept = new Map<string, { readonly directory: Directory; readonly bytes: number }>()
   readonly #underWay = new Map<string, Load>()
   readonly #unusable: RecentStoreProblems<NoBlock>
@@ -53,11 +55,14 @@ export class ObjectDirectoryCache {
     readonly clock: Clock
     /** Called once for each directory that is found corrupt or unreadable. */
     readonly onUnusable: (wanted: RangeInStore, sentence: string) => void
+    /** Receives the blocks of a small range, which arrive with its directory. */
+    readonly onBlocks: (part: TieredPart, bytes: Rope) => void
   }) {
     this.#bytesMax = deps.bytesMax
     this.#gets = deps.gets
     this.#clock = deps.clock
     this.#onUnusable = deps.onUnusable
+    this.#onBlocks = deps.onBlocks
     this.#unusable = new RecentStoreProblems(deps.clock)
   }
 
@@ -129,8 +134,13 @@ export class ObjectDirectoryCache {
     const store = { get: (key: string, range: ObjectRange) => this.#gets.get({ key, range, askedMs }) }
     for (let attempt = 1; ; attempt++) {
       try {
-        this.note(wanted.key, await loadParts(store, wanted.key, wanted.range))
-        return this.#kept.get(key)?.directory ?? 'late'
+        const { parts, blocks } = await loadPartsWithBlocks(store, wanted.key, wanted.range)
+        this.note(wanted.key, parts)
+        const directory = this.#kept.get(key)?.directory
+        if (directory === undefined) return 'late'
+        const part = partOf(directory, wanted)
+        if (blocks !== null && typeof part !== 'string') this.#onBlocks(part, blocks)
+        return directory
       } catch (error) {
         const code = error instanceof TidelogError ? error.code : null
         if (code === 'STORE_MISSING') return 'missing'

@@ -5,7 +5,7 @@
 
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
-import { flattenRope } from '../base/rope.ts'
+import { flattenRope, type Rope, sliceRope } from '../base/rope.ts'
 import type { UploadedRange } from '../chain/segment.ts'
 import { isShared } from '../cluster/uploaded-segments.ts'
 import type { ObjectStore } from '../io/object-store.ts'
@@ -82,6 +82,32 @@ export async function loadParts(
   if (parts[0]?.blocks[0]?.position !== range.position)
     throw new TidelogError('CORRUPT', `${key} has the directory of another part at byte ${at}`)
   return parts
+}
+
+/**
+ * Like `loadParts`, and also returns the blocks of a small range, whose first request then brings both. `blocks` is null
+ * for a larger range, and is not verified.
+ */
+export async function loadPartsWithBlocks(
+  store: Pick<ObjectStore, 'get'>,
+  key: string,
+  range: Parameters<typeof loadParts>[2],
+): Promise<{ readonly parts: readonly ObjectPart[]; readonly blocks: Rope | null }> {
+  let blocks: Rope | null = null
+  const get: ObjectStore['get'] = async (key, asked) => {
+    if ('last' in asked) {
+      const got = await store.get(key, asked)
+      const at = range.position - (got.size - got.bytes.length)
+      if (at >= 0 && at + range.length <= got.bytes.length) blocks = sliceRope(got.bytes, at, at + range.length)
+      return got
+    }
+    if (!isShared(range) || asked.from !== range.position + range.length) return store.get(key, asked)
+    const { bytes, size } = await store.get(key, { from: range.position, length: range.length + asked.length })
+    const cut = Math.min(range.length, bytes.length)
+    blocks = sliceRope(bytes, 0, cut)
+    return { bytes: sliceRope(bytes, cut, bytes.length), size }
+  }
+  return { parts: await loadParts(range.length <= objectTailBytes ? { get } : store, key, range), blocks }
 }
 
 /** Whether the error means that the object is corrupt or missing, rather than that the store failed. */

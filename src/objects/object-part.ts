@@ -6,7 +6,7 @@ import { crc32c } from '../base/crc32c.ts'
 import type { LeaderEpoch, Offset } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
 import type { SegmentTransactions } from '../log/transactions.ts'
-import { batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
+import { verifyBatches } from '../wire/verify-batches.ts'
 import type { ObjectPart } from './object-format.ts'
 
 /** A block of whole, consecutive batches, and its position in the object. */
@@ -105,14 +105,6 @@ export function isValidBlock(
   block: PlacedBlock,
 ): boolean {
   if (bytes.length !== block.length || crc32c(bytes) !== block.crc) return false
-  let expected = block.offset
-  let at = 0
-  while (at + batchHeaderBytes <= bytes.length) {
-    const header = readBatchHeader(bytes, at)
-    const isNext = header.baseOffset === expected && header.leaderEpoch === leaderEpoch && header.magic === 2
-    if (!isNext || header.bytes < batchHeaderBytes || header.lastOffsetDelta < 0) return false
-    expected = (expected + header.lastOffsetDelta + 1) as Offset
-    at += header.bytes
-  }
-  return at === bytes.length && expected === block.end
+  const verified = verifyBatches(bytes, { base: block.offset, leaderEpoch })
+  return verified.bytes === bytes.length && verified.end === block.end
 }

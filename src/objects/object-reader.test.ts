@@ -93,6 +93,18 @@ describe('reading from the store', () => {
     assert.equal(log.store.asked.length, 2)
   })
 
+  it('gets a small object with one request, and its block again if that came damaged', async () => {
+    for (const damagedTimes of [0, 1]) {
+      const log = tieredLog({ objects: [{ batches: 10, batchBytes: 4000 }] })
+      log.store.fault = (_key, answer) => {
+        if (log.store.asked.length <= damagedTimes) flattenRope(answer.bytes).fill(0xff, 1000, 1001)
+        return answer
+      }
+      assert.ok((await readOn(log)).bytes.equals(Buffer.concat(log.batches)))
+      assert.deepEqual([log.store.asked.length, log.damage], [1 + damagedTimes, []])
+    }
+  })
+
   it('is late where the store is slow, and the next read finds what came meanwhile', async () => {
     const log = tieredLog({ objects: [{ batches: 4, batchBytes: 100_000 }] })
     log.store.latencyMs = 400

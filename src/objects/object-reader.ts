@@ -13,7 +13,13 @@ import type { Clock } from '../io/clock.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import { endOf } from '../log/read.ts'
 import { noneKnown, type SegmentTransactions } from '../log/transactions.ts'
-import { type BatchHeader, batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
+import {
+  type BatchHeader,
+  batchHeaderBytes,
+  readBatchBytes,
+  readBatchEnd,
+  readBatchHeader,
+} from '../wire/record-batch.ts'
 import { BlockCache, type HeldBlock } from './block-cache.ts'
 import { BlockLoader, type NoBlock, slowMsMax } from './block-loader.ts'
 import { directoryName, ObjectDirectoryCache, type RangeInStore } from './directory-cache.ts'
@@ -122,6 +128,7 @@ export class ObjectReader {
       clock,
       onUnusable: ({ partition, range }, sentence) =>
         onDamage({ partition, from: range.base, to: range.end, sentence }),
+      onBlocks: (part, bytes) => this.#loads.offer(part, bytes),
     })
     this.#loads = new BlockLoader({
       cache: this.cache,
@@ -386,18 +393,14 @@ function isSameUploader(one: UploadedRange, other: UploadedRange | undefined): b
 /** Returns whole batches of a block, starting with the one that contains `from`. */
 function cutBatches(block: Buffer, from: Offset, bytesMax: number, minOne: boolean) {
   let start = 0
-  let header = readBatchHeader(block)
-  while (endOf(header) <= from) {
-    start += header.bytes
-    header = readBatchHeader(block, start)
-  }
+  while (readBatchEnd(block, start) <= from) start += readBatchBytes(block, start)
   let to = start
   let end = from
   while (to < block.length) {
-    header = readBatchHeader(block, to)
-    if (to + header.bytes - start > bytesMax && !(minOne && to === start)) break
-    to += header.bytes
-    end = endOf(header)
+    const next = to + readBatchBytes(block, to)
+    if (next - start > bytesMax && !(minOne && to === start)) break
+    end = readBatchEnd(block, to)
+    to = next
   }
   return { bytes: block.subarray(start, to), end, isToEnd: to === block.length }
 }

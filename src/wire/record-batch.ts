@@ -96,6 +96,13 @@ export function readBatchHeader(buffer: Buffer, at = 0): BatchHeader {
   }
 }
 
+/** Reads only the size of the batch at `at`. For a walk over small batches, a whole header costs many times as much. */
+export const readBatchBytes = (buffer: Buffer, at: number): number => batchPrefixBytes + buffer.readInt32BE(at + 8)
+
+/** Reads only the offset after the batch at `at`. */
+export const readBatchEnd = (buffer: Buffer, at: number): Offset =>
+  (readInt64(buffer, at) + buffer.readInt32BE(at + 23) + 1) as Offset
+
 /** Reads only the maximum timestamp of the header at `at`. */
 export const readMaxTimestamp = (buffer: Buffer, at: number): number => saturated(readRounded(buffer, at + 35))
 

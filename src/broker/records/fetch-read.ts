@@ -1,13 +1,13 @@
 /** Reads the partitions of a fetch in request order, within its byte limits. */
 import { TidelogError } from '../../base/errors.ts'
-import { advance, type LeaderEpoch, type NodeId, type Offset } from '../../base/ids.ts'
+import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { emptyRope, type Rope, RopeCursor, sliceRope } from '../../base/rope.ts'
 import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { AbortedTransaction, PartitionStore, ReadOutcome } from '../../engine/api/storage.ts'
 import { FetchBudget } from '../../objects/fetch-budget.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
+import { batchHeaderBytes, readBatchBytes, readBatchEnd } from '../../wire/record-batch.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
 
 export interface PartitionRead {
@@ -328,12 +328,13 @@ export function wholeBatches(records: Rope, limit = Number.POSITIVE_INFINITY): {
   const cursor = new RopeCursor(records)
   let at = 0
   while (at + batchHeaderBytes <= records.length) {
-    const header = readBatchHeader(cursor.startingAt(at, batchHeaderBytes))
-    invariant(header.bytes >= batchHeaderBytes, 'a partition gives whole batches')
-    const next = advance(header.baseOffset, header.lastOffsetDelta + 1)
+    const header = cursor.startingAt(at, batchHeaderBytes)
+    const bytes = readBatchBytes(header, 0)
+    invariant(bytes >= batchHeaderBytes, 'a partition gives whole batches')
+    const next = readBatchEnd(header, 0)
     if (next > limit) break
     end = next
-    at += header.bytes
+    at += bytes
   }
   return { bytes: at, end }
 }

@@ -431,7 +431,11 @@ export const mutants: readonly Mutant[] = [
     name: 'blocks out of the store are served without a look at their checksums',
     scenario: 'archive',
     seedsMax: 60,
-    bug: edit('objects/object-part.ts', ' || crc32c(bytes) !== block.crc) return false', ') return false'),
+    bug: edit(
+      'objects/object-part.ts',
+      ' || crc32c(bytes) !== block.crc) return false',
+      ') return false\n  return true',
+    ),
   },
   {
     name: 'a missing object counts as a slow store',
