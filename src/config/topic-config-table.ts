@@ -201,7 +201,7 @@ export const topicConfigTable = [
     default: '4096',
     min: 0,
     synonyms: [same('log.index.interval.bytes', '4096')],
-    doc: 'The bytes of records between two entries of the offset index.',
+    doc: "The bytes of records between two entries of a sealed segment's index. The indexes of open segments are sparser when their memory is short.",
   },
   {
     name: 'leader.replication.throttled.replicas',

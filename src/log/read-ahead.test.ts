@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import { flattenRope } from '../base/rope.ts'
-import type { ManualClock } from '../sim/testing/clock.ts'
 import type { Fault, Operation } from '../sim/testing/disk.ts'
 import { keepMs } from './read-ahead.ts'
 import type { SegmentReplica } from './segment-replica.ts'
@@ -48,7 +47,7 @@ async function onDisk(bytesMax = 8 * windowBytes, sharedBytesMax = 0) {
   }
   const hits = () => t.store.readAhead?.hits
   const expire = async () => {
-    for (let i = 0; i < 2; i++) (t.store.io.clock as ManualClock).advance(keepMs)
+    for (let i = 0; i < 2; i++) t.clock.advance(keepMs)
     await rest()
   }
   return { t, replica, gate, disk, read, begin, hits, expire }
@@ -86,6 +85,16 @@ describe('reading ahead', () => {
     for (const from of [30, 31, 32]) await read(from, { batches: 1 })
     await rest()
     assert.equal(t.store.readBuffers.lentBytes, 0)
+  })
+
+  it('reads nothing twice for a reader that is too slow for it', async () => {
+    const { t, disk, read } = await onDisk()
+    disk.reads = 0
+    for (let from = 0; from < 20; from += 2) {
+      await read(from)
+      await t.clock.run(1.6 * keepMs)
+    }
+    assert.equal(disk.reads, 10)
   })
 
   it('gives no reader more than it may see', async () => {

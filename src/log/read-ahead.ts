@@ -3,7 +3,7 @@
  * fetch in flight, so without read-ahead the disk and the consumer would wait for each other.
  *
  * Each large read leaves a bookmark at its end. A read that starts at a bookmark with the same size limit is
- * sequential, and triggers a read-ahead. Flushed bytes never change, so a result stays valid as long as its replica
+ * sequential. It triggers a read-ahead if it comes within `keepMs`. Flushed bytes never change, so a result stays valid as long as its replica
  * exists. A failed read-ahead is ignored: the consumer's own read then finds the cause.
  *
  * Limits: `bytesMax` of memory, `atOnceMax` disk reads in flight and `bookmarksMax` bookmarks. Beyond them, consumers
@@ -43,6 +43,7 @@ interface Bookmark {
   readonly request: SegmentReadRequest
   /** Null until the read-ahead has started. Resolves to null if it failed. */
   reading: Promise<BoundedRead | null> | null
+  readonly leftAtMs: number
   isOld: boolean
 }
 
@@ -79,6 +80,8 @@ export class ReadAhead {
   ): Promise<SegmentRead> {
     if (request.bytesMax < this.#settings.readBytesMin) return readFile(replica, this.#deps, request, null, borders)
     const bookmark = this.#take(replica, request)
+    // What is read ahead for a slower consumer could be dropped before it comes back.
+    const isPrompt = bookmark !== null && this.#clock.monotonicMs() - bookmark.leftAtMs < keepMs
     const read =
       (await this.#readyAt(bookmark, request)) ??
       (await this.#readShared(readFile, replica, request, bookmark?.border ?? null))
@@ -86,7 +89,7 @@ export class ReadAhead {
     // either.
     const fits = read.records.length <= Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
     const end = read.borders.at(-1)
-    if (end !== undefined && fits) this.#leave(replica, end, request, bookmark !== null)
+    if (end !== undefined && fits) this.#leave(replica, end, request, isPrompt)
     borders.push(...read.borders)
     return read
   }
@@ -140,14 +143,21 @@ export class ReadAhead {
     })
   }
 
-  #leave(replica: SegmentReplica, border: BatchBoundary, request: SegmentReadRequest, isSequential: boolean): void {
+  #leave(replica: SegmentReplica, border: BatchBoundary, request: SegmentReadRequest, isPrompt: boolean): void {
     const key = keyOf(replica, border.offset)
     const hasMore = border.offset < Math.min(request.limit, replica.cachedFrom) && replica.holes.length === 0
     if (!hasMore || this.#isClosed || this.#bookmarks.has(key) || this.#bookmarks.size >= bookmarksMax) return
-    const bookmark: Bookmark = { replica, border, request, reading: null, isOld: false }
+    const bookmark: Bookmark = {
+      replica,
+      border,
+      request,
+      reading: null,
+      leftAtMs: this.#clock.monotonicMs(),
+      isOld: false,
+    }
     this.#bookmarks.set(key, bookmark)
     this.#sweepLater()
-    if (!isSequential || replica.isDropped || this.#reservedBytes + memoryOf(bookmark) > this.#settings.bytesMax) return
+    if (!isPrompt || replica.isDropped || this.#reservedBytes + memoryOf(bookmark) > this.#settings.bytesMax) return
     this.#reservedBytes += memoryOf(bookmark)
     replica.beginRead()
     this.#waiting.add(bookmark)

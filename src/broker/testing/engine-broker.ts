@@ -63,6 +63,7 @@ export interface TestNodeOptions {
   readonly set?: Record<string, string>
   readonly clock?: Clock
   readonly compute?: Compute
+  readonly cacheBytes?: number
 }
 
 export const testLogSettings = nodeLogSettings({
@@ -76,7 +77,7 @@ let starts = 0
 
 /** A broker on what the disk holds. */
 export async function startNode(disk: MemoryDisk, options: TestNodeOptions = {}): Promise<TestNode> {
-  const { set = {}, clock = machineClock, compute = noCompute } = options
+  const { set = {}, clock = machineClock, compute = noCompute, cacheBytes = testLogSettings.cacheBytes } = options
   const configs = brokerConfigs(set)
   const random = new Prng(++starts)
   const fail = (error: unknown) => assert.fail(error as Error)
@@ -84,7 +85,7 @@ export async function startNode(disk: MemoryDisk, options: TestNodeOptions = {})
     io: { disk, clock, random, compute },
     configs,
     settings: {
-      log: { ...testLogSettings, wipesMemory: true },
+      log: { ...testLogSettings, cacheBytes, wipesMemory: true },
       retentionCheckMs: 60_000,
       producerIdExpirationMs: configs.settings.producerIdExpirationMs,
       topicSettings: overrides => topicSettings(configs, overrides),

@@ -54,6 +54,22 @@ describe('transactions of a partition', () => {
     }
   })
 
+  it('that were aborted roll their segment when the memory for them is full, and stay aborted', async () => {
+    for (const [cacheBytes, segments] of [
+      [16 << 20, 1],
+      [128 << 10, 2],
+    ] as const) {
+      await using node = await startNode(new MemoryDisk(), { cacheBytes })
+      await node.engine.createTopic({ name: 't', partitions: 1, replicationFactor: 1, configs: new Map() })
+      const partition = () => node.engine.topicByName('t')!.partitions[0]!
+      const producers = new Producers()
+      const abort = (id: number) => producers.write(partition, id).then(() => producers.end(partition, id, false))
+      for (let round = 0; round < 16; round++) await Promise.all(Array.from({ length: 50 }, (_, id) => abort(id)))
+      assert.equal([...node.engine.node.metadata.topics.values()][0]?.partitions[0]?.chain.length, segments)
+      await producers.check(node, partition())
+    }
+  })
+
   it('that were aborted stay so where the seal file with their end is lost', async () => {
     const disk = new MemoryDisk()
     const life = mortalClock()

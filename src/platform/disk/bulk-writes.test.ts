@@ -80,7 +80,7 @@ describeBothWays('long writes', calls => {
     const before = openFiles()
     const file = await nodeDisk(dir.path, { calls, readersGoneMs: 0 }).open('log', 'create')
     await file.write([Buffer.alloc(8 * mib)], 0)
-    await file.read(Buffer.alloc(100_000), 0)
+    for (const at of [0, 100_000]) await file.read(Buffer.alloc(100_000), at)
     await file.close()
     assert.equal(openFiles(), before)
   })

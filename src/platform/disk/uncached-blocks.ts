@@ -4,7 +4,8 @@
  * all later readers.
  *
  * Limit: `blocksMax` blocks for the whole process. A block belongs to a file until its reader has moved on, or has been
- * idle for `idleMsMax`. When all blocks are in use, files are read normally.
+ * idle for `idleMsMax`. When all blocks are in use, files are read normally. So is a file whose reader was so slow that it lost a
+ * block, because blocks that are read ahead for it would be read twice.
  */
 
 import { invariant } from '../../base/invariant.ts'
@@ -43,6 +44,7 @@ export class DirectReadAhead {
   readonly #fd: number
   /** One bit for each block, set if it is cold. */
   #cold = 0n
+  #hasRead = false
   readonly #held = new Map<number, Block>()
   readonly #loading = new Set<Promise<unknown>>()
   /** Open while the file holds or fills a block, so there are no more of these than blocks. */
@@ -74,12 +76,15 @@ export class DirectReadAhead {
     // Release the blocks that the reader has passed. Its next read may start in the block in which the last one ended.
     for (const index of this.#held.keys()) if (index < first) this.#forget(index)
     const wanted: Block[] = []
+    // Only a reader that has come back in time for its last block is worth reading ahead for.
+    const aheadMax = this.#hasRead ? aheadBlocks : 0
+    this.#hasRead = true
     for (let index = first; index <= last; index++) {
       const block = this.#load(index)
       if (block === null) return false
       wanted.push(block)
     }
-    for (let ahead = 1; ahead <= aheadBlocks; ahead++) this.#load(last + ahead)
+    for (let ahead = 1; ahead <= aheadMax; ahead++) this.#load(last + ahead)
     for (const block of wanted) block.users++
     try {
       let done = 0
@@ -117,9 +122,11 @@ export class DirectReadAhead {
       blocks = makeBlocks()
     }
     const idleBefore = monotonicMs() - idleMsMax
-    const block = blocks.find(({ users, holder, usedAtMs }) => users === 0 && (!holder || usedAtMs < idleBefore))
+    const block =
+      blocks.find(({ users, holder }) => users === 0 && holder === null) ??
+      blocks.find(({ users, holder, usedAtMs }) => users === 0 && holder !== this && usedAtMs < idleBefore)
     if (block === undefined) return null
-    block.holder?.release(block)
+    block.holder?.forgetFrom(0)
     block.holder = this
     block.index = index
     this.#held.set(index, block)
