@@ -5,7 +5,7 @@ import type { BatchHeader } from '../wire/record-batch.ts'
 import { lend } from './log-cache.ts'
 import { pointNearTime } from './near-time.ts'
 import type { PartitionLog } from './partition-log.ts'
-import { type BatchInFile, endOf, readBatchAt, walkFile } from './read.ts'
+import { endOf, walkFile } from './read.ts'
 import type { IndexPoint } from './segment-index.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 
@@ -17,7 +17,7 @@ export interface FoundBatchBytes {
   readonly bytes: Rope | null
 }
 
-/** The most matching batches that a lookup collects before it reads them. It begins with one, which most lookups need. */
+/** The most matching batches that a lookup collects at a time. It begins with one, which most lookups need. */
 const lookupBatchesMax = 16
 
 /**
@@ -62,21 +62,18 @@ async function* walk(
     // again whether to continue in the file or in memory.
     for (let count = 1; ; count = Math.min(2 * count, lookupBatchesMax)) {
       if (from < replica.cachedFrom && position < replica.progress.flushedBytes) {
-        const found: BatchInFile[] = []
+        const found: FoundBatchBytes[] = []
         const start = position
         const range = { from: position, fromOffset: from, to: replica.progress.flushedBytes, isChecked: true }
-        await walkFile(replica, log.store.descriptors, range, one => {
+        await walkFile(replica, log.store.descriptors, range, (one, bytes) => {
           // This batch bypassed the journal: it is in the file, but not acknowledged yet.
           if (endOf(one.header) > replica.durableEnd) return false
           position = (one.position + one.header.bytes) as Position
           from = endOf(one.header)
-          if (isWanted(one.header, one.header.baseOffset)) found.push(one)
+          if (isWanted(one.header, one.header.baseOffset)) found.push({ header: one.header, bytes })
           return found.length < count
         })
-        for (const one of found) {
-          const bytes = await readBatchAt(replica, log.store.descriptors, one)
-          yield { header: one.header, bytes }
-        }
+        yield* found
         // An invalid batch header ends the scan of the file early. Later batches can then be reached only in memory, if
         // at all.
         if (position === start) from = replica.cachedFrom

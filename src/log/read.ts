@@ -245,14 +245,14 @@ export interface BatchInFile {
 }
 
 /**
- * Visits the batch headers of a segment file in `[from, to)`, until `visit` returns false. With `isChecked`, batches
- * are also verified against their checksums, because the caller skips some based on their headers.
+ * Visits the batch headers of a segment file in `[from, to)`, until `visit` returns false. With `isChecked`, it
+ * also gets each batch's bytes, or null if they fail their checksum.
  */
 export async function walkFile(
   replica: SegmentReplica,
   descriptors: FileDescriptorCache,
   range: { readonly from: Position; readonly fromOffset: Offset; readonly to: Position; readonly isChecked?: boolean },
-  visit: (found: BatchInFile) => boolean,
+  visit: (found: BatchInFile, bytes: Rope | null) => boolean,
 ): Promise<void> {
   await descriptors.use(replica.logPath, 'read', async file => {
     const window = BufferedFileReader.growing(file, range.to)
@@ -266,11 +266,10 @@ export async function walkFile(
         if (at.position <= position) return
         continue
       }
-      if (range.isChecked === true) {
-        const bytes = await window.load(position, header.bytes)
-        if (bytes === null || !batchCrcMatches(ropeOf(bytes), header)) descriptors.onUnreadable(replica.logPath)
-      }
-      if (!visit({ header, position })) return
+      const loaded = range.isChecked === true ? await window.load(position, header.bytes) : null
+      const bytes = loaded !== null && batchCrcMatches(ropeOf(loaded), header) ? ropeOf(loaded) : null
+      if (range.isChecked === true && bytes === null) descriptors.onUnreadable(replica.logPath)
+      if (!visit({ header, position }, bytes)) return
       at = { position: (position + header.bytes) as Position, offset: endOf(header) }
     }
   })

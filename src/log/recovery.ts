@@ -341,18 +341,12 @@ class PartitionRecovery {
    */
   async #sound(replica: SegmentReplica, known: Progress, size: number): Promise<Progress> {
     const { descriptors } = this.#store
-    const found: BatchInFile[] = []
-    const range = { from: known.flushedBytes, fromOffset: known.flushedEnd, to: size as Position }
-    await walkFile(replica, descriptors, range, one => {
+    const range = { from: known.flushedBytes, fromOffset: known.flushedEnd, to: size as Position, isChecked: true }
+    let kept = known
+    await walkFile(replica, descriptors, range, (one, bytes) => {
       // The file may also have batches beyond the sealed end, which belong to the next segment.
       if (replica.end !== null && endOf(one.header) > replica.end) return false
-      found.push(one)
-      return true
-    })
-    let kept = known
-    for (const one of found) {
-      const bytes = one.position === kept.flushedBytes ? await readBatchAt(replica, descriptors, one) : null
-      if (bytes === null) break
+      if (bytes === null || one.position !== kept.flushedBytes) return false
       this.#noteFlushed(one.header, { base: one.header.baseOffset, end: endOf(one.header) }, bytes)
       const isNewest = one.header.maxTimestamp > kept.maxTimestamp
       kept = {
@@ -364,7 +358,8 @@ class PartitionRecovery {
         maxTimestampBase: isNewest ? one.header.baseOffset : kept.maxTimestampBase,
         records: kept.records + one.header.recordCount,
       }
-    }
+      return true
+    })
     return kept
   }
 

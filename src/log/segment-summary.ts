@@ -7,7 +7,7 @@ import type { Offset, Position } from '../base/ids.ts'
 import { peekRope } from '../base/rope.ts'
 import { batchUnsummedBytes } from '../wire/record-batch.ts'
 import type { FileDescriptorCache } from './descriptors.ts'
-import { endOf, readBatchAt, walkFile } from './read.ts'
+import { endOf, walkFile } from './read.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 
 export interface SegmentSummary {
@@ -49,23 +49,16 @@ export async function summaryOfFile(
 ): Promise<SegmentSummary | null> {
   let sum = { bytes: 0, maxTimestamp: -1, checksum: 0 }
   let at = replica.base
-  const found: Parameters<Parameters<typeof walkFile>[3]>[0][] = []
-  const range = { from: 0 as Position, fromOffset: replica.base, to: replica.progress.flushedBytes }
-  await walkFile(replica, descriptors, range, one => {
-    if (endOf(one.header) > end) return false
-    found.push(one)
-    at = endOf(one.header)
-    return true
-  })
-  if (at !== end) return null
-  for (const one of found) {
-    const bytes = await readBatchAt(replica, descriptors, one)
-    if (bytes === null) return null
+  const range = { from: 0 as Position, fromOffset: replica.base, to: replica.progress.flushedBytes, isChecked: true }
+  await walkFile(replica, descriptors, range, ({ header, position }, bytes) => {
+    if (bytes === null || position !== sum.bytes || endOf(header) > end) return false
+    at = endOf(header)
     sum = {
       bytes: sum.bytes + bytes.length,
-      maxTimestamp: Math.max(sum.maxTimestamp, one.header.maxTimestamp),
+      maxTimestamp: Math.max(sum.maxTimestamp, header.maxTimestamp),
       checksum: crc32c(peekRope(bytes, 0, batchUnsummedBytes), sum.checksum),
     }
-  }
-  return sum
+    return at < end
+  })
+  return at === end ? sum : null
 }
