@@ -13,8 +13,7 @@ export interface Traffic {
   readonly requests: Record<'put' | 'get' | 'list' | 'delete', number>
   putBytes: number
   getBytes: number
-  /** The sum of the times of all gets. Divided by the elapsed time, it gives the mean number in flight. */
-  getMs: number
+  getsInFlightMax: number
   /** With the time that the server itself took. */
   readonly putMs: number[]
 }
@@ -23,12 +22,13 @@ const noTraffic = (): Traffic => ({
   requests: { put: 0, get: 0, list: 0, delete: 0 },
   putBytes: 0,
   getBytes: 0,
-  getMs: 0,
+  getsInFlightMax: 0,
   putMs: [],
 })
 
 export class SlowS3 implements AsyncDisposable {
   traffic = noTraffic()
+  #getsInFlight = 0
   readonly #target: URL
   readonly #prng = new Prng(1)
   readonly #agent = new Agent({ keepAlive: true })
@@ -67,6 +67,10 @@ export class SlowS3 implements AsyncDisposable {
     const dueMs = startMs + this.#draw(medianMs[kind === 'put' || kind === 'delete' ? 'write' : 'read'])
     traffic.requests[kind]++
     if (kind === 'put') traffic.putBytes += Number(headers['content-length'] ?? 0)
+    if (kind === 'get') {
+      traffic.getsInFlightMax = Math.max(traffic.getsInFlightMax, ++this.#getsInFlight)
+      to.once('close', () => this.#getsInFlight--)
+    }
     const { hostname, port } = this.#target
     const onward = request({ hostname, port, method, path, headers, agent: this.#agent }, response => {
       if (kind === 'get' && method === 'GET') traffic.getBytes += Number(response.headers['content-length'] ?? 0)
@@ -74,7 +78,6 @@ export class SlowS3 implements AsyncDisposable {
         // Its node was killed meanwhile.
         if (to.destroyed) return void response.destroy()
         if (kind === 'put') traffic.putMs.push(performance.now() - startMs)
-        if (kind === 'get') traffic.getMs += performance.now() - startMs
         to.writeHead(response.statusCode ?? 502, response.headers)
         pipeline(response, to, () => undefined)
       }

@@ -1,5 +1,5 @@
 /** The brokers of one run, of tidelog or of Apache Kafka, with their disks and store, and what they have used. */
-import { globSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, statSync } from 'node:fs'
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type ApacheKafka, asReleased, startApacheKafka } from '../../conformance/apache-kafka/start.ts'
@@ -45,27 +45,27 @@ export interface Cost extends VolumeCounts {
   readonly diskReadMb: number
   readonly gets: number
   readonly getMb: number
-  /** The sum of the times of all gets. */
-  readonly getMs: number
   readonly puts: number
   readonly putMb: number
 }
 
 export class Brokers {
   readonly #dir: string
+  readonly #hasVolume: boolean
   #nodes: readonly Node[] = []
   #clients: Clients | null = null
   #store: SlowS3 | null = null
   #memory: MemoryGroup | null = null
   #volumeCounts = (): VolumeCounts => ({ readMb: 0, writes: 0, writtenMb: 0, writeMs: 0 })
 
-  private constructor(dir: string) {
+  private constructor(dir: string, hasVolume: boolean) {
     this.#dir = dir
+    this.#hasVolume = hasVolume
   }
 
   /** They run until the stack is disposed of. */
   static async start(setup: Setup, options: BrokersOptions, stack: AsyncDisposableStack): Promise<Brokers> {
-    const brokers = new Brokers(join(setup.dir, 'nodes'))
+    const brokers = new Brokers(join(setup.dir, 'nodes'), options.volume === true)
     await mkdir(brokers.#dir)
     if (options.volume) brokers.#volumeCounts = await mountVolume(brokers.#dir, stack)
     brokers.#nodes =
@@ -79,6 +79,11 @@ export class Brokers {
 
   get clients(): Clients {
     return this.#clients as Clients
+  }
+
+  /** Only with the option `store`. */
+  get store(): SlowS3 {
+    return this.#store as SlowS3
   }
 
   /** What the kernel cannot take back from a broker that has a memory limit. */
@@ -111,35 +116,17 @@ export class Brokers {
     return sizes.reduce((sum, bytes) => sum + bytes, 0) / 1e6
   }
 
-  /** Writes what the kernel has yet to write of the nodes' files. */
+  /** Writes what the kernel has yet to write of the first node's segment files. */
   async sync(): Promise<void> {
-    // On a shared file system, syncing all of it would wait for other programs' files.
-    await run(
-      'find',
-      this.#dir,
-      '-ignore_readdir_race',
-      '-name',
-      '*.log',
-      '-exec',
-      'sh',
-      '-c',
-      'sync "$@" || true',
-      '',
-      '{}',
-      '+',
-    )
+    // One sync of a volume is much faster than one for each file. A shared file system also has other programs' files.
+    await run('sync', ...(this.#hasVolume ? ['--file-system', this.#dir] : [this.#dir, ...this.#segmentFiles(1)]))
   }
 
   /** Takes the segment files out of the page cache, as a day's traffic would. */
   async evict(): Promise<void> {
     await this.sync()
-    await run(
-      'sh',
-      '-c',
-      'for file; do dd if="$file" iflag=nocache count=0 status=none; done',
-      '',
-      ...this.#segmentFiles(1),
-    )
+    const script = 'for file; do dd if="$file" iflag=nocache count=0 status=none; done'
+    await run('sh', '-c', script, '', ...this.#segmentFiles(1))
   }
 
   /** The result of the work, and what the brokers used meanwhile. No node may start or stop in between. */
@@ -160,7 +147,6 @@ export class Brokers {
       diskReadMb: sum(diskReadBytes) / 1e6,
       gets: traffic?.requests.get ?? 0,
       getMb: (traffic?.getBytes ?? 0) / 1e6,
-      getMs: traffic?.getMs ?? 0,
       puts: traffic?.requests.put ?? 0,
       putMb: (traffic?.putBytes ?? 0) / 1e6,
     }
@@ -171,9 +157,10 @@ export class Brokers {
   }
 
   #segmentFiles(nodeId: number): string[] {
-    const cwd = this.#dataDir(nodeId)
-    // tidelog's layout, and Kafka's without its internal topics.
-    return globSync(['topics/*/*.log', '[a-z]*-[0-9]*/*.log'], { cwd }).map(path => join(cwd, path))
+    const dataDir = this.#dataDir(nodeId)
+    // Kafka has its partitions' folders at the top, beside those of its internal topics.
+    const parent = existsSync(join(dataDir, 'topics')) ? join(dataDir, 'topics') : dataDir
+    return pathsIn(parent, /^[^_].*-\d+$/).flatMap(folder => pathsIn(folder, /\.log$/))
   }
 
   async #startTidelog(checkout: string, dir: string, options: BrokersOptions, stack: AsyncDisposableStack) {
@@ -213,6 +200,12 @@ export class Brokers {
     }
     return all.map((kafka, index) => kafkaNode(index + 1, kafka))
   }
+}
+
+/** A folder that does not exist is empty. */
+function pathsIn(folder: string, pattern: RegExp): string[] {
+  const names = existsSync(folder) ? readdirSync(folder) : []
+  return names.filter(name => pattern.test(name)).map(name => join(folder, name))
 }
 
 async function tidelogNode(

@@ -10,6 +10,7 @@ const valueBytes = 4100
 export const container: Workload = {
   counts: 'GB',
   sizes: [20],
+  judgedSizes: [4],
   brokers: { memoryMib: 256 },
   async run(brokers, gigabytes) {
     const { clients } = brokers

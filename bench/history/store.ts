@@ -3,6 +3,7 @@ import type { Brokers } from './brokers.ts'
 import { expectRecords, roll, until } from './measure.ts'
 import type { Figures, Workload } from './workload.ts'
 
+/** A slower replay is measured by the part that it has read. */
 const replaySecondsMax = 40
 const quickUploads = {
   'log.retention.check.interval.ms': '1000',
@@ -23,14 +24,15 @@ export const replay: Workload = {
     await roll(brokers, 't', () => clients.fill('t', partitions, 0, 100))
     await until('the deletion of the local files', () => brokers.storedMb() < 1)
     await brokers.restart()
-    const seek = await brokers.cost(() => clients.seek('t', 1))
+    brokers.store.reset()
+    const seek = await clients.seek('t', 1)
     return {
       'seeking: s': seek.seconds,
-      'seeking: mean gets in flight': seek.getMs / seek.tookMs,
+      'seeking: most gets in flight': brokers.store.traffic.getsInFlightMax,
       ...(await readAll(brokers, records + partitions)),
     }
   },
-  bounds: { 'seeking: mean gets in flight': { min: 4 }, 'reading: MB downloaded per MB': { max: 1.5 } },
+  bounds: { 'seeking: most gets in flight': { min: 8 }, 'reading: MB downloaded per MB': { max: 1.5 } },
 }
 
 /** A tuned producer with keys writes 400 MB to a stateless node. The node loses its disk, and a consumer reads it all. */
