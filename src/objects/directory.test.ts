@@ -24,4 +24,5 @@ test('the blocks of a small range in a shared object come with its directory, an
     assert.deepEqual([parts[0]?.partition, blocks && flattenRope(blocks)], [index, index === 1 ? null : batches[index]])
     assert.equal(store.asked.length, index + 1)
   }
+  assert.deepEqual(store.asked[0]?.range, { from: stretches[0]?.position, length: batches[0]!.length + 1024 })
 })

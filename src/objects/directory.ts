@@ -84,6 +84,9 @@ export async function loadParts(
   return parts
 }
 
+/** How much is read for the index of a small range. One that lists many producers takes a second request. */
+const smallPartBytes = 1024
+
 /**
  * Like `loadParts`, and also returns the blocks of a small range, whose first request then brings both. `blocks` is null
  * for a larger range, and is not verified.
@@ -102,7 +105,7 @@ export async function loadPartsWithBlocks(
       return got
     }
     if (!isShared(range) || asked.from !== range.position + range.length) return store.get(key, asked)
-    const { bytes, size } = await store.get(key, { from: range.position, length: range.length + asked.length })
+    const { bytes, size } = await store.get(key, { from: range.position, length: range.length + smallPartBytes })
     const cut = Math.min(range.length, bytes.length)
     blocks = sliceRope(bytes, 0, cut)
     return { bytes: sliceRope(bytes, cut, bytes.length), size }
