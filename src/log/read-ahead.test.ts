@@ -187,6 +187,14 @@ describe('consumers that read the same part of a file', () => {
     assert.deepEqual(all, [stored(8, 9), stored(8, 9), 'CORRUPT_MESSAGE', 'CORRUPT_MESSAGE'])
   })
 
+  it('are not assumed where consumers read different parts', async () => {
+    const { t, read } = await onDisk(0, 8 * windowBytes)
+    for (const step of [0, 2, 4]) for (const from of [30, 20, 10, 0]) await read(from + step)
+    assert.equal(t.store.readBuffers.lentBytes, 0)
+    await read(10)
+    assert.ok(t.store.readBuffers.lentBytes > 0)
+  })
+
   it('keep no more than the bound, and nothing once one of them is alone', async () => {
     const { t, read, expire } = await shared(windowBytes)
     for (let from = 8; from < 30; from += 2) await read(from)

@@ -1,7 +1,8 @@
 /**
  * Keeps the last verified reads of the replicas that several consumers are reading, so that only the first of them
  * reads and verifies the file (decision 115). Flushed bytes never change, so a result stays valid as long as its
- * replica exists. A lone consumer's reads are not kept: its few buffers stay in the processor's cache.
+ * replica exists. The reads of a lone consumer, or of consumers that are far apart, are not kept: their few buffers
+ * stay in the processor's cache.
  *
  * Limit: `bytesMax` of buffers, oldest out first. A read is also dropped by the second `sweep` after it.
  */
@@ -18,8 +19,8 @@ export interface BoundedRead extends SegmentRead {
 }
 
 interface Readers {
-  /** Where the last read began. A read at or below this offset is assumed to come from another consumer. */
-  lastFrom: Offset
+  /** The last reads of the file. A read that begins inside one is assumed to come from another consumer. */
+  readonly loaded: { readonly from: Offset; readonly end: Offset; readonly bytesBefore: number }[]
   /** The sweep count when a second consumer was last seen. */
   sharedAt: number
   readonly underWay: Map<Offset, Promise<unknown>>
@@ -35,6 +36,8 @@ interface Kept {
   readonly release: () => void
 }
 
+const loadedMax = 64
+
 export class RecentReads {
   /** The memory of the kept reads. */
   bytes = 0
@@ -42,6 +45,8 @@ export class RecentReads {
   readonly #readers = new WeakMap<SegmentReplica, Readers>()
   readonly #kept = new Set<Kept>()
   #sweeps = 0
+  /** The bytes of all reads so far. Keeping a read does not pay if `bytesMax` more are read before it is used again. */
+  #loadedBytes = 0
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
@@ -63,7 +68,12 @@ export class RecentReads {
       const part = kept.start.offset <= from && from < kept.end ? partOf(kept, request) : null
       if (part !== null) return part
     }
-    const loading = load().then(read => (this.#sweeps - readers.sharedAt < 2 ? this.#keep(readers, read) : read))
+    const loading = load().then(read => {
+      const end = read.borders.at(-1)?.offset ?? from
+      if (readers.loaded.push({ from, end, bytesBefore: this.#loadedBytes }) > loadedMax) readers.loaded.shift()
+      this.#loadedBytes += read.records.length
+      return this.#sweeps - readers.sharedAt < 2 ? this.#keep(readers, read) : read
+    })
     const forget = () => readers.underWay.delete(from)
     readers.underWay.set(from, loading.then(forget, forget))
     return loading
@@ -83,10 +93,12 @@ export class RecentReads {
   #readersOf(replica: SegmentReplica, from: Offset): Readers {
     let readers = this.#readers.get(replica)
     if (readers === undefined) {
-      readers = { lastFrom: from, sharedAt: Number.NEGATIVE_INFINITY, underWay: new Map(), kept: new Set() }
+      readers = { loaded: [], sharedAt: Number.NEGATIVE_INFINITY, underWay: new Map(), kept: new Set() }
       this.#readers.set(replica, readers)
-    } else if (from <= readers.lastFrom) readers.sharedAt = this.#sweeps
-    readers.lastFrom = from
+    }
+    const since = this.#loadedBytes - this.#bytesMax
+    const isRepeated = readers.loaded.some(one => one.from <= from && from < one.end && one.bytesBefore >= since)
+    if (isRepeated || readers.underWay.has(from)) readers.sharedAt = this.#sweeps
     return readers
   }
 
