@@ -21,7 +21,7 @@ function slowDisk(clock: Clock, bytesPerMs: number): MemoryDisk {
 }
 
 test('10 MB of state that is overwritten at 15 MB/s level off, and the producer hardly waits', async () => {
-  const set = { 'log.cleaner.backoff.ms': '1000' }
+  const set = { 'log.cleaner.backoff.ms': '100' }
   await using world = await timedCluster(1, { set, diskOf: clock => slowDisk(clock, 125_000) })
   await world.create(1, { 'cleanup.policy': 'compact', 'segment.bytes': `${2 << 20}`, 'file.delete.delay.ms': '0' })
   const value = Buffer.alloc(200_000)
@@ -38,7 +38,7 @@ test('10 MB of state that is overwritten at 15 MB/s level off, and the producer 
     await world.wait(value.length / 15_000)
   }
   await Promise.all(writes)
-  // With fixed pauses, the topic passes 65 MB in these eight seconds.
+  // With fixed pauses, the topic reaches 88 MB in these eight seconds.
   assert.ok(most.storedMb < 45 && most.backlogMb > 10 && most.waitMs < 100, JSON.stringify(most))
   await world.until('the backlog is gone', () => world.cluster.node(1).engine.figures().compactionBacklogBytes === 0)
 })

@@ -105,7 +105,7 @@ export class CompactedReplicaSender {
   async #giveOne(nodeId: NodeId): Promise<boolean> {
     const { store, ask, check, slack } = this.#deps
     // The size of a piece follows the link and the receiver's disk, because forwarded requests queue behind it.
-    const [reads, sends] = [new CompactionPace(store, slack), new CompactionPace(store, slack)]
+    const pace = new CompactionPace(store, slack)
     const { topicId, index } = this.#about
     const path = segmentPath(folderOfPartition(topicId, index), this.#made)
     for (const ending of ['log', 'seal'] as const) {
@@ -113,13 +113,13 @@ export class CompactedReplicaSender {
       const size = await store.descriptors.use(`${path}.${ending}`, 'read', file => file.size())
       for (let position = 0; position < size; ) {
         check()
-        const data = Buffer.allocUnsafe(Math.min(sends.pieceBytes, size - position))
-        await reads.read(data.length, async () => {
+        const data = Buffer.allocUnsafe(Math.min(pace.pieceBytes, size - position))
+        await pace.read(data.length, async () => {
           if (!this.#isOver) await store.descriptors.use(`${path}.${ending}`, 'read', file => file.read(data, position))
         })
         if (this.#isOver) return false
         const piece = { ...this.#about, isSeal: ending === 'seal', position, data, behindPercent: this.#behindPercent }
-        const answer = await sends.timed(data.length, () => ask(nodeId, pieceApi, piece, pieceMsMax))
+        const answer = await pace.timed('write', data.length, () => ask(nodeId, pieceApi, piece, pieceMsMax))
         if (answer?.errorCode !== 0) return false
         position += data.length
       }

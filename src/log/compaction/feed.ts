@@ -95,7 +95,7 @@ export async function feed(
   const read = async (position: number, turn: number): Promise<Buffer> => {
     const pages = (memory.pieces[turn % 2] as Buffer).subarray(
       0,
-      pace.hasRecentWrites ? piecesPerRead * pace.pieceBytes : readBytes,
+      pace.hasRecentWrites ? piecesPerRead * pace.readPieceBytes : readBytes,
     )
     const target = pages.subarray(0, bytes - position)
     const isScan = memory.isForScans && !(memory.fitsCache && pace.slack() < 1)

@@ -16,7 +16,10 @@ async function write(slack: number, pieceMs: number, beside?: (store: LogStore) 
   const pieces: { kib: number; pauseMs: number }[] = []
   const writing = async () => {
     while (pieces.length < 10) {
-      const [bytes, askedMs] = [pace.pieceBytes, clock.monotonicMs()]
+      const askedMs = clock.monotonicMs()
+      // As from the page cache.
+      await pace.read(2 * pace.readPieceBytes, async () => {})
+      const bytes = pace.pieceBytes
       await pace.write(bytes, () => {
         stats.groups++
         pieces.push({ kib: bytes >> 10, pauseMs: clock.monotonicMs() - askedMs })
@@ -54,5 +57,5 @@ test('other background work waits for one piece of a compaction that is behind',
       await backgroundIoOf(store).take(async () => void waitsMs.push(clock.monotonicMs() - askedMs))
     }
   })
-  assert.deepEqual(waitsMs, [2, 4, 8, 16, 16, 16])
+  assert.deepEqual(waitsMs, [0, 2, 0, 4, 0, 8])
 })

@@ -18,17 +18,19 @@ import type { LogStore } from '../log-store.ts'
 const doublingsMax = 3
 /**
  * A journal sync may have to wait for one piece, and a disk counts as slow if syncs keep taking half a second. So pieces
- * shrink when one takes longer than this, and grow only after one that took less than half of it.
+ * shrink when one takes longer than this, and grow only if the larger one is likely to take less.
  */
 const pieceMsMax = 100
+
+type Direction = 'read' | 'write'
 
 export class CompactionPace {
   /** 1 while compaction keeps up, and 0 when it is behind: see `slackOf`. */
   readonly slack: () => number
   readonly #clock: Clock
   readonly #queue: BackgroundIoQueue
-  /** The doublings that the speed of recent pieces allows. */
-  #doublings = 0
+  /** The doublings that the speed of recent pieces allows. A read from the page cache says nothing about a write. */
+  readonly #doublings = { read: 0, write: 0 }
 
   constructor(store: LogStore, slack = () => 1) {
     this.#clock = store.io.clock
@@ -40,18 +42,22 @@ export class CompactionPace {
     return this.#queue.hasRecentWrites
   }
 
-  /** The size of a piece beside producers: a power of two. A memory limit keeps it within an eighth of the key map's share. */
+  /** The size of a piece that is written beside producers: a power of two. */
   get pieceBytes(): number {
-    const bytes = pieceBytes << Math.min(this.#doublings, Math.round(doublingsMax * (1 - this.slack())))
-    return Math.min(bytes, 2 ** Math.floor(Math.log2(withinBudget('keyMap', 8 * bytes) / 8)))
+    return this.#sizeOf('write')
+  }
+
+  /** Like `pieceBytes`, for reads. */
+  get readPieceBytes(): number {
+    return this.#sizeOf('read')
   }
 
   read<T>(bytes: number, work: () => Promise<T>): Promise<T> {
-    return this.#queue.take(() => this.timed(bytes, work), restPerLightWork * this.slack())
+    return this.#queue.take(() => this.timed('read', bytes, work), restPerLightWork * this.slack())
   }
 
   write<T>(bytes: number, work: () => Promise<T>): Promise<T> {
-    return this.#queue.take(() => this.timed(bytes, work), restPerWork * this.slack())
+    return this.#queue.take(() => this.timed('write', bytes, work), restPerWork * this.slack())
   }
 
   think<T>(work: () => Promise<T>): Promise<T> {
@@ -59,14 +65,22 @@ export class CompactionPace {
   }
 
   /** Runs `work`, which moves `bytes`, and adapts the size of later pieces to its duration. */
-  async timed<T>(bytes: number, work: () => Promise<T>): Promise<T> {
+  async timed<T>(direction: Direction, bytes: number, work: () => Promise<T>): Promise<T> {
     const beganMs = this.#clock.monotonicMs()
     const result = await work()
     const tookMs = this.#clock.monotonicMs() - beganMs
-    // A short piece, such as the end of a file, says nothing about a larger one.
-    const mayGrow = 2 * tookMs < pieceMsMax && bytes >= pieceBytes << this.#doublings
-    if (tookMs > pieceMsMax) this.#doublings = Math.max(this.#doublings - 1, 0)
-    else if (mayGrow) this.#doublings = Math.min(this.#doublings + 1, doublingsMax)
+    const doublings = this.#doublings[direction]
+    // A round gathers only half a piece before it writes. Less, such as the end of a file, says nothing about the speed.
+    const nextBytes = pieceBytes << (doublings + 1)
+    const mayGrow = 4 * bytes >= nextBytes && (tookMs * nextBytes) / bytes < pieceMsMax
+    if (tookMs > pieceMsMax) this.#doublings[direction] = Math.max(doublings - 1, 0)
+    else if (mayGrow) this.#doublings[direction] = Math.min(doublings + 1, doublingsMax)
     return result
+  }
+
+  /** A memory limit keeps a piece within an eighth of the key map's share. */
+  #sizeOf(direction: Direction): number {
+    const bytes = pieceBytes << Math.min(this.#doublings[direction], Math.round(doublingsMax * (1 - this.slack())))
+    return Math.min(bytes, 2 ** Math.floor(Math.log2(withinBudget('keyMap', 8 * bytes) / 8)))
   }
 }
