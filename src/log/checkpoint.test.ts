@@ -29,6 +29,7 @@ const progress = {
   suspect: fc.boolean(),
   holes: fc.array(fc.record({ from: count, to: count }, plain), { maxLength: 3 }),
   timesSettled: fc.boolean(),
+  hasExactTimes: fc.boolean(),
   heldEnd: fc.oneof(fc.constant(-1), count),
   heldBytes: fc.oneof(fc.constant(-1), count),
 }

@@ -75,6 +75,7 @@ export const checkpointEntry = message({
     aborted: tagged(1, 0, array(abortedTable), []),
     heldEnd: tagged(2, 0, int64, nothingHeld.heldEnd),
     heldBytes: tagged(3, 0, int64, nothingHeld.heldBytes),
+    hasExactTimes: tagged(4, 0, bool, false),
   },
 })
 
@@ -93,6 +94,7 @@ const tableRow = struct({
   aborted: tagged(2, 0, array(abortedTable), []),
   heldEnd: tagged(3, 0, int64, nothingHeld.heldEnd),
   heldBytes: tagged(4, 0, int64, nothingHeld.heldBytes),
+  hasExactTimes: tagged(5, 0, bool, false),
 })
 
 export const checkpointTable = message({
@@ -138,6 +140,8 @@ export interface Progress {
   readonly suspect: boolean
   readonly holes: readonly Hole[]
   readonly timesSettled: boolean
+  /** True if `hasExactTime` is known to hold for every batch. A lookup by time then needs no margin. */
+  readonly hasExactTimes: boolean
 }
 
 export interface Hole {

@@ -176,8 +176,8 @@ export class Flusher {
   }
 
   /**
-   * Called when the journal is out of files. Flushes, without pauses, the batches that keep the oldest journal file
-   * from being reused; flushing everything would take longer.
+   * Called when the journal is out of files, or a repair is behind. Flushes what is due without pauses, first the
+   * batches that keep the oldest journal file from being reused; flushing everything would take longer.
    */
   freeJournal(): void {
     this.#next = []

@@ -122,6 +122,7 @@ function toProgress(
     suspect: row.suspect,
     holes: row.holes.map(hole => ({ from: hole.from as Offset, to: hole.to as Offset })),
     timesSettled: row.timesSettled,
+    hasExactTimes: row.hasExactTimes,
   }
 }
 

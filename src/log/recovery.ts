@@ -16,6 +16,7 @@ import {
   type BatchHeader,
   batchHeaderBytes,
   batchUnsummedBytes,
+  hasExactTime,
   readBatchHeader,
   readBatchHeaderOfRope,
 } from '../wire/record-batch.ts'
@@ -357,6 +358,7 @@ class PartitionRecovery {
         maxTimestamp: isNewest ? one.header.maxTimestamp : kept.maxTimestamp,
         maxTimestampBase: isNewest ? one.header.baseOffset : kept.maxTimestampBase,
         records: kept.records + one.header.recordCount,
+        hasExactTimes: kept.hasExactTimes && hasExactTime(one.header),
       }
       return true
     })

@@ -34,6 +34,7 @@ const summary = {
   holes: [{ from: 200, to: 210 }],
   aborted: [{ producerId: 9, firstOffset: 90, lastOffset: 111, lastStableOffset: -1 }],
   timesSettled: true,
+  hasExactTimes: true,
 }
 
 /** Points ten offsets and a hundred bytes apart; the highest timestamp rises now and then. */

@@ -72,6 +72,7 @@ export const sealBody = message({
      * another record below that offset. -1 for other segments.
      */
     cleanedTo: tagged(3, 0, int64, -1),
+    hasExactTimes: tagged(4, 0, bool, false),
   },
 })
 

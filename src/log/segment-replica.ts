@@ -16,7 +16,7 @@ import type { LeaderEpoch, Offset, Position, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { peekRope } from '../base/rope.ts'
 import { transactionPart } from '../wire/control-batch.ts'
-import { batchUnsummedBytes, transactionalBit } from '../wire/record-batch.ts'
+import { batchUnsummedBytes, hasExactTime, transactionalBit } from '../wire/record-batch.ts'
 import { BatchesInMemory, type CachedBatch } from './batches-in-memory.ts'
 import { type Hole, type Progress, toAborted } from './checkpoint.ts'
 import type { FileDescriptorCache } from './descriptors.ts'
@@ -204,8 +204,8 @@ export class SegmentReplica {
     replica.durableBytes = replica.bytes
     replica.maxTimestamp = options.record.maxTimestamp
     // A placeholder until the seal file is read.
-    const timesSettled = false
-    replica.progress = { ...replica.progress, flushedEnd: replica.end, flushedBytes: replica.bytes, timesSettled }
+    const times = { timesSettled: false, hasExactTimes: false }
+    replica.progress = { ...replica.progress, flushedEnd: replica.end, flushedBytes: replica.bytes, ...times }
     if (options.seal === null) return replica
     replica.#adoptSeal(options.seal)
     replica.#seal = Promise.resolve(options.seal)
@@ -312,6 +312,8 @@ export class SegmentReplica {
     invariant(batch.base >= this.nextOffset, 'offsets rise within a segment')
     invariant(this.end === null || batch.end <= this.end, 'a sealed copy takes nothing behind its end')
     if (this.leaderEpoch < 0) this.leaderEpoch = batch.header.leaderEpoch as LeaderEpoch
+    if (this.progress.hasExactTimes && !hasExactTime(batch.header))
+      this.progress = { ...this.progress, hasExactTimes: false }
     this.#noteBorder(batch.base)
     this.batches.push(batch)
     if (batch.header.attributes & transactionalBit) this.#noteTransaction(batch)
@@ -645,6 +647,7 @@ export class SegmentReplica {
         ...body.holes.map(hole => ({ from: hole.from as Offset, to: hole.to as Offset })),
       ],
       timesSettled: body.timesSettled,
+      hasExactTimes: body.hasExactTimes,
     }
   }
 
@@ -665,5 +668,6 @@ function emptyProgress(record: ReplicaRecord): Progress {
     suspect: false,
     holes: [],
     timesSettled: true,
+    hasExactTimes: true,
   }
 }

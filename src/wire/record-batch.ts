@@ -154,6 +154,10 @@ export function codecOfBatch(header: BatchHeader): Codec | null {
   return codecs[header.attributes & codecMask] ?? null
 }
 
+/** Whether no record can be later than the header says. The broker does not inspect every compressed batch. */
+export const hasExactTime = ({ attributes }: BatchHeader): boolean =>
+  (attributes & codecMask) === 0 || (attributes & logAppendTimeBit) !== 0
+
 /** Whether the batch's bytes match the checksum in its header. */
 export function batchCrcMatches(batch: Rope, header: BatchHeader): boolean {
   return crc32cOfRope(batch, batchCrcFrom, header.bytes) === header.crc

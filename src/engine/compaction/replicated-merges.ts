@@ -133,6 +133,7 @@ function summaryOf(seals: readonly SealBody[]): SealBody {
     aborted: seals.flatMap(({ aborted }) => aborted),
     knowsProducers: seals.every(one => one.knowsProducers),
     timesSettled: seals.every(one => one.timesSettled),
+    hasExactTimes: seals.every(one => one.hasExactTimes),
     // Nothing is compacted, but a start recognizes the files of a staged replica by this field.
     cleanedTo: base,
   }

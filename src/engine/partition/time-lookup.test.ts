@@ -7,7 +7,7 @@ import { ropeOf } from '../../base/rope.ts'
 import { startNode } from '../../broker/testing/engine-broker.ts'
 import { inlineCompute } from '../../broker/testing/inline-compute.ts'
 import type { Compute } from '../../io/compute.ts'
-import { MemoryDisk } from '../../sim/testing/disk.ts'
+import { MemoryDisk, type Operation } from '../../sim/testing/disk.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type BatchOptions, buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -77,6 +77,33 @@ describe('a look-up by time', () => {
       assert.equal(await at(listOffsetsTimes.maxTimestamp), 3)
     })
   }
+
+  it('reads the seconds before the time only in a segment with compressed batches, also after restarts', async () => {
+    const now = Date.now()
+    for (const isCompressed of [false, true]) {
+      let readBytes = 0
+      const fault = ({ kind, path, bytes }: Operation) => {
+        if (kind === 'read' && path.endsWith('.log')) readBytes += bytes
+        return null
+      }
+      let disk = new MemoryDisk({ fault })
+      let t = await rig(inlineCompute, disk)
+      // Only its records show that this batch has the latest one.
+      if (isCompressed) await t.produce([{ timestampMs: now + 2000 }], { ...gzipped, maxTimestamp: now - 1 })
+      for (let i = 0; i < 110; i++) await t.produce([{ timestampMs: now + i, value: Buffer.alloc(10_000) }])
+      for (const isSealed of [false, true]) {
+        if (isSealed) await t.node.engine.seal(t.node.engine.topicByName('t')!.id, 0)
+        await t.node[Symbol.asyncDispose]()
+        disk = disk.kill()
+        t = await rig(inlineCompute, disk)
+        assert.equal(await t.at(now + 50), isCompressed ? 0 : 50)
+        readBytes = 0
+        assert.equal(await t.at(now + 60), isCompressed ? 0 : 60)
+        assert.ok(readBytes < 200_000, `${readBytes} bytes`)
+      }
+      await t.node[Symbol.asyncDispose]()
+    }
+  })
 
   it('never answers behind a batch that unfolds to too much: its offset is the answer', async () => {
     const capped: Compute = {

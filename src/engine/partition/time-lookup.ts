@@ -18,6 +18,7 @@ import {
   type BatchHeader,
   batchHeaderBytes,
   codecOfBatch,
+  hasExactTime,
   logAppendTimeBit,
   noTimestamp,
 } from '../../wire/record-batch.ts'
@@ -222,7 +223,8 @@ async function* batchesThatMayHold(
   }
   const from = asked?.end ?? segment.base
   const isWanted = (header: BatchHeader, base: Offset) => base >= from && latestIn(header) >= timestampMs
-  for await (const batch of batchesSince(log, segment, timestampMs - headerLagMsMax, isWanted)) {
+  const sinceMs = timestampMs - (segment.progress.hasExactTimes ? 0 : headerLagMsMax)
+  for await (const batch of batchesSince(log, segment, sinceMs, isWanted)) {
     yield { ...batch, isStated: true }
   }
 }
@@ -261,8 +263,7 @@ async function maxAmong(lookup: Reading, batches: AsyncIterable<Batch>): Promise
  * within `headerLagMsMax` of its arrival time, so that margin is added.
  */
 function latestIn(header: BatchHeader): number {
-  const isExact = codecOfBatch(header) === 'none' || (header.attributes & logAppendTimeBit) !== 0
-  return isExact ? header.maxTimestamp : header.maxTimestamp + headerLagMsMax
+  return hasExactTime(header) ? header.maxTimestamp : header.maxTimestamp + headerLagMsMax
 }
 
 /**
