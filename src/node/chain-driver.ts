@@ -105,9 +105,14 @@ export class ChainDriver {
     const { settings, ports, node, isRestored } = this.#options
     const metadata = () => node.metadata
     const deps = { nodeId: self.nodeId, clock: ports.clock, metadata, resendMs: settings.resendMs }
+    // The controller's order can overtake the metadata, which is current once it has this node's registration.
+    const isOutdated = () => {
+      const { diskId, incarnation = 0 } = metadata().nodes.get(self.nodeId) ?? {}
+      return diskId !== self.diskId || incarnation < self.incarnation
+    }
     this.#throttles = {
       leader: new ReplicationThrottle({ ...deps, side: 'leader' }),
-      follower: new ReplicationThrottle({ ...deps, side: 'follower' }),
+      follower: new ReplicationThrottle({ ...deps, side: 'follower', isOutdated }),
     }
     this.#chain = createChain({ self, settings, restored, ...start, isRestored, wallMs: ports.clock.nowMs() })
     this.#observer?.onChainStart(restored)

@@ -22,6 +22,8 @@ export interface ReplicationThrottleDeps {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly metadata: () => Pick<Metadata, 'brokerConfigs' | 'topics'>
   readonly resendMs: number
+  /** True while the metadata may lack a throttle that was set before this node started. Requests wait meanwhile. */
+  readonly isOutdated?: () => boolean
 }
 
 export interface ReplicationRequest {
@@ -133,8 +135,8 @@ export class ReplicationThrottle {
   }
 
   #rateOf(partition: PartitionId): number {
-    const { metadata, side, nodeId } = this.#deps
-    return replicaThrottle(metadata(), side, nodeId, partition)
+    const { metadata, side, nodeId, isOutdated } = this.#deps
+    return isOutdated?.() === true ? 0 : replicaThrottle(metadata(), side, nodeId, partition)
   }
 }
 
