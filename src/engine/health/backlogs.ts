@@ -14,7 +14,7 @@ import type { Topic } from '../api/storage.ts'
 export interface BacklogMonitorDeps {
   readonly clock: Clock
   readonly replicas: Pick<LocalReplicas, 'isFlusherBehind'>
-  readonly node: () => Pick<Node, 'peer' | 'isLeader'>
+  readonly node: () => Pick<Node, 'peer' | 'isLeader' | 'applied'>
   readonly topics: () => readonly Topic[]
   readonly compactionBytes: () => number
   readonly fail: (error: unknown) => void
@@ -34,6 +34,8 @@ export class BacklogMonitor implements Service {
   readonly #repair = new BacklogTrend()
   /** The flusher's backlog stops growing when producers have to wait for it. So it counts if it stays near that limit. */
   #flushBehindSamples = 0
+  /** The last metadata entry that this node had applied when it counted the missing replicas. */
+  #scannedAt: number | null = null
 
   constructor(deps: BacklogMonitorDeps) {
     this.#deps = deps
@@ -65,7 +67,11 @@ export class BacklogMonitor implements Service {
     this.#flushBehindSamples = replicas.isFlusherBehind ? this.#flushBehindSamples + 1 : 0
     this.#compaction.add(compactionBytes())
     // Every node knows the whole cluster's missing replicas, so only the controller reports them.
-    this.#repair.add(node().isLeader ? await this.#missingBytes() : 0)
+    // Only a change of the metadata can take a replica away, so an idle cluster is not scanned.
+    const { isLeader, applied } = node()
+    const isQuiet = this.#repair.bytes === 0 && applied === this.#scannedAt
+    this.#scannedAt = isLeader ? applied : null
+    this.#repair.add(isLeader && !isQuiet ? await this.#missingBytes() : 0)
   }
 
   async #missingBytes(): Promise<number> {
