@@ -133,11 +133,11 @@ test('an offset falls back after a restore from the object store', async () => {
   assert.ok(await finish(coordinator.history.whenStored(offsets)))
   for (const nodeId of run.nodeIds) run.kill(nodeId)
   const files = new FileSystem()
-  const disk = new MemoryDisk({ files })
+  const disk = new MemoryDisk({ files, schedule: (_operation, _stallMs, task) => void run.scheduler.after(1, task) })
   const io = { store: run.bucket!.connect(), disk, random: run.prng, nowMs: run.scheduler.wallMs, warn: () => {} }
   await finish(restoreDisk(io, run.clusterId, 1 as NodeId))
   run.forgetMetadata()
-  run.machine(1).adopt(files, (await loadIdentity(disk)) as NodeIdentity)
+  run.machine(1).adopt(files, (await finish(loadIdentity(disk))) as NodeIdentity)
   for (const nodeId of [2, 3]) await run.format(nodeId, 'joins')
   for (const nodeId of run.nodeIds) run.start(nodeId)
   await allServe(run)

@@ -284,7 +284,9 @@ export class RelayTraffic {
     const before = producer.unanswered.get(serial)
     if (before !== undefined && this.#incarnations().every(one => one === null || before.includes(one)))
       ground.broken('produce error', `${topic}-${index} refuses the retry of batch ${serial}`)
-    return isOld
+    // If the responses to a second window were lost too, the client does not know that they have made its next batch
+    // old. The consumers check that this batch is stored.
+    return isOld || (serial === producer.acknowledged && serial < sends.length - inFlightMax)
   }
 
   #isUpForItself(nodeId: number): boolean {
