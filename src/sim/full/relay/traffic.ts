@@ -284,9 +284,7 @@ export class RelayTraffic {
     const before = producer.unanswered.get(serial)
     if (before !== undefined && this.#incarnations().every(one => one === null || before.includes(one)))
       ground.broken('produce error', `${topic}-${index} refuses the retry of batch ${serial}`)
-    // If the responses to a second window were lost too, the client does not know that they have made its next batch
-    // old. The consumers check that this batch is stored.
-    return isOld || (serial === producer.acknowledged && serial < sends.length - inFlightMax)
+    return isOld || mayBeOldUnnoticed(producer, serial)
   }
 
   #isUpForItself(nodeId: number): boolean {
@@ -386,6 +384,13 @@ export class RelayTraffic {
     }
   }
 }
+
+/**
+ * Whether a refused batch may be older than the partition's last five, although the producer has no confirmation of
+ * later ones. That happens when the responses to two windows are lost. The consumers check that the batch is stored.
+ */
+export const mayBeOldUnnoticed = ({ acknowledged, sends }: Pick<Producer, 'acknowledged' | 'sends'>, serial: number) =>
+  serial === acknowledged && (sends[serial] ?? 0) > 1 && serial < sends.length - inFlightMax
 
 function produceAt(client: ZoneClient, node: number, { topic, index, acks }: Producer, batch: Buffer) {
   const topicData = [{ name: topic, partitionData: [{ index, records: ropeOf(batch) }] }]
