@@ -75,8 +75,9 @@ export class CheckpointJournalEntry implements JournalEntry {
 }
 
 /**
- * A row of the table has at least `rowPointsMin` index points, if its index has them. Large segments get one for each
- * `pointBytesMin`, or fewer if that would add more than `tablePointsMax` to the table, which is written again and again.
+ * A row of the table may have `rowPointsMin` index points. That of a large segment may have one for each `pointBytesMin`,
+ * or fewer if that would add more than `tablePointsMax` to the table, which is written again and again. Thinning keeps
+ * between half and all of those.
  */
 const rowPointsMin = 64
 const pointBytesMin = 256 << 10

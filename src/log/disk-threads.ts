@@ -4,7 +4,7 @@
  * do not take the last one from the others, so neither side starves.
  */
 
-/** `other` is a read, or a write of compaction or a repair. */
+/** `other` is a read, or a write of background work such as compaction. */
 export type ThreadUse = 'flush' | 'other'
 
 export class DiskThreads {

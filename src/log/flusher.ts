@@ -55,6 +55,8 @@ const tickMs = 500
 const nextShare = 1 / 8
 /** When unflushed batches exceed this share of the log cache, all partitions are flushed, the largest backlog first. */
 const urgentPressure = 0.75
+/** The journal leaves this much slack at half of its size limit. */
+const behindSlack = 0.5
 /**
  * Under very heavy ingest, partitions with `runBytes` to flush are flushed without pauses once unflushed batches exceed
  * this share of the log cache.
@@ -130,6 +132,11 @@ export class Flusher {
     return this.#blocked
   }
 
+  /** While it is, repairs leave the journal and the log cache to producers. */
+  get isBehind(): boolean {
+    return this.#journal.flushSlack() < behindSlack || this.#pressure() > urgentPressure
+  }
+
   /** Notifies the flusher that this partition has something new to flush or seal. */
   add(log: PartitionFlusher): void {
     this.#addedAtMs = this.#clock.monotonicMs()
@@ -172,14 +179,14 @@ export class Flusher {
   /** Called when an append is waiting for memory. */
   hurry(): void {
     this.#isHurried = true
-    this.freeJournal()
+    this.skipPauses()
   }
 
   /**
    * Called when the journal is out of files, or a repair is behind. Flushes what is due without pauses, first the
    * batches that keep the oldest journal file from being reused; flushing everything would take longer.
    */
-  freeJournal(): void {
+  skipPauses(): void {
     this.#next = []
     this.#hurriedAtMs = this.#clock.monotonicMs()
     this.#pace.hurry()

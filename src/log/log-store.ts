@@ -323,7 +323,7 @@ export class LogStore {
   hasRoom(bytes: number, isCommit = false): boolean {
     const hasMemory = this.hasMemory(bytes)
     if (hasMemory && !this.journal.stalled) return true
-    if (hasMemory) this.flusher.freeJournal()
+    if (hasMemory) this.flusher.skipPauses()
     if (!isCommit || !this.journal.hasReserve(bytes)) return false
     let held = bytes
     for (const log of this.#partitions) if (log.hasCommits) held += log.flush.unflushedBytes
@@ -496,7 +496,7 @@ export class LogStore {
       onCommitted: () => this.onCommitted?.(),
       onShort: () => {
         this.straight.giveWay()
-        this.flusher.freeJournal()
+        this.flusher.skipPauses()
       },
       onFull: error => this.#reserve.release(error),
       forwarded: this.#forwarding,

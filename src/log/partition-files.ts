@@ -18,7 +18,7 @@ import { cacheFolder, isSegmentFile, topicsFolder } from './paths.ts'
 import { isLost } from './replay.ts'
 import { writeSealFile } from './seal-file.ts'
 import { densePoints } from './seal-filler.ts'
-import { SegmentIndex } from './segment-index.ts'
+import type { IndexPoint, SegmentIndex } from './segment-index.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 import { syncFile, syncFolder, syncFolderIfThere } from './whole-file.ts'
 
@@ -79,7 +79,7 @@ export class PartitionFiles {
     // A scan that is longer than a flush is left to the background.
     const isFilledLater = index.sparseTo > this.#store.settings.flush.runBytes
     const isFilledNow = !isFilledLater && index.sparseTo > index.intervalBytes
-    const { points } = isFilledNow ? await this.#filled(replica, index) : index
+    const points = isFilledNow ? await this.#filled(replica, index) : index.points
     const summary = {
       ...progress,
       base: replica.base,
@@ -111,15 +111,15 @@ export class PartitionFiles {
   }
 
   /** Scans the sparse part of the file, so that the seal file gets a dense index. */
-  async #filled(replica: SegmentReplica, sparse: SegmentIndex): Promise<SegmentIndex> {
-    const dense = new SegmentIndex(replica.base, sparse.intervalBytes)
+  async #filled(replica: SegmentReplica, sparse: SegmentIndex): Promise<Iterable<IndexPoint>> {
+    const dense: IndexPoint[] = []
     try {
       for await (const points of densePoints(this.#store, replica, sparse))
-        for (const point of points) dense.note(point)
+        for (const point of points) dense.push(point)
       return dense
     } catch (error) {
       // An unreadable file must not block the seal, because a replica is repaired only once it is sealed.
-      if (isLost(error) || systemCode(error) === 'EIO') return sparse
+      if (isLost(error) || systemCode(error) === 'EIO') return sparse.points
       throw error
     }
   }

@@ -7,6 +7,7 @@
  */
 import { isTransient, systemCode, TidelogError } from '../base/errors.ts'
 import { type Clock, sleep } from '../io/clock.ts'
+import type { DiskFile } from '../io/disk.ts'
 import { backgroundIoOf, pieceBytes, restPerLightWork } from './background-throttle.ts'
 import type { LogStore } from './log-store.ts'
 import { BufferedFileReader } from './read-window.ts'
@@ -132,7 +133,12 @@ export async function* densePoints(
   paced = <T>(scan: () => Promise<T>) => scan(),
 ): AsyncGenerator<Iterable<IndexPoint>> {
   const { flushedBytes } = replica.progress
+  // The window outlasts the pauses between the pieces, and the descriptor must not.
+  const file: Pick<DiskFile, 'read'> = {
+    read: (target, position) => descriptors.use(replica.logPath, 'read', open => open.read(target, position)),
+  }
   const memory = Buffer.allocUnsafeSlow(Math.min(scanBytes, flushedBytes))
+  const window = new BufferedFileReader(file, flushedBytes, scanBytes, memory)
   let from = index.beforeTime(Number.NEGATIVE_INFINITY)
   let last = from
   const isDue = (point: IndexPoint) => {
@@ -154,12 +160,8 @@ export async function* densePoints(
       yield own.filter(isDue)
       continue
     }
-    const until = { to: from.position + scanBytes / 2, stepBytes: index.intervalBytes }
-    const { end, points, isCorrupt } = await paced(() =>
-      descriptors.use(replica.logPath, 'read', file =>
-        scanFile(replica, new BufferedFileReader(file, flushedBytes, scanBytes, memory), from, until),
-      ),
-    )
+    const until = { to: from.position + scanBytes, stepBytes: index.intervalBytes }
+    const { end, points, isCorrupt } = await paced(() => scanFile(replica, window, from, until))
     if (isCorrupt) descriptors.onUnreadable(replica.logPath)
     from = end
     yield points.filter(isDue)

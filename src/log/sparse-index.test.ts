@@ -201,6 +201,16 @@ describe('the seal file of a segment with a sparse index', () => {
     assert.deepEqual([t.store.descriptors.memory.indexes.bytes, await fetch(t, 2345, 1)], [0, 2346])
   })
 
+  it('is filled by reading the segment once', async () => {
+    const { t, size, bytesReadBy } = await written(drafts, cramped)
+    const bytes = await bytesReadBy(async () => {
+      await t.roll()
+      await t.flush()
+      await filled(t)
+    })
+    assert.ok(bytes > 2000 * size && bytes < 1.01 * 3000 * size, `${bytes} bytes read of ${3000 * size}`)
+  })
+
   it('is valid after a power loss at any moment, and is filled after the next long scan', async () => {
     const seen = new Set<boolean>()
     for (let turns = 0; seen.size < 2; turns += 3) {

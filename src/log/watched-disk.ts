@@ -10,21 +10,19 @@ import { cacheFolder, topicsFolder } from './paths.ts'
 
 type Run = <T>(use: ThreadUse, operation: () => Promise<T>) => Promise<T>
 
+const isOfJournal = (path: string) => path.startsWith(journalFolder)
+
 export function watchedDisk(disk: Disk, data: HangDetector, journal: HangDetector): Disk {
-  const isOfJournal = (path: string) => path.startsWith(journalFolder)
   const at = (path: string) => (isOfJournal(path) ? journal : data)
   const threads = new DiskThreads(() => disk.threads?.() ?? defaultDiskThreads)
   const runFor = (path: string): Run => {
     if (!path.startsWith(topicsFolder) && !path.startsWith(cacheFolder)) return (_use, operation) => operation()
-    // Only compaction and repairs write segment files under a temporary name.
-    const isBackground = path.endsWith('.log.tmp')
-    return (use, operation) => threads.run(isBackground ? 'other' : use, operation)
+    return (use, operation) => threads.run(use, operation)
   }
   return {
     hasJournalApart: disk.hasJournalApart === true,
     isKept: path => disk.isKept?.(path) === true,
-    open: async (path, mode) =>
-      watchedFile(await at(path).watch(disk.open(path, mode)), at(path), runFor(path), isOfJournal(path)),
+    open: async (path, mode) => watchedFile(await at(path).watch(disk.open(path, mode)), at(path), runFor(path), path),
     list: path => at(path).watch(disk.list(path)),
     makeDirectory: path => at(path).watch(disk.makeDirectory(path)),
     rename: (from, to) => at(from).watch(disk.rename(from, to)),
@@ -37,15 +35,18 @@ export function watchedDisk(disk: Disk, data: HangDetector, journal: HangDetecto
   }
 }
 
-function watchedFile(file: DiskFile, detector: HangDetector, run: Run, isOfJournal: boolean): DiskFile {
+function watchedFile(file: DiskFile, detector: HangDetector, run: Run, path: string): DiskFile {
+  const isJournal = isOfJournal(path)
+  // Compaction, repairs and the filling of seal files write in synced pieces, under a temporary name.
+  const syncedUse = path.endsWith('.tmp') ? 'other' : 'flush'
   const [scan, lend] = [file.scan?.bind(file), file.lend?.bind(file)]
   return {
     read: (target, position) => run('other', () => detector.watch(file.read(target, position))),
     write: (chunks, position) => run('flush', () => detector.watch(file.write(chunks, position))),
     writeSynced(chunks, position) {
       // The journal reports its commits itself, which saves each of them a promise.
-      if (isOfJournal) return file.writeSynced(chunks, position)
-      return run('flush', () => detector.watch(file.writeSynced(chunks, position), true))
+      if (isJournal) return file.writeSynced(chunks, position)
+      return run(syncedUse, () => detector.watch(file.writeSynced(chunks, position), true))
     },
     sync: () => run('flush', () => detector.watch(file.sync(), true)),
     truncate: size => detector.watch(file.truncate(size)),

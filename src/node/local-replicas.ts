@@ -155,8 +155,6 @@ const stuckRequestShare = 1 / 4
  */
 const repairBytesMax = 4 << 20
 const repairShare = 1 / 16
-/** Beyond these shares of the log cache or of the journal's limit, repairs leave the rest to producers. */
-const flusherBehindShares = { cache: 3 / 4, journal: 1 / 2 }
 
 export class LocalReplicas implements SegmentStore {
   readonly writes: DurableWriteTracker
@@ -486,15 +484,14 @@ export class LocalReplicas implements SegmentStore {
   }
 
   get isFlusherBehind(): boolean {
-    const { cache, files, settings, isDiskFull } = this.#deps.store
-    const isJournalLong = files.liveBytes > settings.journal.bytesMax * flusherBehindShares.journal
-    return isDiskFull || isJournalLong || cache.pressure > flusherBehindShares.cache
+    const { flusher, isDiskFull } = this.#deps.store
+    return isDiskFull || flusher.isBehind
   }
 
   hurryFlush(partition: PartitionId): void {
     const { flusher, settings } = this.#deps.store
     const unflushedBytes = this.#logs.get(partitionKey(partition))?.flush.unflushedBytes ?? 0
-    if (unflushedBytes >= settings.flush.runBytes) flusher.freeJournal()
+    if (unflushedBytes >= settings.flush.runBytes) flusher.skipPauses()
   }
 
   producersAtBase(id: SegmentId): readonly ProducerState[] | null | Later {
