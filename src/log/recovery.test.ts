@@ -14,6 +14,7 @@ import {
   type TestBatch,
   TestPartition,
   testBatch,
+  trimmed,
 } from './testing/log.ts'
 
 /** What was acknowledged, and what the producers would do next. */
@@ -227,31 +228,6 @@ describe('what a start meets on the disk', () => {
     for (let i = 0; i < 2; i++) await ledger.append(t, 7)
     await t.settled()
     return { t, ledger }
-  }
-
-  /** Makes the journal forget what the segment files have, as a long life does. */
-  async function trimmed(t: TestPartition): Promise<void> {
-    for (const file of t.store.files.live) file.pins = 0
-    for (let i = 0; i < 6; i++) {
-      const { durableThrough } = t.store.journal
-      for (let j = 0; j < 8; j++) {
-        const body = Buffer.alloc(2000)
-        t.store.journal.append({
-          kind: 4,
-          segmentId: 0,
-          base: 0,
-          end: 0,
-          body: { chunks: [body], length: body.length },
-          placed() {},
-          written() {},
-          durable() {},
-        })
-      }
-      await until(() => t.store.journal.durableThrough > durableThrough)
-      await t.settled()
-    }
-    await t.letFlusherRun()
-    assert.ok((t.store.files.live[0]?.seq ?? 0) > 2, 'the first files are gone')
   }
 
   const logOf = (t: TestPartition, index: number) => t.log.replicas[index]?.logPath as string

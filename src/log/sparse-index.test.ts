@@ -245,6 +245,19 @@ describe('the seal file of a segment with a sparse index', () => {
   })
 })
 
+it('a corrupt page of the index in a seal file hides no record, and lookups by time stay exact', async () => {
+  const { t: before, restart } = await written(draftsOf(400), roomy)
+  await before.roll()
+  await before.flush()
+  before.disk.files.flip(first(before).sealPath, 4096 + 60, 1)
+  const t = await restart(before)
+  for (let from = 0; from < 400; from += 7) {
+    assert.equal(await fetch(t, from, 1), from + 1)
+    assert.ok((await first(t).pointBeforeTime(from)).offset <= from)
+  }
+  await assert.rejects(sealedPoints(t), /page 1 .* does not match its checksum/)
+})
+
 it('the summaries of seal files stay within their budget, however many segments are read', async () => {
   const { t } = await written(draftsOf(1), { settings: { journal, cacheBytes: 8 * 4000 } })
   for (let i = 0; i < 12; i++) {

@@ -4,7 +4,7 @@ import { Prng } from '../base/prng.ts'
 import { buildBatch } from '../wire/build-batch.ts'
 import { buildMarker } from '../wire/control-batch.ts'
 import { readBatchHeader } from '../wire/record-batch.ts'
-import { type TestBatch, TestPartition } from './testing/log.ts'
+import { type TestBatch, TestPartition, trimmed } from './testing/log.ts'
 
 const batchOf = (bytes: Buffer): TestBatch => ({ header: readBatchHeader(bytes), bytes })
 
@@ -71,6 +71,29 @@ describe('transactions on the disk', () => {
         })
       }
       assert.deepEqual(t.damage, [])
+      await t.close()
+    }
+  })
+
+  it('stay open at the end of their segments when the newest seal files are missing and are written again', async () => {
+    for (const [lostCount, keepsJournal] of [1, 2, 3].flatMap(count => [[count, true] as const, [count, false] as const])) {
+      const transactions = new Transactions()
+      let t = await TestPartition.fresh()
+      for (const producerId of [1, 2, 3]) {
+        await transactions.write(t, producerId)
+        await t.roll()
+        await transactions.end(t, producerId, false)
+      }
+      await t.flush()
+      if (!keepsJournal) await trimmed(t)
+      const ofSegments = () => Promise.all(t.log.replicas.map(replica => replica.transactions()))
+      const known = await ofSegments()
+      for (const { sealPath } of t.log.replicas.slice(3 - lostCount, 3)) await t.disk.remove(sealPath)
+      for (const when of ['before', 'after']) {
+        t = await t.restart()
+        assert.deepEqual(await ofSegments(), known, `${lostCount} missing, ${when} they are written again`)
+        await t.flush()
+      }
       await t.close()
     }
   })

@@ -356,6 +356,21 @@ describe('health', () => {
     })
   }
 
+  test('is healthy again when the only replica has rebuilt its seal files from its intact records', async () => {
+    await using world = await start(scrubbing, [2])
+    const kinds = Object.entries(damages).flatMap(([name, harm]) => (/seal file|index/.test(name) ? [harm] : []))
+    for (let i = 0; i <= kinds.length; i++) await world.fill()
+    const paths = kinds.map((_, i) => world.pathOf(i))
+    await world.damageAtRest({ 2: files => kinds.map((harm, i) => harm(files, paths[i]!)) })
+    assert.deepEqual(await world.read(), world.written)
+    await world.until('they are repaired', () => world.told('repaired').length === 3)
+    await allSay(world, 'healthy', /^$/)
+    await world.damageAtRest({ 2: () => {} })
+    assert.deepEqual(await world.read(), world.written)
+    await world.wait(1000)
+    assert.equal(world.told('corrupt').length, 3)
+  })
+
   test('is failing for the only replica of an open segment, which can be given up after a restart', async () => {
     await using world = await start(scrubbing, [2])
     for (let i = 0; i < 3; i++) await world.fill(false)

@@ -382,6 +382,31 @@ export class TestPartition {
   }
 }
 
+/** Makes the journal forget what the segment files have, as a long life does. */
+export async function trimmed(t: TestPartition): Promise<void> {
+  for (const file of t.store.files.live) file.pins = 0
+  for (let i = 0; i < 6; i++) {
+    const { durableThrough } = t.store.journal
+    for (let j = 0; j < 8; j++) {
+      const body = Buffer.alloc(2000)
+      t.store.journal.append({
+        kind: 4,
+        segmentId: 0,
+        base: 0,
+        end: 0,
+        body: { chunks: [body], length: body.length },
+        placed() {},
+        written() {},
+        durable() {},
+      })
+    }
+    await until(() => t.store.journal.durableThrough > durableThrough)
+    await t.settled()
+  }
+  await t.letFlusherRun()
+  assert.ok((t.store.files.live[0]?.seq ?? 0) > 2, 'the first files are gone')
+}
+
 /** A batch as it is stored: with its offset and the epoch. */
 export function storedAt(base: number, { bytes }: TestBatch): Buffer {
   const stored = Buffer.from(bytes)
