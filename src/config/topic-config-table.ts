@@ -201,7 +201,7 @@ export const topicConfigTable = [
     default: '4096',
     min: 0,
     synonyms: [same('log.index.interval.bytes', '4096')],
-    doc: "The bytes of records between two entries of a sealed segment's index. The indexes of open segments are sparser when their memory is short.",
+    doc: "The bytes of records between two entries of a sealed segment's index. The indexes of open segments are sparser when they outgrow an eighth of `tidelog.log.cache.bytes`.",
   },
   {
     name: 'leader.replication.throttled.replicas',
@@ -354,7 +354,7 @@ export const topicConfigTable = [
     type: 'int',
     default: '10485760',
     min: 4,
-    unused: 'each index grows to the size that its segment needs',
+    unused: 'the size of an index never ends a segment',
     synonyms: [same('log.index.size.max.bytes', '10485760')],
     doc: "The maximum size of a segment's offset index.",
   },

@@ -621,8 +621,8 @@ describe('damage of the journal', () => {
         const what = `cache ${pressure}, round ${round}`
         assert.equal(again.isSuspect, true, what)
         assert.equal(again.log.highWatermark, 6, what)
-        if (round === 2) await again.flush()
-        if (round === 3) await trimmed(again)
+        if (round === 2 || round === 3) await again.flush()
+        if (round === 3) await again.letFlusherRun()
         again = await again.restart({ settings })
       }
       const accepted = await again.restart({ settings: { ...settings, acceptDataLoss: true } })
@@ -685,11 +685,6 @@ describe('damage of the journal', () => {
       assert.deepEqual(verdict.kind === 'duplicate' ? verdict.of.base : verdict, base)
     }
   })
-
-  async function trimmed(t: TestPartition): Promise<void> {
-    await t.flush()
-    await t.letFlusherRun()
-  }
 })
 
 describe('segments whose deletion was interrupted', () => {

@@ -87,6 +87,8 @@ class PartitionRecovery {
   readonly #flushedProducers: ProducerTable = new Map()
   /** Aborted transactions whose markers were found in batches that no checkpoint covers. */
   readonly #aborted: AbortedRange[] = []
+  /** Whether `#flushedProducers` still lacks batches of the replicas that were taken so far. */
+  #hasBatchesToLoad = false
   #fullUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(options: PartitionLogOptions, records: readonly ReplicaRecord[], logStartOffset: Offset) {
@@ -214,8 +216,14 @@ class PartitionRecovery {
       this.#salvaged.push(salvaged)
       found.held = null
     }
-    this.#replicas.push(salvaged ?? replica)
-    this.#found.set(salvaged ?? replica, found)
+    const taken = salvaged ?? replica
+    this.#hasBatchesToLoad ||= found.batches.length > 0 || found.held !== null
+    const isComplete = taken.end !== null && taken.progress.flushedBytes > 0 && !this.#hasBatchesToLoad
+    // If its seal file is missing, later segments may have been flushed. Their state must not become this one's.
+    if (isComplete && taken.producers === this.#flushedProducers)
+      taken.producers = tableOf(this.#flushedProducers.values())
+    this.#replicas.push(taken)
+    this.#found.set(taken, found)
   }
 
   /**

@@ -18,7 +18,7 @@ import { peekRope } from '../base/rope.ts'
 import { transactionPart } from '../wire/control-batch.ts'
 import { batchUnsummedBytes, hasExactTime, transactionalBit } from '../wire/record-batch.ts'
 import { BatchesInMemory, type CachedBatch } from './batches-in-memory.ts'
-import { type Hole, type Progress, toAborted } from './checkpoint.ts'
+import { type Hole, type Progress, toAborted, toPoints } from './checkpoint.ts'
 import type { FileDescriptorCache } from './descriptors.ts'
 import { toProducers } from './producer-table.ts'
 import { expireProducers, isExpired, type ProducerTable, unexpired } from './producers.ts'
@@ -498,31 +498,30 @@ export class SegmentReplica {
     return this.batches.oldest?.base ?? this.nextOffset
   }
 
-  async pointAtOffset(offset: Offset): Promise<IndexPoint> {
-    return (await this.#lookup()).atOffset(offset)
+  pointAtOffset(offset: Offset): Promise<IndexPoint> {
+    return this.#lookUp(index => index.atOffset(offset))
   }
 
-  async pointBeforeTime(timestampMs: number): Promise<IndexPoint> {
-    return (await this.#lookup()).beforeTime(timestampMs)
+  pointBeforeTime(timestampMs: number): Promise<IndexPoint> {
+    return this.#lookUp(index => index.beforeTime(timestampMs))
   }
 
   /** The first index point after a file position. */
-  async pointBehind(position: Position): Promise<IndexPoint | null> {
-    return (await this.#lookup()).behind(position)
+  pointBehind(position: Position): Promise<IndexPoint | null> {
+    return this.#lookUp(index => index.behind(position))
   }
 
   /**
-   * Returns the index in memory, or else the seal file. If the seal file is lost, an empty index takes its place, which
-   * reads fill as they scan.
+   * Asks the index in memory, or else the seal file. If that file or one of its pages is lost, a sparse index takes its
+   * place, which reads fill as they scan.
    */
-  async #lookup(): Promise<SegmentIndex | SealFile> {
-    if (this.#index !== null) return this.#index
+  async #lookUp<T>(find: (index: SegmentIndex | SealFile) => T | Promise<T>): Promise<T> {
     try {
-      return await this.seal()
+      return await find(this.#index ?? (await this.seal()))
     } catch (error) {
       if (!isLost(error)) throw error
-      this.#index ??= this.#sparseIndex(0)
-      return this.#index
+      this.#index ??= this.#sparseIndex(0, toPoints(this.#sealBody?.pages ?? []))
+      return find(this.#index)
     }
   }
 

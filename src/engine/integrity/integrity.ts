@@ -283,7 +283,11 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
     const segment = this.#segmentOf(found)
     if (found.why === null || segment === null) return this.#end(found, false)
     const sources = this.#sourcesOf(found, segment)
-    if (!sources.exist) throw new TidelogError('REFUSED', 'the segment has no other replica')
+    // If all records can be read, only the seal file is damaged, and the replica needs no other source.
+    const { search } = found
+    const isReadable = search?.unreadable === null && search.from === segment.base && search.end === segment.end
+    if (!sources.exist && !(isReadable && found.replica?.isFlushed === true))
+      throw new TidelogError('REFUSED', 'the segment has no other replica')
     if (segment.end === null) return sources.askForRoll()
     // A cache copy is not repaired. The next change of the partition's metadata evicts the copy, so request a roll to
     // cause such a change.

@@ -113,6 +113,8 @@ export class RepairSources {
     if (segment.sealReason !== 'compaction') {
       if (segment.base === 0) return { producersAtBase: [] }
       const before = predecessor(this.#deps.node().metadata.partition(this.#partition) ?? { chain: [] }, segment.id)
+      // As in Kafka, producers whose records were all deleted are forgotten, unless another replica may still know them.
+      if (before === undefined && !this.exist) return { producersAtBase: [] }
       const seal = before === undefined ? null : await this.#own.sealOf(before.id)
       if (seal?.knowsProducers === true) return { producersAtBase: toProducers(seal.producers) }
     }
