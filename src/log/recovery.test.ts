@@ -5,7 +5,7 @@ import { Prng } from '../base/prng.ts'
 import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
 import { saveCheckpointTable } from './checkpoint.ts'
 import { checkpointRows } from './checkpoint-entry.ts'
-import { turn, until } from './testing/journal.ts'
+import { turn } from './testing/journal.ts'
 import {
   Chain,
   type NodeOptions,

@@ -569,8 +569,16 @@ export class SegmentReplica {
       return seal
     } catch (error) {
       this.#seal = null
+      if (isLost(error) && this.bytes === 0 && !this.isEmpty) await this.#takeSizeOfFile()
       throw error
     }
+  }
+
+  /** For a replica that was opened with metadata from before its seal, so that only the seal file had its size. */
+  async #takeSizeOfFile(): Promise<void> {
+    const size = await this.#descriptors.use(this.logPath, 'read', file => file.size())
+    this.bytes = this.durableBytes = size as Position
+    this.progress = { ...this.progress, flushedBytes: this.bytes }
   }
 
   #keepSummary(body: SealFile['body']): void {

@@ -76,7 +76,10 @@ describe('transactions on the disk', () => {
   })
 
   it('stay open at the end of their segments when the newest seal files are missing and are written again', async () => {
-    for (const [lostCount, keepsJournal] of [1, 2, 3].flatMap(count => [[count, true] as const, [count, false] as const])) {
+    for (const [lostCount, keepsJournal] of [1, 2, 3].flatMap(count => [
+      [count, true] as const,
+      [count, false] as const,
+    ])) {
       const transactions = new Transactions()
       let t = await TestPartition.fresh()
       for (const producerId of [1, 2, 3]) {

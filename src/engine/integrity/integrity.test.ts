@@ -363,12 +363,14 @@ describe('health', () => {
     const paths = kinds.map((_, i) => world.pathOf(i))
     await world.damageAtRest({ 2: files => kinds.map((harm, i) => harm(files, paths[i]!)) })
     assert.deepEqual(await world.read(), world.written)
-    await world.until('they are repaired', () => world.told('repaired').length === 3)
+    // The missing one is written again at the start, because the journal still has its segment.
+    await world.until('they are repaired', () => world.told('repaired').length === 2)
+    assert.ok(paths.every(path => world.filesOf(2).exists(`${path}.seal`)))
     await allSay(world, 'healthy', /^$/)
     await world.damageAtRest({ 2: () => {} })
     assert.deepEqual(await world.read(), world.written)
     await world.wait(1000)
-    assert.equal(world.told('corrupt').length, 3)
+    assert.equal(world.told('corrupt').length, 2)
   })
 
   test('is failing for the only replica of an open segment, which can be given up after a restart', async () => {
