@@ -106,6 +106,24 @@ describe('a transactional batch', () => {
     assert.deepEqual(told.slice(1), ['7/0 0: INVALID_TXN_STATE', '7/0 1: at 2', '7/0 2: at 3'])
   })
 
+  it('that follows a refused late copy may be retried while the leader is still fetching the producer state', async () => {
+    const { partition, told, send, answer, end } = await world()
+    send(0)
+    await answer('NONE')
+    await end()
+    send(0)
+    await answer('INVALID_TXN_STATE')
+    const unknown = { lastStableOffset: null, producers: () => [] }
+    for (const [name, value] of Object.entries(unknown))
+      Object.defineProperty(partition, name, { value, configurable: true })
+    send(1)
+    await answer('NONE')
+    for (const name of Object.keys(unknown)) Reflect.deleteProperty(partition, name)
+    send(1)
+    await answer('NONE')
+    assert.deepEqual(told.slice(2), ['7/0 1: NOT_ENOUGH_REPLICAS', '7/0 1: at 2'])
+  })
+
   it('that is refused is missed although an earlier epoch has stored its sequence number', async () => {
     const { partition, told, send, answer, end } = await world()
     send(0)

@@ -133,7 +133,8 @@ export class TransactionalAppends {
     return open.firstOffset < (history.restoredEnd({ topicId, index: partition.index }) ?? 0)
   }
 
-  #outcome({ partition, batch, acks }: Waiting, error: KafkaErrorName): Promise<AppendOutcome> | Refused {
+  #outcome(waiting: Waiting, error: KafkaErrorName): Promise<AppendOutcome> | Refused {
+    const { partition, batch, acks } = waiting
     const at = { leaderEpoch: partition.leaderEpoch, nowMs: this.#deps.clock.monotonicMs() }
     const missed = this.#missed.get(partition)
     if (error !== 'NONE') {
@@ -147,6 +148,8 @@ export class TransactionalAppends {
     }
     const isBehindGap = missed?.isAfterMissed(batch.header, at, sequence => hasStored(partition, batch, sequence))
     if (isBehindGap !== true) return partition.append(batch, acks)
+    // A new leader that is still fetching the producer state cannot tell a missing batch from a late copy.
+    if (partition.lastStableOffset === null) return this.#outcome(waiting, 'NOT_ENOUGH_REPLICAS')
     return confirmedRefusal(afterRefused, partition, this.#deps.storage)
   }
 }
