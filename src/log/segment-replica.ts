@@ -499,23 +499,23 @@ export class SegmentReplica {
   }
 
   pointAtOffset(offset: Offset): Promise<IndexPoint> {
-    return this.#lookUp(index => index.atOffset(offset))
+    return this.#askIndex(index => index.atOffset(offset))
   }
 
   pointBeforeTime(timestampMs: number): Promise<IndexPoint> {
-    return this.#lookUp(index => index.beforeTime(timestampMs))
+    return this.#askIndex(index => index.beforeTime(timestampMs))
   }
 
   /** The first index point after a file position. */
   pointBehind(position: Position): Promise<IndexPoint | null> {
-    return this.#lookUp(index => index.behind(position))
+    return this.#askIndex(index => index.behind(position))
   }
 
   /**
    * Asks the index in memory, or else the seal file. If that file or one of its pages is lost, a sparse index takes its
    * place, which reads fill as they scan.
    */
-  async #lookUp<T>(find: (index: SegmentIndex | SealFile) => T | Promise<T>): Promise<T> {
+  async #askIndex<T>(find: (index: SegmentIndex | SealFile) => T | Promise<T>): Promise<T> {
     try {
       return await find(this.#index ?? (await this.seal()))
     } catch (error) {
