@@ -143,6 +143,8 @@ spec:
               value: "$(TIDELOG_FIRST_USER_FILE)"
             - name: TIDELOG_DNS_WAIT_MS
               value: "60000"
+            - name: TIDELOG_ERASE_WITHIN_MS
+              value: "86400000"
             - name: TIDELOG_HOST
               value: "::"
             - name: TIDELOG_PEER_SERVICE

@@ -144,7 +144,7 @@ link:
     requests: { cpu: 250m, memory: 512Mi }
     limits: { memory: 512Mi }
 
-# Broker configs (docs/configs.md), as in { num.partitions: 6 }.
+# Broker configs (docs/configs.md), as in { num.partitions: 6 }. The chart sets tidelog.erase.within.ms to a day, unless you do.
 config: {}
 # Further variables, as in a container: [{ name: TIDELOG_LOG_LEVEL, value: debug }]
 env: []

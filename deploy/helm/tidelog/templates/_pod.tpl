@@ -152,6 +152,7 @@
               "TIDELOG_HOST" "::"
               "TIDELOG_PEER_SERVICE" (printf "%s-nodes.$(SERVICE_DOMAIN):9093" $name)
               "TIDELOG_DNS_WAIT_MS" "60000"
+              "TIDELOG_ERASE_WITHIN_MS" "86400000"
               "TIDELOG_BROKERS" (printf "$(POD_NAME).%s-nodes.$(SERVICE_DOMAIN):9092" $name)
               "TIDELOG_CLIENT_USER_FILE" "$(TIDELOG_FIRST_USER_FILE)"
               "TIDELOG_CLIENT_TLS_CA" "$(TIDELOG_TLS_CA)" }}
