@@ -26,6 +26,9 @@ const scannedBytesMin = 32 << 20
 /**
  * While compaction is behind, segments of up to this size, or half of a memory limit, go through the page cache after
  * all. The second pass and the next round then need not read them from a disk that has no time to spare.
+ *
+ * This has no share of the memory budget: the kernel takes such clean pages back before it kills a process. The bound
+ * only avoids caching what would be evicted before its second read.
  */
 const cachedBytesMax = 1 << 30
 

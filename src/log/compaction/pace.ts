@@ -22,6 +22,9 @@ const doublingsMax = 3
  */
 const pieceMsMax = 100
 
+/** The buffers of a round, for reading, gathering and writing, hold up to this many pieces. */
+const piecesHeld = 16
+
 type Direction = 'read' | 'write'
 
 export class CompactionPace {
@@ -78,9 +81,9 @@ export class CompactionPace {
     return result
   }
 
-  /** A memory limit keeps a piece within an eighth of the key map's share. */
+  /** Pieces grow only while compaction is behind, so under a memory limit their buffers count as a ceiling. */
   #sizeOf(direction: Direction): number {
     const bytes = pieceBytes << Math.min(this.#doublings[direction], Math.round(doublingsMax * (1 - this.slack())))
-    return Math.min(bytes, 2 ** Math.floor(Math.log2(withinBudget('keyMap', 8 * bytes) / 8)))
+    return Math.min(bytes, 2 ** Math.floor(Math.log2(withinBudget('ceiling', piecesHeld * bytes) / piecesHeld)))
   }
 }
