@@ -265,6 +265,17 @@ describe('a source that lies or changes stops the partition, and leaves the copy
   })
 })
 
+it('the link goes on after the source has erased the trimmed records of the last copied batch', async () => {
+  await using w = await world()
+  const [log] = w.source.create('t') as [SourceLog]
+  log.write(['a', 'b'])
+  await w.copy(log)
+  Object.assign(log, { batches: [], start: 1, end: 0 }).add(buildBatch([{ key: 'b', value: 'b', offsetDelta: 1 }]))
+  log.write(['c'])
+  await w.copy(log)
+  assert.deepEqual([w.reports, (await w.node.read()).slice(-2)], [[], ['b=b', 'c=c']])
+})
+
 it('a copy is compacted here, and the link goes on', async () => {
   await using w = await world({ 'log.cleaner.backoff.ms': '100' })
   const configs = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01', 'max.compaction.lag.ms': '1000' }

@@ -143,7 +143,7 @@ export class PartitionCopy {
       return `the offsets go back: a fetch from offset ${cursor.from} returned only earlier batches`
     if (cursor.uncompared !== null) {
       if (first === undefined) return null
-      if (!isSameBatch(cursor.uncompared, first, this.topic.isCompacted))
+      if (!isSameBatch(cursor.uncompared, first, this.topic.isCompacted, sourceStart))
         return `diverged: the source has other records at offset ${cursor.uncompared.baseOffset} than the copy`
       cursor.uncompared = null
     }
@@ -204,9 +204,10 @@ const bytesOf = (batches: readonly { readonly header: BatchHeader }[]) =>
 
 /**
  * Whether the source's first batch at the last offset of `copied` fits that batch. Compaction may remove a batch, or
- * some of its records, or set its delete horizon. It keeps the batch's offsets and producer.
+ * some of its records, or set its delete horizon. Erasure may remove its records below `sourceStart`. Both keep the
+ * batch's offsets and producer.
  */
-function isSameBatch(copied: BatchHeader, ofSource: BatchHeader, isCompacted: boolean): boolean {
+function isSameBatch(copied: BatchHeader, ofSource: BatchHeader, isCompacted: boolean, sourceStart: number): boolean {
   const hasSame = (...fields: readonly (keyof BatchHeader)[]) => fields.every(one => copied[one] === ofSource[one])
   if (hasSame('baseOffset', 'lastOffsetDelta', 'crc')) return true
   // A batch without a leader epoch was an old message. Another copier's codec may have packed it differently, and
@@ -214,8 +215,8 @@ function isSameBatch(copied: BatchHeader, ofSource: BatchHeader, isCompacted: bo
   if (ofSource.leaderEpoch < 0 && (ofSource.attributes & codecMask) !== 0 && endOf(copied) === endOf(ofSource)) {
     if (hasSame('baseOffset') ? hasSame('recordCount', 'maxTimestamp') : isCompacted) return true
   }
-  if (!isCompacted) return false
-  if (ofSource.baseOffset >= endOf(copied) || isFiller(ofSource)) return true
+  if (!isCompacted && copied.baseOffset >= sourceStart) return false
+  if (isCompacted && (ofSource.baseOffset >= endOf(copied) || isFiller(ofSource))) return true
   const isRewritten = !hasSame('recordCount') || ((copied.attributes | ofSource.attributes) & deleteHorizonBit) !== 0
   return isRewritten && hasSame('baseOffset', 'lastOffsetDelta', 'producerId', 'producerEpoch', 'baseSequence')
 }
