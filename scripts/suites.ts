@@ -26,7 +26,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/services/{activity/activity,tables/hold,dedup/deduplicator,schedules/schedules,text/takes}.test.ts',
     'test/idle-entries.test.ts',
     'src/server/own-name.test.ts',
-    'src/engine/{eraser,reassignments,remote-reads,replaced-disks,shrinking,stale-leader,stop-wait,unknown-producers}.test.ts',
+    'src/engine/{eraser,reassignments,remote-reads,replaced-disks,shrinking,stale-leader,stop-wait,trimmed-records,unknown-producers}.test.ts',
     'src/engine/{health/clock-skew,health/survival,integrity/integrity,partition/transactions}.test.ts',
     'src/engine/compaction/{catching-up,compaction,lag,tenant-pressure}.test.ts',
     'src/engine/tiering/{cleaner,local-retention,scrub,uploader}.test.ts',

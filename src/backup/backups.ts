@@ -91,6 +91,7 @@ export class BackupService {
   /** Resolves when the files kept for the previous backup are deleted, which is slow for large files. */
   #released: Promise<void> = Promise.resolve()
   #isBeginning = false
+  #endedMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: BackupServiceDeps) {
     this.#deps = deps
@@ -99,6 +100,11 @@ export class BackupService {
 
   get isRunning(): boolean {
     return this.#current?.lost === null
+  }
+
+  /** The time since the last backup ended. 0 while one runs, and Infinity before the first. */
+  get idleMs(): number {
+    return this.#isBeginning || this.isRunning ? 0 : this.#deps.clock.monotonicMs() - this.#endedMs
   }
 
   async begin(): Promise<BackupSnapshot | Refusal> {
@@ -253,6 +259,7 @@ export class BackupService {
     const current = this.#current
     this.#current = null
     current?.timer?.cancel()
+    if (current !== null) this.#endedMs = this.#deps.clock.monotonicMs()
     if (current !== null) this.#released = this.#release()
     await this.#released
   }

@@ -47,6 +47,7 @@ export type SealReason =
   /** The partition was reassigned to other nodes. */
   | 'reassignment'
   | 'recovery'
+  /** Compaction made the segment, or the erasure of deleted records. */
   | 'compaction'
   /** Several small segments in the object store were merged into this one. */
   | 'merge'
@@ -267,6 +268,10 @@ export const isInJournal = (segment: Segment): boolean =>
 /** Whether compaction or a merge made the segment from others. A merge of one segment keeps its seal reason. */
 export const isRewritten = ({ sealReason, originId }: Segment): boolean =>
   sealReason === 'compaction' || originId !== undefined
+
+/** Whether compaction made the segment. One that begins below the log start offset may only have lost trimmed records. */
+export const isSurelyCompacted = ({ logStartOffset }: Partition, { sealReason, base }: Segment): boolean =>
+  sealReason === 'compaction' && base >= logStartOffset
 
 /**
  * Returns an id that reflects when the segment's records were written. Segment ids rise over time, and this preserves

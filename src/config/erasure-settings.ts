@@ -2,7 +2,7 @@
 export interface ErasureSettings {
   /** `tidelog.erase.within.ms`. */
   readonly withinMs: number
-  /** Whether the operator has set that config, which allows a rise of the feature level. */
+  /** Whether the operator has set that config. Only then are trimmed segments rewritten, or the feature level raised. */
   readonly isAskedFor: boolean
 }
 
@@ -11,3 +11,6 @@ export interface ErasureSettings {
  * that wait, which leaves a quarter of the time for the work.
  */
 export const erasureWaitMs = (withinMs: number): number => withinMs / 4
+
+/** For how long after a node's backup those of the other nodes are expected to begin: 15 minutes by default. */
+export const backupsApartMs = (withinMs: number): number => withinMs / 96

@@ -5,46 +5,26 @@ import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
 import { compaction } from '../base/feature-levels.ts'
 import type { Offset } from '../base/ids.ts'
-import type { EngineClusterOptions } from '../broker/testing/engine-cluster.ts'
-import { type TimedCluster, timedCluster } from '../broker/testing/timed-cluster.ts'
+import { ropeOf } from '../base/rope.ts'
+import type { TimedCluster } from '../broker/testing/timed-cluster.ts'
 import { isEmptied } from '../cluster/rewrites.ts'
 import { buildBatch } from '../wire/build-batch.ts'
+import { readBatchHeader } from '../wire/record-batch.ts'
+import { TombstoneSchedule } from './compaction/tombstone-schedule.ts'
+import {
+  erasedThrough,
+  erasing,
+  filesWith,
+  lateNotes,
+  mustBeErased,
+  restart,
+  secret,
+  tiered,
+  withinMs,
+} from './testing/erasure.ts'
 import { MemoryStore } from './tiering/testing/tiering.ts'
 
-const withinMs = 8000
-const secret = 'ada@example.test'
-
-function erasing(count: number, { set, ...more }: EngineClusterOptions = {}) {
-  return timedCluster(count, {
-    erasure: { withinMs, isAskedFor: true },
-    retentionCheckMs: 250,
-    set: { 'log.segment.delete.delay.ms': '100', 'log.cleaner.backoff.ms': '250', ...set },
-    ...more,
-  })
-}
-
-const filesWith = ({ cluster }: TimedCluster, text: string) =>
-  cluster.running.flatMap(id => {
-    const { files } = cluster.node(id).disk
-    return files.walk().flatMap(path => (files.peek(path).includes(text) ? `${id}: ${path}` : []))
-  })
 const trim = (world: TimedCluster) => world.partition(world.leader()).deleteRecords(-1 as Offset)
-const lateNotes = ({ cluster }: TimedCluster, id: number) =>
-  cluster
-    .node(id)
-    .engine.health.ownNotes()
-    .flatMap(({ code, message }) => (code === 'ERASURE_LATE' ? message : []))
-const erasedThrough = ({ cluster }: TimedCluster, id: number) => cluster.node(id).engine.figures().erasedThrough.disk
-const mustBeErased = async (world: TimedCluster) => {
-  await world.wait(withinMs)
-  assert.deepEqual(filesWith(world, secret), [])
-}
-
-async function restart(world: TimedCluster, id: number) {
-  await world.cluster.stop(id)
-  await world.cluster.restart(id)
-  await world.until('it has a leader', () => world.leader() > 0)
-}
 
 test('the newest sealed segment loses its records, and keeps the producer state and the leader epoch', async () => {
   await using world = await erasing(3)
@@ -270,8 +250,6 @@ test('on a file system that copies on write, no spare is zeroed without free spa
   await mustBeErased(world)
 })
 
-const tiered = { 'remote.log.manager.task.interval.ms': '100', 'tidelog.store.metadata.ms': '100' }
-
 test('health warns while the store refuses to delete, and the metric stays behind', async () => {
   const store = new MemoryStore()
   await using world = await erasing(1, { store, set: tiered })
@@ -291,4 +269,43 @@ test('health warns while the store refuses to delete, and the metric stays behin
   store.remove = remove
   await world.until('it is deleted', () => (erased().store ?? 0) > trimmedMs, withinMs)
   assert.deepEqual(lateNotes(world, 1), [])
+})
+
+test('the metric of the store stays behind while a deleted topic still has objects', async () => {
+  const store = new MemoryStore()
+  await using world = await erasing(1, { store, set: tiered })
+  await world.create(1, { 'remote.storage.enable': 'true' })
+  await world.append('a', secret)
+  await world.seal()
+  await world.until('it is uploaded', () => world.chain()[0]!.archive.length > 0)
+  const { engine } = world.cluster.node(1)
+  const { id } = engine.topicByName('t')!
+  await world.until('the metric is there', () => erasedThrough(world, 1, 'store') != null)
+  await engine.deleteTopic(id)
+  const deletedMs = world.time.nowMs()
+  await world.wait(withinMs / 8)
+  assert.ok(engine.node.metadata.topics.get(id)?.isDeleting, 'its objects are not listed for deletion yet')
+  assert.ok((erasedThrough(world, 1, 'store') ?? 0) <= deletedMs)
+  await world.until('the metric passes', () => (erasedThrough(world, 1, 'store') ?? 0) > deletedMs)
+  assert.ok(![...store.objects.values()].some(bytes => bytes.includes(secret)))
+})
+
+test('after a restart, idle compacted partitions are read without a scan of all partitions for each', async t => {
+  await using world = await erasing(1)
+  const configs = new Map(Object.entries({ 'cleanup.policy': 'compact', 'max.compaction.lag.ms': '500' }))
+  const engine = () => world.cluster.node(1).engine
+  await engine().createTopic({ name: 't', partitions: 40, replicationFactor: 1, configs })
+  const partitions = () => engine().topicByName('t')!.partitions
+  await world.until('all have a leader', () => partitions().every(one => one.isReady))
+  for (const partition of partitions()) {
+    const bytes = buildBatch([{ key: 'a', value: '1' }], { baseTimestamp: world.time.nowMs() })
+    await partition.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
+  }
+  await world.until('all are compacted', () => engine().compactor.counts.rounds >= 40)
+  await restart(world, 1)
+  await world.wait(withinMs / 8)
+  const scans = t.mock.method(engine().compactor.backlog, 'beginScan')
+  const reads = t.mock.method(TombstoneSchedule.prototype, 'noteRead')
+  await world.until('all are read', () => reads.mock.callCount() === 40)
+  assert.ok(scans.mock.callCount() < 20, `${scans.mock.callCount()} scans`)
 })

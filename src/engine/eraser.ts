@@ -1,9 +1,9 @@
 /**
  * Drives erasure on this node, and tracks how far it has come (docs/internals/journal.md). The bytes of a deleted record
- * leave in stages, each of which deletes only by its ordinary rules:
+ * leave in stages:
  *
- *     a coordinator's log ──► segments ─┬─► the journal
- *                                       └─► objects that await deletion
+ *     a coordinator's log ──► the trimmed part of a segment ──► whole segments ─┬─► the journal
+ *                                                                               └─► objects that await deletion
  *
  * An item that enters a stage may have waited in an earlier one. So it gets the age of the oldest item that the earlier
  * stages had at the previous check.
@@ -16,24 +16,21 @@ import { type ErasureSettings, erasureWaitMs } from '../config/erasure-settings.
 import type { Clock } from '../io/clock.ts'
 import { ServiceLifetime } from '../io/lifetime.ts'
 import { Turns } from '../io/turns.ts'
-import type { LogStore } from '../log/log-store.ts'
-import type { LocalReplicas } from '../node/local-replicas.ts'
-import type { Node } from '../node/node.ts'
 import { batchHeaderBytes } from '../wire/record-batch.ts'
 import type { ClusterNote } from './api/cluster-findings.ts'
 import { canWait } from './api/faults.ts'
 import type { Erasure } from './api/services.ts'
-import type { Compactor, LedPartition } from './compaction/compactor.ts'
+import type { Compactor } from './compaction/compactor.ts'
 import { segmentToEmpty } from './compaction/emptied-segment.ts'
+import type { LedPartition } from './compaction/planner.ts'
+import type { TrimmerDeps } from './compaction/trimmer.ts'
 import type { OpenTopic } from './open-topics.ts'
+import { newTrimScan, type OldestTrim, TrimmedRecords } from './trimmed-records.ts'
 
-export interface EraserDeps {
+export interface EraserDeps extends TrimmerDeps {
   readonly clock: Clock
   readonly settings: ErasureSettings
-  readonly store: LogStore
-  readonly replicas: LocalReplicas
-  readonly compactor: Pick<Compactor, 'emptySoon'>
-  readonly node: () => Node
+  readonly compactor: Pick<Compactor, 'eraseSoon'>
   readonly topics: () => readonly OpenTopic[]
   readonly hasStore: boolean
   /** The shared objects of this node's diskless journal that hold records of segments which have left it. */
@@ -46,6 +43,8 @@ export interface EraserDeps {
 export type ErasedThrough = Readonly<Partial<Record<Place, number | null>>>
 
 type Place = 'disk' | 'store'
+/** A segment id, a topic id or the key of an object. */
+type Key = number | string
 
 const checksPerDeadline = 32
 const checkMsMax = 60_000
@@ -57,15 +56,16 @@ const unknownMs = Number.NEGATIVE_INFINITY
  * The items that await erasure in one stage, each with the earliest monotonic time at which it may have been deleted.
  */
 class Stage {
-  #waiting = new Map<number | string, number>()
+  #waiting = new Map<Key, number>()
   sinceMs = unknownMs
 
-  update(keys: Iterable<number | string>, floorMs: number): void {
+  /** A new item gets its time from `floors`, or else `floorMs`. */
+  update(keys: Iterable<Key>, floorMs: number, floors?: ReadonlyMap<Key, number>): void {
     const before = this.#waiting
     this.#waiting = new Map()
     this.sinceMs = Number.POSITIVE_INFINITY
     for (const key of keys) {
-      const sinceMs = before.get(key) ?? floorMs
+      const sinceMs = before.get(key) ?? floors?.get(key) ?? floorMs
       this.#waiting.set(key, sinceMs)
       this.sinceMs = Math.min(this.sinceMs, sinceMs)
     }
@@ -78,6 +78,8 @@ export class Eraser implements Erasure {
   readonly #lifetime: ServiceLifetime
   readonly #deps: EraserDeps
   readonly #logs = new Set<() => number>()
+  readonly #trimmed: TrimmedRecords
+  #oldestTrims: Readonly<Record<Place, OldestTrim>> = newTrimScan()
   readonly #onDisk = new Stage()
   readonly #inStore = new Stage()
   readonly #mixed = new Stage()
@@ -96,6 +98,7 @@ export class Eraser implements Erasure {
     this.#lifetime = new ServiceLifetime(deps.clock)
     this.waitMs = erasureWaitMs(deps.settings.withinMs)
     this.checkMs = Math.min(deps.settings.withinMs / checksPerDeadline, checkMsMax)
+    this.#trimmed = new TrimmedRecords(deps, this.#lifetime, this.waitMs)
   }
 
   start(): void {
@@ -105,6 +108,11 @@ export class Eraser implements Erasure {
 
   stop(): void {
     this.#lifetime.end()
+  }
+
+  /** After `stop`, resolves when the eraser no longer reads the disk. */
+  settle(): Promise<void> {
+    return this.#trimmed.settle()
   }
 
   track(sinceMs: () => number): () => void {
@@ -125,10 +133,16 @@ export class Eraser implements Erasure {
     const { clock, node, settings, store, hasStore } = this.#deps
     const isLate = (sinceMs: number) => clock.monotonicMs() - Math.max(sinceMs, this.#startedMs) > settings.withinMs
     const { peer, metadata, isLeader } = node()
+    const ofTrim = (place: Place) =>
+      isLate(this.#oldestTrims[place].sinceMs)
+        ? `the trimmed part of a segment of ${this.#oldestTrims[place].name} waits for other nodes, for disk space, for the object store or for backups; the log of the node that compacts it names any failure`
+        : null
     const causeOnDisk = () => {
       if (store.room.isFull) return 'its disk is full'
       if (isLate(this.#backupSinceMs)) return 'a running backup keeps their files'
       if (isLate(this.#floorMs)) return 'it has no lease, or a coordinator cannot rewrite its log'
+      const trim = ofTrim('disk')
+      if (trim !== null) return trim
       if (!isLate(this.#onDisk.sinceMs)) return 'its journal waits for disk space, or for other nodes'
       return this.#lacksLevel
         ? `the cluster's feature level is ${metadata.featureLevel}; set tidelog.erase.within.ms on all nodes, which allows a rise to ${compaction}`
@@ -140,14 +154,16 @@ export class Eraser implements Erasure {
     // Only the controller reports what the shared metadata shows. Other nodes report only their own journals.
     const storeSinceMs = isLeader ? this.#sinceMs('store') : this.#mixed.sinceMs
     if (hasStore && isLate(storeSinceMs) && !isLate(this.#floorMs))
-      messages.push(`the object store ${late}: check that node ${peer.nodeId} can write and delete there`)
+      messages.push(
+        `the object store ${late}: ${(isLeader && ofTrim('store')) || `check that node ${peer.nodeId} can write and delete there`}`,
+      )
     return messages.map(message => ({ code: 'ERASURE_LATE', message }))
   }
 
   #sinceMs(place: Place): number {
-    if (place === 'store')
-      return Math.min(this.#floorMs, this.#inStore.sinceMs, this.#mixed.sinceMs, this.#condemned.sinceMs)
-    return Math.min(this.#floorMs, this.#onDisk.sinceMs, this.#deps.store.eraser.sinceMs, this.#backupSinceMs)
+    const floorMs = Math.min(this.#floorMs, this.#oldestTrims[place].sinceMs)
+    if (place === 'store') return Math.min(floorMs, this.#inStore.sinceMs, this.#mixed.sinceMs, this.#condemned.sinceMs)
+    return Math.min(floorMs, this.#onDisk.sinceMs, this.#deps.store.eraser.sinceMs, this.#backupSinceMs)
   }
 
   async #check(): Promise<void> {
@@ -164,8 +180,11 @@ export class Eraser implements Erasure {
     const { clock, node, replicas, topics, store, compactor, settings, mixedObjects, isBackingUp } = this.#deps
     const floorMs = Math.min(clock.monotonicMs(), ...Array.from(this.#logs, sinceMs => sinceMs()))
     const onDisk: number[] = []
-    const inStore: (number | string)[] = []
+    const inStore: Key[] = []
+    // A deleted segment may wait for its roll, so it inherits only the age of its own partition's trims.
+    const floors = new Map<Key, number>()
     const toEmpty: LedPartition[] = []
+    const trims = newTrimScan()
     const turns = new Turns(clock)
     // A wrong wall clock is harmless here, because only records that are already deleted are erased.
     const openedBeforeMs = clock.nowMs() - this.waitMs
@@ -176,11 +195,18 @@ export class Eraser implements Erasure {
         const id = { topicId: topic.id, index: partition.index }
         const record = node().metadata.partition(id)
         if (record === null || record.logStartOffset === 0) continue
+        const deletedMs = Math.min(this.#floorMs, this.#trimmed.sinceMsOf(partition))
         for (const { id, base, nextOffset, bytes } of partition.log.replicas) {
           if (base >= record.logStartOffset) break
-          if (isDeleted(record, nextOffset, bytes)) onDisk.push(id)
+          const isReplaced = settings.isAskedFor && !record.chain.some(segment => segment.id === id)
+          if (isReplaced || isDeleted(record, nextOffset, bytes)) onDisk.push(id)
+          if (!isReplaced) floors.set(id, deletedMs)
         }
-        inStore.push(...deletedInStore(record, partition.highWatermark))
+        for (const segment of deletedInStore(record, partition.highWatermark)) {
+          inStore.push(segment)
+          floors.set(segment, deletedMs)
+        }
+        if (settings.isAskedFor) this.#trimmed.note(trims, { topic, partition, id }, record, this.#floorMs)
         const kept = segmentToEmpty(node().metadata, record)
         if (kept !== null && kept.createdAtMs <= openedBeforeMs) toEmpty.push({ topic, partition, id })
         await partition.releaseDeleted(openedBeforeMs).catch(error => {
@@ -190,16 +216,18 @@ export class Eraser implements Erasure {
     }
     const { metadata } = node()
     this.#lacksLevel = toEmpty.length > 0 && metadata.featureLevel < compaction && !settings.isAskedFor
-    compactor.emptySoon(this.#lacksLevel ? [] : toEmpty)
+    compactor.eraseSoon(this.#lacksLevel ? [] : toEmpty, trims.due)
+    this.#trimmed.read(trims, this.#deps.fail)
     for (const { id, isDeleting } of metadata.topics.values()) if (isDeleting) inStore.push(id)
     this.#backupSinceMs = isBackingUp() ? this.#sinceMs('disk') : Number.POSITIVE_INFINITY
-    const beforeMs = this.#floorMs
-    this.#condemned.update(metadata.condemned.keys(), Math.min(beforeMs, this.#inStore.sinceMs))
-    this.#mixed.update(mixedObjects(), Math.min(beforeMs, this.#inStore.sinceMs))
-    this.#inStore.update(inStore, beforeMs)
-    this.#onDisk.update([...onDisk, ...replicas.droppedWithFiles()], beforeMs)
+    const beforeMs = (place: Place) => Math.min(this.#floorMs, this.#oldestTrims[place].sinceMs)
+    this.#condemned.update(metadata.condemned.keys(), Math.min(beforeMs('store'), this.#inStore.sinceMs))
+    this.#mixed.update(mixedObjects(), Math.min(beforeMs('store'), this.#inStore.sinceMs))
+    this.#inStore.update(inStore, beforeMs('store'), floors)
+    this.#onDisk.update([...onDisk, ...replicas.droppedWithFiles()], beforeMs('disk'), floors)
+    this.#oldestTrims = { disk: trims.disk, store: trims.store }
     this.#floorMs = floorMs
-    store.eraser.setFloor(Math.min(floorMs, this.#onDisk.sinceMs))
+    store.eraser.setFloor(Math.min(floorMs, trims.disk.sinceMs, this.#onDisk.sinceMs))
   }
 }
 

@@ -10,7 +10,7 @@ import type { NodeId, SegmentId } from '../base/ids.ts'
 import type { Command } from '../cluster/commands.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
 import type { Outcome } from '../cluster/outcome.ts'
-import { erasureWaitMs } from '../config/erasure-settings.ts'
+import { backupsApartMs, erasureWaitMs } from '../config/erasure-settings.ts'
 import { tieringSettings } from '../config/tiering-settings.ts'
 import { asOneService } from '../io/lifetime.ts'
 import { backgroundIoOf } from '../log/background-throttle.ts'
@@ -92,9 +92,11 @@ export class BackgroundServices {
     const mayMerge = mergePermission(clock, () => node().metadata, rollMs)
     const rewriting = this.tiering === null ? undefined : rewritingIn(this.tiering, topics, mayMerge)
     if (rewriting !== undefined) this.tiering?.addTask(new SegmentMerger(rewriting))
+    const isAmidBackups = () => this.backups.idleMs < backupsApartMs(settings.erasure?.withinMs ?? 0)
     this.compactor = new Compactor({
       ...shared,
       rewriting,
+      isAmidBackups,
       mayMerge,
       holds: deps.holds.compaction,
       settings: settings.compaction,
@@ -140,7 +142,7 @@ export class BackgroundServices {
       settings.erasure === undefined
         ? null
         : new Eraser({
-            ...{ clock, store, replicas, node, fail },
+            ...{ clock, store, replicas, node, compute, rewriting, isAmidBackups, fail },
             settings: settings.erasure,
             compactor: this.compactor,
             topics: () => topics.all(),
@@ -163,8 +165,11 @@ export class BackgroundServices {
     this.all = asOneService([
       ...[this.retention, this.erasure ?? {}, this.health, this.#backlogs, this.#replication],
       { handOver: () => this.#leaveStore(!deps.hasFailed()) },
-      // Both may be waiting for proposals. The node stops concurrently, which ends those waits.
-      { close: async () => void (await Promise.all([this.compactor.close(), this.integrity.close()])) },
+      // The first two may be waiting for proposals. The node stops concurrently, which ends those waits.
+      {
+        close: async () =>
+          void (await Promise.all([this.compactor.close(), this.integrity.close(), this.erasure?.settle()])),
+      },
     ])
   }
 

@@ -52,7 +52,7 @@ async function untilErased(httpPort: number, places: number): Promise<void> {
 
 async function plant(cli: Cli, name: string, ...configs: string[]): Promise<void> {
   await cli.text(['topic', 'create', name, '--partitions', '1', ...configs.flatMap(one => ['--config', one])])
-  await cli.text(['produce', name], `${markOf(name)}\n`)
+  await cli.text(['produce', name], `${markOf(name)}\n${name.startsWith('partly') ? 'later\n' : ''}`)
 }
 
 test('three nodes with a store erase deleted, trimmed and expired records, and an earlier backup keeps them', async () => {
@@ -67,7 +67,7 @@ test('three nodes with a store erase deleted, trimmed and expired records, and a
     diskless: ['tidelog.flush=store'],
   }
   const namesOf = (way: string) => Object.keys(places).map(place => `${way}-${place}`)
-  const all = ['deleted', 'trimmed', 'expired', 'kept'].flatMap(namesOf)
+  const all = ['deleted', 'trimmed', 'partly', 'expired', 'kept'].flatMap(namesOf)
   await Promise.all(all.map(name => plant(cli, name, ...places[name.split('-')[1] as keyof typeof places])))
   const inStore = all.filter(name => !name.endsWith('-disk'))
   await eventually(waitMs, 'the uploads', () => foundIn(store, inStore).length === inStore.length, 200)
@@ -79,6 +79,10 @@ test('three nodes with a store erase deleted, trimmed and expired records, and a
   await Promise.all([
     ...namesOf('deleted').map(name => cli.text(['topic', 'rm', name, '--yes'])),
     ...namesOf('trimmed').map(name => cli.text(['topic', 'trim', name, '--before', 'end', '--yes'])),
+    ...namesOf('partly').map(async name => {
+      const { stderr } = await cli.run(['topic', 'trim', name, '--before', '1', '--yes'])
+      assert.equal(stderr, `topic ${name}: deleted 1 record\n`)
+    }),
     ...namesOf('expired').map(name => cli.text(['topic', 'config', name, '--add-config', 'retention.ms=1'])),
   ])
   const read = (name: string) => cli.text(['consume', name])
@@ -94,6 +98,7 @@ test('three nodes with a store erase deleted, trimmed and expired records, and a
   assert.deepEqual(foundIn(join(backups, later), all), ['kept-disk', 'kept-tiered'])
   assert.deepEqual(foundIn(join(backups, earlier), all), backedUp)
   for (const name of namesOf('kept')) assert.equal(await read(name), `${markOf(name)}\n`)
+  for (const name of namesOf('partly')) assert.equal(await read(name), 'later\n')
 })
 
 test('a job, its result, its errors and its dead letter are erased after their retention', async () => {

@@ -21,6 +21,8 @@ import { tokenOf } from './oauth/login.ts'
 
 const answerMsMax = 3_000
 const answerBytesMax = 16 << 20
+/** Kafka's config source of a value that nothing has set. */
+const defaultSource = 5
 const brokerResource = 4
 /** Higher than the ids of the client library, which may authenticate again on the same socket. */
 const correlationId = 1 << 30
@@ -120,13 +122,13 @@ async function socketTo(
 }
 
 /**
- * Reads one of the broker's own configs. `value` is null if the broker does not have that config. Rejects with exit
- * code `denied` if an ACL is missing.
+ * Reads one of the broker's own configs. `value` is null if the broker does not have that config, and `isSet` is false
+ * if it has the default. Rejects with exit code `denied` if an ACL is missing.
  */
 export function brokerConfigAt(
   address: Address,
   configName: string,
-): Promise<{ readonly value: string | null; readonly isShared: boolean }> {
+): Promise<{ readonly value: string | null; readonly isSet: boolean; readonly isShared: boolean }> {
   return withBroker(address, async broker => {
     const { brokers } = await broker.ask(apis.metadata, 1, { topics: [] })
     // A broker describes only its own configs, and Metadata does not say which broker responded. So ask for every node
@@ -151,8 +153,13 @@ export function brokerConfigAt(
         `the broker at ${addressText(address)} reports ${configName} only with ${missing}`,
       )
     }
-    const value = results.flatMap(({ configs }) => configs).find(({ name }) => name === configName)?.value ?? null
-    return { value, isShared: brokers.length === 1 && brokers[0]?.nodeId === sharedBrokerId }
+    const config = results.flatMap(({ configs }) => configs).find(({ name }) => name === configName)
+    const isSet = config !== undefined && config.configSource !== defaultSource
+    return {
+      value: config?.value ?? null,
+      isSet,
+      isShared: brokers.length === 1 && brokers[0]?.nodeId === sharedBrokerId,
+    }
   })
 }
 

@@ -1,5 +1,6 @@
 /** `topic create`, `topic trim` and `topic rm`. Irreversible changes are only previewed unless `--yes` is given. */
 import { exitCodes } from '../../base/errors.ts'
+import { brokerConfigAt } from '../client/broker-connection.ts'
 import { type ClusterConnection, refuseInternal, type TopicFacts, withCluster } from '../client/connection.ts'
 import { offsetsOf } from '../client/places.ts'
 import { attempt, CliError, failureOf, kafkaErrorName } from '../terminal/failure.ts'
@@ -94,7 +95,20 @@ export async function trimTopic(
       }),
     )
     note(`topic ${name}: deleted ${counted(sum, 'record')}`)
+    if (!(await erasesTrims(cluster)))
+      note(`unless ${eraseConfig} is set, their bytes stay in a segment that has later records, and in its backups`)
   })
+}
+
+const eraseConfig = 'tidelog.erase.within.ms'
+
+/** Whether the brokers erase the trimmed part of a segment. Assumed false if the config cannot be read. */
+async function erasesTrims({ addresses }: ClusterConnection): Promise<boolean> {
+  for (const address of addresses) {
+    const told = await brokerConfigAt(address, eraseConfig).catch(() => null)
+    if (told !== null) return told.isSet
+  }
+  return false
 }
 
 async function trimsOf(cluster: ClusterConnection, topic: TopicFacts, before: OffsetSpec): Promise<Trim[]> {

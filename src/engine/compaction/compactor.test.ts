@@ -39,6 +39,7 @@ test('what the life before compacted is judged by records of this boot only', as
     others: () => null,
     topics,
     mayMerge: () => false,
+    isAmidBackups: () => false,
     propose: () => assert.fail('nothing is to be compacted'),
     onEvent: () => {},
     fail: error => assert.fail(error as Error),

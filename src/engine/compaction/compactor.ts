@@ -1,86 +1,71 @@
 /**
  * The log compaction service. It compacts one partition at a time: the dirtiest that is due among those assigned to
- * this node (`cluster/compacting-node.ts`). New segments are written beside the old ones (`log/compaction/`), and a
- * metadata command then swaps them in:
- *
- *     takeSegmentId → files written and synced → replaceSealed → the old files are deleted, after file.delete.delay.ms
+ * this node (`cluster/compacting-node.ts`). New segments are written beside the old ones (`log/compaction/`), and then
+ * swapped in (`segment-swapper.ts`).
  *
  * Segments in the object store are read from there and replaced there instead (`round-store.ts`). Between rounds, the
- * service swaps in merged segments of tiered topics in the same way (`replicated-merges.ts`).
- *
- * Nothing visible changes before the last command, so a crash, a full disk or a leader change only wastes the work.
- * Reads switch from the old segments to the new ones atomically, between two steps of this node.
+ * service swaps in merged segments of tiered topics (`replicated-merges.ts`), and those from which the eraser wants
+ * deleted records removed (`emptied-segment.ts`, `trimmer.ts`).
  */
 
 import { isClosed, systemCode, TidelogError } from '../../base/errors.ts'
 import { diskless } from '../../base/feature-levels.ts'
-import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
+import type { Offset, SegmentId } from '../../base/ids.ts'
 import {
   isDiskless,
-  isReleased,
   isReplica,
   type PartitionId,
   type Partition as PartitionRecord,
-  type Replica,
   type Segment,
   writesToCache,
 } from '../../chain/segment.ts'
-import type { Command, CommandOf } from '../../cluster/commands.ts'
-import type { Outcome } from '../../cluster/outcome.ts'
 import { type CompactionSettings, compactionSettings } from '../../config/compaction-settings.ts'
 import type { Pending } from '../../io/calendar.ts'
 import type { LastOfProducer } from '../../io/compaction.ts'
-import type { Compute } from '../../io/compute.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { Turns } from '../../io/turns.ts'
 import { CompactionPace } from '../../log/compaction/pace.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
-import {
-  type CompactedSegment,
-  findHorizon,
-  type RoundDeps,
-  runRound,
-  SegmentDeleted,
-} from '../../log/compaction/round.ts'
-import type { LogStore } from '../../log/log-store.ts'
+import { findHorizon, type RoundDeps, runRound, SegmentDeleted } from '../../log/compaction/round.ts'
 import { newestBatch } from '../../log/producers.ts'
-import type { LocalReplicas } from '../../node/local-replicas.ts'
-import type { Node } from '../../node/node.ts'
 import type { BrokerEvent } from '../api/events.ts'
 import { canWait, isFatal, isUndecided } from '../api/faults.ts'
 import type { HoldList } from '../api/holds.ts'
-import type { PartitionStore, RemoteReplicas, Topic } from '../api/storage.ts'
+import type { PartitionStore, Topic } from '../api/storage.ts'
 import { mergesTiered } from '../rewriting/merge-policy.ts'
-import { type Rewritten, type SegmentRewriteDeps, spansEpochs } from '../rewriting/rewrite.ts'
+import type { SegmentRewriteDeps } from '../rewriting/rewrite.ts'
+import { isTopicUnchanged } from '../tiering/deps.ts'
 import { CompactionBacklog } from './backlog.ts'
 import { segmentToEmpty, writeEmptied } from './emptied-segment.ts'
-import { compactsHere, gather, type PlannerDeps, placeOf, prospectOf } from './planner.ts'
+import {
+  compactsHere,
+  gather,
+  knowsProducers,
+  type LedPartition,
+  type PlannerDeps,
+  placeOf,
+  prospectOf,
+} from './planner.ts'
 import { CompactedReplicaReceiver } from './replica-receiver.ts'
-import { CompactedReplicaSender } from './replica-sender.ts'
 import { ReplicatedMerges } from './replicated-merges.ts'
 import { prepareStore, roundStoreOf } from './round-store.ts'
+import { SegmentSwapper, type SwapperDeps, staleMs } from './segment-swapper.ts'
 import { TenantPressure } from './tenant-pressure.ts'
 import { isForTombstones, TombstoneSchedule } from './tombstone-schedule.ts'
+import { SegmentTrimmer, type TrimmerDeps } from './trimmer.ts'
 
-export interface CompactorDeps {
-  readonly store: LogStore
-  readonly replicas: LocalReplicas
-  readonly compute: Compute
+export interface CompactorDeps extends SwapperDeps, TrimmerDeps {
   readonly holds: HoldList
   /** Undefined for the defaults. */
   readonly settings: CompactionSettings | undefined
-  /** How long due tombstones may wait for a round of their own. Omitted or infinite if they get none. */
+  /**
+   * The time between two rounds for a partition's tombstones, and between two erasures of its trimmed records. Omitted
+   * or infinite if there are none.
+   */
   readonly erasureWaitMs?: number
-  readonly node: () => Node
-  /** Returns null if there are no other nodes. */
-  readonly others: () => RemoteReplicas | null
   readonly topics: () => readonly Topic[]
-  /** Omitted without an object store. */
-  readonly rewriting?: SegmentRewriteDeps | undefined
   readonly mayMerge: SegmentRewriteDeps['mayMerge']
-  /** Proposes a command, after raising the cluster's feature level if the command needs that. */
-  readonly propose: (command: Command) => Promise<Outcome>
   readonly onEvent: (event: BrokerEvent) => void
   readonly fail: (error: unknown) => void
 }
@@ -95,23 +80,14 @@ export interface CompactionCounts {
   readonly bytes: number
 }
 
-export interface LedPartition {
-  readonly topic: Topic
-  readonly partition: PartitionStore
-  readonly id: PartitionId
+/** A partition whose trimmed records are due for erasure. */
+export interface DueTrim extends LedPartition {
+  /** Called with an offset below which the partition has no records. */
+  readonly onErased: (offset: Offset) => void
 }
 
 interface Candidate extends LedPartition {
   readonly plan: Plan
-}
-
-interface Swap {
-  readonly made: CompactedSegment
-  /** The objects of a merged segment. */
-  readonly archive?: Rewritten['archive']
-  readonly isWanted: (record: PartitionRecord) => boolean
-  /** Throws if the work has been abandoned. */
-  readonly check: () => void
 }
 
 /**
@@ -129,11 +105,10 @@ const storeRests = 4
  * partitions.
  */
 const checkMsMin = 1000
-const mergeTurnMs = 2000
-/** The delay before a retry after a concurrent change of the partition's metadata. */
-const staleMs = 50
-/** The free disk space that must remain for the journal and other writers, in addition to the new segment. */
-const freeBytesMin = 64 << 20
+/** How long merges, or erasures of trimmed records, go on before the next round. */
+const turnMs = 2000
+/** A scan visits all partitions, so its list of due rounds is worked off for this long for each of them. */
+const listMsPerPartition = 2
 
 export class Compactor {
   counts: CompactionCounts = { rounds: 0, segments: 0, records: 0, bytes: 0 }
@@ -147,6 +122,11 @@ export class Compactor {
   readonly #tombstones: TombstoneSchedule
   /** The partitions whose newest sealed segment has only deleted records. */
   #toEmpty: LedPartition[] = []
+  #toTrim: DueTrim[] = []
+  /** Like `#postponed`, for the erasure of trimmed records. */
+  readonly #trimAgainMs = new WeakMap<PartitionStore, number>()
+  readonly #swapper: SegmentSwapper
+  readonly #trimmer: SegmentTrimmer
   readonly #merges: ReplicatedMerges | null
   /** Like `#postponed`, for merges. */
   readonly #mergeAgainMs = new WeakMap<PartitionStore, number>()
@@ -172,6 +152,8 @@ export class Compactor {
     this.#lifetime = new ServiceLifetime(deps.store.io.clock)
     this.#settings = deps.settings ?? compactionSettings
     this.backlog = new CompactionBacklog(deps.store.io.clock, deps)
+    this.#swapper = new SegmentSwapper(deps, this.#lifetime, this.backlog.slack)
+    this.#trimmer = new SegmentTrimmer(deps, this.#lifetime, this.#swapper, () => this.#planning)
     this.#pressure = new TenantPressure(deps.store.io.clock)
     this.#tombstones = new TombstoneSchedule(deps.store.io.clock, deps.erasureWaitMs ?? Number.POSITIVE_INFINITY)
     this.#merges = deps.rewriting === undefined ? null : new ReplicatedMerges(deps.rewriting)
@@ -199,10 +181,18 @@ export class Compactor {
     this.#restsForMs = null
   }
 
-  /** Schedules the emptying of the newest sealed segment in those of the partitions that this node compacts. */
-  emptySoon(partitions: readonly LedPartition[]): void {
-    this.#toEmpty = partitions.filter(({ partition, id }) => compactsHere(this.#planning, partition, id))
-    if (this.#toEmpty.length === 0 || this.#lifetime.isOver || this.#restsForMs === null) return
+  /**
+   * Schedules the emptying of the newest sealed segment, and the erasure of trimmed records, in those of the partitions
+   * that this node compacts.
+   */
+  eraseSoon(toEmpty: readonly LedPartition[], toTrim: readonly DueTrim[]): void {
+    const nowMs = this.#deps.store.io.clock.monotonicMs()
+    const isOwn = ({ partition, id }: LedPartition) => compactsHere(this.#planning, partition, id)
+    const againMs = ({ partition }: DueTrim) => this.#trimAgainMs.get(partition) ?? 0
+    this.#toEmpty = toEmpty.filter(isOwn)
+    // The partition whose last attempt is the oldest is taken first.
+    this.#toTrim = toTrim.filter(one => againMs(one) <= nowMs && isOwn(one)).sort((a, b) => againMs(b) - againMs(a))
+    if (this.#toEmpty.length + this.#toTrim.length === 0 || this.#lifetime.isOver || this.#restsForMs === null) return
     this.#lifetime.unschedule()
     this.#checkForWork()
   }
@@ -238,11 +228,50 @@ export class Compactor {
     await this.#tidyUp()
     for (;;) {
       while (this.#toEmpty.length > 0 && !this.#lifetime.isOver) await this.#empty(this.#toEmpty.pop() as LedPartition)
-      const next = this.#settings.isOn ? await this.#dirtiest() : null
+      await this.#trimSome()
+      const hasCompacted = this.#settings.isOn && (await this.#compactSome())
       if (this.#lifetime.isOver) return
-      if (next !== null) await this.#compact(next)
-      if (!(await this.#mergeSome()) && next === null) return
+      if (!(await this.#mergeSome()) && !hasCompacted && this.#toTrim.length === 0) return
     }
+  }
+
+  /** Erases trimmed records for about `turnMs`. If that fails or must wait, the eraser asks again. */
+  async #trimSome(): Promise<void> {
+    const { clock } = this.#deps.store.io
+    for (const untilMs = clock.monotonicMs() + turnMs; clock.monotonicMs() <= untilMs && !this.#lifetime.isOver; ) {
+      const due = this.#toTrim.pop()
+      if (due === undefined) return
+      const beganMs = clock.monotonicMs()
+      if ((this.#trimAgainMs.get(due.partition) ?? 0) > beganMs) continue
+      try {
+        const erasedTo = await this.#trimmer.erase(due)
+        if (erasedTo !== null) due.onErased(erasedTo)
+        this.#trimAgainMs.set(due.partition, beganMs + (erasedTo === null ? 0 : (this.#deps.erasureWaitMs ?? 0)))
+      } catch (error) {
+        const delayMs = this.#report(due, error, true, 'trimmed records were not erased: ')
+        // A later trim may pass a corrupt batch, so the next attempt must come within the deadline.
+        this.#trimAgainMs.set(
+          due.partition,
+          clock.monotonicMs() + Math.min(delayMs, this.#deps.erasureWaitMs ?? delayMs),
+        )
+      }
+    }
+  }
+
+  /** Scans all partitions, and runs some of the rounds that are due, the dirtiest first. Returns whether one was due. */
+  async #compactSome(): Promise<boolean> {
+    const { clock } = this.#deps.store.io
+    const { due, scanned } = await this.#scan()
+    const untilMs = clock.monotonicMs() + scanned * listMsPerPartition
+    for (const [i, candidate] of due.sort((a, b) => b.plan.dirtyRatio - a.plan.dirtyRatio).entries()) {
+      if (this.#lifetime.isOver || (i > 0 && clock.monotonicMs() >= untilMs)) break
+      // Time has passed since the scan, and the topic's configs may have changed.
+      if (i > 0 && !isTopicUnchanged(this.#deps, candidate.topic)) continue
+      const plan =
+        i === 0 ? candidate.plan : await this.#planOf(candidate).catch(error => this.#leave(candidate, error))
+      if (plan !== null && !this.#lifetime.isOver) await this.#compact({ ...candidate, plan })
+    }
+    return due.length > 0
   }
 
   /** Replaces the partition's newest sealed segment with an empty one. If that fails, the eraser asks again. */
@@ -255,29 +284,29 @@ export class Compactor {
     const isWanted = (now: PartitionRecord) =>
       segmentToEmpty(node().metadata, now)?.id === old.id &&
       replicas.checks?.isAvoided(old.id) !== true &&
-      this.#knowsProducers(partition, id)
+      knowsProducers(this.#planning, partition, id)
     if (!isWanted(record) || !gather(this.#planning, id, record, [old]).isAtHand) return
     try {
       const producers = await replicas.producersAfter(old.id)
       if (producers === null) return
       const { base, end, leaderEpoch } = old
-      const segment = { id: await this.#takeId([], 0), base, end: end as Offset, leaderEpoch }
+      const segment = { id: await this.#swapper.takeId(0), base, end: end as Offset, leaderEpoch }
       const made = await writeEmptied(replicas.logOf(id), old, segment, producers).catch(async error => {
-        await this.#discard(id, segment).catch(() => {})
+        await this.#swapper.discard(id, segment).catch(() => {})
         throw error
       })
-      await this.#replace(id, { made, isWanted, check: () => this.#check(partition, id) })
+      await this.#swapper.replace(id, { made, isWanted, check: () => this.#check(partition, id) })
     } catch (error) {
       this.#leave(led, error, true)
     }
   }
 
-  /** Merges for about `mergeTurnMs`, and returns whether more may be due. */
+  /** Merges for about `turnMs`, and returns whether more may be due. */
   async #mergeSome(): Promise<boolean> {
     const { clock } = this.#deps.store.io
     const merges = this.#merges
     if (!this.#deps.mayMerge() || merges === null) return false
-    const untilMs = clock.monotonicMs() + mergeTurnMs
+    const untilMs = clock.monotonicMs() + turnMs
     const turns = new Turns(clock)
     let hasMerged = false
     for (const topic of this.#deps.topics().filter(mergesTiered)) {
@@ -303,9 +332,9 @@ export class Compactor {
     const check = () => rewriting?.lifetime.check()
     try {
       return await merges.merge(topic, id, segments, {
-        takeId: () => this.#takeId(segments, topic.settings.segmentBytes),
-        discard: segment => this.#discard(id, segment),
-        replace: (made, { archive }, isWanted) => this.#replace(id, { made, archive, isWanted, check }),
+        takeId: () => this.#takeId(segments, topic),
+        discard: segment => this.#swapper.discard(id, segment),
+        replace: (made, { archive }, isWanted) => this.#swapper.replace(id, { made, archive, isWanted, check }),
       })
     } catch (error) {
       if (isFatal(error) || isClosed(error)) throw error
@@ -339,37 +368,37 @@ export class Compactor {
     }
   }
 
-  async #dirtiest(): Promise<Candidate | null> {
+  async #scan(): Promise<{ readonly due: Candidate[]; readonly scanned: number }> {
     const nowMs = this.#deps.store.io.clock.monotonicMs()
-    let dirtiest: Candidate | null = null
+    const due: Candidate[] = []
+    let scanned = 0
     const turns = new Turns(this.#deps.store.io.clock)
     this.backlog.beginScan()
     for (const topic of this.#deps.topics()) {
       if (!topic.settings.compacts || topic.internal) continue
       for (const partition of topic.partitions) {
         const id = { topicId: topic.id, index: partition.index }
+        scanned++
         if (!partition.isReady && !compactsHere(this.#planning, partition, id)) continue
         this.backlog.keep(partition)
         if ((this.#postponed.get(partition) ?? 0) > nowMs) continue
-        const plan = await this.#planOf(topic, partition, id).catch(error =>
-          this.#leave({ topic, partition, id }, error),
-        )
+        const led = { topic, partition, id }
+        const plan = await this.#planOf(led).catch(error => this.#leave(led, error))
         const segments = this.#deps.node().metadata.partition(id)?.chain.length ?? 1
         if (turns.isOver(segments)) await turns.next()
-        if (this.#lifetime.isOver) return null
-        if (plan === null) continue
-        if (dirtiest === null || plan.dirtyRatio > dirtiest.plan.dirtyRatio) dirtiest = { topic, partition, id, plan }
+        if (this.#lifetime.isOver) return { due: [], scanned }
+        if (plan !== null) due.push({ ...led, plan })
       }
     }
     this.backlog.endScan()
-    return dirtiest
+    return { due, scanned }
   }
 
   /**
    * Plans the partition's next compaction round. Returns null if none is due, or if a due round cannot begin. Each
    * reason why it cannot is logged once.
    */
-  async #planOf(topic: Topic, partition: PartitionStore, id: PartitionId): Promise<Plan | null> {
+  async #planOf({ topic, partition, id }: LedPartition): Promise<Plan | null> {
     const { onEvent, rewriting, node } = this.#deps
     // If broker defaults made the topic compacted or tiered, no command has raised the feature level yet. Raise it
     // here, because the topic's uploads wait for that level.
@@ -430,10 +459,10 @@ export class Compactor {
         abortedIn: (from, to) => partition.abortedIn(from, to),
         producers: this.#producersOf(partition, id),
         check,
-        takeId: () => this.#takeId(plan.segments, segmentBytes),
+        takeId: () => this.#takeId(plan.segments, topic),
         replace: made =>
-          this.#replace(id, { made, check, isWanted: record => this.#isWanted(id, record, made.old, 'disk') }),
-        discard: segment => this.#discard(id, segment),
+          this.#swapper.replace(id, { made, check, isWanted: record => this.#isWanted(id, record, made.old, 'disk') }),
+        discard: segment => this.#swapper.discard(id, segment),
       }
       if (isForTombstones(plan) && !this.#tombstones.isKnown(partition, plan))
         return this.#tombstones.noteRead(partition, await findHorizon(plan, deps))
@@ -459,14 +488,16 @@ export class Compactor {
   }
 
   /** Postpones a partition after an error, so that it does not block the compaction of others. */
-  #leave({ topic, partition, id }: LedPartition, error: unknown, isCheap = false): null {
+  #leave(led: LedPartition, error: unknown, isCheap = false): null {
+    this.#postpone(led.partition, this.#report(led, error, isCheap))
+    return null
+  }
+
+  /** Logs an error, and returns the delay before the next attempt. Rethrows an error that must stop the node. */
+  #report({ topic, partition, id }: LedPartition, error: unknown, isCheap: boolean, prefix = ''): number {
     if (isFatal(error) || isClosed(error)) throw error
-    if (this.#lifetime.isOver) return null
-    if (error instanceof SegmentDeleted) {
-      // A round can fail with this error without awaiting any I/O, so an immediate retry would block the event loop.
-      this.#postpone(partition, staleMs)
-      return null
-    }
+    // A round can fail with this error without awaiting any I/O, so an immediate retry would block the event loop.
+    if (this.#lifetime.isOver || error instanceof SegmentDeleted) return staleMs
     const code = error instanceof TidelogError ? error.code : systemCode(error)
     const why = error instanceof Error ? error.message : String(error)
     const isDamaged = code === 'CORRUPT' || code === 'ENOENT'
@@ -475,10 +506,8 @@ export class Compactor {
       code === 'OVERLOADED' ||
       isStoreError(error) ||
       (isDamaged && this.#haveRepaired(id, why))
-    // Postpone the partition, so that other partitions are considered before its next round.
-    this.#postpone(partition, isSoonOver ? this.#settings.idleMs : isDamaged ? damagedAgainMs : failedAgainMs)
-    this.#deps.onEvent({ event: 'compaction failed', topic: topic.name, partition: partition.index, why })
-    return null
+    this.#deps.onEvent({ event: 'compaction failed', topic: topic.name, partition: partition.index, why: prefix + why })
+    return isSoonOver ? this.#settings.idleMs : isDamaged ? damagedAgainMs : failedAgainMs
   }
 
   /**
@@ -506,85 +535,9 @@ export class Compactor {
     if (!partition.isReady && !goesOn) throw new SegmentDeleted()
   }
 
-  async #takeId(segments: readonly Pick<Segment, 'bytes'>[], segmentBytes: number): Promise<SegmentId> {
-    const wanted = Math.min(
-      segmentBytes,
-      segments.reduce((sum, { bytes }) => sum + bytes, 0),
-    )
-    const { freeBytes } = await this.#deps.store.io.disk.space()
-    if (freeBytes < wanted + freeBytesMin)
-      throw new TidelogError('DISK_FULL', 'there is no disk space for a new segment')
-    const outcome = await this.#deps.propose({ do: 'takeSegmentId' })
-    if (!outcome.ok) throw new TidelogError('REFUSED', outcome.message)
-    return outcome.value as SegmentId
-  }
-
-  async #discard(partition: PartitionId, { id, base }: Pick<CompactedSegment, 'id' | 'base'>): Promise<void> {
-    const staged = { partition, id, base }
-    this.#deps.replicas.staged.add(staged)
-    await this.#deps.replicas.staged.discard(staged)
-  }
-
-  /**
-   * Sends a compacted segment to the other replicas and swaps it in for the old segments. If the command's outcome is
-   * unknown, the partition's metadata shows whether the command was applied.
-   */
-  async #replace(id: PartitionId, swap: Swap): Promise<boolean> {
-    const { made, check } = swap
-    this.#deps.replicas.staged.add({ partition: id, id: made.id, base: made.base })
-    const given = this.#senderFor(id, made, check)
-    try {
-      await given?.replicas.give(given.to).catch(async error => {
-        given.replicas.end()
-        // No metadata command refers to the new segment yet, so its files can be deleted.
-        if (!isClosed(error)) await this.#discard(id, made)
-        throw error
-      })
-      return await this.#propose(id, swap, given?.replicas ?? null)
-    } finally {
-      given?.replicas.end()
-    }
-  }
-
-  /**
-   * Proposes the swap of the compacted segment until the outcome is known. A command applies to one version of the
-   * partition's metadata. While the outcome is unknown and that version is current, the command may yet be applied and
-   * need the local files. So before the files are deleted, a no-op command raises the version.
-   */
-  async #propose(id: PartitionId, swap: Swap, given: CompactedReplicaSender | null): Promise<boolean> {
-    const { node, propose } = this.#deps
-    const { made } = swap
-    const { id: segment, old } = made
-    let undecided = -1
-    let isRefused = false
-    for (;;) {
-      const record = node().metadata.partition(id)
-      if (record?.chain.some(one => one.id === segment) === true) return true
-      const isWanted = !isRefused && record !== null && swap.isWanted(record)
-      const replicas = isWanted ? await this.#holders(record.version, given) : []
-      const wanted = modelOf(record, old)?.ackQuorum ?? 1
-      const isReplacing = isWanted && replicas.length >= wanted
-      if (record === null || (!isReplacing && record.version !== undecided)) {
-        given?.end()
-        await this.#discard(id, made)
-        if (!isWanted) return false
-        throw new TidelogError('OVERLOADED', `${replicas.length} of ${wanted} nodes took the new segment`)
-      }
-      const about = { topicId: id.topicId, partition: id.index, version: record.version }
-      const outcome = await propose(
-        isReplacing
-          ? replacement(about, record, swap, replicas)
-          : { do: 'advanceStart', ...about, offset: record.logStartOffset },
-      ).catch(error => {
-        if (isUndecided(error)) return null
-        throw error
-      })
-      if (isReplacing && outcome?.ok === true) return true
-      if (outcome === null) undecided = record.version
-      else if (!outcome.ok && outcome.error !== 'STALE') isRefused = true
-      // If the node stops here, the new files stay, and the next start decides whether to keep them.
-      await this.#lifetime.sleep(staleMs)
-    }
+  #takeId(segments: readonly Pick<Segment, 'bytes'>[], { settings }: Topic): Promise<SegmentId> {
+    const bytes = segments.reduce((sum, one) => sum + one.bytes, 0)
+    return this.#swapper.takeId(Math.min(bytes, settings.segmentBytes))
   }
 
   /**
@@ -603,8 +556,8 @@ export class Compactor {
     if (old.some(id => this.#deps.replicas.checks?.isAvoided(id) === true)) return false
     const topic = this.#deps.topics().find(one => one.id === topicId)
     const partition = topic?.partitions[index]
-    const knowsProducers = partition !== undefined && this.#knowsProducers(partition, { topicId, index })
-    if (old.at(-1) === chain.at(-2)?.id && !knowsProducers) return false
+    const hasProducers = partition !== undefined && knowsProducers(this.#planning, partition, { topicId, index })
+    if (old.at(-1) === chain.at(-2)?.id && !hasProducers) return false
     if (topic?.settings.compacts !== true) return false
     // A segment that moves from the object store back to disk inherits the open segment's replicas. A diskless open
     // segment has none, only a cache copy.
@@ -613,60 +566,4 @@ export class Compactor {
       ['stored', 'tiered'].includes(placeOf(segment, topic.settings)) === (target === 'store')
     return old.every(one => chain.some(other => other.id === one && other.state === 'sealed' && isInPlace(other)))
   }
-
-  #knowsProducers(partition: PartitionStore, id: PartitionId): boolean {
-    return compactsHere(this.#planning, partition, id) && partition.lastStableOffset !== null
-  }
-
-  /** The nodes that have the complete new segment, this node first. */
-  async #holders(version: number, given: CompactedReplicaSender | null): Promise<Replica[]> {
-    const { nodeId, diskId, incarnation } = this.#deps.node().peer
-    return [{ nodeId, diskId, incarnation }, ...((await given?.vouched(version)) ?? [])]
-  }
-
-  /**
-   * Prepares sending the compacted segment to the other live nodes that have the old segments. Null if there are no
-   * such nodes.
-   */
-  #senderFor(
-    id: PartitionId,
-    made: CompactedSegment,
-    check: () => void,
-  ): { replicas: CompactedReplicaSender; to: NodeId[] } | null {
-    const { node, others, store } = this.#deps
-    const ask = others()?.ask
-    const newest = modelOf(node().metadata.partition(id), made.old)
-    const holders = newest?.complete ?? newest?.replicas.map(({ nodeId }) => nodeId) ?? []
-    const to = holders.filter(one => one !== node().peer.nodeId && node().isLive(one))
-    if (ask === undefined || newest === undefined || to.length === 0) return null
-    const deps = { store, ask, check, slack: this.backlog.slack, needed: newest.ackQuorum - 1 }
-    return { replicas: new CompactedReplicaSender(deps, id, made), to }
-  }
-}
-
-/**
- * Returns the segment whose replicas and quorum the compacted segment inherits: the newest old segment, or the open
- * segment if the data moves from the object store back to disk.
- */
-function modelOf(record: PartitionRecord | null, old: readonly SegmentId[]): Segment | undefined {
-  const newest = record?.chain.find(({ id }) => id === old.at(-1))
-  return newest !== undefined && isReleased(newest) ? record?.chain.at(-1) : newest
-}
-
-/**
- * Builds the command that swaps in the new segment. Uses `replaceSealed`, which earlier releases know, where
- * that is enough. This node is the first of `replicas`.
- */
-function replacement(
-  about: Pick<CommandOf<'rewriteSealed'>, 'topicId' | 'partition' | 'version'>,
-  { chain }: PartitionRecord,
-  { made: { id, bytes, maxTimestamp, checksum, old, cleanedTo }, archive = [] }: Swap,
-  replicas: readonly Replica[],
-): Command {
-  const compacted = { id, bytes, maxTimestamp, checksum, replicas }
-  const run = chain.filter(one => old.includes(one.id))
-  const isMerge = archive.length > 0 || spansEpochs(run)
-  if (!isMerge && !run.some(isReleased)) return { do: 'replaceSealed', ...about, old, compacted }
-  const name = isMerge ? 'mergeSealed' : 'rewriteSealed'
-  return { do: name, ...about, old, ...compacted, proposer: replicas[0] as Replica, cleanedTo, archive }
 }

@@ -8,6 +8,7 @@ import {
   isDiskless,
   isGivenUp,
   isReleased,
+  isSurelyCompacted,
   isUploaded,
   leaderEpochsPerGeneration,
   type PartitionId,
@@ -41,6 +42,12 @@ export interface PlannerDeps {
   readonly tombstones: TombstoneSchedule
 }
 
+export interface LedPartition {
+  readonly topic: Topic
+  readonly partition: PartitionStore
+  readonly id: PartitionId
+}
+
 export interface Prospect {
   /** The plan of a compaction round that is due and can begin; otherwise null. */
   readonly plan: Plan | null
@@ -67,6 +74,13 @@ export function compactsHere({ node, replicas }: PlannerDeps, partition: Partiti
   const knowsProducers = open.state === 'open' && replicas.find(open.id)?.replica.producers != null
   return knowsProducers && node.chain?.isCurrent === true && compactingNode(node.metadata, record) === node.peer.nodeId
 }
+
+/**
+ * Whether this node compacts the partition, and its leader has the producer state. A new leader requests that state by
+ * the id of the newest sealed segment, so the segment must not be replaced until then.
+ */
+export const knowsProducers = (deps: PlannerDeps, partition: PartitionStore, id: PartitionId): boolean =>
+  compactsHere(deps, partition, id) && partition.lastStableOffset !== null
 
 export async function prospectOf(
   deps: PlannerDeps,
@@ -95,7 +109,7 @@ export async function prospectOf(
   const segments = record.chain.filter(segment => segment.state === 'sealed' && !isGivenUp(segment) && !isHole(segment))
   const sealed: SealedSegment[] = []
   for (const segment of segments) {
-    const facts = await factsOf(deps, segment, placeOf(segment, settings))
+    const facts = await factsOf(deps, record, segment, placeOf(segment, settings))
     const arrivalMs = clock.calendar?.arrivalMs(id, facts.end - 1)
     sealed.push(arrivalMs == null ? facts : { ...facts, maxTimestamp: arrivalMs })
   }
@@ -182,15 +196,21 @@ function rollInTime(
   return 0
 }
 
-async function factsOf({ replicas, mayMerge }: PlannerDeps, segment: Segment, place: Place): Promise<SealedSegment> {
+async function factsOf(
+  { replicas, mayMerge }: PlannerDeps,
+  record: PartitionRecord,
+  segment: Segment,
+  place: Place,
+): Promise<SealedSegment> {
   const { id, base, bytes, maxTimestamp, leaderEpoch, createdAtMs } = segment
   const end = segment.end as Offset
   const replica = replicas.find(id)?.replica
   let cleanedTo: number = base
   // A compacted segment that is not on this disk counts as clean; it is not fetched just to read its `cleanedTo`
   // offset. A replica copied from another node has a `cleanedTo` of -1 in its seal file.
+  const absentTo = isSurelyCompacted(record, segment) ? end : base
   if (segment.sealReason === 'compaction' && place === 'disk')
-    cleanedTo = replica?.isFlushed ? ((await sealOf(replica))?.cleanedTo ?? base) : end
+    cleanedTo = replica?.isFlushed ? ((await sealOf(replica))?.cleanedTo ?? base) : absentTo
   // A segment that was compacted on disk and uploaded afterwards is compacted once more.
   if (place === 'stored' || place === 'tiered') cleanedTo = segment.cleanedTo ?? base
   // Each leader change would otherwise leave a segment for ever. The boundaries of cluster generations stay, because

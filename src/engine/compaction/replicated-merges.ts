@@ -11,11 +11,10 @@ import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import type { Partition, PartitionId, Segment } from '../../chain/segment.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
-import { type NewSegment, NewSegmentFile } from '../../log/compaction/new-segment.ts'
+import { CopiedSegment } from '../../log/compaction/copied-segment.ts'
+import type { NewSegment } from '../../log/compaction/new-segment.ts'
 import { type CompactedSegment, SegmentDeleted } from '../../log/compaction/round.ts'
-import { SegmentChecksummer } from '../../log/rebuild-replica.ts'
-import { encodeSealFile, type SealBody } from '../../log/seal-file.ts'
-import { SegmentIndex } from '../../log/segment-index.ts'
+import type { SealBody } from '../../log/seal-file.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
 import { DamagedRuns } from '../rewriting/damaged-runs.ts'
 import { commonHolders, localMergeRulesOf, nextMerge } from '../rewriting/merge-policy.ts'
@@ -72,30 +71,20 @@ export class ReplicatedMerges {
     const summary = summaryOf(await this.#sealsOf(segments))
     const { base, leaderEpoch } = segments[0]!
     const segment = { id: await staging.takeId(), base, end: summary.end as Offset, leaderEpoch }
-    const file = new NewSegmentFile(log.store, log.folder, segment)
+    const copy = new CopiedSegment(log, segment, topic.settings.indexIntervalBytes)
     const write = async () => {
-      const sum = new SegmentChecksummer({ ...segment, checksum: 0 })
-      const index = new SegmentIndex(base, topic.settings.indexIntervalBytes)
-      let maxTimestampBefore = -1
       for (const { id } of segments) {
         for await (const batches of reads.batchesOf(id)) {
-          sum.take(batches, (header, _batch, position) => {
-            index.note({ offset: header.baseOffset, position, maxTimestampBefore })
-            maxTimestampBefore = Math.max(maxTimestampBefore, header.maxTimestamp)
-          })
-          await file.add(batches)
+          await copy.add(batches)
           await rewrite.add(batches)
         }
       }
-      const { bytes, checksum, end } = sum
-      if (end !== segment.end) throw new TidelogError('CORRUPT', `the uploaded batch at offset ${end} is corrupt`)
-      const seal = encodeSealFile({ ...summary, segmentId: segment.id, bytes, checksum }, index.points)
-      await file.finish(Buffer.concat(seal))
+      const { checksum } = await copy.finish(summary)
       return { ...(await rewrite.finish(null)), checksum }
     }
     try {
       const uploaded = await write().catch(async error => {
-        await file.settle()
+        await copy.settle()
         await staging.discard(segment).catch(() => {})
         throw error
       })
@@ -129,7 +118,6 @@ function summaryOf(seals: readonly SealBody[]): SealBody {
   return {
     ...seals.at(-1)!,
     ...{ base, producersAtBase, maxTimestamp, maxTimestampBase },
-    records: seals.reduce((sum, { records }) => sum + records, 0),
     aborted: seals.flatMap(({ aborted }) => aborted),
     knowsProducers: seals.every(one => one.knowsProducers),
     timesSettled: seals.every(one => one.timesSettled),

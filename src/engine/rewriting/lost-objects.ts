@@ -1,6 +1,6 @@
 /**
- * The part of `tidelog cluster give-up` for missing objects that cannot be recovered, because compaction or retention
- * removed records after the backup:
+ * The part of `tidelog cluster give-up` for missing objects that cannot be recovered, because compaction, erasure or
+ * retention removed records after the backup:
  *
  *     the store has a compacted version of the segment ──► its records replace the segment (rewriteSealed)
  *     otherwise                                        ──► the segment becomes a gap from that object on (giveUpObjects)
@@ -9,6 +9,7 @@ import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
 import {
   isGivenUp,
+  isSurelyCompacted,
   isUploaded,
   type PartitionId,
   predecessor,
@@ -16,11 +17,12 @@ import {
   uploadedBytes,
 } from '../../chain/segment.ts'
 import { SegmentDeleted } from '../../log/compaction/round.ts'
+import { mayLackMarkers } from '../../log/compaction/trimmed-batches.ts'
 import { openAmong } from '../../log/transactions.ts'
 import { ByteRateLimiter } from '../../objects/byte-rate-limiter.ts'
 import { byPartition, isNeeded, missingRanges, type ReferencedRange, segmentToRead } from '../../objects/inventory.ts'
 import type { LostObjects } from '../api/services.ts'
-import { chainOf, type RecoveryDeps, recoverObjects, replacementsIn } from '../tiering/object-recovery.ts'
+import { type RecoveryDeps, recoverObjects, replacementsIn } from '../tiering/object-recovery.ts'
 import { rewriteStore } from '../tiering/rewrite-store.ts'
 import { beginMerge } from './rewrite.ts'
 import { UploadedSegmentReader } from './store-reads.ts'
@@ -49,7 +51,10 @@ async function* lostIn(deps: RecoveryDeps, ranges: readonly ReferencedRange[]): 
     const span = { ...segment, end: segment.end as Offset }
     const [cover] = isGivenUp(segment) ? [] : await replacements.coversOf(span)
     const isCompacted =
-      cover !== undefined && (lostTo === segment.base || !(await mayHoldMarkers(deps, partition, segment)))
+      cover !== undefined &&
+      (lostTo === segment.base ||
+        !(await mayHoldMarkers(deps, partition, segment)) ||
+        (await hasAllMarkers(replacements.batchesOf(span, cover))))
     const base = isCompacted ? segment.base : one.range.base
     const bytes = uploadedBytes({ archive: segment.archive.filter(range => range.base >= base) })
     const giveUp = isCompacted
@@ -65,11 +70,19 @@ async function* lostIn(deps: RecoveryDeps, ranges: readonly ReferencedRange[]): 
  * that marker, and aborted records would then count as committed. Before a gap they count as aborted.
  */
 async function mayHoldMarkers(deps: RecoveryDeps, partition: PartitionId, { id }: Segment): Promise<boolean> {
-  const before = predecessor({ chain: chainOf(deps, partition) }, id)
-  if (before?.state !== 'sealed' || before.sealReason === 'compaction' || isGivenUp(before)) return false
+  const record = deps.node().metadata.partition(partition)
+  const before = record && predecessor(record, id)
+  if (record === null || before?.state !== 'sealed' || isSurelyCompacted(record, before) || isGivenUp(before))
+    return false
   if (!isUploaded(before)) return true
   const reads = new UploadedSegmentReader(deps, rewriteStore(deps), partition)
   return openAmong(await reads.producersAtEnd(before.id).catch(throwOperational)).length > 0
+}
+
+/** True of a segment that only erasure has rewritten. */
+async function hasAllMarkers(survivors: AsyncIterable<{ readonly batches: Buffer }>): Promise<boolean> {
+  for await (const { batches } of survivors) if (mayLackMarkers(batches)) return false
+  return true
 }
 
 async function keepCompacted(

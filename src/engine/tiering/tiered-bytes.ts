@@ -1,5 +1,12 @@
 /** How many bytes of a partition are in the object store, and how many are waiting for upload. */
-import { isGivenUp, isUploaded, type Partition, uploadedBytes, uploadedEnd } from '../../chain/segment.ts'
+import {
+  isGivenUp,
+  isSurelyCompacted,
+  isUploaded,
+  type Partition,
+  uploadedBytes,
+  uploadedEnd,
+} from '../../chain/segment.ts'
 import { placeOf } from '../api/segment-place.ts'
 import type { SegmentPlace } from '../api/storage.ts'
 
@@ -27,7 +34,7 @@ export function tieredBytesOf(record: Partition): TieredBytes {
     if (state === 'deleting' || (end !== null && end <= record.logStartOffset)) continue
     const stored = uploadedBytes(segment)
     storedBytes += stored
-    if (end === null || end === base || isUploaded(segment) || segment.sealReason === 'compaction') continue
+    if (end === null || end === base || isUploaded(segment) || isSurelyCompacted(record, segment)) continue
     if (isGivenUp(segment)) continue
     waitingBytes += Math.max(bytes - stored, uploadedEnd(segment) < end ? 1 : 0)
     waitingSinceMs ??= createdAtMs

@@ -174,7 +174,7 @@ export class KafkaGateway implements ClientGateway {
     const error = kafkaErrorName(found.errorCode)
     if (error !== 'NONE') return { ok: false, error }
     const { highWatermark, logStartOffset: logStart } = found
-    const records = this.#recordsOf(flattenRope(found.records ?? ropeOf()), from, recordsMax)
+    const records = this.#recordsOf(flattenRope(found.records ?? ropeOf()), from, recordsMax, logStart)
     // The guarantees for reads at the writer do not apply to a node that became or ceased to be the writer during the
     // fetch.
     const isWriter = wasWriter && store.isReady && store.leaderEpoch === leaderEpoch
@@ -190,9 +190,11 @@ export class KafkaGateway implements ClientGateway {
     return batch
   }
 
-  #recordsOf(bytes: Buffer, from: number, recordsMax: number): readonly ReadRecord[] {
+  #recordsOf(bytes: Buffer, from: number, recordsMax: number, logStart: number): readonly ReadRecord[] {
+    const sent = (id: number, count: number) =>
+      makeBatch({ id, timestampsMs: Array(count).fill(0), fillBytes: 0, codec: 'none', producer: null })
     // The oracle judges whether the offsets of a gap may be lost.
-    const batches = readBatches(bytes, plainly, { allowsGap: true })
+    const batches = readBatches(bytes, plainly, { allowsGap: true, erased: { below: logStart, sent } })
     if (typeof batches === 'string') {
       this.#cluster.broken('damaged answer', batches)
       return []

@@ -90,11 +90,22 @@ export interface StoredBatch {
   readonly fingerprint: string
 }
 
+/** Lets a batch lack its records below the log start offset. It then gets the fingerprint that it had with them. */
+export interface Erased {
+  readonly below: number
+  /** The batch that was sent with this id and number of records. Only its records and their codec are used. */
+  readonly sent: (id: number, count: number) => Buffer | undefined
+}
+
 /**
  * Parses the bytes of a read. Returns a description of the problem if they are not a sequence of whole, valid batches.
  * With `allowsGap`, a read may be one batch without records, which covers lost offsets at the end of the log.
  */
-export function readBatches(bytes: Buffer, storing: Storing, { allowsGap = false } = {}): StoredBatch[] | string {
+export function readBatches(
+  bytes: Buffer,
+  storing: Storing,
+  { allowsGap = false, erased }: { readonly allowsGap?: boolean; readonly erased?: Erased } = {},
+): StoredBatch[] | string {
   const batches: StoredBatch[] = []
   for (let at = 0; at < bytes.length; ) {
     if (bytes.length - at < headerBytes) return `${bytes.length - at} bytes behind the last batch`
@@ -105,7 +116,9 @@ export function readBatches(bytes: Buffer, storing: Storing, { allowsGap = false
     if (batch.readInt8(16) !== 2) return `the batch at ${base} has magic ${batch.readInt8(16)}`
     if (crc32c(batch.subarray(crcFrom)) !== batch.readUInt32BE(17)) return `the batch at ${base} has a wrong checksum`
     if (allowsGap && bytes.length === headerBytes && batch.readInt32BE(57) === 0) return []
-    if (batch.readInt32BE(23) + 1 !== batch.readInt32BE(57)) return `the batch at ${base} miscounts its records`
+    const isWhole = batch.readInt32BE(23) + 1 === batch.readInt32BE(57)
+    const whole = isWhole ? batch : erased && beforeErasure(batch, storing, erased)
+    if (whole == null) return `the batch at ${base} miscounts its records`
     const codec = batch.readInt16BE(21) & codecBits
     if (storing.codec !== undefined && codec !== codecNumbers[storing.codec])
       return `the batch at ${base} has codec ${codec}, and not ${storing.codec}`
@@ -115,11 +128,41 @@ export function readBatches(bytes: Buffer, storing: Storing, { allowsGap = false
       bytes: length,
       leaderEpoch: batch.readInt32BE(12),
       maxTimestampMs: Number(batch.readBigInt64BE(35)),
-      fingerprint: fingerprint(batch, storing),
+      fingerprint: fingerprint(whole, storing),
     })
     at += length
   }
   return batches
+}
+
+/** Puts a batch's erased records back. Null unless it lacks only trimmed ones, and has the others as they were sent. */
+function beforeErasure(batch: Buffer, storing: Storing, { below, sent }: Erased): Buffer | null {
+  const count = batch.readInt32BE(23) + 1
+  const missing = count - batch.readInt32BE(57)
+  const kept = unpack(batch)
+  const [id, index] = firstValueIn(kept).split(/[:;]/, 2).map(Number) as [number, number]
+  const original = missing > 0 && index === missing ? sent(id, count) : undefined
+  if (original === undefined || Number(batch.readBigInt64BE(0)) + missing > below) return null
+  if (!unpack(original).subarray(-kept.length).equals(kept)) return null
+  const whole = Buffer.concat([batch.subarray(0, headerBytes), original.subarray(recordsFrom)])
+  const codec = (storing.codec === undefined ? batch : original).readInt16BE(21) & codecBits
+  whole.writeInt16BE((whole.readInt16BE(21) & ~codecBits) | codec, 21)
+  whole.writeInt32BE(count, 57)
+  whole.writeUInt32BE(crc32c(whole.subarray(crcFrom)), 17)
+  return whole
+}
+
+/** The beginning of the first record's value, in records that `makeRecord` made. */
+function firstValueIn(records: Buffer): string {
+  let at = 0
+  const skipVarint = () => {
+    while ((records[at++] ?? 0) > 0x7f);
+  }
+  // The length, the attributes, the timestamp and the offset.
+  for (let fields = 0; fields < 4; fields++) skipVarint()
+  at += records[at] === varint(-1)[0] ? 1 : 2
+  skipVarint()
+  return records.toString('latin1', at, at + 16)
 }
 
 export function fingerprint(batch: Buffer, { stampsAppendTime, codec }: Storing): string {

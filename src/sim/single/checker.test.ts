@@ -4,6 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Offset } from '../../base/ids.ts'
+import { inlineCompute } from '../../broker/testing/inline-compute.ts'
+import { withoutTrimmed } from '../../log/compaction/trimmed-batches.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { virtualEpochMs } from '../testing/clock.ts'
 import { type AnomalyKind, anomalyKinds } from './anomalies.ts'
@@ -508,6 +511,18 @@ test('where the topic names a codec, a batch of another is known again by its re
   assert.equal(found.fingerprint, fingerprint(sent, rules))
   assert.notEqual(found.fingerprint, fingerprint(other, rules))
   assert.notEqual(fingerprint(stored, strict), fingerprint(sent, strict))
+})
+
+test('a batch may lack its records below the log start, and no other', async () => {
+  const spec = { id: 4, timestampsMs: [7, 9, 8], fillBytes: 10, codec: 'gzip', producer: null } as const
+  const sent = makeBatch(spec)
+  const read = (batch: Buffer, below: number) => readBatches(batch, strict, { erased: { below, sent: () => sent } })
+  const erased = await withoutTrimmed(sent, 2 as Offset, inlineCompute)
+  assert.equal((read(erased, 2)[0] as StoredBatch).fingerprint, fingerprint(sent, strict))
+  assert.match(String(read(erased, 1)), /miscounts/)
+  assert.match(String(readBatches(erased, strict)), /miscounts/)
+  const changed = await withoutTrimmed(makeBatch({ ...spec, timestampsMs: [7, 9, 9] }), 2 as Offset, inlineCompute)
+  assert.match(String(read(changed, 2)), /miscounts/)
 })
 
 test('batches that have a checksum in common are told apart', () => {

@@ -5,7 +5,7 @@
 import type { Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
-import { buildBatch } from '../../wire/build-batch.ts'
+import { type BatchOptions, buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { FileSystem } from '../testing/file-system.ts'
 import type { SimulatedBucket } from '../testing/object-store.ts'
@@ -27,6 +27,8 @@ export interface ErasureGround {
 const ways = {
   deleted: {},
   trimmed: {},
+  /** The trim ends inside a batch and inside an aborted transaction, and later records stay. */
+  partly: {},
   expired: { 'retention.ms': '300' },
   table: { 'cleanup.policy': 'compact', 'max.compaction.lag.ms': '300', 'delete.retention.ms': '1500' },
   kept: {},
@@ -43,6 +45,9 @@ const places = {
 type Place = keyof typeof places
 
 const attemptsMax = 200
+/** Far above the ids that the cluster gives to the workload's producers. */
+const firstProducerId = 2 ** 40
+const survivorOf = (text: string) => text.replace('<', '<after ')
 
 export class ErasureOracle {
   readonly #ground: ErasureGround
@@ -64,7 +69,7 @@ export class ErasureOracle {
         const text = `<${name} ${this.#round}>`
         await this.#create(name, { ...ways[way], ...places[place], 'file.delete.delay.ms': '100' })
         // In the compacted topic, the mark is also the key, so that the tombstone contains it too.
-        await this.#append(name, { key: way === 'table' ? text : 'key', value: text })
+        await this.#append(name, [{ key: way === 'table' ? text : 'key', value: text }])
         this.#marks.push({ place, way, text })
       }
     }
@@ -77,9 +82,10 @@ export class ErasureOracle {
       if (way === 'deleted') await this.#remove(name)
       if (way === 'trimmed')
         await this.#atLeader(name, async one => (await one.deleteRecords(-1 as Offset)).error === 'NONE')
+      if (way === 'partly') await this.#trimPartly(name, text)
       if (way !== 'table') continue
-      await this.#append(name, { key: text, value: null })
-      await this.#append(name, { key: 'last', value: 'stays' })
+      await this.#append(name, [{ key: text, value: null }])
+      await this.#append(name, [{ key: 'last', value: 'stays' }])
     }
     for (const { place, way, text } of this.#marks) {
       if (way === 'expired' || way === 'table')
@@ -87,11 +93,28 @@ export class ErasureOracle {
     }
   }
 
+  async #trimPartly(name: string, text: string): Promise<void> {
+    const producer = { producerId: firstProducerId + this.#round, producerEpoch: 0 }
+    await this.#append(name, [{ value: text }], { ...producer, baseSequence: 0, transactional: true })
+    const base = await this.#append(name, [{ value: text }, { value: survivorOf(text) }])
+    await this.#append(name, [{ value: 'aborted' }], { ...producer, baseSequence: 1, transactional: true })
+    const marker = { ...producer, coordinatorEpoch: 0, isCommit: false }
+    await this.#atLeader(name, async one => (await one.appendMarker(marker)).error === 'NONE')
+    await this.#atLeader(name, async one => (await one.deleteRecords((base + 1) as Offset)).error === 'NONE')
+  }
+
   /** Checks that kept records are served, and that no file or object has another mark. Call it after the deadline. */
   async check(): Promise<void> {
     const { bucket } = this.#ground
     for (const { place, way, text } of this.#marks)
       if (way === 'kept') await this.#atLeader(`${way}-${place}`, async one => (await serves(one, text)) === true)
+    for (const { place, text } of this.#marks.filter(({ way }) => way === 'partly').slice(-this.#places.length)) {
+      await this.#atLeader(`partly-${place}`, async one => {
+        const aborted = await one.abortedIn(one.logStartOffset, one.highWatermark)
+        const isAborted = aborted.some(({ producerId }) => producerId === firstProducerId + this.#round)
+        return isAborted && (await serves(one, survivorOf(text))) === true
+      })
+    }
     const files = this.#ground
       .disks()
       .flatMap((disk, i) => disk.walk().map(path => [`${path} of disk ${i + 1}`, disk.peek(path)] as const))
@@ -124,11 +147,16 @@ export class ErasureOracle {
     })
   }
 
-  #append(name: string, record: { readonly key: string; readonly value: string | null }): Promise<void> {
-    return this.#atLeader(name, async partition => {
-      const bytes = buildBatch([record], { baseTimestamp: Math.floor(this.#ground.wallMs()) })
-      return (await partition.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)).error === 'NONE'
+  /** Resolves to the batch's base offset. */
+  async #append(name: string, records: readonly RecordDraft[], options: BatchOptions = {}): Promise<number> {
+    let base = -1
+    await this.#atLeader(name, async partition => {
+      const bytes = buildBatch(records, { baseTimestamp: Math.floor(this.#ground.wallMs()), ...options })
+      const outcome = await partition.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
+      if (outcome.error === 'NONE') base = Math.max(base, outcome.baseOffset)
+      return outcome.error === 'NONE'
     })
+    return base
   }
 
   #atLeader(name: string, attempt: (partition: PartitionStore) => Promise<boolean>): Promise<void> {

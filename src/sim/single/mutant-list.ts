@@ -537,6 +537,18 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 10,
     bug: edit('log/journal-eraser.ts', 'const isZero = range', 'const isZero = true || range'),
   },
+  {
+    name: 'erases the record at the log start with the trimmed ones of its batch',
+    scenario: 'erasure',
+    seedsMax: 10,
+    bug: edit('log/compaction/trimmed-batches.ts', 'if (offset < start) return', 'if (offset <= start) return'),
+  },
+  {
+    name: 'forgets the aborted transactions of a segment when it erases the trimmed part',
+    scenario: 'erasure',
+    seedsMax: 10,
+    bug: edit('engine/compaction/trimmer.ts', '{ ...seal, cleanedTo }', '{ ...seal, cleanedTo, aborted: [] }'),
+  },
   ...transactionMutants,
 ]
 

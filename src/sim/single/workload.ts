@@ -11,7 +11,14 @@ import { ropeFrom } from '../../base/rope.ts'
 import type { Acks, FoundRecord, PartitionStore, ReadOutcome, Topic } from '../../engine/api/storage.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
-import { fingerprint, makeBatch, type PartitionRules, readBatches, type StoredBatch } from './batches.ts'
+import {
+  type BatchSpec,
+  fingerprint,
+  makeBatch,
+  type PartitionRules,
+  readBatches,
+  type StoredBatch,
+} from './batches.ts'
 import { type FoundOffset, haveMoved, type Marks, type PartitionKey, type SentBatch } from './history.ts'
 import { formatError, type Process, type World } from './world.ts'
 
@@ -91,6 +98,8 @@ export class Workload {
    */
   readonly #memory = new BufferPool(1 << 20, true)
   #batches = 0
+  /** By id, the batches of which erasure may remove a part. */
+  readonly #specs = new Map<number, BatchSpec>()
   #blocksUpTo = 0
 
   constructor(world: World, profile: Profile) {
@@ -283,7 +292,9 @@ export class Workload {
     const codec = profile.compresses && prng.chance(0.3) ? prng.pick(['gzip', 'zstd'] as const) : 'none'
     const { rules } = partition.plan
     const keyed = rules.compacts === true
-    const bytes = makeBatch({ id: this.#batches, timestampsMs, fillBytes, codec, keyed, producer })
+    const spec: BatchSpec = { id: this.#batches, timestampsMs, fillBytes, codec, keyed, producer }
+    if (count > 1) this.#specs.set(spec.id, spec)
+    const bytes = makeBatch(spec)
     const print = fingerprint(bytes, rules)
     const sent: SentBatch = {
       id: this.#batches,
@@ -364,7 +375,8 @@ export class Workload {
       return null
     }
     if (isInFile) this.world.count(process.alive ? 'reads out of files' : 'reads out of files of a dead process')
-    const batches = readBatches(bytes, partition.plan.rules)
+    const sent = (id: number) => (this.#specs.has(id) ? makeBatch(this.#specs.get(id) as BatchSpec) : undefined)
+    const batches = readBatches(bytes, partition.plan.rules, { erased: { below: logStartOffset, sent } })
     if (process.alive && (isInFile || !forgets)) release?.()
     this.world.record({ type: 'read', request, error, marks, batches, bytesMax, minOne })
     if (error !== 'NONE') this.world.count(`read: ${error}`)

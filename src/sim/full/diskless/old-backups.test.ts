@@ -7,7 +7,7 @@ import { Prng } from '../../../base/prng.ts'
 import { flattenRope } from '../../../base/rope.ts'
 import { giveUpApi } from '../../../broker/internal/messages.ts'
 import { readInOrder, wantedFrom } from '../../../broker/records/fetch-read.ts'
-import { isDiskless, isReleased, isUploaded } from '../../../chain/segment.ts'
+import { isDiskless, isReleased, isUploaded, type Segment } from '../../../chain/segment.ts'
 import { viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
 import { endOf } from '../../../log/read.ts'
 import { loadDirectory } from '../../../objects/directory.ts'
@@ -30,8 +30,8 @@ class BackedUp extends Cluster {
   #backups: Backups = new Map()
   #objects: readonly string[] = []
 
-  constructor() {
-    super(false)
+  constructor(eraseWithinMs?: number) {
+    super(false, eraseWithinMs)
   }
 
   /** Each argument is a segment, with one record for each letter. */
@@ -61,6 +61,16 @@ class BackedUp extends Cluster {
     await this.allowMerges()
     await this.segments(...'z'.repeat(17))
     await this.untilDeleted()
+  }
+
+  async trimAndErase(before: number): Promise<void> {
+    await this.finish(this.partition.deleteRecords(before as Offset))
+    const isErased = ({ base, sealReason }: Segment) => base < before && sealReason === 'compaction'
+    await this.until('its segment is rewritten', () => this.sealed.some(isErased))
+    await this.until('the old objects are deleted', () => {
+      const named = this.sealed.flatMap(({ archive }) => archive.map(({ object }) => object))
+      return this.objects.every(one => named.includes(one))
+    })
   }
 
   restoreDisks(): Promise<void> {
@@ -332,4 +342,41 @@ test('aborted records stay hidden if they are left, and compaction has removed t
   await cluster.restore()
   const listed = await cluster.giveUpAsAdvised()
   assert.deepEqual([await cluster.whenHealthy(), listed], ['a=1 committed=1 d=1', ['2-5 lost']])
+})
+
+for (const [kind, configs] of Object.entries({ released, replicated, diskless })) {
+  test(`a backup from before the erasure of a trim restores every untrimmed record of a ${kind} segment`, async () => {
+    using cluster = new BackedUp(8000)
+    await cluster.begin(configs)
+    await cluster.write('aborted', '1', inTransaction(1))
+    await cluster.write('trimmed', '1')
+    await cluster.write('committed', '1', inTransaction(2))
+    await cluster.write('aborted', '2', inTransaction(1, 1))
+    await cluster.end(1, false)
+    await cluster.segments('a')
+    await cluster.end(2, true)
+    await cluster.segments('b', 'c')
+    await cluster.backUp(kind === 'replicated')
+    await cluster.trimAndErase(2)
+    if (kind === 'diskless') await cluster.run.pass(180_000)
+    await cluster.restore()
+    if (kind !== 'replicated') assert.deepEqual(await cluster.giveUpAsAdvised(), ['0-6 compacted'])
+    assert.equal(await cluster.whenHealthy(), `${kind === 'replicated' ? 'trimmed=1 ' : ''}committed=1 a=1 b=1 c=1`)
+  })
+}
+
+test('an erased segment is restored even if a transaction reaches into it from records that the backup has', async () => {
+  using cluster = new BackedUp(8000)
+  await cluster.begin({ 'retention.ms': '-1' })
+  await cluster.write('aborted', '1', inTransaction(1))
+  await cluster.configure(diskless)
+  await cluster.until('the topic is diskless', () => cluster.sealed.length === 1)
+  await cluster.end(1, false)
+  await cluster.segments('ab', 'c')
+  await cluster.backUp(true)
+  await cluster.trimAndErase(3)
+  await cluster.run.pass(180_000)
+  await cluster.restore()
+  assert.deepEqual(await cluster.giveUpAsAdvised(), ['1-4 compacted'])
+  assert.equal(await cluster.whenHealthy(), 'b=1 c=1')
 })

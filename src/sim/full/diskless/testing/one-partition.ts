@@ -21,14 +21,14 @@ export class Cluster implements Disposable {
   readonly run: NodesRun
   readonly bucket: SimulatedBucket
 
-  constructor(isStateless: boolean) {
+  constructor(isStateless: boolean, eraseWithinMs?: number) {
     const tiering = { ...tieringSettings, taskIntervalMs: 200, metadataMs: 300, ackMs: 10, blockCacheBytes: 1 << 20 }
     const compaction = { ...compactionSettings, isOn: true, idleMs: 200 }
     this.run = new NodesRun(1, {
       isStateless,
       storeShare: 1,
       isUnhurried: true,
-      tuning: () => ({ tiering, compaction }),
+      tuning: () => ({ tiering, compaction, ...(eraseWithinMs === undefined ? null : { eraseWithinMs }) }),
     })
     this.bucket = this.run.bucket as SimulatedBucket
   }
