@@ -89,8 +89,10 @@ export const passwordOrder = 16
 export const tables = 16
 /** The feature level for the validation of schema ids, which earlier releases would ignore. */
 export const schemaValidation = 16
+/** The feature level for cutting a lost node's partitions at their ends. Release 0.7.0 cuts them at their starts. */
+export const exactCuts = 17
 /** The highest feature level of which this release knows every command. */
-export const newestFeatureLevel = recordedCuts
+export const newestFeatureLevel = 17
 
 /** The error for metadata that a newer release wrote. `what` is the start of the message. */
 export function tooNew(what: string): TidelogError {
