@@ -375,18 +375,14 @@ describe('recovery', () => {
     )
   })
 
-  it('of an only copy waits for it, unless the topic gives up what it holds', () => {
+  it('of an only replica waits while its node is down, even with unclean elections', () => {
     for (const uncleanSeal of [false, true]) {
       nowMs = 0
       start(['', ''])
       const { writer } = topic({ replicas: 1, minInsync: 1, uncleanSeal })
       run(100)
       kill(writer)
-      const orders = round()
-      assert.deepEqual(
-        orders.map(order => order.do === 'order' && order.to),
-        uncleanSeal ? [3 - writer] : [],
-      )
+      assert.deepEqual(round(), [])
     }
   })
 

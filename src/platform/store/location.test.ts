@@ -158,6 +158,34 @@ describe('the place of a store', () => {
     }
   })
 
+  const mistakes: Readonly<Record<string, RegExp>> = {
+    'DefaultEndpointsProtocol=https;AccountName=tide;AccountKey=hush/7+hush==': /azure:\/\/ACCOUNT.*AZURE_STORAGE_KEY/,
+    'BlobEndpoint=https://tide.blob.core.windows.net;SharedAccessSignature=sig=hush': /connection string/,
+    'UseDevelopmentStorage=true': /connection string/,
+    'arn:aws:s3:::hush/tide': /ARN.*s3:\/\/BUCKET/,
+    '"s3://logs/hush?region=a"': /quotes/,
+    "'azure://tide/logs?sig=hush'": /quotes/,
+    '“s3://logs/hush”': /quotes/,
+    '"/mnt/hush"': /quotes/,
+    'store=s3://logs/hush': /s3:\/\/BUCKET.*\.\//,
+    's3//logs/hush?region=a': /s3:\/\/BUCKET/,
+    'gs:hush': /s3:\/\/BUCKET/,
+    'minio:9000/hush': /s3:\/\/BUCKET/,
+    'logs.s3.eu-west-1.amazonaws.com/hush': /s3:\/\/BUCKET/,
+    '$(STORE_hush)': /s3:\/\/BUCKET/,
+  }
+
+  it('is no folder if it looks like the name of a bucket, unless it is written as a path', () => {
+    for (const [text, sentence] of Object.entries(mistakes)) {
+      const place = parseStoreLocation(text)
+      assert.ok(place instanceof InvalidStoreLocation, `${text} is taken`)
+      assert.match(place.sentence, sentence)
+      assert.doesNotMatch(place.sentence, /hush/)
+    }
+    for (const path of ['store', 'my.store/a=b', 'a b', './env=prod', '/mnt/a:b', 'C:\\store', 'c:/a', '..\\a=b'])
+      assert.deepEqual(parseStoreLocation(path), { kind: 'folder', path })
+  })
+
   it('is of no use without credentials in the environment, and no request is made', async () => {
     const url = 's3://logs?endpoint=http://127.0.0.1:9'
     await assert.rejects(openStore(url, {}), { code: 'CONFIG', message: /AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY/ })

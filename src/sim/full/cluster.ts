@@ -16,6 +16,7 @@ import { SimulatedBucket } from '../testing/object-store.ts'
 import { Scheduler } from '../testing/scheduler.ts'
 import { Joiner } from './joiner.ts'
 import { Machine, type MachineDeps } from './machine.ts'
+import { OffsetReuseChecker } from './offset-reuse.ts'
 import { drawPlan, type Plan, type ScenarioOptions } from './plan.ts'
 import { zones } from './relay/traffic.ts'
 
@@ -37,6 +38,7 @@ export const startLimitMs = 30_000
 const anomaliesMax = 20
 
 export class NodesCluster {
+  readonly seed: number
   readonly scheduler: Scheduler
   readonly prng: Prng
   readonly plan: Plan
@@ -61,8 +63,10 @@ export class NodesCluster {
   readonly #arrivalsMs = new Map<string, number>()
   readonly clusterId: TopicId
   #newest: Metadata | null = null
+  readonly #reuse = new OffsetReuseChecker(this)
 
   constructor(seed: number, wishes: ScenarioOptions) {
+    this.seed = seed
     this.scheduler = new Scheduler(seed)
     this.prng = this.scheduler.prng.fork()
     const { prng, scheduler } = this
@@ -145,11 +149,13 @@ export class NodesCluster {
 
   /** Advances virtual time by `ms`. Returns early if an anomaly is found. */
   async pass(ms: number): Promise<void> {
-    await this.scheduler.run(ms, () => this.isBroken)
+    await this.until(() => false, ms)
   }
 
   async until(isTrue: () => boolean, limitMs: number): Promise<boolean> {
     await this.scheduler.run(limitMs, () => this.isBroken || isTrue())
+    // Scenarios inject their faults between two waits.
+    for (const engine of this.engines) this.#reuse.check(engine)
     return isTrue()
   }
 

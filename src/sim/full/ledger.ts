@@ -2,10 +2,12 @@
  * Produces numbered records to topics with one, two and three replicas, for scenarios that lose data on purpose. The
  * ledger records what was acknowledged at which offset, so a scenario can state exactly which records must survive.
  */
+import { recordedCuts } from '../../base/feature-levels.ts'
 import type { Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { decodeRecords } from '../../broker/records/decode-records.ts'
 import type { PartitionId } from '../../chain/segment.ts'
+import { raiseLevel } from '../../engine/api/propose-at-level.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
@@ -42,6 +44,9 @@ export class Ledger {
   async begin(flush?: 'relaxed'): Promise<void> {
     const cluster = this.#cluster
     const { prng } = cluster
+    // Without groups, losses have cuts only at this level (`offset-reuse.ts`). The other seeds test lower levels.
+    if (cluster.seed % 4 === 0)
+      await cluster.complete(raiseLevel((cluster.engines[0] as Engine).node, recordedCuts), startLimitMs)
     for (const replicas of [1, 2, 3]) {
       const configs = new Map([
         ['tidelog.segment.records', String(prng.pick([5, 30, 1_000_000]))],

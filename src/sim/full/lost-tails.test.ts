@@ -2,10 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { elastic } from '../../base/feature-levels.ts'
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { beginGenerationCommand } from '../../cluster/generations.ts'
 import { loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
+import { viewCluster } from '../../engine/health/cluster-view.ts'
 import { leftOverFolder } from '../../engine/recovery/take-back.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
@@ -172,19 +174,73 @@ test('an offset falls back after `cluster recover --topic`', async () => {
   await expectCut(20, 0)
 })
 
-test('an offset falls back after an unclean election, for which the consumer waits', async () => {
-  const { run, leader, write, commit, committed, expectCut } = await begin(1, {
-    'unclean.leader.election.enable': 'true',
+const unclean = { 'unclean.leader.election.enable': 'true' }
+const lossesIn = (run: NodesRun, nodeId: number) =>
+  run.machine(nodeId).warnings.flatMap(text => /^records may be lost.*: (.*)/.exec(text)?.[1] ?? [])
+
+for (const fault of ['stop', 'kill'] as const) {
+  test(`a partition with unclean elections waits for its only replica after a ${fault}, and health says so`, async () => {
+    const { run, leader, write } = await begin(1, unclean)
+    const away = leader()!.leader
+    await run[fault](away)
+    await run.pass(25_000)
+    const [engine] = run.engines
+    const problem = viewCluster(engine!, engine!.topics(), 10).problems.find(({ code }) => code === 'NO_LEADER')
+    assert.match(problem?.message ?? 'none', RegExp(`; start node ${away}, .*lost for good.*cluster remove`))
+    run.start(away)
+    assert.equal(await write(10), 20)
+    run.end()
+    assert.deepEqual(run.anomalies, [])
   })
+}
+
+test('an offset falls back after an unclean election of an empty disk, for which the consumer waits', async () => {
+  const { run, leader, write, commit, committed, expectCut } = await begin(1, unclean)
   await commit('ahead', await write(10))
   const lost = leader()!.leader
   run.kill(lost)
+  await run.format(lost, 'joins')
+  run.start(lost)
   const segment = () => run.metadata?.topicNamed('t')?.partitions[0]?.chain.at(-1)
   assert.ok(await run.until(() => segment()?.state === 'sealing', startLimitMs))
   assert.equal(await committed('ahead'), 0)
-  run.start(lost)
   await allServe(run)
   await expectCut(20, 0)
+  assert.deepEqual(lossesIn(run, lost), ['offsets from 0 on of t-0'])
+})
+
+for (const sealed of [0, 20]) {
+  test(`an offset falls back to ${sealed} after \`cluster remove --dead --accept-data-loss\``, async () => {
+    const { run, finish, leader, write, commit, expectCut } = await begin(1)
+    const nodeId = leader()!.leader
+    await write(10)
+    if (sealed > 0) await finish(run.machine(nodeId).incarnation!.engine!.seal(run.metadata!.topicNamed('t')!.id, 0))
+    await commit('ahead', await write(10))
+    run.takeAway(nodeId)
+    await run.pass(8000)
+    const request = { nodeId, action: 'remove dead', acceptsDataLoss: true } as const
+    assert.equal((await finish(run.engines[0]!.health.departures.change(request))).error, 'NONE')
+    await expectCut(30, sealed)
+    for (const other of run.nodeIds) assert.deepEqual(lossesIn(run, other), ['offsets from 0 on of t-0'])
+  })
+}
+
+test('the simulator notices offsets that are reused without a cut', async () => {
+  const { run, leader } = await begin(1)
+  const lost = leader()!.leader
+  run.takeAway(lost)
+  await run.pass(8000)
+  // As release 0.7.0 does, which leaves the feature level too low for cuts.
+  const { node } = run.engines[0]!
+  const command = { do: 'setNodeState', nodeId: lost, state: 'lost', acceptsDataLoss: true } as const
+  await run.complete(node.propose({ do: 'setFeatureLevel', level: elastic }), startLimitMs)
+  await run.complete(node.propose(command), startLimitMs)
+  await run.pass(5000)
+  run.end()
+  assert.deepEqual(
+    run.anomalies.map(({ text }) => text),
+    ['offsets 0 to 9 of t-0'],
+  )
 })
 
 test('an offset falls back after the cluster has taken back a shorter segment from a disk that rejoined', async () => {
