@@ -56,7 +56,8 @@ export async function lockDataDir({ settings, host, log, opened }: Startup): Pro
 
 export async function openObjectStore({ settings, host, log, opened }: Startup): Promise<ObjectStore | null> {
   if (settings.store === null) return null
-  const store = await openStore(settings.store, process.env, { isKnown: true })
+  const warn = (message: string) => log.warn({ component: 'store' }, message)
+  const store = await openStore(settings.store, process.env, { isKnown: true, warn })
   if (store !== null) opened.defer(() => store.close())
   if (host.disk === null && liesIn(settings.store, settings.dataDir)) {
     const url = storeText(settings.store)

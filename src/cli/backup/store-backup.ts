@@ -16,7 +16,7 @@ import { nodeClock, whileAlive } from '../../platform/clock.ts'
 import { open } from '../../platform/disk/held-files.ts'
 import { openStore } from '../../platform/store/open.ts'
 import { CliError } from '../terminal/failure.ts'
-import { bytesText, counted } from '../terminal/output.ts'
+import { bytesText, counted, note } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
 import { version } from '../terminal/version.ts'
 import {
@@ -165,7 +165,7 @@ async function withStore<T>(
   signal: AbortSignal,
   work: (store: ObjectStore) => Promise<T>,
 ): Promise<T> {
-  const store = await openStore(url, process.env, { isKnown })
+  const store = await openStore(url, process.env, { isKnown, warn: note })
   if (store === null) throw new CliError(exitCodes.usage, '--store needs a bucket or a folder')
   const retrying = retryingStore(store, async (waitMs, error) => {
     if (needsOperator(error) || waitMs > retryMsMax) throw error

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict'
+import { mkdir } from 'node:fs/promises'
+import { join, relative } from 'node:path'
 import { describe, it } from 'node:test'
+import { tempDir } from '../../../test/support/temp-dir.ts'
 import {
   bucketUrlOf,
   containerUrlOf,
@@ -184,6 +187,21 @@ describe('the place of a store', () => {
     }
     for (const path of ['store', 'my.store/a=b', 'a b', './env=prod', '/mnt/a:b', 'C:\\store', 'c:/a', '..\\a=b'])
       assert.deepEqual(parseStoreLocation(path), { kind: 'folder', path })
+  })
+
+  it('stays a folder, with a warning, if an earlier release has put a store there', {
+    skip: process.platform === 'win32',
+  }, async () => {
+    await using dir = await tempDir()
+    const path = `test/../${relative('.', dir.path)}/logs?region=hush`
+    await mkdir(join(path, '.unfinished'), { recursive: true })
+    assert.ok(parseStoreLocation(path) instanceof InvalidStoreLocation, 'as `store check` leaves it')
+    await mkdir(join(path, 'ab'.repeat(16)))
+    const warnings: string[] = []
+    const store = await openStore(path, {}, { warn: text => warnings.push(text) })
+    await store?.close()
+    assert.match(warnings.join('|'), /^the store is a folder on this machine[^|]*$/)
+    assert.doesNotMatch(warnings.join(), /hush/)
   })
 
   it('is of no use without credentials in the environment, and no request is made', async () => {

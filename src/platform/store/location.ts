@@ -13,12 +13,15 @@
  * and never quotes a part that could hold a secret.
  */
 import { resolve, sep } from 'node:path'
+import { azureForm, azureVariables, holdsStore, whyNotFolder } from './mistaken-folder.ts'
 
 export type StoreLocation = { readonly kind: 'off' } | FolderLocation | S3Location | AzureLocation
 
 export interface FolderLocation {
   readonly kind: 'folder'
   readonly path: string
+  /** Set if the path is probably a mistake, and is accepted only because an earlier release has put a store there. */
+  readonly warning?: string
 }
 
 export interface S3Location {
@@ -65,7 +68,6 @@ export interface AzureLocation {
 
 const azureSources = ['environment', 'workload-identity', 'managed-identity'] as const
 const googleOrigin = 'https://storage.googleapis.com'
-const azureForm = 'azure://ACCOUNT/CONTAINER/PREFIX'
 
 /** Why a text is not a valid store location, phrased as the end of a sentence. */
 export class InvalidStoreLocation {
@@ -100,7 +102,16 @@ export function parseStoreLocation(text: string): StoreLocation | InvalidStoreLo
     return new InvalidStoreLocation(`must begin with s3:// or azure://, or be a folder, not ${scheme}://${hint}`)
   }
   if (/^[^/]*(?::\/|\/\/).*:.*@/.test(trimmed)) return credentialsInside('the part before @')
-  return trimmed.includes('\0') ? new InvalidStoreLocation('is not a folder') : { kind: 'folder', path: trimmed }
+  return trimmed.includes('\0') ? new InvalidStoreLocation('is not a folder') : parseFolder(trimmed)
+}
+
+function parseFolder(path: string): FolderLocation | InvalidStoreLocation {
+  const mistake = whyNotFolder(path)
+  if (mistake === null) return { kind: 'folder', path }
+  if (!holdsStore(path)) return new InvalidStoreLocation(mistake)
+  const warning =
+    'the store is a folder on this machine, although its name looks like that of a bucket. It has data, so do not just correct --store: stop all nodes, and copy the folder into the bucket first. If a folder is meant, begin it with ./'
+  return { kind: 'folder', path, warning }
 }
 
 /** Whether the store is `folder` or lies below it. */
@@ -236,8 +247,6 @@ function parseEndpoint(text: string): string | InvalidStoreLocation {
   }
   return url.origin
 }
-
-const azureVariables = 'AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN'
 
 function credentialsInside(
   where: string,
