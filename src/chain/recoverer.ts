@@ -430,11 +430,7 @@ export function watchRecovery(context: StepContext, recovery: Recovery): void {
   if (recovery.phase === 'fencing') {
     if (isDue(chain, recovery.fencingSinceMs, fenceWaitMs)) decide(context, recovery, true)
     if (recovery.phase === 'fencing' && isDue(chain, recovery.sentMs, resendMs)) sendFences(context, recovery)
-    if (
-      recovery.phase === 'fencing' &&
-      recovery.isUncleanAllowed &&
-      isDue(chain, recovery.fencingSinceMs, uncleanWaitMs)
-    )
+    if (recovery.phase === 'fencing' && mayGiveUp(recovery) && isDue(chain, recovery.fencingSinceMs, uncleanWaitMs))
       giveUp(context, recovery)
   } else if (recovery.phase === 'copying') watchCopying(context, recovery)
 }
@@ -455,9 +451,18 @@ function watchCopying(context: StepContext, recovery: Recovery): void {
 }
 
 /**
- * Seals the segment as empty. With `uncleanSeal`, the topic prefers losing the records of its only replica to waiting
- * for it.
+ * Whether the only replica's node has replied from another disk, which has none of the records. Silence is not enough,
+ * because a node that restarts comes back with all of them. Release 0.7.0 does give up after silence.
  */
+function mayGiveUp({ isUncleanAllowed, replicas, replies, base }: Recovery): boolean {
+  const isEmptyDisk = ({ nodeId, diskId }: Replica) => {
+    const reply = replies.get(nodeId)
+    return reply !== undefined && reply.replica.diskId !== diskId && reply.end === base
+  }
+  return isUncleanAllowed && replicas.every(isEmptyDisk)
+}
+
+/** Seals the segment as empty. With `uncleanSeal`, the topic prefers that to waiting for an operator. */
 function giveUp(context: StepContext, recovery: Recovery): void {
   recovery.end = recovery.base
   proposeCompletion(context, recovery, [], { bytes: 0, maxTimestamp: -1, checksum: 0 })

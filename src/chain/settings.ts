@@ -62,7 +62,7 @@ export interface ChainSettings {
    * more records. Counted from the start of fencing.
    */
   readonly fenceWaitMs: number
-  /** With `uncleanSeal`, a segment whose only replica does not reply to a fence for this long is given up. */
+  /** With `uncleanSeal`, a segment is given up no sooner than this, so that its writer's lease has ended. */
   readonly uncleanWaitMs: number
   /** The rate at which each repair copies a sealed segment to this node while the node lacks little (`repair.ts`). */
   readonly repairBytesPerSecond: number

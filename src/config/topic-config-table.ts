@@ -499,7 +499,7 @@ export const topicConfigTable = [
     type: 'boolean',
     default: 'false',
     synonyms: [same('unclean.leader.election.enable', 'false')],
-    doc: "Whether a partition with one replica elects a new leader while that replica's node is down, at the cost of that node's records.",
+    doc: "Whether an open segment with one replica is given up without an operator when that replica's node comes back with an empty disk. The partition always waits while that node is down.",
   },
 ] as const satisfies readonly TopicConfigDefinition[]
 

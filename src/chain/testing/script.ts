@@ -269,14 +269,14 @@ const commands: Readonly<Record<string, (world: ScriptWorld, words: Words, line:
   forget: (world, words) => {
     for (const id of words.nodes(world)) world.feed(id, { type: 'metadata', partition, record: null })
   },
-  /** inject 2 from=1 incarnation=1 {"type":"ack",...}: a message that nobody of this world would send. */
+  /** inject 2 from=1 incarnation=1 {"type":"ack",...}: a message that nobody of this world would send. `unwiped`: from the node's former disk. */
   inject: (world, words, line) => {
     const message = JSON.parse(line.slice(line.indexOf('{'))) as ChainMessage
     const from = words.number('from')
     const known = world.nodes.get(from as NodeId)?.peer
     const peer = {
       nodeId: from as NodeId,
-      diskId: known?.diskId ?? ('d?' as never),
+      diskId: ((words.has('unwiped') ? known?.diskId.replace("'", '') : known?.diskId) ?? 'd?') as never,
       incarnation: words.number('incarnation', known?.incarnation ?? 1),
     }
     const whole = 'segmentBase' in message ? { ...message, partition } : message

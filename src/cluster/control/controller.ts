@@ -394,7 +394,7 @@ function recover(controller: Controller, round: Round, id: PartitionId, record: 
   const before = controller.recoveries.get(key)
   const isOurs = before?.segment === segment.id
   const { nowMs } = round
-  // Before an unclean seal the recovering node waits for the only replica, and each successor would wait anew.
+  // Before an unclean seal the recovering node waits for the old lease to end. Each successor would wait anew.
   const waitsMs = record.config.uncleanSeal && segment.replicas.length === 1 ? defaultChainSettings.uncleanWaitMs : 0
   const isUnderWay = isOurs && isSameIncarnation(round, before) && !isOverdue(controller, round, before, waitsMs)
   if (isUnderWay && nowMs - before.orderedMs < controller.settings.repeatMs) return true
@@ -455,7 +455,9 @@ function chooseRecoverer(
   // The segment's end is known only after enough replicas have been fenced, so the recovery waits until that many are
   // live.
   if (able.length < fenceQuorumOf(segment)) {
+    // An unclean election also waits for the only replica's node. That node is then back with another disk.
     if (!config.uncleanSeal || segment.replicas.length !== 1) return null
+    if (!segment.replicas.every(({ nodeId }) => isLive(nodeId))) return null
     able = [...metadata.nodes.keys()].filter(isLive)
   }
   const untried = able.filter(nodeId => nodeId !== tried)

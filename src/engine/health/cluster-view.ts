@@ -217,6 +217,8 @@ class PartitionHealthSummary {
   readonly unreadable = { lost: 0, lostRanges: 0, lostOpen: 0, offline: 0 }
   readonly #moving = { partitions: 0, bytes: 0 }
   #isRelaxedWaiting = false
+  /** The nodes that are down, and have the only replica of a partition without a leader. */
+  readonly #awaited = new Set<NodeId>()
   /** This set and the next two hold topic names. */
   readonly #withOneReplica = new Set<string>()
   readonly #withMinInsyncOne = new Set<string>()
@@ -285,6 +287,8 @@ class PartitionHealthSummary {
     const open = redundancy.acknowledging.length
     const hasTooFew = unmetMinInsync(settings, { wanted: redundancy.wanted, open }, this.#members) !== null
     this.#isRelaxedWaiting ||= leader < 0 && settings.flush === 'relaxed' && replicas.length > 1
+    const [only, ...others] = leader < 0 && settings.flush !== 'store' ? replicas : []
+    if (only !== undefined && others.length === 0 && this.#down.has(only)) this.#awaited.add(only)
     if (leader < 0) partitions.withoutLeader++
     else if (hasTooFew) partitions.tooFewInSync++
     const waiting = this.#waitingForVolume
@@ -351,7 +355,13 @@ class PartitionHealthSummary {
     const why = isFailingOver ? 'all nodes are up but the failover has not finished' : `${without} is up`
     const noLeader = `no leader, as ${why}: clients can neither write nor read there`
     const relaxed = '; after a crash, tidelog.flush=relaxed needs all replicas back (see docs/replication.md)'
-    say('NO_LEADER', withoutLeader, this.#isRelaxedWaiting ? noLeader + relaxed : noLeader)
+    const awaited = [...this.#awaited].sort((a, b) => a - b)
+    const start = `; start ${nodesText(awaited)}, where the only replica is. Only if a disk is lost for good, run tidelog cluster remove ${awaited.length === 1 ? awaited[0] : 'ID'} --dead, which lists what would be lost`
+    say(
+      'NO_LEADER',
+      withoutLeader,
+      noLeader + (this.#isRelaxedWaiting ? relaxed : '') + (awaited.length > 0 ? start : ''),
+    )
     say('RECORDS_OFFLINE', offline, 'older records that are only on nodes that are down: they cannot be read')
     say('TOO_FEW_IN_SYNC', tooFewInSync, 'fewer in-sync replicas than min.insync.replicas: acks=all is refused there')
     let ofNodes = 0
