@@ -1,5 +1,6 @@
 /**
- * Explicit replica assignments, as in Kafka. Most partitions have none, and the cluster chooses their nodes.
+ * The replicas that a partition wants: its topic's replication settings, and an explicit assignment as in Kafka. Most
+ * partitions have no assignment, and the cluster chooses their nodes.
  *
  * An assignment is the desired state in the metadata, and the controller moves the replicas there. While assigned nodes
  * are down, other nodes substitute for them. A reassignment is in progress until all of the partition's segments are
@@ -7,7 +8,6 @@
  */
 import type { DiskId, NodeId } from '../base/ids.ts'
 import { isDiskless, needsNoReplica, type Partition, type ReplicationConfig, type Segment } from '../chain/segment.ts'
-import { replicationOf } from './replication.ts'
 
 /** A reassignment in progress, with Kafka's adding and removing replicas. */
 export interface Move {
@@ -97,4 +97,19 @@ function isThere({ assignment }: Partition, segment: Segment, { nodes }: Registe
     ({ nodeId, diskId }) =>
       assignment.includes(nodeId) && nodes.get(nodeId)?.diskId === diskId && (complete?.includes(nodeId) ?? true),
   )
+}
+
+/**
+ * Derives a topic's replication settings from its config overrides. Caps `minInsync` at `replicas`, because a larger
+ * quorum could never be reached. The request handlers decide whether acks=all is refused because `min.insync.replicas`
+ * asks for more.
+ */
+export function replicationOf(replicas: number, configs: ReadonlyMap<string, string>): ReplicationConfig {
+  const wanted = Number(configs.get('min.insync.replicas') ?? 1)
+  return {
+    replicas,
+    minInsync: Math.min(Math.max(Number.isSafeInteger(wanted) ? wanted : 1, 1), replicas),
+    flush: configs.get('tidelog.flush') === 'relaxed' ? 'relaxed' : 'sync',
+    uncleanSeal: configs.get('unclean.leader.election.enable') === 'true',
+  }
 }

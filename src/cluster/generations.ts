@@ -15,7 +15,6 @@
  */
 
 import type { LeaderEpoch, TopicId } from '../base/ids.ts'
-import { withCut } from '../chain/cuts.ts'
 import { leaderEpochsPerGeneration } from '../chain/segment.ts'
 import type { CommandOf } from './commands.ts'
 import type { Metadata } from './metadata.ts'
@@ -126,8 +125,9 @@ export function beginGeneration(
   metadata.nextSegmentId += skippedIds
   metadata.nextProducerId += skippedIds
   forgetPeerAddresses(metadata)
-  metadata.changeAllPartitions(one =>
-    withCut({ ...one, leaderEpoch: leaderEpochInGeneration(one.leaderEpoch, from, era, least) }, metadata),
-  )
+  metadata.changeAllPartitions(one => ({
+    ...one,
+    leaderEpoch: leaderEpochInGeneration(one.leaderEpoch, from, era, least),
+  }))
   return done()
 }

@@ -4,7 +4,6 @@
  */
 
 import type { Offset } from '../base/ids.ts'
-import { withCut } from '../chain/cuts.ts'
 import {
   isInJournal,
   type Partition,
@@ -83,9 +82,8 @@ export function takeIn(metadata: Metadata, { journal, segments, nowMs }: Command
     const partition = changes.get(at)
     const segment = partition?.chain.findLast(({ id }) => id === taken.segment)
     if (partition === null || segment?.journal !== journal || !isInJournal(segment)) continue
-    const sealed = withTaken(partition, segment, taken)
-    if ('ok' in sealed) return sealed
-    const after = taken.isCut && segment.end === null ? withCut(sealed, metadata) : sealed
+    const after = withTaken(partition, segment, taken)
+    if ('ok' in after) return after
     count++
     const [next] = segment.end === null ? taken.next : []
     const first = next && ({ do: 'openFirst', version: after.version, next } as const)

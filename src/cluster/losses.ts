@@ -9,7 +9,6 @@
 
 import { recordedCuts, rejoins, repairs } from '../base/feature-levels.ts'
 import type { LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
-import { withCut } from '../chain/cuts.ts'
 import {
   isDiskless,
   isGivenUp,
@@ -25,7 +24,7 @@ import {
   uploadedEnd,
 } from '../chain/segment.ts'
 import { type ChangeContext, type Changed, givenUp, isLost, withSegment } from './chain-changes.ts'
-import { type Command, type CommandOf, offsetsTopicName } from './commands.ts'
+import type { CommandOf } from './commands.ts'
 import { whyNotSameIncarnation } from './eligibility.ts'
 import { beginGeneration } from './generations.ts'
 import type { Metadata } from './metadata.ts'
@@ -102,10 +101,8 @@ export function recoverPartition(
   if (version !== partition.version) return refused('STALE', `the partition is at version ${partition.version}`)
   const nodes = new Map([...metadata.nodes].filter(([nodeId]) => survivors.includes(nodeId)))
   const context = { nodes, nowMs, takeId: () => takeSegmentId(metadata) }
-  const after = withRemnants(withRejoinedReplica(metadata, withNewLeaderEpochs(partition), remnants), remnants, context)
-  // Only a loss in the open segment is a cut. Lost parts of sealed segments just leave gaps.
-  const endsOpen = remnants.some(({ segment }) => segment === unsealed(partition)?.id)
-  return changed(endsOpen ? withCut(after, metadata) : after)
+  const rejoined = withRejoinedReplica(metadata, withNewLeaderEpochs(partition), remnants)
+  return changed(withRemnants(rejoined, remnants, context))
 }
 
 /**
@@ -169,7 +166,7 @@ export function takeBack(
     if (exists) return refused('STALE', 'the segment has a replica')
     const remnant = { segment: id, end, bytes, nodes: [replica.nodeId] }
     const open = { ...segment, replicas: [replica] }
-    return changed(withCut(endOpenSegment(withNewLeaderEpochs(partition), open, remnant, open.createdAtMs), metadata))
+    return changed(endOpenSegment(withNewLeaderEpochs(partition), open, remnant, open.createdAtMs))
   }
   const isGap = segment.state === 'sealed' && (isGivenUp(segment) || isLost(segment, metadata))
   if (!isGap || end <= uploadedEnd(segment)) return refused('STALE', 'the segment is not lost')
@@ -201,34 +198,12 @@ export function giveUpObjects(partition: Partition, { base, object }: CommandOf<
   return changed(withSegment(partition, givenUpFrom(segment, base)))
 }
 
-/** Whether the command may record a cut. `recoverCluster` raises the feature level itself. */
-export function mayCut(command: Command): boolean {
-  if (command.do === 'takeIn') return command.segments.some(({ isCut }) => isCut)
-  return command.do === 'beginLife' || command.do === 'recoverPartition' || command.do === 'takeBack'
-}
-
-/** Whether the cluster has groups, but a feature level at which a loss moves none of their offsets. */
-export const lacksCuts = ({ featureLevel, byName }: Metadata): boolean =>
-  featureLevel < recordedCuts && byName.has(offsetsTopicName)
-
-/**
- * Whether to raise the feature level before a loss is recorded. Without groups no offset can fall back, so a downgrade
- * stays possible. A recovery never waits for an upgrade: if one of `nodeIds` runs an earlier release, it has no cut.
- */
-export function needsLevelForCuts(metadata: Metadata, nodeIds: Iterable<NodeId> = metadata.nodes.keys()): boolean {
-  if (!lacksCuts(metadata)) return false
-  return [...nodeIds].every(nodeId => {
-    const node = metadata.nodes.get(nodeId)
-    return node === undefined || node.diskId === noDisk || node.featureLevel >= recordedCuts
-  })
-}
-
 export const givenUpFrom = (segment: Segment, from: Offset): Segment =>
   givenUp({ ...segment, archive: segment.archive.filter(({ base }) => base < from) })
 
 /**
  * Raises the leader epoch as a new cluster generation does, because clients may have seen offsets that will be assigned
- * again.
+ * again. The jump also records a cut (`cuts.ts`).
  */
 const withNewLeaderEpochs = (partition: Partition): Partition => ({
   ...partition,

@@ -17,7 +17,6 @@
 import { firstFeatureLevel, tooNew } from '../base/feature-levels.ts'
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
-import { withCut } from '../chain/cuts.ts'
 import {
   type Partition,
   type PartitionId,
@@ -36,6 +35,7 @@ import {
   resumeAfterRestart,
 } from './chain-changes.ts'
 import { type Command, decodeCommand, levelOf } from './commands.ts'
+import { withCutIfDue } from './cuts.ts'
 import { setNodeState } from './departures.ts'
 import { beginGeneration, hasBegunSince, setStore } from './generations.ts'
 import { StoredGroupConfigs } from './group-configs.ts'
@@ -241,6 +241,8 @@ export class Metadata {
   readonly tables = new TableRecords(this.security.tenants, (entry, sign) => this.#checksum.tableChanged(entry, sign))
   readonly #touched = new Map<PartitionKey, PartitionId>()
   #bareVersions = 0
+  /** The command that is being applied. */
+  #command: Command | null = null
 
   /**
    * Applies a command, unless it is a retry. `seen` is how many commands the proposing node had applied at its first
@@ -250,7 +252,9 @@ export class Metadata {
     const before = this.outcomes.get(requestId)
     if (before !== undefined) return before
     const refusal = this.#whyNotYet(levelOf(command)) ?? this.#whyTooOld(seen)
+    this.#command = command
     const outcome = refusal ?? this.#perform(command, requestId)
+    this.#command = null
     if (outcome.ok) followJournals(this)
     return this.#remember(requestId, outcome)
   }
@@ -367,7 +371,11 @@ export class Metadata {
     const partitions = topic.partitions.map((before, index) => {
       const after = change(before, index)
       if (after === before) return before
-      const changed = { ...after, version: before.version + 1, config: wantedOf(topic, after.assignment) }
+      const changed = {
+        ...this.#withCut(before, after),
+        version: before.version + 1,
+        config: wantedOf(topic, after.assignment),
+      }
       this.#touch({ topicId: topic.id, index }, before, changed)
       return changed
     })
@@ -390,7 +398,7 @@ export class Metadata {
       const partitions = [...topic.partitions]
       for (const { id, partition } of some) {
         const before = partitions[id.index] as Partition
-        const after = { ...partition, version: before.version + 1 }
+        const after = { ...this.#withCut(before, partition), version: before.version + 1 }
         partitions[id.index] = after
         this.#touch(id, before, after)
       }
@@ -476,12 +484,8 @@ export class Metadata {
         )
       case 'openFirst':
       case 'sealAndOpen':
-        return this.#changePartition(command, command, command.nowMs)
       case 'completeRecovery':
-        return this.#change(command, partition => {
-          const changed = changePartition(partition, command, changeContext(this, command.nowMs))
-          return changed.ok && command.isCut ? { ...changed, partition: withCut(changed.partition, this) } : changed
-        })
+        return this.#changePartition(command, command, command.nowMs)
       case 'beginRecovery':
       case 'addReplica':
       case 'markIncomplete':
@@ -597,11 +601,16 @@ export class Metadata {
     if (!changed.ok) return changed
     if (changed.takesSegmentId) this.nextSegmentId++
     if (changed.partition !== partition) {
+      const after = this.#withCut(partition, changed.partition)
       // Bypass `#setTopic`, because only the partition's part of the checksum changes.
-      this.topics.set(topic.id, { ...topic, partitions: topic.partitions.with(ref.partition, changed.partition) })
-      this.#touch({ topicId: topic.id, index: ref.partition }, partition, changed.partition)
+      this.topics.set(topic.id, { ...topic, partitions: topic.partitions.with(ref.partition, after) })
+      this.#touch({ topicId: topic.id, index: ref.partition }, partition, after)
     }
     return done(changed.value)
+  }
+
+  #withCut(before: Partition, after: Partition): Partition {
+    return withCutIfDue(this, this.#command, before, after)
   }
 
   #allocateProducerIds(count: number): Outcome {

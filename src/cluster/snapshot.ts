@@ -42,7 +42,7 @@ import {
 } from '../wire/messages/schema.ts'
 import { encodeRecord, onDisk } from '../wire/on-disk.ts'
 import { WireReader } from '../wire/reader.ts'
-import { wantedOf } from './assignment.ts'
+import { replicationOf, wantedOf } from './assignment.ts'
 import type { JournalState } from './journals.ts'
 import { Metadata, type NodeState, type Topic } from './metadata.ts'
 import { defaultLeaseLength } from './node-changes.ts'
@@ -65,7 +65,6 @@ import {
   topicConfigs,
   uploadedRange,
 } from './record-tables.ts'
-import { replicationOf } from './replication.ts'
 import { registryTable } from './schemas/tables.ts'
 import { mechanismNumbers, mechanismsByNumber, type SecurityState, type User } from './security-state.ts'
 import { singleReplicaPlacement } from './single-replica.ts'

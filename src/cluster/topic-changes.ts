@@ -1,12 +1,11 @@
 /** The commands that create a topic, add partitions to it, configure it and assign its replicas. */
 import type { NodeId, SegmentId, TopicId } from '../base/ids.ts'
 import type { Partition, Placement, ReplicationConfig } from '../chain/segment.ts'
-import { assign, wantedOf, withReassignmentFinished } from './assignment.ts'
+import { assign, replicationOf, wantedOf, withReassignmentFinished } from './assignment.ts'
 import { type ChangeContext, changePartition, createPartition, openSegment } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import type { Metadata, Topic } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
-import { replicationOf } from './replication.ts'
 import { singleReplicaPlacement } from './single-replica.ts'
 
 /** The limit on partitions per topic: more than any cluster could serve, but few enough to create in one command. */

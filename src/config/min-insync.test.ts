@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../base/ids.ts'
-import { replicationOf } from '../cluster/replication.ts'
+import { replicationOf } from '../cluster/assignment.ts'
 import { OperatedCluster } from '../engine/testing/health.ts'
 import { proposeConfigs } from '../engine/topics.ts'
 import { apis } from '../wire/api-keys.ts'

@@ -8,8 +8,8 @@
  */
 
 import type { ReplicationConfig } from '../chain/segment.ts'
+import { replicationOf } from '../cluster/assignment.ts'
 import { storageNodeIds } from '../cluster/eligibility.ts'
-import { replicationOf } from '../cluster/replication.ts'
 import type { Node } from '../node/node.ts'
 import type { TopicSettings } from './topic-settings.ts'
 

@@ -49,6 +49,7 @@ import { OpenTopicRegistry, reportUnknown, whenTakenOver } from './open-topics.t
 import { DecompressionLimit } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
 import { whenAllVote } from './quorum.ts'
+import { logLosses } from './recovery/log-losses.ts'
 import { knownAtStart, needsSnapshotAtStop } from './recovery/metadata-at-start.ts'
 import { afterLostJournal, afterLostSeal, beginGenerationIfNeeded, noteSegmentId } from './recovery/new-generation.ts'
 import { DisasterRecovery } from './recovery/recovery.ts'
@@ -346,6 +347,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
             this.#news.update(this.node)
           },
           onLongLog: () => void this.#saveMetadataIfPossible(),
+          onLosses: losses => logLosses(this.node, losses, this.#lossDeps.warn),
           onLeader: () => {
             this.recovery.watch.leaderChanged()
             this.#news.update(this.node)

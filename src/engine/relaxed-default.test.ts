@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type TimedCluster, timedCluster } from '../broker/testing/timed-cluster.ts'
-import { replicationOf } from '../cluster/replication.ts'
+import { replicationOf } from '../cluster/assignment.ts'
 import { proposeConfigs } from './topics.ts'
 
 /** For each node: what its metadata says, and whether its log acknowledges before the sync. */

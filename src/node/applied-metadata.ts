@@ -5,6 +5,7 @@
 import type { DiskId, LogIndex, TopicId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
 import { decodeCommand } from '../cluster/commands.ts'
+import { lossesBy } from '../cluster/cuts.ts'
 import { Metadata } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import { noDisk } from '../cluster/peer-records.ts'
@@ -61,6 +62,8 @@ export class AppliedMetadata {
     const command = 'command' in decoded ? decoded.command : null
     const boot = command?.do === 'registerNode' || command?.do === 'registerWithRole' ? command : null
     const before = boot === null ? noDisk : (this.#state.nodes.get(boot.nodeId)?.diskId ?? noDisk)
+    const isNew = command !== null && !this.#state.outcomes.has(decoded.requestId)
+    const losses = isNew ? lossesBy(this.#state, command) : []
     const outcome =
       'command' in decoded
         ? this.#state.apply(decoded.command, decoded.requestId, decoded.seen)
@@ -69,6 +72,7 @@ export class AppliedMetadata {
       this.#replaced.add(before)
       this.#replaced.delete(boot.diskId)
     }
+    if (outcome.ok && losses.length > 0) this.#ports.hooks.onLosses?.(losses)
     return { requestId: decoded.requestId, outcome }
   }
 

@@ -12,6 +12,7 @@ import type { Space } from '../cluster/control/disk-relief.ts'
 import type { GrantorEffect, LivenessSettings } from '../cluster/control/liveness.ts'
 import type { BalanceStatus, TrafficCounters } from '../cluster/control/load-reports.ts'
 import type { ControllerSettings } from '../cluster/control/round.ts'
+import type { SoleRange } from '../cluster/holdings.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
 import type { NodeRole } from '../cluster/record-tables.ts'
 import type { Clock } from '../io/clock.ts'
@@ -120,6 +121,8 @@ export interface NodeHooks {
   readonly onApplied?: () => void
   /** The metadata's log has grown by so many bytes that a snapshot should replace it. */
   readonly onLongLog?: () => void
+  /** A command has given up records. Also called when a start replays that command. */
+  readonly onLosses?: (losses: readonly SoleRange[]) => void
   /**
    * This node found data of these partitions at startup, but the cluster has no such topics. The data is now deleted.
    */

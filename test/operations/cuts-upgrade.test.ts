@@ -21,7 +21,7 @@ for (const [title, oldId] of [
     await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false, set })
     const [first, second, dead] = cluster.nodes as readonly [Machine, Machine, Machine]
     const old = cluster.node(oldId)
-    old.options = { ...old.options, program: programOf(commit, dir.path) }
+    old.options = { ...old.options, program: programOf(commit, dir.path), under: [process.execPath] }
     await cluster.startAll()
     const cli = cliAt(first)
     const read = () => cli.text(['consume', 'sole', '--group', 'billing'])

@@ -1,9 +1,8 @@
 /** Proposes metadata commands that earlier releases do not know, raising the feature level first. */
 
-import { recordedCuts } from '../../base/feature-levels.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import { type Command, levelOf } from '../../cluster/commands.ts'
-import { mayCut, needsLevelForCuts } from '../../cluster/losses.ts'
+import { levelForCuts } from '../../cluster/cuts.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Outcome, Refused } from '../../cluster/outcome.ts'
 import { noDisk } from '../../cluster/peer-records.ts'
@@ -13,7 +12,9 @@ export type Proposer = Pick<Node, 'metadata' | 'propose'>
 
 /** Raises the feature level only when a command first needs it, so that a downgrade stays possible until then. */
 export async function proposeAtLevel(node: Proposer, command: Command, requestId?: TopicId): Promise<Outcome> {
-  if (mayCut(command) && needsLevelForCuts(node.metadata)) await raiseLevel(node, recordedCuts)
+  const forCuts = levelForCuts(node.metadata, command)
+  // Only a dead node that the command removes can be outdated here.
+  if (forCuts !== null) await raiseLevelPastDownNodes(node, forCuts)
   return (await raiseLevel(node, levelOf(command))) ?? node.propose(command, undefined, requestId)
 }
 

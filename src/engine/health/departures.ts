@@ -20,7 +20,7 @@ import {
   drainText,
 } from '../api/departures.ts'
 import { isUndecided } from '../api/faults.ts'
-import { outdatedNodes, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
+import { outdatedNodes, proposeAtLevel, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import type { Topic } from '../api/storage.ts'
 import { drainOf } from './drain-progress.ts'
 
@@ -118,7 +118,7 @@ export class NodeDepartures implements DepartureService {
     // needs it.
     const level = whyNotState(node.metadata, command) === null ? elastic : shrinking
     const refusal = this.#whyNot(command, level) ?? (await this.#raiseLevel(level, change.state === 'lost'))
-    const outcome = refusal ?? (await node.propose(command))
+    const outcome = refusal ?? (await proposeAtLevel(node, command))
     if (outcome.ok) return { ...unchanged, isChanged: true }
     if (isSo()) return unchanged
     return failed(outcome.error === 'UNKNOWN' ? 'BROKER_ID_NOT_REGISTERED' : 'INVALID_REQUEST', outcome.message)

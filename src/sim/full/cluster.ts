@@ -11,12 +11,12 @@ import { brokerConfigs } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { InProcessLinks } from '../../node/links.ts'
+import { OffsetReuseChecker } from '../single/offset-reuse.ts'
 import { formatError } from '../single/world.ts'
 import { SimulatedBucket } from '../testing/object-store.ts'
 import { Scheduler } from '../testing/scheduler.ts'
 import { Joiner } from './joiner.ts'
 import { Machine, type MachineDeps } from './machine.ts'
-import { OffsetReuseChecker } from './offset-reuse.ts'
 import { drawPlan, type Plan, type ScenarioOptions } from './plan.ts'
 import { zones } from './relay/traffic.ts'
 
@@ -155,7 +155,7 @@ export class NodesCluster {
   async until(isTrue: () => boolean, limitMs: number): Promise<boolean> {
     await this.scheduler.run(limitMs, () => this.isBroken || isTrue())
     // Scenarios inject their faults between two waits.
-    for (const engine of this.engines) this.#reuse.check(engine)
+    for (const engine of this.engines) this.#reuse.check(engine, engine.node.metadata)
     return isTrue()
   }
 

@@ -44,7 +44,7 @@ export class Ledger {
   async begin(flush?: 'relaxed'): Promise<void> {
     const cluster = this.#cluster
     const { prng } = cluster
-    // Without groups, losses have cuts only at this level (`offset-reuse.ts`). The other seeds test lower levels.
+    // Without groups, losses have cuts only at this level (`single/offset-reuse.ts`). The other seeds test lower levels.
     if (cluster.seed % 4 === 0)
       await cluster.complete(raiseLevel((cluster.engines[0] as Engine).node, recordedCuts), startLimitMs)
     for (const replicas of [1, 2, 3]) {

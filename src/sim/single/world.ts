@@ -25,6 +25,7 @@ import { FileSystem } from '../testing/file-system.ts'
 import { SimulatedBucket } from '../testing/object-store.ts'
 import { Scheduler } from '../testing/scheduler.ts'
 import type { HistoryEvent } from './history.ts'
+import { OffsetReuseChecker } from './offset-reuse.ts'
 
 /** A node under test. */
 export interface Node {
@@ -109,6 +110,7 @@ export class World {
   lastFailure: Error | null = null
   readonly #openNode: OpenNode
   readonly #latency: Prng
+  readonly #reuse = new OffsetReuseChecker(this)
   #process: LiveProcess | null = null
   #processes = 0
   readonly #flips: { readonly process: number; readonly position: number }[] = []
@@ -231,6 +233,7 @@ export class World {
     if (live.node !== null && live.alive) {
       this.record({ type: 'up', acceptsDataLoss: this.acceptsDataLoss })
       this.count('starts')
+      this.#reuse.check(live.node.storage, live.node.metadata())
       for (const wake of this.#onUp.splice(0)) wake()
       return true
     }
@@ -316,6 +319,7 @@ export class World {
   #end(how: 'close' | 'kill' | 'power', stop: (live: LiveProcess) => void): void {
     const live = this.#process
     if (live === null) return
+    if (live.node !== null) this.#reuse.check(live.node.storage, live.node.metadata())
     live.alive = false
     this.#process = null
     stop(live)
