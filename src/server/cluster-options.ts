@@ -32,6 +32,8 @@ export interface ClusterOptions {
   readonly signal: AbortSignal
   /** Lets the node start although its data directory has lost data (`lost-state.ts`). */
   readonly acceptDataLoss?: boolean
+  /** The name that `--rolled-back` gives (`rolled-back.ts`). */
+  readonly rolledBack?: string | undefined
   /** `tidelog.dns.wait.ms`. */
   readonly dnsWaitMs?: number
   /** Set with `--stateless`. Decides how the node enters its cluster, and what happens to the data directory. */

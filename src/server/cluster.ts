@@ -8,6 +8,7 @@ import { firstFeatureLevel, newestFeatureLevel } from '../base/feature-levels.ts
 import type { NodeId } from '../base/ids.ts'
 import {
   goesOn,
+  hasRun,
   isRejoining,
   loadIdentity,
   type NodeIdentity,
@@ -32,6 +33,7 @@ import { type PeerDeps, PeerNetwork } from './peers/network.ts'
 import { secretOf } from './peers/secret.ts'
 import { surveyService } from './peers/service-survey.ts'
 import type { PeerIdentity } from './peers/types.ts'
+import { isRollbackDue, settleRollback } from './rolled-back.ts'
 import { foundersOf, ownAddress } from './settings/cluster-settings.ts'
 
 /** The connections to the other nodes, over any transport. */
@@ -62,22 +64,30 @@ export type EnterCluster = (options: ClusterOptions) => Promise<ClusterAttachmen
 export async function enterCluster(
   options: ClusterOptions,
 ): Promise<(ClusterAttachment & { peers: PeerNetwork }) | null> {
-  const { settings, disk, stateless, clock } = options
+  const { settings, disk, stateless, clock, rolledBack } = options
   let identity = stateless === undefined ? await loadIdentity(disk) : await statelessIdentityOf(options, stateless)
+  const awaitsRollback = rolledBack !== undefined && (await isRollbackDue(disk, identity, rolledBack))
+  // Nodes that were rolled back must take neither this one nor an empty one for a node that runs.
+  const factsOf = (own: NodeIdentity): PeerIdentity => ({
+    ...introductionOf(own),
+    ...(rolledBack !== undefined && !hasRun(own) && { hasLostState: true }),
+    ...(awaitsRollback && { hasLostState: true, awaitsRollback }),
+  })
   if (identity === null && settings.join !== undefined) {
     identity = await join(settings.join, options)
     if (identity === null) return null
   }
   const nodeId = identity?.nodeId ?? (settings.nodeId === anyNode ? firstNodeId : settings.nodeId)
   const others = identity === null || settings.isOneMachine === true ? null : await loadKnownNodes(disk, identity)
-  const peers = await listen(options, nodeId, identity === null ? undefined : introductionOf(identity))
+  const peers = await listen(options, nodeId, identity === null ? undefined : factsOf(identity))
   try {
     identity ??= await firstIdentity(peers, options)
-    if (identity !== null) peers.introduce(introductionOf(identity))
+    if (identity !== null) peers.introduce(factsOf(identity))
     if (identity !== null && !(await findOthers(peers, identity, others, options))) identity = null
+    if (identity !== null && awaitsRollback) identity = await settleRollback(peers, identity, rolledBack, options)
     if (identity?.hasLostState === true) identity = await settleLostState(peers, identity, options)
     if (identity !== null) {
-      peers.introduce(introductionOf(identity))
+      peers.introduce(factsOf(identity))
       const neighbors = stateless !== undefined && { neighbors: new StatelessPeerDiscovery(peers, settings, clock) }
       return {
         identity,

@@ -20,6 +20,7 @@ import { forgottenStatelessWarning } from './data-dir/forgotten-stateless.ts'
 import { refuseWithoutStore } from './data-dir/store-needed.ts'
 import { mustShareStore } from './data-dir/store-to-join.ts'
 import type { PeerTransport } from './peers/transport.ts'
+import { settleStandaloneRollback } from './rolled-back.ts'
 import { followSecret } from './secret-rotation.ts'
 import type { Startup } from './startup.ts'
 import type { StatelessNodeLifecycle } from './stateless.ts'
@@ -47,7 +48,10 @@ export async function openCluster(
     checkAdmission,
     dnsWaitMs: settings.broker.settings.dnsWaitMs,
     acceptDataLoss: settings.acceptDataLoss,
+    rolledBack: settings.rolledBack,
   }
+  if (settings.cluster === null && settings.rolledBack !== undefined)
+    await settleStandaloneRollback(disk, settings.rolledBack, log)
   if (settings.cluster === null) await stateless?.enterAlone()
   const cluster = settings.cluster === null ? null : await host.enterCluster({ settings: settings.cluster, ...deps })
   if (cluster !== null) opened.defer(() => cluster.peers.close())

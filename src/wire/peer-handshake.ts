@@ -92,6 +92,8 @@ export interface NodeFacts {
    * the cluster when it started. Defaults to false.
    */
   readonly hasLostState?: boolean
+  /** Whether the node was started with a new `--rolled-back`, and has not acted on it yet. Defaults to false. */
+  readonly awaitsRollback?: boolean
   /** Omitted unless the node is stateless. */
   readonly stateless?: StatelessFacts
 }
@@ -180,6 +182,7 @@ const facts = struct({
   host: tagged(1, 0, string, ''),
   port: tagged(2, 0, int32, 0),
   hasLostState: tagged(3, 0, bool, false),
+  awaitsRollback: tagged(4, 0, bool, false),
   era: tagged(14, 0, int64, -1),
   phase: tagged(15, 0, int8, 0),
   isOverdue: tagged(16, 0, bool, false),
@@ -325,7 +328,12 @@ function introduce({ self, secret, nonce }: HandshakeOptions) {
     magic,
     from: peerVersions[0],
     to: peerVersions[1],
-    facts: { ...facts, ...stateless, hasLostState: self.hasLostState === true },
+    facts: {
+      ...facts,
+      ...stateless,
+      hasLostState: self.hasLostState === true,
+      awaitsRollback: self.awaitsRollback === true,
+    },
     hasSecret: secret !== null,
     nonce,
   }
@@ -334,10 +342,12 @@ function introduce({ self, secret, nonce }: HandshakeOptions) {
 const toUuid = (id: DiskId | null) => (id ?? noTopicId) as string as TopicId
 
 function toFacts(row: Hello['facts']): NodeFacts {
-  const { clusterId, diskId, featureFrom, featureTo, host, port, era, phase, isOverdue, hasLostState, ...rest } = row
+  const { clusterId, diskId, featureFrom, featureTo, host, port, era, phase, isOverdue, ...others } = row
+  const { hasLostState, awaitsRollback, ...rest } = others
   return {
     ...rest,
     ...(hasLostState && { hasLostState }),
+    ...(awaitsRollback && { awaitsRollback }),
     ...(era >= 0 && { stateless: { era, phase: statelessPhases[phase] ?? 'fenced', isOverdue } }),
     clusterId: clusterId === noTopicId ? null : clusterId,
     diskId: diskId === noTopicId ? null : (diskId as string as DiskId),

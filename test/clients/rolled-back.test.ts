@@ -6,6 +6,7 @@ import { it } from 'node:test'
 import { apis } from '../../src/wire/api-keys.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { type Machine, Machines } from '../support/machines.ts'
+import { rowCountIn, tableFolder } from '../support/table-folder.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { cliAt, healthy, numbers, refusalOf, rejoin, site, waitMs } from '../support/three-founders.ts'
 import { Tidelog } from '../support/tidelog.ts'
@@ -34,7 +35,7 @@ function setFlag(node: Machine, name: string | null): void {
 /** The command line would limit the offset to the partition's end. */
 async function commit(node: Served, committedOffset: number): Promise<void> {
   await using client = await KafkaClient.connect(node.port)
-  const topics = [{ name: 'safe', partitions: [{ partitionIndex: 0, committedOffset }] }]
+  const topics = [{ name: 'safe', partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: null }] }]
   const request = { groupId: 'billing', generationIdOrMemberEpoch: -1, memberId: '', topics }
   assert.equal((await client.call(apis.offsetCommit, 7, request)).topics[0]?.partitions[0]?.errorCode, 0)
 }
@@ -142,4 +143,31 @@ it('a standalone broker moves an offset beyond the end once for each name', asyn
     await commit(node, 1000)
     await node.stop()
   }
+})
+
+it('a table gets the new records at the offsets that a rollback has taken', async () => {
+  await using dir = await tempDir()
+  const [dataDir, store] = [join(dir.path, 'data'), join(dir.path, 'store')]
+  const hasRows = (rows: number) =>
+    eventually(waitMs, `${rows} rows`, async () => rowCountIn(tableFolder(store, 'safe')) === rows)
+  const start = (...flags: string[]) => Tidelog.start({ dataDir, flags: ['--store', store, ...flags] })
+  await using first = await start()
+  const configs = ['--config', 'tidelog.table=true', '--config', 'tidelog.table.commit.ms=1000']
+  await cliAt(first).text(['topic', 'create', 'safe', '--partitions', '1', ...configs])
+  await write(first, 0, 5)
+  await hasRows(5)
+  await first.kill()
+  await snapshot(dataDir)
+  await using second = await start()
+  await write(second, 5, 15)
+  await hasRows(15)
+  await second.stop()
+  await rollBack(dataDir)
+
+  await using third = await start('--rolled-back', 'monday')
+  await write(third, 100, 103)
+  await third.logs(/the object store has a newer state.*--accept-data-loss/)
+  await third.stop()
+  await using _ = await start('--rolled-back', 'monday', '--accept-data-loss')
+  await hasRows(18)
 })

@@ -51,6 +51,9 @@ stateless: false
 #   without credentials=            AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN in `env`, with a secretKeyRef
 store: ""
 
+# A new name for each rollback of all volumes to snapshots. It acts once, and may stay. See "Roll back to volume snapshots" in docs/kubernetes.md.
+rolledBack: ""
+
 # Kubernetes refuses a change to these in a StatefulSet with volumes. See "Grow a volume" in docs/kubernetes.md.
 volume:
   # The default is 100Gi, or 10Gi of ephemeral storage for a stateless node's cache.

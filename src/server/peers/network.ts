@@ -206,6 +206,10 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     this.#facts = { ...this.#facts, hasLostState: false }
   }
 
+  noteRolledBack(): void {
+    this.#facts = { ...this.#facts, awaitsRollback: false }
+  }
+
   describe(stateless: StatelessFacts): void {
     this.#facts = { ...this.#facts, stateless }
   }

@@ -9,7 +9,7 @@ import type { SentRope } from './calls.ts'
 import type { PeerStream } from './stream.ts'
 
 /** This node's identity, once it belongs to a cluster. */
-export type PeerIdentity = Pick<NodeFacts, 'incarnation' | 'hasLostState'> & {
+export type PeerIdentity = Pick<NodeFacts, 'incarnation' | 'hasLostState' | 'awaitsRollback'> & {
   readonly [Name in 'clusterId' | 'diskId']: NonNullable<NodeFacts[Name]>
 }
 

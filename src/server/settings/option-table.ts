@@ -232,4 +232,10 @@ export const optionTable = [
     default: 'false',
     help: 'take over the object store even if another instance of this cluster seems to be running; that instance stops uploading',
   },
+  {
+    name: 'rolled-back',
+    value: 'NAME',
+    default: null,
+    help: 'the data directories of all nodes were rolled back to snapshots: continue as after a restore; acts once for each NAME',
+  },
 ] as const satisfies readonly OptionDefinition[]

@@ -236,6 +236,7 @@ function interpret(
     store: readStore(find('store'), errors),
     restore: read('restore', parseRestore) ?? false,
     takeOver: read('take-over', parseSwitch),
+    ...(find('rolled-back') && { rolledBack: read('rolled-back', parseRollbackName) }),
     ...(find('journal-store') && { journalStore: read('journal-store', parseVolume) }),
     ...(read('stateless', parseSwitch) === true && { isStateless: true }),
     logLevel: read('log-level', oneOf(logLevels)),
@@ -453,6 +454,11 @@ function parseRestore(text: string): boolean | ClusterName | InvalidSetting {
   if (!(isOn instanceof InvalidSetting)) return isOn
   return /^[\w-]{1,64}$/.test(text) ? text : new InvalidSetting('must be true, false or the id of a cluster')
 }
+
+const parseRollbackName = (text: string) =>
+  /^[\w.:-]{1,64}$/.test(text) && parseSwitch(text) instanceof InvalidSetting
+    ? text
+    : new InvalidSetting('must be a name for this rollback, such as 2027-01-03-a: up to 64 letters, digits and _.:-')
 
 function oneOf<Word extends string>(words: readonly Word[]): (text: string) => Word | InvalidSetting {
   return text => words.find(word => word === text) ?? new InvalidSetting(`must be one of ${words.join(', ')}`)

@@ -64,6 +64,8 @@ export interface Settings {
   readonly restore: boolean | ClusterName
   /** Whether this node takes over the cluster's object store, even if another instance seems to be running. */
   readonly takeOver: boolean
+  /** The name of the latest rollback of the data directory to a snapshot. */
+  readonly rolledBack?: string | undefined
   /** `--stateless`: the object store has all data, and the data directory may be lost. Undefined means false. */
   readonly isStateless?: boolean
   /** The folder of a volume for the journals of diskless topics. Undefined if they are in the object store. */

@@ -95,6 +95,10 @@
               value: /etc/tidelog/secrets/credentials
             {{- end }}
             {{- end }}
+            {{- with .Values.rolledBack }}
+            - name: TIDELOG_ROLLED_BACK
+              value: {{ quote . }}
+            {{- end }}
             # The pod's number.
             - name: TIDELOG_NODE_ID
               valueFrom:
