@@ -39,6 +39,8 @@ test('10 MB of state that is overwritten at 15 MB/s level off, and the producer 
   }
   await Promise.all(writes)
   // With fixed pauses, the topic reaches 88 MB in these eight seconds.
+  // The peak is the state plus what arrives during two rounds and the cleaner's sleeps: 40 MB, in every run, because
+  // time and random numbers are simulated. It would be 32 MB if reads and writes shared one piece size.
   assert.ok(most.storedMb < 45 && most.backlogMb > 10 && most.waitMs < 100, JSON.stringify(most))
   await world.until('the backlog is gone', () => world.cluster.node(1).engine.figures().compactionBacklogBytes === 0)
 })
