@@ -108,17 +108,31 @@ export function isDenied(error: unknown): error is TidelogError {
  */
 const emptyPagesMax = 10_000
 
-/** Lists all objects of a folder after the key `after`. Yields one page per request. */
+/**
+ * Whether a key has the form that tidelog generates. A store can list any other key, such as the empty object that some
+ * tools write for a folder, but it reads, writes and deletes only these. The only user input in a key is the topic's
+ * name in the folder of a table, which has this form too.
+ */
+export function isPlainKey(key: string): boolean {
+  const isPlain = key.split('/').every(part => /^[\w.=-]+$/.test(part) && part !== '.' && part !== '..')
+  return isPlain && !key.startsWith('.') && key.length <= 512
+}
+
+/**
+ * Lists the objects of a folder after the key `after`, and yields one page per request. By default it has only plain
+ * keys. A plain key may still be another program's, so parse it before you read or delete its object.
+ */
 export async function* pagesOf(
   store: Pick<ObjectStore, 'list'>,
   folder: string,
   after = '',
+  isWanted = isPlainKey,
 ): AsyncGenerator<ObjectPage, void> {
   let start: ListStart = after
   let emptyPages = 0
   for (;;) {
     const page = await store.list(folder, start)
-    yield page
+    yield { ...page, entries: page.entries.filter(({ key }) => isWanted(key)) }
     if (page.isAll) return
     const next: ListStart = page.next ?? page.entries.at(-1)?.key ?? start
     emptyPages = page.entries.length === 0 ? emptyPages + 1 : 0
@@ -130,13 +144,14 @@ export async function* pagesOf(
 
 const textOf = (start: ListStart): string => (typeof start === 'string' ? start : start.token)
 
-/** The first object of a folder after the key `after`; null if there is none. */
+/** The first object of a folder after the key `after` whose key `isWanted` accepts; null if there is none. */
 export async function firstEntry(
   store: Pick<ObjectStore, 'list'>,
   folder: string,
   after = '',
+  isWanted = isPlainKey,
 ): Promise<ObjectEntry | null> {
-  for await (const { entries } of pagesOf(store, folder, after)) {
+  for await (const { entries } of pagesOf(store, folder, after, isWanted)) {
     const first = entries.find(({ key }) => key > after)
     if (first !== undefined) return first
   }

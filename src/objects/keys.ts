@@ -95,6 +95,7 @@ export function parsePartitionKey(key: string): PartitionObject | null {
   const parts = /^[0-9a-f]{2}\/([0-9a-f]{32})\/p\/([0-9a-f]{32})-(\d{1,10})\/(\d{20})\.([\d-]+)$/.exec(key)
   if (parts === null) return null
   const [, clusterId = '', topicId, index, base, name] = parts
+  if (!areExact([base])) return null
   const partition = { topicId: topicId as TopicId, index: Number(index) }
   const found = { clusterId, partition, base: Number(base) as Offset, object: `p${name}` }
   return parsePartitionRef(found.object) !== null && partitionObjectKey(found) === key ? found : null
@@ -128,6 +129,7 @@ export function parseJournalKey(key: string): JournalKey | null {
   const parts = /^[0-9a-f]{2}\/([0-9a-f]{32})\/(?:j\/(\d{1,16})\/(\d{16})|b\/(\d{1,16})\/\d+-\d+-\d+)$/.exec(key)
   if (parts === null) return null
   const [, clusterId = '', ofNumbered, number, ofShared] = parts
+  if (!areExact([ofNumbered ?? ofShared, number ?? '0'])) return null
   return { clusterId, journal: Number(ofNumbered ?? ofShared), number: number === undefined ? null : Number(number) }
 }
 
@@ -142,6 +144,12 @@ export const isSealSize = (size: number): boolean => size === 64
  */
 export const isSeal = ({ key, size }: { readonly key: string; readonly size: number }): boolean =>
   isSealSize(size) && parseJournalKey(key)?.number != null
+
+/** Whether the key is that of a partition's object or of a journal's. */
+export const isRecordsKey = (key: string): boolean => (parsePartitionKey(key) ?? parseJournalKey(key)) !== null
+
+/** Whether the key lies where a cluster keeps its metadata snapshots, its metadata log or its heartbeat. */
+export const isClusterKey = (key: string): boolean => /^[0-9a-f]{32}\/[mlh]\/\w[\w.-]*$/.test(key)
 
 /** The topic to which an object or a partition's folder belongs. Null if the key belongs to no topic. */
 export function topicOfKey(key: string): TopicId | null {
@@ -174,11 +182,16 @@ export const heartbeatKey = (clusterId: ClusterId, era: number): string => `${cl
 export function parseMetadataKey(key: string): MetadataKey | null {
   const name = /^[0-9a-f]{32}\/m\/(.+)$/.exec(key)?.[1] ?? ''
   const claim = /^(\d{16})-claim\.([0-9a-f]{32})$/.exec(name)
-  if (claim !== null) return { kind: 'claim', era: Number(claim[1]), diskId: claim[2] as DiskId }
-  if (!/^\d{16}(?:-\d{16}){4}$/.test(name)) return null
+  if (claim !== null && areExact([claim[1]]))
+    return { kind: 'claim', era: Number(claim[1]), diskId: claim[2] as DiskId }
+  if (!/^\d{16}(?:-\d{16}){4}$/.test(name) || !areExact(name.split('-'))) return null
   const [era = 0, applied = 0, nodeId, incarnation = 0, number = 0] = name.split('-').map(Number)
   return { kind: 'copy', era, applied, nodeId: nodeId as NodeId, incarnation, number }
 }
+
+/** Whether a key's numbers are ones that tidelog can have written. */
+export const areExact = (numbers: readonly (string | undefined)[]): boolean =>
+  numbers.every(text => Number.isSafeInteger(Number(text)))
 
 function digits(value: number, count: number): string {
   invariant(Number.isSafeInteger(value) && value >= 0, 'keys are made of whole numbers from 0 on')

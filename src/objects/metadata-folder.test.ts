@@ -24,6 +24,22 @@ describe('the metadata folder', () => {
     assert.equal((await listMetadata(store, clusterId)).snapshots.length, 1)
   })
 
+  it('is told from the folders of other programs, whatever their keys are', async () => {
+    const store = new MemoryStore()
+    const [emptied, other] = ['1'.repeat(32), 'e'.repeat(32)]
+    const markers = [clusterId, `${clusterId}/`, `${clusterId}/m/`, `${emptied}/`, `${emptied}/m/`, `${emptied}/m`]
+    const foreign = [`${clusterId}/README`, `${other}/photo.jpg`, 'docs/été.txt', 'docs/über.txt', 'a b']
+    const nearlyOwn = [`${keyOf(2)} (1)`, `${keyOf(2)}.bak`, keyOf(2).replace(/\/\d{16}/, `/${'9'.repeat(16)}`)]
+    for (const key of [keyOf(1), ...markers, ...foreign, ...nearlyOwn]) store.objects.set(key, Buffer.alloc(0))
+    let requests = 0
+    const list: ObjectStore['list'] = (...page) => (++requests > 100 ? assert.fail('it goes on') : store.list(...page))
+    assert.deepEqual(await clustersIn({ list }), [clusterId])
+    assert.deepEqual(
+      (await listMetadata(store, clusterId)).snapshots.map(({ key }) => key),
+      [keyOf(1)],
+    )
+  })
+
   it('gives its oldest and newest snapshots in bounded memory, however many have piled up', async () => {
     const store = storeOf(page => ({
       entries: Array.from({ length: 100 }, (_, i) => ({ key: keyOf(page * 100 + i), size: 1, changedMs: 0 })),

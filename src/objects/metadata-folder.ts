@@ -1,6 +1,6 @@
 /** The folder `m/` of a cluster: its metadata snapshots, and which disk claimed which era. */
 import { firstEntry, type ObjectStore, pagesOf } from '../io/object-store.ts'
-import { type ClusterId, metadataFolder } from './keys.ts'
+import { type ClusterId, isClusterKey, metadataFolder } from './keys.ts'
 import { type ClaimKey, type MetadataListing, parseMetadataListing, type SnapshotKey } from './store-ownership.ts'
 
 /**
@@ -36,11 +36,15 @@ export async function clustersIn(store: Pick<ObjectStore, 'list'>): Promise<read
 async function clustersFrom(store: Pick<ObjectStore, 'list'>, digit: string): Promise<ClusterId[]> {
   const found: ClusterId[] = []
   for (let after = ''; ; ) {
-    const entry = await firstEntry(store, digit, after)
+    const entry = await firstEntry(store, digit, after, () => true)
     if (entry === null) return found
     const folder = entry.key.split('/', 1)[0] as string
-    if (/^[0-9a-f]{32}$/.test(folder)) found.push(folder)
-    // This sorts after every key in that folder.
-    after = `${folder}/~`
+    // Another program's folder may have such a name too, and a folder marker may have outlasted a cluster's objects.
+    const isCluster =
+      /^[0-9a-f]{32}$/.test(folder) &&
+      (isClusterKey(entry.key) || (await firstEntry(store, `${folder}/`, '', isClusterKey)) !== null)
+    if (isCluster && !found.includes(folder)) found.push(folder)
+    // The first sorts after every plain key in that folder, and the second after any key in it.
+    after = entry.key < `${folder}/~` ? `${folder}/~` : `${folder}0`
   }
 }

@@ -12,7 +12,7 @@ import { type ObjectStore, pagesOf } from '../io/object-store.ts'
 import { decodeWhole, encodeWhole } from '../log/whole-file.ts'
 import { array, bytes, int64, message, uuid } from '../wire/messages/schema.ts'
 import { onDisk } from '../wire/on-disk.ts'
-import type { ClusterId } from './keys.ts'
+import { areExact, type ClusterId } from './keys.ts'
 import { isLost } from './restore-io.ts'
 
 export const commandLog = message({
@@ -56,7 +56,8 @@ export async function* logPages(store: Pick<ObjectStore, 'list'>, clusterId: Clu
 
 export function parseLogKey(key: string, size: number): LogKey | null {
   const [, era, first, last] = /^[0-9a-f]{32}\/l\/(\d{16})-(\d{16})-(\d{16})$/.exec(key) ?? []
-  return era === undefined ? null : { key, size, era: Number(era), first: Number(first), last: Number(last) }
+  if (!areExact([era, first, last])) return null
+  return { key, size, era: Number(era), first: Number(first), last: Number(last) }
 }
 
 /** A position in the metadata log: the era, and the number of applied commands. */

@@ -1,6 +1,6 @@
 /** `tidelog backup` and `tidelog restore` of the object store of a stateless cluster, with real processes. */
 import assert from 'node:assert/strict'
-import { readdir, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { buildBatch } from '../../src/wire/build-batch.ts'
@@ -87,7 +87,7 @@ it('a backup of a cluster that writes, compacts and deletes has every key, as of
   assert.ok(lastEvent === last || lastEvent === last - 1, `${lastEvent} follows ${last}`)
 })
 
-it('is incremental, names a lost object, and is restored only whole and into an empty store', async () => {
+it('is incremental, names a lost object, and is restored only whole and into a store without a cluster', async () => {
   await using at = await site(busy)
   const node = await at.start('node', ...at.stateless())
   const cli = cliAt(node)
@@ -105,6 +105,8 @@ it('is incremental, names a lost object, and is restored only whole and into an 
   const restore = (store: string) => cli.run(['restore', path, '--store', at.pathOf(store)])
   assert.match((await restore('store')).stderr, /is not empty/)
   assert.match((await cli.run(['restore', path, '-D', at.pathOf('dir')])).stderr, /give --store URL/)
+  await mkdir(at.pathOf('second'))
+  await writeFile(join(at.pathOf('second'), 'about this bucket.txt'), '')
   assert.equal((await restore('second')).code, 0)
   assert.deepEqual(await whenHealthy(await at.start('new', ...at.stateless('second'))), ['one', 'two', 'three'])
   const segment = (await readdir(path, { recursive: true })).find(name => /\/\d{20}\./.test(name)) as string

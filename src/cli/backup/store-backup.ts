@@ -9,7 +9,7 @@ import { noDisk } from '../../cluster/peer-records.ts'
 import { findCluster } from '../../engine/stateless/store.ts'
 import { sleep } from '../../io/clock.ts'
 import { type ObjectEntry, type ObjectStore, pagesOf } from '../../io/object-store.ts'
-import { claimKey, parseMetadataKey } from '../../objects/keys.ts'
+import { claimKey, isClusterKey, isRecordsKey, parseMetadataKey } from '../../objects/keys.ts'
 import { copyPointInTime } from '../../objects/point-in-time.ts'
 import { needsOperator, retryingStore } from '../../objects/retry.ts'
 import { nodeClock, whileAlive } from '../../platform/clock.ts'
@@ -121,7 +121,7 @@ async function download(store: ObjectStore, entry: ObjectEntry, path: string, to
 }
 
 /**
- * Restores a backup into an empty object store. The claim object, which marks the store as this cluster's, is written
+ * Restores a backup into an object store that holds no cluster. The claim object, which marks the store as this cluster's, is written
  * first and the metadata snapshot last. So no node starts on a half-filled store or founds a new cluster there. The
  * claim also makes nodes discard the data directories that they still have.
  */
@@ -134,9 +134,11 @@ export function restoreStore({ path, manifest }: Stored, url: string): Promise<v
     const claim = claimKey(manifest.clusterId, (manifest.store?.newestEra ?? 0) + 1, noDisk)
     const own = new Set([claim, ...manifest.files.map(keyOf)])
     for await (const { entries } of pagesOf(store, '')) {
-      const other = entries.find(({ key }) => !own.has(key) && !key.startsWith('check/'))
+      const other = entries.find(
+        ({ key }) => !own.has(key) && (isClusterKey(key) || isRecordsKey(key) || isOfTable(key)),
+      )
       if (other === undefined) continue
-      const advice = 'a backup can be restored only into an empty bucket, prefix or folder'
+      const advice = 'a backup can be restored only into a bucket, prefix or folder that has no objects of a cluster'
       throw new CliError(exitCodes.runtime, `${url} is not empty (${other.key}); ${advice}`)
     }
     await store.put(claim, emptyRope, 0, false)
@@ -158,6 +160,8 @@ export function restoreStore({ path, manifest }: Stored, url: string): Promise<v
     for (const some of [first, last]) await forEachConcurrently(putsMax, some, put)
   })
 }
+
+const isOfTable = (key: string) => /^tables\/[0-9a-f]{32}\/.+\.metadata\.json$/.test(key)
 
 async function withStore<T>(
   url: string,

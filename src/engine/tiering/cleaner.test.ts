@@ -56,6 +56,23 @@ describe('what is condemned', () => {
     assert.deepEqual(objectsIn(store), [])
   })
 
+  it('is nothing that another program has put into the folder of a deleted topic', async () => {
+    const store = new MemoryStore()
+    await using node = await startTiered(store)
+    await history(node, 2)
+    const [key] = objectsIn(store) as [string]
+    const folder = key.slice(0, key.lastIndexOf('/') + 1)
+    const foreign = [folder, `${folder}${'9'.repeat(20)}.1-1-1`, `${folder}notes.txt`, `${folder}é &<`]
+    for (const one of foreign) store.objects.set(one, Buffer.alloc(0))
+    await node.engine.deleteTopic(node.partition.topicId)
+    await node.until(() => node.engine.node.metadata.topics.size === 0)
+    await whenClean(node)
+    assert.deepEqual(
+      [...store.objects.keys()].filter(one => one.startsWith(folder)),
+      foreign,
+    )
+  })
+
   it('stays as long as a copy of the metadata names it, or where the cluster was restored elsewhere, or is not deleted', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store, undefined, {

@@ -12,7 +12,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { LogIndex, NodeId } from '../../base/ids.ts'
 import { isStoreError, pagesOf } from '../../io/object-store.ts'
-import { isSeal, spreadKey } from '../../objects/keys.ts'
+import { isRecordsKey, isSeal, spreadKey } from '../../objects/keys.ts'
 import { proposeOrNull, type TieringDeps, type TieringTask } from './deps.ts'
 import type { MetadataSnapshots } from './metadata-snapshots.ts'
 
@@ -124,12 +124,12 @@ export class ObjectCleaner implements TieringTask {
 
   /**
    * Deletes a folder's objects, and returns whether all deletions succeeded. Objects that a stale listing omits are
-   * left to the sweep.
+   * left to the sweep, and those of other programs stay.
    */
   async #removeFolder(folder: string): Promise<boolean> {
     const store = this.#deps.storeFor('delete')
     let isWhole = true
-    for await (const { entries } of pagesOf(store, folder)) {
+    for await (const { entries } of pagesOf(store, folder, '', isRecordsKey)) {
       const keys = entries.filter(entry => !isSeal(entry)).map(({ key }) => key)
       if (keys.length > 0) {
         if (!(await this.#snapshots.checkAgain())) throw new TidelogError('STORE_BUSY', 'its deletion is not confirmed')

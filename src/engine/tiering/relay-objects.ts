@@ -80,7 +80,8 @@ export class RelayObjects implements RelayStore, TieringTask {
   async #removeOld(): Promise<boolean> {
     const store = this.#deps.storeFor('delete')
     let hasAny = false
-    for await (const { entries, storeTimeMs } of pagesOf(store, this.#folder)) {
+    const isOwn = (key: string) => /^\d+-[0-9a-f]{16}-\d+$/.test(key.slice(this.#folder.length))
+    for await (const { entries, storeTimeMs } of pagesOf(store, this.#folder, '', isOwn)) {
       const old = entries.filter(({ changedMs }) => storeTimeMs - changedMs >= ageMs)
       hasAny ||= entries.length > 0
       if (old.length > 0) await store.remove(old.map(({ key }) => key))

@@ -27,7 +27,8 @@ function fromUrl(key: string): string {
   try {
     return decodeURIComponent(key.replaceAll('+', ' '))
   } catch {
-    throw notUnderstood('a key')
+    // Another program's key that the server has not encoded. tidelog's own keys always decode.
+    return key
   }
 }
 

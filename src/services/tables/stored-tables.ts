@@ -4,7 +4,7 @@ import { TidelogError } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import type { TableStore } from '../../engine/api/table-store.ts'
-import { firstEntry, type ObjectEntry, pagesOf } from '../../io/object-store.ts'
+import { firstEntry, isPlainKey, type ObjectEntry, pagesOf } from '../../io/object-store.ts'
 import { parseMetadata, type TableMetadata } from './metadata.ts'
 
 export interface StoredTable {
@@ -31,11 +31,17 @@ export const versionKey = (folder: string, version: number): string => `${folder
 
 export const hintKey = (folder: string): string => `${folder}metadata/version-hint.text`
 
+/** Whether tidelog writes a file with this path in a table's folder. */
+const isTableFile = (path: string): boolean =>
+  /^metadata\/(?:v[1-9]\d*\.metadata\.json|version-hint\.text)$/.test(path) ||
+  /^(?:data|manifests)\/\d+-[0-9a-f]{16}-[^/]+\.(?:parquet|avro)$/.test(path)
+
 /** The folders whose names begin with `start`, also of deleted topics. `name` may be cut; the table's progress has all of it. */
 export async function* listTables({ store, folder: root }: TableStore, start = '') {
   const prefix = root + start.slice(0, nameLengthMax)
+  const isOwn = (key: string) => isPlainKey(key) && isTableFile(key.slice(key.indexOf('/', root.length) + 1))
   for (let after = start && prefix; ; ) {
-    const entry = await firstEntry(store, root, after)
+    const entry = await firstEntry(store, root, after, isOwn)
     if (entry === null || !entry.key.startsWith(prefix)) return
     const [, part, name, id] = /^(([^/]+)-([0-9a-f]{32})\/)/.exec(entry.key.slice(root.length)) ?? []
     after = part === undefined ? entry.key : `${root}${part}~`
@@ -51,7 +57,7 @@ export async function listVersions({ store }: TableStore, folder: string) {
     storeTimeMs ??= page.storeTimeMs
     for (const entry of page.entries) {
       const version = Number(/\/v([1-9]\d*)\.metadata\.json$/.exec(entry.key)?.[1])
-      if (version > 0) versions.push({ ...entry, version })
+      if (version > 0 && entry.key === versionKey(folder, version)) versions.push({ ...entry, version })
     }
   }
   return { versions: versions.sort((a, b) => a.version - b.version), storeTimeMs: storeTimeMs ?? Number.NaN }
@@ -78,7 +84,8 @@ export const stampOf = ({ size, changedMs }: ObjectEntry): string => `${size}-${
 
 /**
  * Deletes a whole table. Its writer must have stopped. The newest version goes last among the metadata files, and all of
- * those before the data, so an interrupted removal leaves either the whole table or none. It can be repeated.
+ * those before the data, so an interrupted removal leaves either the whole table or none. It can be repeated. Files of
+ * other programs stay.
  */
 export async function removeTable(tables: TableStore, folder: string): Promise<void> {
   if (!(await tables.confirmOwnership()))
@@ -87,10 +94,8 @@ export async function removeTable(tables: TableStore, folder: string): Promise<v
   await removeFiles(tables, [hintKey(folder), ...keys.slice(0, -1)])
   await removeFiles(tables, keys.slice(-1))
   for await (const { entries } of pagesOf(tables.store, folder)) {
-    await removeFiles(
-      tables,
-      entries.map(({ key }) => key),
-    )
+    const own = entries.map(({ key }) => key).filter(key => isTableFile(key.slice(folder.length)))
+    await removeFiles(tables, own)
   }
 }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { progressOf } from '../../services/tables/metadata.ts'
-import { removeTable } from '../../services/tables/stored-tables.ts'
+import { listTables, removeTable, versionKey } from '../../services/tables/stored-tables.ts'
 import { sweep } from '../../services/tables/sweep.ts'
 import { TableFiles } from '../../services/tables/table-files.ts'
 import type { WriterDeps } from '../../services/tables/writer.ts'
@@ -292,6 +292,27 @@ test('a commit that arrives after the removal of its table does not remain', asy
   held.resolve()
   await pass()
   assert.deepEqual(keys(folder), [])
+})
+
+test('the removal of a table leaves the objects of other programs, which are no table', async () => {
+  const { world, process, commits, pass, keys } = begin()
+  await commits(2)
+  const foreign = ['', 'data/', 'data/notes.txt', 'metadata/old/v9.metadata.json', 'é'].map(path => folder + path)
+  const [object] = world.bucket.objects.values()
+  for (const key of foreign) world.bucket.objects.set(key, object ?? assert.fail('there is no table'))
+  void process.writer.stop()
+  await Promise.all([removeTable(world.tableStore(), folder), pass()])
+  assert.deepEqual(keys(folder).sort(), foreign)
+
+  const folderOf = (name: string) => `tables/c/${name}-${'0'.repeat(32)}/`
+  const others = ['gone', 'kept'].flatMap(name => foreign.map(key => key.replace(folder, folderOf(name))))
+  for (const key of [...others, versionKey(folderOf('kept'), 1)]) world.bucket.objects.set(key, object!)
+  const names: string[] = []
+  const list = async () => {
+    for await (const { name } of listTables(world.tableStore())) assert.ok(names.push(name) < 9, 'it goes on')
+  }
+  await Promise.all([list(), pass()])
+  assert.deepEqual(names, ['kept'])
 })
 
 test('a commit whose response is lost keeps its files, and is not repeated', async () => {
