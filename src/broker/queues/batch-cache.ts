@@ -2,6 +2,9 @@
  * Reads partitions for queues and caches the batches for a few seconds. Workers take a batch's records one by one, and
  * should not each read and decompress the whole batch. All groups share the cache. Committed batches change only if the
  * end of a partition's log is lost, so entries from an earlier leader epoch are not used.
+ *
+ * Keys that take turns, priorities and delays deliver a few records from each of many batches, which may not all fit.
+ * So a batch that must leave the cache leaves slices behind: copies of the records that follow those delivered last.
  */
 import type { Offset } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -9,7 +12,7 @@ import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { batchHeaderBytes, controlBit, readBatchHeader } from '../../wire/record-batch.ts'
+import { type BatchHeader, batchHeaderBytes, controlBit, readBatchHeader } from '../../wire/record-batch.ts'
 import { hiddenBy } from '../records/decode-records.ts'
 import { type ReadResult, readInOrder, wantedFrom } from '../records/fetch-read.ts'
 import { firstWhere, IndexedRecordBatch } from './queue-batch.ts'
@@ -22,6 +25,8 @@ export interface BatchRange {
   readonly from: number
   readonly to: number
   readonly batches: readonly IndexedRecordBatch[]
+  /** The memory that any one of the batches keeps alive, because they share a buffer. */
+  readonly bytes: number
 }
 
 /**
@@ -34,6 +39,8 @@ interface Entry extends BatchRange {
   /** All cache entries of the same partition and isolation level, ascending and disjoint. */
   readonly siblings: Entry[]
   readonly readAtMs: number
+  /** The offsets inside batches at which deliveries have stopped. Null for a slice. */
+  readonly stops: Set<number> | null
   bytes: number
 }
 
@@ -48,14 +55,19 @@ const keepMs = 5_000
 const entryBytes = 1024
 const batchBytes = 400
 const recordBytes = 16
+/** Slices are sized so that this many fill half of the cache, or as many as it has entries. */
+const slicesMin = 128
+/** Deliveries that stop in more places of one read use it well enough as a whole. */
+const stopsMax = 32
 
 export class BatchCache {
   readonly #clock: Clock
   readonly #compute: Compute
   readonly #uncommitted = new WeakMap<PartitionStore, EpochEntries>()
   readonly #committed = new WeakMap<PartitionStore, EpochEntries>()
-  /** All entries, oldest first. */
-  readonly #entries = new Set<Entry>()
+  /** The entries that are whole reads, and those that are slices, each oldest first. */
+  readonly #reads = new Set<Entry>()
+  readonly #slices = new Set<Entry>()
   #bytes = 0
 
   constructor(clock: Clock, compute: Compute) {
@@ -93,38 +105,81 @@ export class BatchCache {
   async decompress(range: BatchRange, batch: IndexedRecordBatch): Promise<void> {
     const bytes = await batch.decompress(this.#compute)
     const entry = range as Entry
-    if (!this.#entries.has(entry)) return
     entry.bytes += bytes
+    if (!this.#reads.has(entry)) return
     this.#bytes += bytes
-    this.trim(entry)
+    // An entry may exceed the limit by one batch. One read can have hundreds that each decompress to megabytes.
+    this.trim(entry.bytes - bytes > withinBudget('gateway', bytesMax) ? undefined : entry)
+  }
+
+  /** Notes that the records in `[from, to)` of one of the range's batches are about to be delivered. */
+  noteDelivery(range: BatchRange, batch: IndexedRecordBatch, from: number, to: number): void {
+    const { stops } = range as Partial<Entry>
+    if (stops == null || stops.size > stopsMax) return
+    stops.delete(from)
+    if (to < batch.end) stops.add(to)
   }
 
   /**
-   * Evicts expired entries, and the oldest ones while the cache is over its limit. `kept` is never evicted, so that
-   * even a batch larger than the limit is read only once.
+   * Evicts expired entries. While the cache is over its limit, it also replaces the oldest reads by their slices, and
+   * then evicts the oldest slices. `kept` is never evicted, so that even a batch larger than the limit is read only once.
    */
   trim(kept?: BatchRange): void {
     const oldMs = this.#clock.monotonicMs() - keepMs
-    for (const entry of this.#entries) {
-      if (this.#bytes <= withinBudget('gateway', bytesMax) && entry.readAtMs > oldMs) return
-      if (entry !== kept) this.evict(entry)
+    const limit = withinBudget('gateway', bytesMax)
+    for (const entries of [this.#reads, this.#slices]) {
+      // One large read must not displace the slices of all others.
+      const keptBytes = entries === this.#slices ? (kept?.bytes ?? 0) : 0
+      for (const entry of entries) {
+        if (this.#bytes - keptBytes <= limit && entry.readAtMs > oldMs) break
+        if (entry === kept) continue
+        this.evict(entry)
+        if (entry.readAtMs > oldMs) this.#leaveSlices(entry, limit)
+      }
     }
   }
 
   evict(range: BatchRange): void {
     const entry = range as Entry
-    if (!this.#entries.delete(entry)) return
+    if (!this.#reads.delete(entry) && !this.#slices.delete(entry)) return
     this.#bytes -= entry.bytes
     entry.siblings.splice(entry.siblings.indexOf(entry), 1)
   }
 
   get isEmpty(): boolean {
-    return this.#entries.size === 0
+    return this.#reads.size + this.#slices.size === 0
+  }
+
+  #leaveSlices(read: Entry, limit: number): void {
+    const { stops, siblings } = read
+    if (stops === null || stops.size === 0 || stops.size > stopsMax) return
+    const share = limit / 2 / Math.max(this.#reads.size + this.#slices.size, slicesMin)
+    const sliceBytes = Math.min(share, read.bytes / 4 / stops.size)
+    let covered = read.from
+    for (const stop of [...stops].sort((a, b) => a - b)) {
+      // The record before the stop is included, because the take may not have locked it.
+      const from = Math.max(stop - 1, covered)
+      const batch = batchFrom(read, stop - 1) as IndexedRecordBatch
+      const to = from < batch.end && batch.isAtHand ? Math.min(batch.endWithin(from, sliceBytes), read.to) : from
+      const slice = to > Math.max(stop, from) && batch.bytesIn(from, to) <= sliceBytes ? batch.slice(from, to) : null
+      if (slice === null) continue
+      covered = to
+      const bytes = entryBytes + slice.bytes.length + overheadOf(slice.header)
+      this.#insert({ from, to, batches: [slice], siblings, readAtMs: this.#clock.monotonicMs(), stops: null, bytes })
+    }
+  }
+
+  #insert(entry: Entry): void {
+    const place = firstWhere(entry.siblings, ({ to }) => to > entry.from)
+    entry.siblings.splice(place, 0, entry)
+    ;(entry.stops === null ? this.#slices : this.#reads).add(entry)
+    this.#bytes += entry.bytes
   }
 
   #add(siblings: Entry[], offset: number, { records, aborted = [] }: ReadResult): BatchRange | ReadMiss {
     // Copy the bytes, because the log reuses its memory.
     const bytes = Buffer.concat(records.chunks, records.length)
+    if (bytes.length >= batchHeaderBytes) this.#evictSlices(siblings, readBatchHeader(bytes))
     const place = firstWhere(siblings, ({ to }) => to > offset)
     const limit = siblings[place]?.from ?? Number.POSITIVE_INFINITY
     const isAborted = hiddenBy(aborted)
@@ -135,21 +190,30 @@ export class BatchCache {
     for (let at = 0; at + batchHeaderBytes <= bytes.length && to < limit; ) {
       const header = readBatchHeader(bytes, at)
       const batch = new IndexedRecordBatch(header, bytes.subarray(at, at + header.bytes))
+      // A later batch keeps its slices, which need no decompression.
+      if (at > 0 && batch.end > limit) break
       at += header.bytes
       from = Math.min(from, batch.first)
       to = Math.max(to, batch.end)
       if (isAborted(header) || (header.attributes & controlBit) !== 0 || header.recordCount === 0) continue
       batches.push(batch)
-      size += batchBytes + recordBytes * Math.min(header.recordCount, header.bytes)
+      size += overheadOf(header)
     }
     if (to === offset) return 'empty'
     from = Math.max(from, siblings[place - 1]?.to ?? 0)
-    const entry = { from, to: Math.min(to, limit), batches, siblings, readAtMs: this.#clock.monotonicMs(), bytes: size }
-    siblings.splice(place, 0, entry)
-    this.#entries.add(entry)
-    this.#bytes += size
+    to = Math.min(to, limit)
+    const readAtMs = this.#clock.monotonicMs()
+    const entry = { from, to, batches, siblings, readAtMs, stops: new Set<number>(), bytes: size }
+    this.#insert(entry)
     this.trim(entry)
     return entry
+  }
+
+  /** Evicts the slices of a batch that has been read again. */
+  #evictSlices(siblings: Entry[], { baseOffset, lastOffsetDelta }: BatchHeader): void {
+    const end = baseOffset + lastOffsetDelta + 1
+    const place = firstWhere(siblings, ({ to }) => to > baseOffset)
+    for (let one = siblings[place]; one?.stops === null && one.from < end; one = siblings[place]) this.evict(one)
   }
 
   #entriesOf(partition: PartitionStore, isCommitted: boolean): Entry[] {
@@ -161,6 +225,8 @@ export class BatchCache {
     return entries
   }
 }
+
+const overheadOf = ({ recordCount, bytes }: BatchHeader) => batchBytes + recordBytes * Math.min(recordCount, bytes)
 
 /** Returns the range's first batch that ends after `offset`. The batch may also begin after it. */
 export function batchFrom({ batches }: BatchRange, offset: number): IndexedRecordBatch | undefined {

@@ -8,7 +8,14 @@ import { type Compute, decompressedBytesMax, isPermanentDecompressionError } fro
 import { RecordIterator } from '../../log/compaction/record-iterator.ts'
 import { updateBatchCrc } from '../../wire/build-batch.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
-import { type BatchHeader, batchHeaderBytes, batchPrefixBytes, codecOfBatch } from '../../wire/record-batch.ts'
+import {
+  type BatchHeader,
+  batchHeaderBytes,
+  batchPrefixBytes,
+  codecMask,
+  codecOfBatch,
+  readBatchHeader,
+} from '../../wire/record-batch.ts'
 import { type KafkaRecord, readRecords } from '../../wire/records.ts'
 import { mayHaveRetryRules } from './job-headers.ts'
 
@@ -31,10 +38,11 @@ export class IndexedRecordBatch {
   #opened: Opened | 'corrupt' | null = null
   #mayHaveRules: boolean | undefined
 
-  constructor(header: BatchHeader, bytes: Buffer) {
+  /** A slice begins at `first`, although its header keeps the base offset that its records count from. */
+  constructor(header: BatchHeader, bytes: Buffer, first = header.baseOffset) {
     this.header = header
     this.bytes = bytes
-    this.first = header.baseOffset
+    this.first = first
     this.end = advance(header.baseOffset, header.lastOffsetDelta + 1)
   }
 
@@ -80,7 +88,7 @@ export class IndexedRecordBatch {
 
   /** The offsets that have a record; null if the batch does not decode. */
   offsets(): Offset[] | null {
-    return this.#records()?.offsetDeltas.map(delta => advance(this.first, delta)) ?? null
+    return this.#records()?.offsetDeltas.map(delta => advance(this.header.baseOffset, delta)) ?? null
   }
 
   /**
@@ -91,7 +99,7 @@ export class IndexedRecordBatch {
     const opened = this.#records()
     if (opened === null) return null
     const place = this.#placeOf(opened, offset)
-    if (opened.offsetDeltas[place] !== offset - this.first) return null
+    if (opened.offsetDeltas[place] !== offset - this.header.baseOffset) return null
     const bytes = opened.body.subarray(opened.starts[place], opened.starts[place + 1])
     try {
       return readRecords(opened.ofOne, ropeOf(isView ? bytes : Buffer.from(bytes)))[0] ?? null
@@ -106,7 +114,7 @@ export class IndexedRecordBatch {
     const opened = this.#records()
     if (opened === null) return null
     const place = this.#placeOf(opened, offset)
-    if (opened.offsetDeltas[place] !== offset - this.first) return null
+    if (opened.offsetDeltas[place] !== offset - this.header.baseOffset) return null
     const record = new RecordIterator(opened.body, opened.starts[place])
     record.next()
     return record
@@ -123,7 +131,7 @@ export class IndexedRecordBatch {
     const place = this.#placeOf(opened, from)
     const limit = (starts[place] as number) + bytesMax
     const behind = Math.max(firstWhere(starts, start => start > limit) - 1, place + 1)
-    return behind >= offsetDeltas.length ? this.end : this.first + (offsetDeltas[behind] as number)
+    return behind >= offsetDeltas.length ? this.end : this.header.baseOffset + (offsetDeltas[behind] as number)
   }
 
   /** Returns the uncompressed size of the records in `[from, to)`. */
@@ -138,14 +146,29 @@ export class IndexedRecordBatch {
    * smaller and costs no work.
    */
   cut(from: number, to: number): Buffer {
-    const opened = this.isCompressed || (from <= this.first && to >= this.end) ? null : this.#records()
-    if (opened === null) return this.bytes
+    const isWhole = this.isCompressed || (from <= this.first && to >= this.end)
+    return (isWhole ? null : this.#copy(from, to)) ?? this.bytes
+  }
+
+  /**
+   * Copies the records in `[from, to)` into an uncompressed batch that shares no memory with this one. Returns null if
+   * there are none, or if this batch is not at hand or does not decode.
+   */
+  slice(from: number, to: number): IndexedRecordBatch | null {
+    const bytes = this.#copy(from, to)
+    return bytes && new IndexedRecordBatch(readBatchHeader(bytes), bytes, from as Offset)
+  }
+
+  #copy(from: number, to: number): Buffer | null {
+    const opened = this.#records()
+    if (opened === null) return null
     const place = this.#placeOf(opened, from)
     const behind = this.#placeOf(opened, to)
-    if (behind <= place) return this.bytes
+    if (behind <= place) return null
     const records = opened.body.subarray(opened.starts[place], opened.starts[behind])
     const batch = Buffer.concat([this.bytes.subarray(0, batchHeaderBytes), records])
     batch.writeInt32BE(batch.length - batchPrefixBytes, 8)
+    batch.writeInt16BE(this.header.attributes & ~codecMask, 21)
     batch.writeInt32BE(opened.offsetDeltas[behind - 1] as number, 23)
     batch.writeInt32BE(behind - place, 57)
     return updateBatchCrc(batch)
@@ -158,7 +181,7 @@ export class IndexedRecordBatch {
 
   /** Returns the index of the first record at or after `offset`. */
   #placeOf({ offsetDeltas }: Opened, offset: number): number {
-    const delta = offset - this.first
+    const delta = offset - this.header.baseOffset
     return offsetDeltas[delta] === delta ? delta : firstWhere(offsetDeltas, one => one >= delta)
   }
 }

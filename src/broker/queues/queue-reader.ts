@@ -4,6 +4,7 @@
  * never while it merely waits in the queue.
  */
 
+import { withinBudget } from '../../base/memory-budget.ts'
 import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -50,6 +51,8 @@ const recordsPerStep = 4_000
 const readBytesMin = 32 << 10
 const readBytesMax = 1 << 20
 const recordBytesGuess = 256
+/** How much memory a take may keep alive besides the bytes that it delivers. */
+const heldBytesMax = 4 << 20
 
 export class QueueReader {
   readonly #deps: QueueReaderDeps
@@ -113,6 +116,9 @@ export class QueueReader {
   /**
    * Returns the first deliverable records as offset ranges within their batches, up to the given limits. Returns a read
    * error only if the read failed before any record was found.
+   *
+   * A piece keeps its whole read alive. Beyond `heldBytesMax`, a piece therefore gets a copy of its records, and a take of
+   * batches ends. The first piece is exempt, so that a take always advances.
    */
   async pieces({ recordsMax, bytesMax, minOne, as }: TakeLimits): Promise<readonly Piece[] | ReadMiss> {
     const pieces: Piece[] = []
@@ -121,10 +127,13 @@ export class QueueReader {
     let bytesLeft = bytesMax
     let from = 0
     // With priorities or turns, the pieces are in the order of delivery, and a batch may have several.
-    const sent = this.#deps.core.reorders ? new Set<number>() : null
+    const { reorders } = this.#deps.core
+    const sent = new Map<number, IndexedRecordBatch>()
+    const held = new Map<BatchRange, number>()
+    let heldLeft = withinBudget('gateway', heldBytesMax)
     for (const ready of this.#deps.core.readyRanges(recordsMax)) {
       const to = Math.min(ready.to, end)
-      for (from = sent === null ? Math.max(from, ready.from) : ready.from; from < to; ) {
+      for (from = reorders ? ready.from : Math.max(from, ready.from); from < to; ) {
         const range = this.#deps.core.revived.offsets.has(from)
           ? await this.#revived(from)
           : (this.#cached(from) ?? (await this.#read(from, to - from)))
@@ -145,14 +154,26 @@ export class QueueReader {
           (as === 'records' || this.hasDelays) && !batch.isAtHand ? await this.#decompress(range, batch) : null
         if (miss !== null) return or(miss)
         const pieceEnd = as === 'records' ? batch.endWithin(from, bytesLeft) : batch.end
-        const piece = { from, to: as === 'records' || sent !== null ? Math.min(to, pieceEnd) : pieceEnd, batch }
-        if (as === 'records') bytesLeft -= batch.bytesIn(from, piece.to)
-        else if (sent?.has(batch.first) !== true) bytesLeft -= batch.bytes.length
-        sent?.add(batch.first)
+        const pieceTo = as === 'records' || reorders ? Math.min(to, pieceEnd) : pieceEnd
+        const earlier = sent.get(batch.header.baseOffset)
+        // A response has each batch once, but the cache may have replaced it by a slice, or read it again.
+        if (earlier !== undefined && earlier !== batch) return pieces
+        const bytes = as === 'records' ? batch.bytesIn(from, pieceTo) : earlier === undefined ? batch.bytes.length : 0
+        if (as !== 'records') sent.set(batch.header.baseOffset, batch)
+        bytesLeft -= bytes
         if (bytesLeft < 0 && (pieces.length > 0 || !minOne)) return pieces
-        pieces.push(piece)
+        const more = range.bytes - (held.get(range) ?? 0) - bytes
+        const isHeld = pieces.length === 0 || more <= Math.max(heldLeft, 0)
+        const kept = isHeld ? batch : as === 'records' ? batch.slice(from, pieceTo) : null
+        if (kept === null) return pieces
+        if (isHeld) {
+          heldLeft -= more
+          held.set(range, range.bytes)
+        }
+        this.#deps.cache.noteDelivery(range, batch, from, pieceTo)
+        pieces.push({ from, to: pieceTo, batch: kept })
         if (bytesLeft <= 0) return pieces
-        from = piece.to
+        from = pieceTo
       }
     }
     return pieces
@@ -172,7 +193,8 @@ export class QueueReader {
 
   async #revived(offset: number): Promise<BatchRange | ReadMiss> {
     const batch = await this.#deps.revivedBatch(offset)
-    return typeof batch === 'string' ? batch : { from: offset, to: offset + 1, batches: batch === null ? [] : [batch] }
+    if (typeof batch === 'string') return batch
+    return { from: offset, to: offset + 1, batches: batch === null ? [] : [batch], bytes: batch?.bytes.length ?? 0 }
   }
 
   /**

@@ -6,7 +6,7 @@ import type { Offset } from '../../base/ids.ts'
 import { emptyRope, ropeFrom } from '../../base/rope.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import type { Clock } from '../../io/clock.ts'
-import type { Acknowledgement, AcknowledgeType } from '../../queues/types.ts'
+import type { Acknowledgement, AcknowledgeType, Taken } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import type {
@@ -102,7 +102,7 @@ export class ShareFetchDelivery implements LeaderQueues {
     let { recordsMax } = limits
     let bytesMax = Math.min(limits.bytesMax, memory?.roomBytes ?? limits.bytesMax)
     const acquired: Acquired[] = []
-    const locks: [QueueDriver, Locked][] = []
+    const locks: [QueueDriver, Taken][] = []
     for (const queue of opened) {
       if (!(queue instanceof QueueDriver)) {
         acquired.push(nothing(coordinatorMoved.has(queue.error) ? 'NOT_LEADER_OR_FOLLOWER' : queue.error))
@@ -114,25 +114,25 @@ export class ShareFetchDelivery implements LeaderQueues {
       // A record's last delivery attempt gets a response of its own. Otherwise another bad record in the response could
       // use up that attempt.
       const isKept = locked !== null && (minOne || !locked.taken.alone)
-      if (locked !== null && !isKept) undo(queue, locked)
+      if (locked !== null && !isKept) undo(queue, locked.taken)
       const result = isKept ? acquiredOf(locked) : nothing(isWanted ? queue.takes.readError : 'NONE')
       acquired.push(result)
       if (!isKept) continue
-      locks.push([queue, locked])
+      locks.push([queue, locked.taken])
       queue.activity.deliveries += locked.taken.count
       recordsMax = locked.taken.alone ? 0 : recordsMax - locked.taken.count
       bytesMax -= result.records.length
     }
     if (!signal.aborted)
       return { acquired, hasNews: locks.length > 0 || acquired.some(({ error }) => error !== 'NONE') }
-    for (const [queue, locked] of locks) undo(queue, locked)
+    for (const [queue, taken] of locks) undo(queue, taken)
     return { acquired: acquired.map(({ error }) => nothing(error)), hasNews: false }
   }
 }
 
 const nothing = (error: KafkaErrorName): Acquired => ({ error, records: emptyRope, ranges: [] })
 
-function undo(queue: QueueDriver, { taken }: Locked): void {
+function undo(queue: QueueDriver, taken: Taken): void {
   queue.core.undoTake(taken)
   queue.settle()
 }
