@@ -4,7 +4,7 @@
  * one aspect further and omits another.
  */
 import type { ChainMessage } from '../../chain/messages.ts'
-import type { Budgets } from './chain-promises.ts'
+import { type Budgets, noBudgets } from './chain-promises.ts'
 
 export interface ChainConfiguration {
   readonly name: string
@@ -48,8 +48,6 @@ export interface ChainConfiguration {
   }
 }
 
-const nothing: Budgets = { batches: 0, rolls: 0, recoveries: 0, unknowns: 0, crashes: 0, wipes: 0, coolings: 0 }
-
 const threeNodes = {
   nodes: 3,
   minInsync: 1,
@@ -73,14 +71,14 @@ export const chainConfigurations: readonly ChainConfiguration[] = [
     title: 'a writer that is never told, a roll, two recoverers',
     recoverers: [1, 2],
     produced: 1,
-    budgets: { ...nothing, batches: 2, rolls: 1, recoveries: 2 },
+    budgets: { ...noBudgets, batches: 2, rolls: 1, recoveries: 2 },
   },
   {
     ...threeNodes,
     name: 'chain-zombie',
     title: 'a writer that is never told, a roll, a recovery',
     produced: 1,
-    budgets: { ...nothing, batches: 2, rolls: 1, recoveries: 1 },
+    budgets: { ...noBudgets, batches: 2, rolls: 1, recoveries: 1 },
   },
   {
     ...threeNodes,
@@ -88,13 +86,13 @@ export const chainConfigurations: readonly ChainConfiguration[] = [
     title: 'a writer that is never told, two recoverers',
     recoverers: [1, 2],
     produced: 1,
-    budgets: { ...nothing, batches: 2, recoveries: 2 },
+    budgets: { ...noBudgets, batches: 2, recoveries: 2 },
   },
   {
     ...threeNodes,
     name: 'chain-unknown',
     title: 'a roll whose outcome comes late or never, while the writer’s own journal is slow',
-    budgets: { ...nothing, batches: 1, rolls: 1, recoveries: 1, unknowns: 1 },
+    budgets: { ...noBudgets, batches: 1, rolls: 1, recoveries: 1, unknowns: 1 },
     late: { syncs: [0], news: [0], outcomes: [0] },
   },
   {
@@ -102,7 +100,7 @@ export const chainConfigurations: readonly ChainConfiguration[] = [
     name: 'chain-drain',
     title: 'a roll that waits until all is committed, a slow journal at the writer, a recovery',
     produced: 1,
-    budgets: { ...nothing, batches: 2, rolls: 1, recoveries: 1 },
+    budgets: { ...noBudgets, batches: 2, rolls: 1, recoveries: 1 },
     drains: true,
     late: { syncs: [0], news: [0], outcomes: [] },
   },
@@ -112,21 +110,21 @@ export const chainConfigurations: readonly ChainConfiguration[] = [
     title: 'a writer gives up a replica that may not be lost: the next segment has two copies',
     produced: 1,
     rollsTo: [0, 1],
-    budgets: { ...nothing, batches: 2, rolls: 1, recoveries: 1 },
+    budgets: { ...noBudgets, batches: 2, rolls: 1, recoveries: 1 },
   },
   {
     ...threeNodes,
     name: 'chain-told',
     title: 'replicas tell the writer of gaps and of fences; records come to both writers',
     producersAt: [0, 1],
-    budgets: { ...nothing, batches: 2, recoveries: 1 },
+    budgets: { ...noBudgets, batches: 2, recoveries: 1 },
     lost: [],
   },
   {
     ...threeNodes,
     name: 'chain-readers',
     title: 'readers at every node, and news of the record late at every node',
-    budgets: { ...nothing, batches: 1, rolls: 1, recoveries: 1 },
+    budgets: { ...noBudgets, batches: 1, rolls: 1, recoveries: 1 },
     publishes: true,
     late: { syncs: [], news: [0, 1, 2], outcomes: [] },
   },
@@ -135,7 +133,7 @@ export const chainConfigurations: readonly ChainConfiguration[] = [
     name: 'chain-commits',
     title: 'readers at every node, of two records',
     produced: 1,
-    budgets: { ...nothing, batches: 2, recoveries: 1 },
+    budgets: { ...noBudgets, batches: 2, recoveries: 1 },
     publishes: true,
     late: { syncs: [], news: [0, 2], outcomes: [] },
   },
@@ -143,14 +141,14 @@ export const chainConfigurations: readonly ChainConfiguration[] = [
     ...threeNodes,
     name: 'chain-journals',
     title: 'journals late at every node',
-    budgets: { ...nothing, batches: 2, recoveries: 1 },
+    budgets: { ...noBudgets, batches: 2, recoveries: 1 },
     late: { syncs: [0, 1, 2], news: [0], outcomes: [] },
   },
   {
     ...threeNodes,
     name: 'chain-crash',
     title: 'a node crashes, loses what is not durable, and starts again',
-    budgets: { ...nothing, batches: 1, recoveries: 1, crashes: 1 },
+    budgets: { ...noBudgets, batches: 1, recoveries: 1, crashes: 1 },
     late: { syncs: [0, 1, 2], news: [0], outcomes: [] },
   },
   {
@@ -159,21 +157,21 @@ export const chainConfigurations: readonly ChainConfiguration[] = [
     title: 'a node crashes, and the writer’s own node recovers what it wrote',
     recoverers: [0],
     produced: 1,
-    budgets: { ...nothing, batches: 1, recoveries: 1, crashes: 1 },
+    budgets: { ...noBudgets, batches: 1, recoveries: 1, crashes: 1 },
     late: { syncs: [0], news: [0], outcomes: [] },
   },
   {
     ...threeNodes,
     name: 'chain-wipe',
     title: 'a node loses its disk and starts again with another',
-    budgets: { ...nothing, batches: 1, recoveries: 1, wipes: 1 },
+    budgets: { ...noBudgets, batches: 1, recoveries: 1, wipes: 1 },
   },
   {
     ...threeNodes,
     name: 'chain-relaxed',
     title: 'acknowledged before the sync (flush: relaxed); a crash takes what was acknowledged',
     flush: 'relaxed',
-    budgets: { ...nothing, batches: 1, recoveries: 1, crashes: 1 },
+    budgets: { ...noBudgets, batches: 1, recoveries: 1, crashes: 1 },
     late: { syncs: [0, 1, 2], news: [0], outcomes: [] },
   },
   {
@@ -183,14 +181,14 @@ export const chainConfigurations: readonly ChainConfiguration[] = [
     nodes: 4,
     spares: [3],
     produced: 1,
-    budgets: { ...nothing, batches: 1, recoveries: 1, wipes: 1 },
+    budgets: { ...noBudgets, batches: 1, recoveries: 1, wipes: 1 },
   },
   {
     ...threeNodes,
     name: 'chain-later',
     title: 'a node has what it holds on its disk only, and goes on when it has fetched it',
     produced: 1,
-    budgets: { ...nothing, batches: 2, recoveries: 1, coolings: 1 },
+    budgets: { ...noBudgets, batches: 2, recoveries: 1, coolings: 1 },
   },
   {
     ...threeNodes,
@@ -200,7 +198,7 @@ export const chainConfigurations: readonly ChainConfiguration[] = [
     spares: [1],
     resumes: true,
     rollsTo: [1],
-    budgets: { ...nothing, batches: 2, rolls: 1, recoveries: 1, crashes: 1 },
+    budgets: { ...noBudgets, batches: 2, rolls: 1, recoveries: 1, crashes: 1 },
     late: { syncs: [0], news: [0], outcomes: [] },
   },
   {
@@ -209,14 +207,14 @@ export const chainConfigurations: readonly ChainConfiguration[] = [
     title: 'two nodes, quorum 2',
     nodes: 2,
     rollsTo: [0, 1],
-    budgets: { ...nothing, batches: 2, rolls: 1, recoveries: 2 },
+    budgets: { ...noBudgets, batches: 2, rolls: 1, recoveries: 2 },
   },
   {
     ...threeNodes,
     name: 'chain-all-three',
     title: 'three nodes, quorum 3: one clean answer is enough to recover',
     minInsync: 3,
-    budgets: { ...nothing, batches: 1, rolls: 1, recoveries: 2 },
+    budgets: { ...noBudgets, batches: 1, rolls: 1, recoveries: 2 },
     recoverers: [1, 2],
   },
 ]

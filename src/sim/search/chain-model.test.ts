@@ -17,6 +17,7 @@ describe('the search of the chain', () => {
     const result = named('chain-two-nodes').search({ statesMax: 100_000, timeMs: 50_000, now })
     assert.equal(result.violation, null)
     assert.equal(result.end, 'complete')
+    assert.notEqual(result.progressStates, null)
     for (const sight of ['a copy is cut', 'a recovery is copying', 'a writer is frozen', 'three segments']) {
       assert.ok((result.sights.get(sight) ?? 0) > 0, sight)
     }

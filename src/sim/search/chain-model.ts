@@ -23,6 +23,7 @@ import {
   settingsOf,
 } from './chain-node.ts'
 import { printChainNode, printNodeEvent, printParcel } from './chain-print.ts'
+import { chainProgress } from './chain-progress.ts'
 import { projected } from './chain-project.ts'
 import { type Note, observed, type Promises, recordOf } from './chain-promises.ts'
 import { decide, firstRecord } from './chain-register.ts'
@@ -59,6 +60,7 @@ export function chainModel(configuration: ChainConfiguration): Model<ChainNode, 
       ends: [],
       highWatermark: 0 as Offset,
       left: budgets,
+      toSeal: null,
     },
     shared: unchanged,
     receiverOf: ({ to, message }) => (configuration.lost.includes(message.type) ? null : to),
@@ -71,6 +73,7 @@ export function chainModel(configuration: ChainConfiguration): Model<ChainNode, 
     project: node => projected(node, configuration),
     checkPair: checkReplicasAgree,
     checkAll: checkKept,
+    progress: chainProgress,
     sights: chainSights,
     printNode: printChainNode,
     printMessage: printParcel,
@@ -114,7 +117,8 @@ function* eventsAt(configuration: ChainConfiguration, node: ChainNode, env: Prom
   if (node.chain === null) {
     const peer = { ...node.peer, incarnation: node.peer.incarnation + 1 }
     const record = recordOf(env)
-    yield { do: 'restart', peer, record: configuration.resumes ? resumeAfterRestart(record, peer) : record }
+    const known = configuration.resumes ? resumeAfterRestart(record, peer) : record
+    yield { do: 'restart', peer, record: known, isUrgent: env.toSeal !== null }
     return
   }
   yield* syncsOf(configuration, node)
@@ -164,10 +168,11 @@ function* newsFor({ late }: ChainConfiguration, node: ChainNode, env: Promises):
 function* ordersFor(
   { recoverers, minInsync, budgets, spares, rollsTo }: ChainConfiguration,
   { peer, record, chain }: ChainNode,
-  { left, boots }: Promises,
+  promises: Promises,
 ): Generator<NodeEvent> {
+  const { left, boots, toSeal } = promises
   const segment = record === null ? null : unsealed(record)
-  if (segment === null) return
+  if (segment === null || (toSeal !== null && segment.id !== toSeal)) return
   if (left.rolls > 0 && segment.writer === peer.nodeId) {
     const replicas = boots.filter(({ nodeId }) => rollsTo.includes(nodeId))
     const reason = replicas.length < segment.replicas.length ? 'replica lost' : 'rotation'
@@ -179,7 +184,10 @@ function* ordersFor(
   // alike.
   const isFirst = left.recoveries === budgets.recoveries && !recoverers.includes(0)
   const candidates = isFirst ? recoverers.slice(0, 1) : recoverers
-  if (left.recoveries > 0 && candidates.includes(peer.nodeId) && !isRecovering) {
+  // After the faults, any node may recover, and a repeated order brings a recoverer's placement up to date.
+  const isCandidate = toSeal !== null || (candidates.includes(peer.nodeId) && !isRecovering)
+  if (left.recoveries > 0 && isCandidate) {
+    const { state, writer, writerIncarnation } = unsealed(recordOf(promises)) ?? segment
     const others = boots.filter(({ nodeId }) => nodeId !== segment.writer || nodeId === peer.nodeId)
     const isEnough = others.length >= minInsync && (others.length > 1 || segment.replicas.length === 1)
     const replicas = isEnough ? others : boots
@@ -188,6 +196,7 @@ function* ordersFor(
       segment: segment.id,
       next: placementOf(replicas, peer.nodeId, minInsync),
       spares: boots.filter(({ nodeId }) => spares.includes(nodeId)),
+      isNeeded: state !== 'open' || boots[writer]?.incarnation !== writerIncarnation,
     }
   }
 }

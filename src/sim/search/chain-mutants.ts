@@ -1,5 +1,5 @@
 /**
- * Planted bugs of the chain core, one for each rule that protects acknowledged records. Rules that depend on time, such
+ * Planted bugs of the chain core, one for each rule that protects acknowledged records, and some that only hang. Rules that depend on time, such
  * as the lease behind acks=1, are left to the simulator.
  */
 
@@ -151,6 +151,34 @@ export const chainMutants: readonly SearchMutant[] = [
     edits: [change('if (segment.recoveryEpoch !== change.epoch)', 'if (segment.recoveryEpoch === null)')],
   },
   {
+    name: 'hangs: does not go on with a roll once everything is committed',
+    model: 'chain-drain',
+    edits: [
+      edit(
+        'roll.ts',
+        'return !(writer.isFull && isCompleting(chain, writer))',
+        'return writer.phase !== "draining" || writer.commit === writer.base',
+      ),
+    ],
+  },
+  {
+    name: 'hangs: a recoverer never copies the tail',
+    model: 'chain-two-nodes',
+    edits: [edit('recoverer.ts', 'target.durableEnd < recovery.end && !target.isUnfit', 'false && !target.isUnfit')],
+  },
+  {
+    name: 'hangs: the next writer never gets the producer state',
+    model: 'chain-two-nodes',
+    edits: [edit('roll.ts', 'writer.before !== segment || end !== writer.base) return', 'end === writer.base) return')],
+  },
+  {
+    name: 'hangs: committed records do not become readable',
+    model: 'chain-two-nodes',
+    edits: [
+      edit('queries.ts', "if (offset < end) return { kind: 'here'", "if (offset + 1 < end) return { kind: 'here'"),
+    ],
+  },
+  {
     name: 'ends at the longest prefix that a commit may have reached, not at the longest copy',
     model: 'chain-zombie',
     harmless: 'whatever is committed is below; the longest copy is chosen because it keeps more of what was not',
@@ -172,6 +200,7 @@ export const chainMutantsInCi: readonly string[] = [
   'seals without copying the tail',
   'acknowledges before the sync',
   'lets readers see what is not committed',
+  'hangs: a recoverer never copies the tail',
 ]
 
 function unsyncedFence(): readonly Edit[] {

@@ -122,12 +122,16 @@ type Happening =
   | { readonly do: 'load' }
   /** Time passes, and the core does its time-driven work. */
   | { readonly do: 'tick' }
+  /** From now on nothing fails, and the controller gives the orders that it would give. */
+  | { readonly do: 'stopFaults' }
   | { readonly do: 'roll'; readonly reason: SealReason; readonly next: Placement }
   | {
       readonly do: 'recover'
       readonly segment: SegmentId
       readonly next: Placement
       readonly spares: readonly Replica[]
+      /** Whether the segment's writer is gone, or its recovery has begun. Otherwise the controller is mistaken. */
+      readonly isNeeded: boolean
     }
   /** The node learns the next version of the partition's metadata record. */
   | { readonly do: 'learn'; readonly record: Partition }
@@ -178,6 +182,8 @@ export function act(node: ChainNode, event: NodeEvent): NodeStep | null {
       return load(context)
     case 'tick':
       return stepped(context, { type: 'tick', nowMs: 0 })
+    case 'stopFaults':
+      return withNote(context, { note: 'faults stop' })
     case 'roll':
       return spending(context, 'rolls', { type: 'placement', partition, reason: event.reason, next: event.next })
     case 'recover': {
@@ -425,7 +431,7 @@ function notePromises({ node, notes }: StepContext, before: PromisedByNode, afte
 /**
  * The checksums of the records that a consumer reads at this node, by offset. Null where the read goes to another node.
  */
-function readableCrcs({ chain, disk }: ChainNode, end: Offset): readonly (number | null)[] {
+export function readableCrcs({ chain, disk }: ChainNode, end: Offset): readonly (number | null)[] {
   const held = visibleOf(disk)
   return Array.from({ length: end }, (_, at) => {
     const limit = chain === null ? null : readLimit(chain, partition, at as Offset)

@@ -45,6 +45,8 @@ function printEvent(event: NodeEvent): string {
       return 'has fetched what it holds'
     case 'tick':
       return 'time passes'
+    case 'stopFaults':
+      return 'the faults stop'
     case 'roll':
       return 'is told where its next segment goes'
     case 'recover':

@@ -44,11 +44,14 @@ export interface Promises {
   /** The highest high watermark that any node has exposed to clients. */
   readonly highWatermark: Offset
   readonly left: Budgets
+  /** The segment that was unsealed when the faults stopped, or null while they go on. */
+  readonly toSeal: SegmentId | null
 }
 
 /** What a step reports to the environment. */
 export type Note =
   | { readonly note: 'spend'; readonly of: keyof Budgets }
+  | { readonly note: 'faults stop' }
   /** A node has registered. The registration may have let it resume writing its open segment. */
   | { readonly note: 'boot'; readonly peer: Peer; readonly record: Partition }
   /** The register applied a command. */
@@ -67,6 +70,19 @@ export type Note =
    */
   | { readonly note: 'readable'; readonly end: Offset; readonly crcs: readonly (number | null)[] }
 
+export const noBudgets: Budgets = {
+  batches: 0,
+  rolls: 0,
+  recoveries: 0,
+  unknowns: 0,
+  crashes: 0,
+  wipes: 0,
+  coolings: 0,
+}
+
+/** The controller's orders after the faults have stopped. It may have to replace one that the faults have outdated. */
+const afterFaults: Budgets = { ...noBudgets, rolls: 2, recoveries: 2 }
+
 export const recordOf = (promises: Promises): Partition => promises.records.at(-1) as Partition
 
 /** Returns the environment after a step. Throws if a new guarantee contradicts an earlier one. */
@@ -78,6 +94,8 @@ function withNote(before: Promises, note: Note): Promises {
   switch (note.note) {
     case 'spend':
       return { ...before, left: { ...before.left, [note.of]: before.left[note.of] - 1 } }
+    case 'faults stop':
+      return { ...before, left: afterFaults, toSeal: (recordOf(before).chain.at(-1) as Segment).id }
     case 'boot':
       return {
         ...before,

@@ -260,3 +260,34 @@ describe('a random walk', () => {
     assert.equal(walks, 9)
   })
 })
+
+describe('the search for dead ends', () => {
+  /** A counter must be able to reach 5. A fault makes it jump by two, and a step from `stuck` leads only to -1 and back. */
+  const jumping = (stuck: number): Model<{ value: number }, never, string, 'stop', boolean> => ({
+    ...(counters(1, 0) as unknown as Model<{ value: number }, never, string, 'stop', boolean>),
+    env: false,
+    eventsAt: ({ value }, hasStopped) => (value >= 5 ? [] : hasStopped || value < 0 ? ['add'] : ['add', 'jump']),
+    act: ({ value }, event) => {
+      if (event === 'stop') return { node: { value }, notes: ['stop'] }
+      const added = value === stuck ? -1 : value === -1 ? stuck : value + 1
+      return { node: { value: event === 'jump' ? value + 2 : added } }
+    },
+    observe: () => true,
+    progress: {
+      sentence: 'it can reach 5',
+      stopFaults: 'stop',
+      isReliable: event => event === 'add',
+      isGoal: ([node], hasStopped) => hasStopped && (node?.value ?? 0) >= 5,
+    },
+  })
+
+  it('finds none where every state has a way to the goal', () => {
+    const { end, states, progressStates } = search(jumping(9), limits)
+    assert.deepEqual([end, states, progressStates], ['complete', 7, 2])
+  })
+
+  it('finds a cycle that only a fault leaves', () => {
+    const { violation, progressStates } = search(jumping(3), limits)
+    assert.deepEqual([violation?.sentence, violation?.state, progressStates], ['it can reach 5', ['-1'], null])
+  })
+})

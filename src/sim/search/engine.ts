@@ -6,7 +6,8 @@
  * has visited every reachable state of the model.
  */
 import { invariant } from '../../base/invariant.ts'
-import type { Model } from './model.ts'
+import { DeadEnds } from './dead-ends.ts'
+import type { Model, Progress } from './model.ts'
 import { IntList, RowTable } from './tables.ts'
 import { nothing, Transitions } from './transitions.ts'
 import { sentenceOf, type Violation } from './violation.ts'
@@ -26,6 +27,8 @@ export interface SearchResult {
   readonly end: 'complete' | 'states' | 'time' | 'violation'
   readonly violation: Violation | null
   readonly states: number
+  /** The further states that were visited to show that none is a dead end. Null if that was not shown. */
+  readonly progressStates: number | null
   readonly transitions: number
   readonly depth: number
   readonly elapsedMs: number
@@ -107,6 +110,8 @@ class Search<Node, Message, Event, Note, Env> {
   #taken = 0
   /** The action being executed. */
   #action: Action = noAction
+  /** The state that it leaves. */
+  #loaded = -1
   #checking = false
 
   constructor(model: Model<Node, Message, Event, Note, Env>) {
@@ -129,7 +134,7 @@ class Search<Node, Message, Event, Note, Env> {
     let end: SearchResult['end'] = 'complete'
     let depth = 0
     let levelEnd = 1
-    let broken = this.#attempt(-1, () => this.#begin())
+    let broken = this.#attempt(() => this.#begin())
     const frame = new Frame(this.#next.row.length)
     for (let head = 0; head < this.#states.count && broken === null; head++) {
       if (head === levelEnd) {
@@ -139,13 +144,29 @@ class Search<Node, Message, Event, Note, Env> {
       if (this.#states.count > statesMax) end = 'states'
       if ((head & 0x3ff) === 0 && now() - startedMs > timeMs) end = 'time'
       if (end !== 'complete') break
-      broken = this.#attempt(head, () => this.#expand(head, frame))
+      broken = this.#attempt(() => this.#expand(head, frame))
     }
+    const states = this.#states.count
+    const { progress } = this.#model
+    if (progress !== undefined && end === 'complete') {
+      const deadEnds = this.#deadEnds(progress, frame)
+      for (let state = states - 1; state >= 0 && broken === null && end === 'complete'; state--) {
+        let isDeadEnd = false
+        broken = this.#attempt(() => {
+          isDeadEnd = deadEnds.isDeadEnd(state)
+        })
+        if (isDeadEnd) broken = { sentence: progress.sentence, state, action: noAction, urgent: [] }
+        if (this.#states.count > statesMax) end = 'states'
+        if ((state & 0xf) === 0 && now() - startedMs > timeMs) end = 'time'
+      }
+    }
+    const hasProgress = progress !== undefined && end === 'complete' && broken === null
     return {
       model: this.#model.name,
       end: broken === null ? end : 'violation',
       violation: broken === null ? null : this.#violationOf(broken),
-      states: this.#states.count,
+      states,
+      progressStates: hasProgress ? this.#states.count - states : null,
       transitions: this.#taken,
       depth,
       elapsedMs: now() - startedMs,
@@ -160,7 +181,7 @@ class Search<Node, Message, Event, Note, Env> {
   /**
    * Runs `work` and turns any exception into a violation, whether it comes from the core or from the model's checks.
    */
-  #attempt(state: number, work: () => void): Broken | null {
+  #attempt(work: () => void): Broken | null {
     const before = this.#states.count
     this.#take(noAction)
     try {
@@ -172,7 +193,7 @@ class Search<Node, Message, Event, Note, Env> {
       const last = this.#states.count - 1
       const isNew = last >= before && this.#checking
       if (isNew) return { sentence, state: last, action: noAction, urgent: [] }
-      return { sentence, state, action: this.#action, urgent: [...this.#urgent] }
+      return { sentence, state: this.#loaded, action: this.#action, urgent: [...this.#urgent] }
     }
   }
 
@@ -197,6 +218,7 @@ class Search<Node, Message, Event, Note, Env> {
   }
 
   #load(state: number, frame: Frame): void {
+    this.#loaded = state
     this.#states.read(state, frame.row)
     frame.netLength = this.#nets.read(frame.row[this.#netAt]!, frame.net)
   }
@@ -209,6 +231,48 @@ class Search<Node, Message, Event, Note, Env> {
       if (at > 0 && frame.net[at] === frame.net[at - 1]) continue
       this.#expandMessage(state, frame, at)
     }
+  }
+
+  #deadEnds(progress: Progress<Node, Event, Env>, frame: Frame): DeadEnds {
+    const { events, nodes, envs } = this.#transitions
+    const stop = events.intern(progress.stopFaults)
+    return new DeadEnds({
+      successors: state => this.#reliableSuccessors(state, frame, progress),
+      withoutFaults: state => this.#after(state, frame, actAction(0, stop), -1),
+      isGoal: state => {
+        this.#load(state, frame)
+        const all = Array.from(frame.row.subarray(0, this.#nodeCount), id => nodes.values[id]!)
+        return progress.isGoal(all, envs.values[frame.row[this.#envAt]!]!)
+      },
+    })
+  }
+
+  /** The caller may use `frame` between two states. */
+  *#reliableSuccessors(state: number, frame: Frame, progress: Progress<Node, Event, Env>): Generator<number> {
+    const transitions = this.#transitions
+    this.#load(state, frame)
+    const row = frame.row.slice()
+    for (const [at, message] of frame.net.slice(0, frame.netLength).entries()) {
+      const next = this.#after(state, frame, deliverAction(transitions.receivers[message]!, message), at)
+      if (next !== state) yield next
+    }
+    for (let index = 0; index < this.#nodeCount; index++) {
+      for (const event of transitions.eventsAt(row[index]!, row[this.#envAt]!, index)) {
+        if (!progress.isReliable(transitions.events.values[event]!)) continue
+        const next = this.#after(state, frame, actAction(index, event), -1)
+        if (next !== state) yield next
+      }
+    }
+  }
+
+  /** The state that one action leads to. `at` is the place of a delivered message among those in flight. */
+  #after(state: number, frame: Frame, action: Action, at: number): number {
+    if (this.#loaded !== state) this.#load(state, frame)
+    this.#take(action)
+    const [id, index] = [idOf(action), indexOf(action)]
+    const node = frame.row[index]!
+    const outcome = isDelivery(action) ? this.#transitions.receive(node, id) : this.#transitions.act(node, id)
+    return outcome === nothing ? state : this.#follow(state, frame, index, outcome, this.#keeps ? -1 : at, 0)
   }
 
   #take(action: Action): void {
@@ -235,11 +299,11 @@ class Search<Node, Message, Event, Note, Env> {
     if (frame.row[this.#duplicatesAt]! < this.#duplicatesMax) this.#follow(state, frame, index, outcome, -1, 1)
   }
 
-  #follow(state: number, frame: Frame, index: number, outcome: number, withoutAt: number, duplicates: number): void {
+  #follow(state: number, frame: Frame, index: number, outcome: number, withoutAt: number, duplicates: number): number {
     this.#taken += 1
     this.#compose(frame, index, outcome, withoutAt, duplicates)
     this.#settle()
-    this.#reach(state)
+    return this.#reach(state)
   }
 
   /** Applies an outcome to `frame`, and writes the resulting state into `#next`. */
@@ -313,16 +377,18 @@ class Search<Node, Message, Event, Note, Env> {
     row[this.#netAt] = this.#nets.intern(net, length)
   }
 
-  /** Stores and checks the state in `#next`, unless it was visited before. */
-  #reach(parent: number): void {
+  /** Stores and checks the state in `#next`, unless it was visited before. Returns its id. */
+  #reach(parent: number): number {
     const { row } = this.#next
     const before = this.#states.count
-    if (this.#states.intern(row, row.length) !== before) return
+    const state = this.#states.intern(row, row.length)
+    if (state !== before) return state
     this.#parents.push(parent)
     this.#actions.push(this.#action)
     this.#checking = true
     this.#transitions.check(row, this.#nodeCount, row[this.#envAt]!)
     this.#checking = false
+    return state
   }
 
   #violationOf({ sentence, state, action, urgent }: Broken): Violation {

@@ -81,6 +81,7 @@ function searchOne(model: Searchable): number {
   const result = model.search(limits)
   console.log(`  ${summary(result, cpuBefore)}`)
   console.log(`  reached ${sightsText(result.sights)}`)
+  if (result.progressStates !== null) console.log(`  no state is a dead end (${result.progressStates} further states)`)
   if (result.violation !== null) console.log(printViolation(result.violation))
   return result.end === 'complete' ? 0 : 1
 }

@@ -90,6 +90,9 @@ export interface Model<Node, Message, Event, Note, Env> {
   checkPair?(one: Node, other: Node): void
   checkAll?(nodes: readonly Node[], env: Env): void
 
+  /** If set, a complete search also shows that no state is a dead end. */
+  readonly progress?: Progress<Node, Event, Env> | undefined
+
   /**
    * Names notable properties of a node's state (a leader, a truncated log). They are counted, so that the result shows
    * the search's coverage.
@@ -100,6 +103,16 @@ export interface Model<Node, Message, Event, Note, Env> {
   printNode(node: Node): string
   printMessage(message: Message): string
   printEvent(event: Event, index: number): string
+}
+
+/** What must stay possible in every state, once faults stop. */
+export interface Progress<Node, Event, Env> {
+  readonly sentence: string
+  /** An event of the first node that ends the faults. The states after it must be finite in number. */
+  readonly stopFaults: Event
+  /** Whether a way to the goal may use this event. False for faults, and for all else that need never happen. */
+  isReliable(event: Event): boolean
+  isGoal(nodes: readonly Node[], env: Env): boolean
 }
 
 export interface Step<Node, Message, Note> {

@@ -41,6 +41,7 @@ function brokenAtOnce(model: string, error: unknown): SearchResult {
   const violation = { sentence: sentenceOf(error), trace: [], state: [] }
   const nothing = {
     states: 0,
+    progressStates: null,
     transitions: 0,
     depth: 0,
     elapsedMs: 0,
