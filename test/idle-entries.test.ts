@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises'
 import { assembleBroker } from '../src/assembly/broker.ts'
 import { Prng } from '../src/base/prng.ts'
 import { answerTo } from '../src/broker/testing/group-client.ts'
-import { clientOf, noCompute } from '../src/broker/testing/test-broker.ts'
+import { apart, clientOf, noCompute } from '../src/broker/testing/test-broker.ts'
 import { TestCluster } from '../src/broker/testing/test-cluster.ts'
 import { TestStorage } from '../src/broker/testing/test-storage.ts'
 import { TransactionClient } from '../src/broker/testing/transaction-client.ts'
@@ -41,7 +41,7 @@ async function scene(kind: IdleKind) {
       onEvent: event => event.event === 'note' && logged.push(event.message),
       onFatal: assert.ifError,
     })
-    const host = { clock, ...clientOf(broker) }
+    const host = { clock, ...apart(clientOf(broker)) }
     const call: typeof host.ask = (...asked) => answerTo(host, host.ask(...asked), 5_000)
     const use = async (n: number) => kafkaErrorName((await idleEntries[kind]({ call }, n)).errorCode)
     const list = async () => {

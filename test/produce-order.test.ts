@@ -140,16 +140,18 @@ describe('after a retriable refusal', () => {
     await using t = await serve(node)
     let isBusy = true
     node.engine.node.partitions.mustWait = () => isBusy
+    const begun = Promise.withResolvers<void>()
+    const handle = node.broker.handle.bind(node.broker)
+    let count = 0
+    node.broker.handle = (...request) => {
+      if (++count === 3) begun.resolve()
+      return handle(...request)
+    }
     const waiting = times(3, i => t.send(batch(`${i}`)))
-    // Requests are begun in order.
-    const begun = t.client.call(apis.createTopics, 7, {
-      topics: [{ name: 'u', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }],
-    })
-    await new Promise<void>(resolve => node.engine.onChange(() => node.engine.topicByName('u') && resolve()))
+    await begun.promise
     t.refuseOnce('KAFKA_STORAGE_ERROR')
     isBusy = false
     assert.deepEqual(errorsOf(await Promise.all(waiting)), Array(3).fill('KAFKA_STORAGE_ERROR'))
-    await begun
     assert.equal(t.partition.logEndOffset, 0)
   })
 

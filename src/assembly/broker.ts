@@ -19,12 +19,12 @@ import { RecordTimestampCache } from '../broker/records/record-timestamp-cache.t
 import { TransactionalAppends } from '../broker/records/transactional-appends.ts'
 import { ClientRequestRelay } from '../broker/relay/relay.ts'
 import { clientDeps, originOf } from '../broker/request/audit.ts'
-import { MetadataCatchUp } from '../broker/request/catch-up.ts'
 import { AdminChangeQueue } from '../broker/request/change-queue.ts'
 import { type ConnectionContext, peerConnection } from '../broker/request/context.ts'
 import type { Subsystem } from '../broker/request/handler.ts'
 import type { Intercept } from '../broker/request/intercept.ts'
 import { ReadReplicaSelector } from '../broker/request/nearest-replica.ts'
+import { RequestOrders } from '../broker/request/request-order.ts'
 import { TopicCreator } from '../broker/request/topic-creation.ts'
 import type { BrokerConfigs } from '../config/configs.ts'
 import { liveConfigs } from '../config/dynamic-configs.ts'
@@ -142,7 +142,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
   const { onFault = () => {}, onFatal = () => {}, onEvent = () => {} } = options
   const hooks: FaultHooks = { onFault: (error, api) => onFault(error, { api, version: 0, clientId: null }), onFatal }
   const recordTimes = new RecordTimestampCache()
-  const news = new MetadataCatchUp(storage)
+  const orders = new RequestOrders()
   const quotas = new ClientQuotas(storage.security, clock, configs.settings.quotas)
   const acls = new AclAuthorizer(storage.security, configs.settings.access)
   const { access } = options
@@ -242,7 +242,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     routing: cluster ?? local,
     cluster,
     fetchSessions: new FetchSessions(clock, random, configs.settings.fetchSessionsMax),
-    produceOrders: new ProduceOrderGuards(clock),
+    produceOrders: new ProduceOrderGuards(clock, orders.hasWaiting),
     fetchWaits,
     readReferrals: new ReadReplicaSelector(clock),
     adminChanges: new AdminChangeQueue(clock),
@@ -356,7 +356,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     relay,
     quotas,
     accessFrom,
-    news,
+    orders,
     intercept: options.intercept ?? null,
     onFault,
   })

@@ -25,11 +25,12 @@ import type { TenantTraffic } from './access/tenant-traffic.ts'
 import { unknownApiVersionsVersion } from './handlers/api-versions.ts'
 import type { ClientRequestRelay } from './relay/relay.ts'
 import { clientDeps, originOf } from './request/audit.ts'
-import type { MetadataCatchUp } from './request/catch-up.ts'
+import { catchUpFor } from './request/catch-up.ts'
 import type { BrokerDeps } from './request/context.ts'
 import { type ConnectionContext, isOfClient, peerConnection, type RequestContext } from './request/context.ts'
 import type { Handler, HandlerResponse, Subsystem } from './request/handler.ts'
 import type { Intercept, Verdict } from './request/intercept.ts'
+import { type Overlap, overlapOf, type RequestOrder, type RequestOrders } from './request/request-order.ts'
 import { RequestStats } from './request/request-stats.ts'
 import { unservedApi, unservedVersion } from './request/unserved.ts'
 
@@ -38,6 +39,11 @@ import { unservedApi, unservedVersion } from './request/unserved.ts'
  * exempt, because the group enforces its own timeout.
  */
 const requestMsMax = 300_000
+/**
+ * A request that has waited this long for its turn is dropped if its client has gone. The client may have sent it again
+ * on another connection, and newer requests after it. A shorter wait is for clients that send and close at once.
+ */
+const staleMs = 1000
 
 /** An encoded response, including its length prefix. */
 export interface ResponseFrame extends SentRope {
@@ -61,7 +67,7 @@ export interface BrokerParts {
   readonly relay: ClientRequestRelay | null
   readonly quotas: ClientQuotas
   readonly accessFrom: (clientHost: string, names: OtherNames) => Access
-  readonly news: MetadataCatchUp
+  readonly orders: RequestOrders
   readonly intercept: Intercept | null
   readonly onFault: (error: unknown, request: RequestFacts) => void
 }
@@ -162,9 +168,8 @@ export class Broker implements AsyncDisposable {
    * Handles one request. `frame` excludes the length prefix, and the response includes it. Returns null if the request
    * has no response (acks=0). The log takes ownership of the bytes of a produce request.
    *
-   * The caller passes a connection's requests in as they arrive, without waiting for earlier responses. Order-sensitive
-   * work, such as assigning offsets, happens synchronously in this call, or queues behind an earlier request that waits
-   * for a metadata update (`request/catch-up.ts`). The caller must send the responses in request order.
+   * The caller passes a connection's requests in as they arrive, without waiting for earlier responses. They take
+   * effect in that order (`request/request-order.ts`). The caller must send the responses in request order.
    *
    * A rejection with `ProtocolError` only closes the connection. Any other rejection is an invariant violation or a
    * disk failure, and the process must stop.
@@ -181,7 +186,8 @@ export class Broker implements AsyncDisposable {
     const beganMs = this.#handlerDeps.clock.monotonicMs()
     const context = this.#contextOf(header, connection, beganMs, frame.release)
     let busyMs = 0
-    let letLaterPass: (() => void) | null = null
+    const order = this.#deps.orders.of(connection)
+    let entered: Overlap | null = null
     const encode = (answer: HandlerResponse<Api>) => {
       const plain = answer === null ? null : encodeOrFail(api, version, correlationId, answer)
       this.requests.note(api, answer, this.#handlerDeps.clock.monotonicMs() - beganMs)
@@ -199,15 +205,20 @@ export class Broker implements AsyncDisposable {
       return { ...withReleases(told, context.releases), quietMs }
     }
     try {
-      const verdict = this.#deps.intercept?.({ api, version, clientId: header.clientId, body, connection }) ?? null
-      if (verdict !== null) return encode(await meet(verdict, handler, body, context))
-      const turn = this.#deps.news.turn(connection, handler.topicsOf?.(body) ?? [])
-      if (handler.holdsLaterRequests?.(body) === true) letLaterPass = this.#deps.news.hold(connection)
+      const news = catchUpFor(this.#handlerDeps.storage, handler.topicsOf?.(body) ?? [])
+      entered = overlapOf(api, connection)
+      const turn = order === null ? news : order.enter(entered, news)
       let workMs = beganMs
       if (turn !== null) {
         await turn
         workMs = this.#handlerDeps.clock.monotonicMs()
+        // A produce with acks=0 has no such response. Its client never sends it again, so it runs.
+        const isDropped = order !== null && isAbandoned(order, api, workMs - beganMs, connection)
+        const dropped = isDropped ? handler.failed(body, 'REQUEST_TIMED_OUT', context) : null
+        if (dropped !== null) return encode(dropped)
       }
+      const verdict = this.#deps.intercept?.({ api, version, clientId: header.clientId, body, connection }) ?? null
+      if (verdict !== null) return encode(await meet(verdict, handler, body, context))
       const answering = handler.handle(body, context)
       // The handler's time up to its first `await` counts towards the quota. The rest is small, or in `laterWork`.
       if (this.#quotas.isOn) busyMs = this.#handlerDeps.clock.monotonicMs() - workMs
@@ -229,7 +240,7 @@ export class Broker implements AsyncDisposable {
         throw isFatal(again) ? again : new ProtocolError(`${api.name} failed: ${asError(again).message}`)
       }
     } finally {
-      letLaterPass?.()
+      if (entered !== null) order?.end(entered)
     }
   }
 
@@ -291,6 +302,12 @@ function byKey(handlers: readonly Handler[]): ReadonlyMap<number, Handler> {
   const found = new Map(handlers.map(handler => [handler.api.key, handler]))
   invariant(found.size === handlers.length, 'each API has a key of its own')
   return found
+}
+
+/** A late EndTxn could end the producer's next transaction, so it is stale after any wait. */
+function isAbandoned(order: RequestOrder, api: Api, waitedMs: number, connection: ConnectionContext): boolean {
+  order.isAbandoned ||= (waitedMs >= staleMs || api === apis.endTxn) && connection.signal.aborted
+  return order.isAbandoned
 }
 
 async function meet(

@@ -77,7 +77,6 @@ export const createAcls = handler({
 
 export const deleteAcls = handler({
   api: apis.deleteAcls,
-  holdsLaterRequests: () => true,
 
   async handle({ filters }: DeleteAclsRequest, context): Promise<DeleteAclsResponse> {
     const managed = authorize(context, accessRules.deleteAcls)

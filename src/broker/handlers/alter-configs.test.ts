@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { apis } from '../../wire/api-keys.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
-import { errorIn, settle, type TestBroker, testBroker } from '../testing/test-broker.ts'
+import { apart, errorIn, settle, type TestBroker, testBroker } from '../testing/test-broker.ts'
 
 const [topic, broker, logger, metrics, group] = [2, 4, 8, 16, 32] as const
 const operations = { set: 0, delete: 1, append: 2, subtract: 3 } as const
@@ -271,7 +271,7 @@ test('changes that meet are both made', async () => {
   const faster = Promise.withResolvers<Awaited<ReturnType<typeof change>>>()
   kafka.storage.beforeConfigure = () => {
     kafka.storage.beforeConfigure = () => {}
-    faster.resolve(change(kafka, [{ configs: [['segment.ms', 'set', '2']] }]))
+    faster.resolve(change(apart(kafka), [{ configs: [['segment.ms', 'set', '2']] }]))
   }
   const both = [change(kafka, [{ configs: [['retention.ms', 'set', '1']] }]), faster.promise]
   for (const answers of await Promise.all(both)) assert.deepEqual(answers.map(errorIn), ['NONE'])

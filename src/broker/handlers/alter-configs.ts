@@ -8,13 +8,10 @@ import { apis } from '../../wire/api-keys.ts'
 import type { AlterConfigsRequest, AlterConfigsResponse } from '../../wire/messages/alter-configs.ts'
 import { type Change, failChanges, handleConfigChanges, type RequestedChange } from '../admin/config-changes.ts'
 import { invalid, topicsAmong } from '../admin/config-resources.ts'
-import { isMany } from '../request/change-queue.ts'
 import { handler } from '../request/handler.ts'
 
 export const alterConfigs = handler({
   api: apis.alterConfigs,
-
-  holdsLaterRequests: ({ resources }) => isMany(resources),
 
   topicsOf: ({ resources }: AlterConfigsRequest) => topicsAmong(resources),
 

@@ -21,8 +21,7 @@ import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { auditResult } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
-import { isLong } from '../request/long-responses.ts'
-import { itemsOfEntry, itemsOfTopic, startInTurns } from '../request/paced.ts'
+import { itemsOfEntry, startInTurns } from '../request/paced.ts'
 import { assignmentProblem, fewReplicasProblem } from '../request/replica-placement.ts'
 import { changeMsWithin } from '../request/timeouts.ts'
 
@@ -33,8 +32,6 @@ export const alterPartitionReassignments = handler({
   api: apis.alterPartitionReassignments,
 
   topicsOf: ({ topics }: AlterPartitionReassignmentsRequest) => topics.map(({ name }) => ({ name })),
-
-  holdsLaterRequests: ({ topics }) => isLong(topics, itemsOfTopic),
 
   async handle(request: AlterPartitionReassignmentsRequest, context): Promise<AlterPartitionReassignmentsResponse> {
     const { access } = context.deps

@@ -14,7 +14,6 @@ import type { CreatePartitionsRequest, CreatePartitionsResponse } from '../../wi
 import { accessRules } from '../access/api-permissions.ts'
 import { mayChange, tooManyChanges } from '../admin/mutation-quota.ts'
 import { audited } from '../request/audit.ts'
-import { isMany } from '../request/change-queue.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
@@ -29,8 +28,6 @@ const partitionsPerRequestMax = 10_000
 
 export const createPartitions = handler({
   api: apis.createPartitions,
-
-  holdsLaterRequests: ({ topics }) => isMany(topics),
 
   topicsOf: ({ topics }: CreatePartitionsRequest) => topics,
 

@@ -19,7 +19,6 @@ import { describeTopicConfigs } from '../admin/described-configs.ts'
 import { refuseFeatures, usesFeatures } from '../admin/feature-configs.ts'
 import { mayChange, tooManyChanges } from '../admin/mutation-quota.ts'
 import { auditTopicCreation } from '../request/audit.ts'
-import { isMany } from '../request/change-queue.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 import { rowsInTurns } from '../request/long-responses.ts'
@@ -48,8 +47,6 @@ const topicItems = 20
 
 export const createTopics = handler({
   api: apis.createTopics,
-
-  holdsLaterRequests: ({ topics }) => isMany(topics),
 
   async handle(request: CreateTopicsRequest, context): Promise<CreateTopicsResponse> {
     const outcomes = await createRequestedTopics(request, context)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { apis } from '../../wire/api-keys.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
-import { batchOf, errorIn, otherNode, settle, type TestBroker, testBroker } from '../testing/test-broker.ts'
+import { apart, batchOf, errorIn, otherNode, settle, type TestBroker, testBroker } from '../testing/test-broker.ts'
 
 const api = apis.deleteRecords
 
@@ -56,7 +56,7 @@ test('pitfall 39: -1 is the high watermark, beyond it is out of range, what is g
 })
 
 test('what cannot be read yet cannot be deleted', async () => {
-  const kafka = await withRecords()
+  const kafka = apart(await withRecords())
   const resume = kafka.storage.stallDisk()
   const partitionData = [{ index: 0, records: batchOf(['f']) }]
   void kafka.ask(apis.produce, 9, { acks: -1, timeoutMs: 1_000, topicData: [{ name: 't', partitionData }] })

@@ -16,8 +16,7 @@ import { audit } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
-import { isLong } from '../request/long-responses.ts'
-import { itemsOfEntry, itemsOfTopic, startInTurns } from '../request/paced.ts'
+import { itemsOfEntry, startInTurns } from '../request/paced.ts'
 import { changeMsWithin } from '../request/timeouts.ts'
 
 type AskedPartition = DeleteRecordsRequest['topics'][number]['partitions'][number]
@@ -29,8 +28,6 @@ export const deleteRecords = handler({
   api: apis.deleteRecords,
 
   topicsOf: ({ topics }: DeleteRecordsRequest) => topics.map(({ name }) => ({ name })),
-
-  holdsLaterRequests: ({ topics }) => isLong(topics, itemsOfTopic),
 
   async handle(request: DeleteRecordsRequest, context): Promise<DeleteRecordsResponse> {
     const { timeoutMs } = request

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { noTopicId, type TopicId } from '../../base/ids.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
-import { errorIn, type TestBroker, testBroker } from '../testing/test-broker.ts'
+import { apart, errorIn, type TestBroker, testBroker } from '../testing/test-broker.ts'
 
 const api = apis.deleteTopics
 
@@ -83,7 +83,7 @@ test('pitfall 46: a topic made again under its name has another id, and the old 
 })
 
 test('of two who delete a topic at once the slower one hears, in its own terms, that there is none', async () => {
-  const broker = await testBroker()
+  const broker = apart(await testBroker())
   const { id } = await broker.storage.add('t')
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.deleting = promise

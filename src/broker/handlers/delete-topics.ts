@@ -30,8 +30,6 @@ interface Asked {
 export const deleteTopics = handler({
   api: apis.deleteTopics,
 
-  holdsLaterRequests: request => isMany(askedTopics(request)),
-
   topicsOf: askedTopics,
 
   async handle(request: DeleteTopicsRequest, context): Promise<DeleteTopicsResponse> {

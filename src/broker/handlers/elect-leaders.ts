@@ -16,8 +16,7 @@ import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { auditResult } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
-import { isLong } from '../request/long-responses.ts'
-import { itemsOfEntry, itemsOfTopic, startInTurns } from '../request/paced.ts'
+import { itemsOfEntry, startInTurns } from '../request/paced.ts'
 import { changeMsWithin } from '../request/timeouts.ts'
 
 type PartitionAnswer = ElectLeadersResponse['replicaElectionResults'][number]['partitionResult'][number]
@@ -28,8 +27,6 @@ export const electLeaders = handler({
   api: apis.electLeaders,
 
   topicsOf: ({ topicPartitions }: ElectLeadersRequest) => (topicPartitions ?? []).map(({ topic }) => ({ name: topic })),
-
-  holdsLaterRequests: ({ topicPartitions }) => topicPartitions === null || isLong(topicPartitions, itemsOfTopic),
 
   async handle(request: ElectLeadersRequest, context): Promise<ElectLeadersResponse | null> {
     const { electionType, topicPartitions } = request

@@ -16,7 +16,6 @@ import {
   configOperations as operations,
 } from '../admin/config-changes.ts'
 import { type ConfigRefusal, type ConfigRules, invalid, topicsAmong } from '../admin/config-resources.ts'
-import { isMany } from '../request/change-queue.ts'
 import { handler } from '../request/handler.ts'
 
 type AskedResource = IncrementalAlterConfigsRequest['resources'][number]
@@ -24,8 +23,6 @@ type AskedConfig = AskedResource['configs'][number]
 
 export const incrementalAlterConfigs = handler({
   api: apis.incrementalAlterConfigs,
-
-  holdsLaterRequests: ({ resources }) => isMany(resources),
 
   topicsOf: ({ resources }: IncrementalAlterConfigsRequest) => topicsAmong(resources),
 

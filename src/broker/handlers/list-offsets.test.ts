@@ -6,7 +6,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../wire/messages/list-offsets.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
-import { batchOf, otherNode, settle, type TestBroker, testBroker } from '../testing/test-broker.ts'
+import { apart, batchOf, otherNode, settle, type TestBroker, testBroker } from '../testing/test-broker.ts'
 
 const api = apis.listOffsets
 const start = Date.UTC(2026, 0, 1)
@@ -74,7 +74,7 @@ test('pitfall 3: the version with old semantics is not served', () => {
 })
 
 test('what is not durable yet is not listed', async () => {
-  const broker = await filled()
+  const broker = apart(await filled())
   const partition = broker.storage.topicByName('t')!.partitions[0]!
   broker.storage.stallDisk()
   const records = batchOf([{ value: 'later', timestampMs: start + 99 }])

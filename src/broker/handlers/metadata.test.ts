@@ -5,7 +5,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { type MetadataRequest, operationsNotAsked } from '../../wire/messages/metadata.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
 import { answerTo } from '../testing/group-client.ts'
-import { errorIn, type TestBroker, testBroker } from '../testing/test-broker.ts'
+import { apart, errorIn, type TestBroker, testBroker } from '../testing/test-broker.ts'
 
 const api = apis.metadata
 const named = (...names: string[]) => names.map(name => ({ name }))
@@ -120,7 +120,7 @@ test('Q11 a bad name is told as such, and never becomes a topic', async () => {
 })
 
 test('pitfall 31: whoever mentions a new topic at the same time gets the same topic', async () => {
-  const broker = await testBroker()
+  const broker = apart(await testBroker())
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.creating = promise
   const answers = [topicsOf(broker, 12, named('new')), topicsOf(broker, 12, named('new'))]

@@ -337,7 +337,7 @@ export class ProduceOrderGuard {
     for (let checks = 0; checks < 2 || this.#clock.monotonicMs() < untilMs; checks++) {
       await sleep(this.#clock, checkMs)
       onCheck?.()
-      if (this.#refusals !== refusals || this.#connection.input !== 'idle') return false
+      if (this.#refusals !== refusals || (this.#connection.input ?? 'idle') !== 'idle') return false
     }
     return true
   }
@@ -380,16 +380,28 @@ export class ProduceOrderGuard {
 export class ProduceOrderGuards {
   readonly #clock: Clock
   readonly #orders = new WeakMap<QueuedInput, ProduceOrderGuard>()
+  readonly #hasWaiting: (connection: QueuedInput) => boolean
   #lastId = 0
 
-  constructor(clock: Clock) {
+  /**
+   * `hasWaiting` says whether requests of a connection wait for their turn. Like those in the socket, they were sent
+   * before the client saw any error that is still to come.
+   */
+  constructor(clock: Clock, hasWaiting: (connection: QueuedInput) => boolean = () => false) {
     this.#clock = clock
+    this.#hasWaiting = hasWaiting
   }
 
   of(connection: QueuedInput): ProduceOrderGuard {
     let order = this.#orders.get(connection)
     if (order === undefined) {
-      order = new ProduceOrderGuard(++this.#lastId, connection, this.#clock)
+      const hasWaiting = this.#hasWaiting
+      const queued: QueuedInput = {
+        get input() {
+          return hasWaiting(connection) ? 'blocked' : connection.input
+        },
+      }
+      order = new ProduceOrderGuard(++this.#lastId, queued, this.#clock)
       this.#orders.set(connection, order)
     }
     return order

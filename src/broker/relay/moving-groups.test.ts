@@ -91,6 +91,11 @@ it('offsets are committed and fetched at the new coordinator', async t => {
   assert.equal(await committed(4), 2)
 })
 
+it('keeps the order of a connection whose first request must follow its coordinator', async t => {
+  lagBehind(t)
+  assert.deepEqual(await Promise.all([commit(groupId, 4711), committed(7)]), ['NONE', 4711])
+})
+
 it("the new coordinator answers a member's requests", async t => {
   const stranger = { groupId, memberId: 'stranger', generationId: 1 }
   for (const asking of [

@@ -5,7 +5,6 @@
  */
 import { noTopicId, type TopicId } from '../../base/ids.ts'
 import type { Storage } from '../../engine/api/storage.ts'
-import { type ConnectionContext, peerConnection } from './context.ts'
 
 /** A topic that a request refers to, by name or by id, and the partitions that it names. */
 export interface NamedTopic {
@@ -14,50 +13,10 @@ export interface NamedTopic {
   readonly partitions?: readonly number[]
 }
 
-export class MetadataCatchUp {
-  readonly #storage: Storage
-  /** By connection, a promise that resolves when its last request that waits for metadata has proceeded. */
-  readonly #lines = new WeakMap<ConnectionContext, Promise<void>>()
-
-  constructor(storage: Storage) {
-    this.#storage = storage
-  }
-
-  /**
-   * Returns a promise that resolves when a request may proceed, or null if it need not wait. A request waits for a
-   * metadata catch-up if it names an unknown topic or partition. It also waits behind earlier waiting requests of its
-   * connection, so that records and offset commits keep their order.
-   */
-  turn(connection: ConnectionContext, topics: Iterable<NamedTopic>): Promise<unknown> | null {
-    const news = this.#knows(topics) ? null : this.#storage.catchUp()
-    // Requests from other nodes have no order to preserve.
-    if (connection === peerConnection) return news
-    const before = this.#lines.get(connection)
-    if (before === undefined && news === null) return null
-    const turn = Promise.all([before, news])
-    this.#lineUp(connection, turn)
-    return turn
-  }
-
-  /** Makes the connection's later requests wait until the returned function is called. */
-  hold(connection: ConnectionContext): () => void {
-    const { promise, resolve } = Promise.withResolvers<void>()
-    if (connection !== peerConnection) this.#lineUp(connection, promise)
-    return resolve
-  }
-
-  #lineUp(connection: ConnectionContext, turn: Promise<unknown>): void {
-    const pass = () => {
-      if (this.#lines.get(connection) === line) this.#lines.delete(connection)
-    }
-    const line = turn.then(pass, pass)
-    this.#lines.set(connection, line)
-  }
-
-  #knows(topics: Iterable<NamedTopic>): boolean {
-    for (const named of topics) if (!isKnown(this.#storage, named)) return false
-    return true
-  }
+/** Catches up with the metadata if one of the topics or partitions is unknown. Returns null if none is. */
+export function catchUpFor(storage: Storage, topics: Iterable<NamedTopic>): Promise<unknown> | null {
+  for (const named of topics) if (!isKnown(storage, named)) return storage.catchUp()
+  return null
 }
 
 function isKnown(storage: Storage, { name = null, topicId = noTopicId, partitions = [] }: NamedTopic): boolean {

@@ -16,7 +16,7 @@ const partitionsPerChange = 8
 /** The cost of validating and proposing one change, in the items of `Turns`. */
 const itemsPerChange = 2
 
-/** Whether a request has so many items that the connection's later requests must wait, or they could overtake some. */
+/** Whether a request has more items than can be in flight at once. */
 export const isMany = (items: readonly unknown[]) => items.length > changesInFlightMax
 
 export interface Changes<T, R> {

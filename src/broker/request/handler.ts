@@ -15,12 +15,10 @@ import type { RequestContext } from './context.ts'
 export interface Handler<A extends Api = Api> {
   readonly api: A
   /**
-   * Handles a request; null means no response. Work that must follow request order must happen before the first
-   * `await`.
+   * Handles a request; null means no response. The connection's later requests wait for it, unless
+   * `request-order.ts` lets them overlap.
    */
   handle(request: Body<A['request']>, context: RequestContext): HandlerResponse<A> | Promise<HandlerResponse<A>>
-  /** Whether the handler may yield before it makes a change. Later requests of the connection then wait for its response. */
-  holdsLaterRequests?(request: Body<A['request']>): boolean
   /**
    * The topics that the request refers to. If one is unknown on this node, the broker catches up with the metadata
    * before it calls `handle`.

@@ -13,6 +13,7 @@ import { nodeLogSettings } from '../../engine/settings.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { MemoryDisk } from '../../sim/testing/disk.ts'
+import { connectionFor } from '../../sim/testing/shared-connection.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
@@ -96,12 +97,12 @@ export async function startNode(disk: MemoryDisk, options: TestNodeOptions = {})
   }
   const node = new BrokerNode(await openEngine(forNode), forNode)
   const { engine, broker } = node
-  const connection = testConnection
   return {
     engine,
     broker,
     async ask(api, version, body) {
       const whole = encodeRequest(api, version, { correlationId: 1, clientId: 'c' }, body)
+      const connection = connectionFor(testConnection, api)
       const answer = await broker.handle(sliceRope(whole, frameLengthBytes, whole.length), connection)
       assert.ok(answer)
       return decodeResponse(api, version, sliceRope(answer, frameLengthBytes, answer.length)).body

@@ -78,8 +78,8 @@ function brokerOn(storage: TestStorage, clock: ManualClock, configs: BrokerConfi
   return { broker, storage, clock, faults, ...clientOf(broker) }
 }
 
-export function clientOf(broker: AssembledBroker): TestClient {
-  const own = { ...testConnection }
+export function clientOf(broker: AssembledBroker, asker?: Asker): TestClient {
+  const own = { ...testConnection, ...asker }
   const send = async (api: Api, version: number, body: unknown, from?: Asker) => {
     const whole = encodeRequest(api, version, { correlationId: 7, clientId: 'a client' }, body)
     const connection = from === undefined ? own : { ...testConnection, ...from }
@@ -99,6 +99,12 @@ export function clientOf(broker: AssembledBroker): TestClient {
       if (answer !== null) throw new Error(`${api.name} was answered`)
     },
   }
+}
+
+/** The same client with a new connection for each request, so that its requests can run at the same time. */
+export function apart<C extends Pick<TestClient, 'ask'>>(client: C): C {
+  const ask: TestClient['ask'] = (api, version, body, from = {}) => client.ask(api, version, body, from)
+  return { ...client, ask }
 }
 
 /** A batch of records of which each has its value for content, as the records field of a produce request. */

@@ -388,6 +388,18 @@ describe('a connection', () => {
       assert.equal(listener.requestBytes, 0)
     })
 
+    it('for the memory of all connections: a request to be held counts while it waits for earlier ones', async () => {
+      await open({})
+      const joined = `held ${'j'.repeat(20 * kibibyte)}`
+      connect().send('a', joined)
+      await service.untilBegun(1)
+      await settle()
+      assert.deepEqual(service.begun, ['a'])
+      service.reply('a')
+      await service.untilBegun(2)
+      service.reply(joined)
+    })
+
     it('for the memory of all connections: who holds everybody up with half a request is closed', async () => {
       await open({}, { requestBudgetBytesMax: 100 * kibibyte })
       service.immediate = () => frameOf('done')

@@ -2,7 +2,7 @@
  * One client connection. It splits incoming bytes into frames, passes them to the service, and sends the responses in
  * request order.
  *
- * Requests start as they arrive, without waiting for earlier ones. The memory that a client can tie up is bounded:
+ * The service gets requests as they arrive, and keeps their order itself. The memory that a client can tie up is bounded:
  * requests in flight by count and bytes, responses by their size and by the unread bytes, and a partial frame by a
  * timeout. At a limit the broker stops reading the socket, and TCP applies backpressure to the client.
  */
@@ -393,6 +393,8 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     const size = this.#host.service.answerSize(frame, this)
     const { pendingMax, inFlightBytesMax } = this.#host.limits
     if (this.#pendingBySize[size] >= pendingMax[size]) return false
+    // It would wait for these in the broker, where no budget counts its bytes.
+    if (size === 'held' && this.#inFlightBySize.small + this.#inFlightBySize.medium > 0) return false
     if (this.#inFlight > 0 && this.#inFlightBytes + frame.length > inFlightBytesMax) return false
     this.#parked = null
     this.#begin(frame, bytes, size)

@@ -149,10 +149,9 @@ async function alter(
     const { incarnation } = run.machine(Number(resource.resourceName) || run.prng.pick(run.nodeIds))
     if (incarnation?.isServing !== true || incarnation.broker === null) continue
     let error: string | null = null
-    const asked = incarnation.broker.handle(
-      sliceRope(request, frameLengthBytes, request.length),
-      incarnation.connection,
-    )
+    const asked = incarnation.broker.handle(sliceRope(request, frameLengthBytes, request.length), {
+      ...incarnation.connection,
+    })
     run.spawn(async () => {
       const frame = await asked.catch(failure => {
         // A broker that is shutting down gracefully closes the connection, which is not a failure.

@@ -15,6 +15,7 @@ import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { formatError } from '../single/world.ts'
+import { connectionFor } from '../testing/shared-connection.ts'
 import type { NodesCluster } from './cluster.ts'
 import type { NodeIncarnation } from './machine.ts'
 
@@ -115,7 +116,7 @@ export class KafkaClient {
     return this.visit(node, api.name, async (broker, incarnation) => {
       const whole = encodeRequest(api, version, { correlationId: ++this.#correlation, clientId: 'simulated' }, body)
       const frame = copyIn(this.cluster.memory, sliceRope(whole, frameLengthBytes, whole.length))
-      const answer = await broker.handle(frame, incarnation.connection)
+      const answer = await broker.handle(frame, connectionFor(incarnation.connection, api))
       if (answer === null) return new Promise<never>(() => {})
       const decoded = decodeResponse(api, version, copyOf(answer)).body
       answer.release?.()

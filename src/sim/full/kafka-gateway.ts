@@ -26,6 +26,7 @@ import type {
 } from '../cores/client-gateway.ts'
 import { fingerprint, makeBatch, readBatches } from '../single/batches.ts'
 import { formatError } from '../single/world.ts'
+import { connectionFor } from '../testing/shared-connection.ts'
 import type { NodesCluster } from './cluster.ts'
 import { isCutOff } from './kafka-client.ts'
 import type { NodeIncarnation } from './machine.ts'
@@ -259,7 +260,7 @@ export class KafkaGateway implements ClientGateway {
   ): Promise<Body<A['response']>> {
     const whole = encodeRequest(api, version, { correlationId: ++this.#correlation, clientId: 'simulated' }, body)
     const frame = copyIn(this.#cluster.memory, sliceRope(whole, frameLengthBytes, whole.length))
-    const answer = await incarnation.broker?.handle(frame, incarnation.connection)
+    const answer = await incarnation.broker?.handle(frame, connectionFor(incarnation.connection, api))
     // With acks=0 there is no response.
     if (answer == null) return new Promise(() => {})
     const copy = Buffer.concat(answer.chunks as Buffer[], answer.length)

@@ -422,10 +422,9 @@ async function send(
   const { incarnation } = run.machine(nodeId)
   const body = { topic: null, partition: -1, isAccepted: false, missingNodes: [], ...request }
   const whole = encodeRequest(recoverClusterApi, 0, { correlationId: 1, clientId: 'operator' }, body)
-  const answer = await incarnation?.broker?.handle(
-    sliceRope(whole, frameLengthBytes, whole.length),
-    incarnation.connection,
-  )
+  const answer = await incarnation?.broker?.handle(sliceRope(whole, frameLengthBytes, whole.length), {
+    ...incarnation.connection,
+  })
   return answer == null
     ? undefined
     : decodeResponse(recoverClusterApi, 0, ropeOf(flattenRope(answer).subarray(frameLengthBytes))).body

@@ -1,0 +1,158 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import fc from '../../base/testing/fast-check.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { batchOf, clientOf, errorIn, settle, type TestClient, testBroker } from '../testing/test-broker.ts'
+import { peerConnection } from './context.ts'
+import { type Overlap, overlaps, RequestOrder, RequestOrders } from './request-order.ts'
+
+const produceRequest = (value: string, acks = -1) => ({
+  transactionalId: null,
+  acks,
+  timeoutMs: 30_000,
+  topicData: [{ name: 't', partitionData: [{ index: 0, records: batchOf([value]) }] }],
+})
+const produce = async ({ ask }: TestClient, value: string) =>
+  errorIn((await ask(apis.produce, 9, produceRequest(value))).responses[0]?.partitionResponses[0])
+const metadata = ({ ask }: TestClient) => ask(apis.metadata, 12, { topics: [] })
+
+test('requests start in order, overlap only as the table says, and all get their turn', async () => {
+  const overlap = fc.constantFrom<Overlap>('ordered', 'pipelined', 'waits', 'polls')
+  const request = fc.record({ overlap, arrives: fc.nat(6), takes: fc.nat(12), news: fc.option(fc.nat(12)) })
+  const waitsFor = {
+    ordered: ['ordered', 'pipelined'],
+    pipelined: ['ordered'],
+    waits: ['ordered', 'pipelined'],
+    polls: ['ordered'],
+  }
+  const steps = async (count: number) => {
+    for (let i = 0; i < count; i++) await null
+  }
+  await fc.assert(
+    fc.asyncProperty(fc.array(request, { maxLength: 12 }), async requests => {
+      const order = new RequestOrder()
+      const running = new Map<number, Overlap>()
+      const started: number[] = []
+      const overlapping: number[] = []
+      const run = async (number: number, { overlap, takes, news }: (typeof requests)[number]) => {
+        const fails = news === 0
+        const turn = order.enter(overlap, news === null ? null : fails ? Promise.reject(new Error()) : steps(news))
+        try {
+          if (turn !== null) await turn
+        } catch {
+          assert.ok(fails)
+        }
+        started.push(number)
+        if ([...running.values()].some(other => waitsFor[overlap].includes(other))) overlapping.push(number)
+        running.set(number, overlap)
+        // A join or a long poll may wait for ever.
+        if (overlap === 'waits' || overlap === 'polls') return
+        if (takes > 0) await steps(takes)
+        running.delete(number)
+        order.end(overlap)
+      }
+      for (const [number, one] of requests.entries()) {
+        if (one.arrives > 0) await steps(one.arrives)
+        void run(number, one)
+      }
+      await settle()
+      assert.deepEqual([started, overlapping], [[...requests.keys()], []])
+    }),
+  )
+})
+
+test('every request that may overlap is one that the broker serves, and nodes have no order', async () => {
+  const { broker } = await testBroker()
+  const served = [...Object.values(apis), ...broker.internalHandlers.map(({ api }) => api)].map(({ name }) => name)
+  for (const name of overlaps.keys()) assert.ok(served.includes(name), name)
+  assert.equal(new RequestOrders().of(peerConnection), null)
+})
+
+test('the last of several changes of a config wins, and a topic can be deleted and created again', async () => {
+  const { ask, storage } = await testBroker()
+  const { id } = await storage.add('t')
+  const retain = (value: string) =>
+    ask(apis.incrementalAlterConfigs, 1, {
+      resources: [
+        { resourceType: 2, resourceName: 't', configs: [{ name: 'retention.ms', configOperation: 0, value }] },
+      ],
+      validateOnly: false,
+    })
+  const topics = [{ name: 't', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }]
+  const [, created] = await Promise.all([
+    ask(apis.deleteTopics, 5, { topicNames: ['t'], timeoutMs: 30_000 }),
+    ask(apis.createTopics, 7, { topics, timeoutMs: 30_000 }),
+    ...['1001', '1002', '1003'].map(retain),
+  ])
+  assert.equal(errorIn(created.topics[0]), 'NONE')
+  assert.notEqual(storage.topicByName('t')?.id, id)
+  assert.equal(storage.topicByName('t')?.configs.get('retention.ms'), '1003')
+})
+
+test('a share consumer that joins and leaves at once is gone', async () => {
+  const { ask, storage } = await testBroker({ 'offsets.topic.num.partitions': '1' })
+  await storage.add('t')
+  const member = { groupId: 'g', memberId: 'ada' }
+  await Promise.all([
+    ask(apis.shareGroupHeartbeat, 1, { ...member, memberEpoch: 0, subscribedTopicNames: ['t'] }),
+    ask(apis.shareGroupHeartbeat, 1, { ...member, memberEpoch: -1 }),
+  ])
+  const [group] = (await ask(apis.shareGroupDescribe, 1, { groupIds: ['g'] })).groups
+  assert.deepEqual([errorIn(group), group?.members], ['NONE', []])
+})
+
+test('produces and fetches overlap; another request waits for the produces, and later ones wait for it', async () => {
+  const broker = await testBroker()
+  const partition = (await broker.storage.add('t')).partitions[0]!
+  partition.hold()
+  const topics = [{ topic: 't', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }] }]
+  const pipelined = [produce(broker, 'a'), produce(broker, 'b')]
+  await broker.ask(apis.fetch, 12, { maxWaitMs: 0, minBytes: 1, maxBytes: 1 << 20, topics })
+  void broker.ask(apis.fetch, 12, { maxWaitMs: 60_000, minBytes: 1 << 20, maxBytes: 1 << 20, topics })
+  const latest = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: -1 }] }]
+  const listed = broker.ask(apis.listOffsets, 5, { replicaId: -1, topics: latest })
+  const later = produce(broker, 'c')
+  await metadata(clientOf(broker.broker))
+  await settle()
+  assert.equal(partition.acks.length, 2)
+  partition.release()
+  assert.equal((await listed).topics[0]?.partitions[0]?.offset, 2)
+  assert.deepEqual(await Promise.all([...pipelined, later]), ['NONE', 'NONE', 'NONE'])
+})
+
+test('a batch that waits for its turn does not overtake an earlier one that was refused', async () => {
+  const broker = await testBroker()
+  const partition = (await broker.storage.add('t')).partitions[0]!
+  partition.appendRefusal = { error: 'KAFKA_STORAGE_ERROR', message: 'the disk is full' }
+  const refused = produce(broker, 'a')
+  partition.appendRefusal = null
+  void metadata(broker)
+  const request = produceRequest('b')
+  const records = batchOf(['b'], { baseTimestamp: 7 })
+  const topicData = [{ name: 't', partitionData: [{ index: 0, records }] }]
+  const later = broker.ask(apis.produce, 9, { ...request, topicData })
+  await broker.clock.run(1000)
+  assert.equal(await refused, 'KAFKA_STORAGE_ERROR')
+  assert.equal(errorIn((await later).responses[0]?.partitionResponses[0]), 'KAFKA_STORAGE_ERROR')
+  assert.equal(await produce(broker, 'a'), 'NONE')
+})
+
+for (const [waitMs, stored] of [
+  [0, 3],
+  [2000, 2],
+] as const) {
+  test(`of the requests of a client that has gone, ${stored} of 3 run after a wait of ${waitMs} ms`, async () => {
+    const broker = await testBroker()
+    const partition = (await broker.storage.add('t')).partitions[0]!
+    const closed = new AbortController()
+    const client = clientOf(broker.broker, { signal: closed.signal })
+    partition.hold()
+    const all = [produce(client, 'a'), metadata(client), produce(client, 'b')]
+    const unanswered = client.tell(apis.produce, 9, produceRequest('c', 0))
+    await broker.clock.run(waitMs)
+    closed.abort()
+    partition.release()
+    await Promise.all([...all, unanswered])
+    assert.equal(partition.batches.length, stored)
+  })
+}

@@ -1,0 +1,129 @@
+/**
+ * Makes the requests of a client's connection take effect in their order, as in Kafka (decision 142). They always start
+ * in order. By default a request also waits until the earlier ones have ended, and later ones wait for it. `overlaps`
+ * lists the exceptions.
+ *
+ * A request never waits for a later one, so there is no deadlock as long as every request that others wait for ends by
+ * itself. One that waits for other requests, or for as long as its client likes, must be `waits` or `polls`.
+ */
+import type { Api } from '../../wire/api-keys.ts'
+import { type ConnectionContext, isOfClient, peerConnection } from './context.ts'
+
+/**
+ * | | waits for | holds back |
+ * |---|---|---|
+ * | `ordered` | `ordered`, `pipelined` | all |
+ * | `pipelined` | `ordered` | `ordered`, `waits` |
+ * | `waits` | `ordered`, `pipelined` | none |
+ * | `polls` | `ordered` | none |
+ */
+export type Overlap = 'ordered' | 'pipelined' | 'waits' | 'polls'
+
+/** The handlers of these APIs do what must follow request order before their first `await`, or queue it themselves. */
+export const overlaps: ReadonlyMap<string, Overlap> = new Map([
+  ['Produce', 'pipelined'],
+  ['OffsetCommit', 'pipelined'],
+  ['TxnOffsetCommit', 'pipelined'],
+  ['ShareAcknowledge', 'pipelined'],
+  ['CopyBatches', 'pipelined'],
+  ['CopyOffsets', 'pipelined'],
+  ['JoinGroup', 'waits'],
+  ['SyncGroup', 'waits'],
+  ['Fetch', 'polls'],
+  ['ShareFetch', 'polls'],
+])
+
+/**
+ * A request in an envelope only starts in order. The node that forwards it keeps its client's order, and may have given
+ * up on an earlier request that still runs here.
+ */
+export const overlapOf = (api: Api, connection: ConnectionContext): Overlap =>
+  isOfClient(connection) ? (overlaps.get(api.name) ?? 'ordered') : 'polls'
+
+export class RequestOrders {
+  readonly #orders = new WeakMap<object, RequestOrder>()
+
+  /** Null for the connections between nodes, which carry the requests of many clients. */
+  of(connection: ConnectionContext): RequestOrder | null {
+    if (connection === peerConnection) return null
+    let order = this.#orders.get(connection)
+    if (order === undefined) {
+      order = new RequestOrder()
+      this.#orders.set(connection, order)
+    }
+    return order
+  }
+
+  /** Whether the connection has requests that have arrived and not started. */
+  readonly hasWaiting = (connection: object): boolean => this.#orders.get(connection)?.hasWaiting === true
+}
+
+interface Waiting {
+  readonly overlap: Overlap
+  readonly turn: PromiseWithResolvers<void>
+  /** Settles `turn`. Null while the request waits for something other than earlier requests. */
+  start: (() => void) | null
+}
+
+/** The requests of one connection. The connection's limits on requests in flight bound their number. */
+export class RequestOrder {
+  /** Set once a waiting request was dropped because its client had gone. The ones behind it must not run either. */
+  isAbandoned = false
+  readonly #waiting: Waiting[] = []
+  /** The running requests that hold others back. */
+  #running = 0
+  #isAlone = false
+  #isStarting = false
+
+  get hasWaiting(): boolean {
+    return this.#waiting.length > 0
+  }
+
+  /**
+   * Returns null if the request may start at once. Otherwise await the result directly, and start the request without
+   * another `await`. It settles after `ready`, and rejects if that does. Call `end` in every case.
+   */
+  enter(overlap: Overlap, ready: Promise<unknown> | null): Promise<void> | null {
+    if (ready === null && this.#waiting.length === 0 && this.#admit(overlap)) return null
+    const turn = Promise.withResolvers<void>()
+    const waiting: Waiting = { overlap, turn, start: ready === null ? turn.resolve : null }
+    this.#waiting.push(waiting)
+    const onReady = (start: () => void) => {
+      waiting.start = start
+      this.#next()
+    }
+    ready?.then(
+      () => onReady(turn.resolve),
+      error => onReady(() => turn.reject(error)),
+    )
+    return turn.promise
+  }
+
+  end(overlap: Overlap): void {
+    if (overlap === 'waits' || overlap === 'polls') return
+    this.#running--
+    this.#isAlone = false
+    this.#next()
+  }
+
+  #admit(overlap: Overlap): boolean {
+    if (overlap === 'ordered' || overlap === 'waits' ? this.#running > 0 : this.#isAlone) return false
+    if (overlap === 'ordered' || overlap === 'pipelined') this.#running++
+    this.#isAlone = overlap === 'ordered'
+    return true
+  }
+
+  #next(): void {
+    const first = this.#waiting[0]
+    if (first?.start == null || this.#isStarting || !this.#admit(first.overlap)) return
+    this.#isStarting = true
+    first.start()
+    // This runs right after the request's own continuation. Until then it keeps its place, so that none overtakes it.
+    const onStarted = () => {
+      this.#waiting.shift()
+      this.#isStarting = false
+      this.#next()
+    }
+    first.turn.promise.then(onStarted, onStarted)
+  }
+}
