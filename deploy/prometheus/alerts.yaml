@@ -108,6 +108,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot reach the object store: local disks may fill up"
+      - alert: TidelogStoreCredentialsExpiring
+        expr: tidelog_store_credentials_expiring > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The credentials of {{ $labels.instance }} for the object store are about to end: tidelog cluster health says when and why"
       - alert: TidelogStoreDeletesFail
         expr: increase(tidelog_store_failed_deletes_total[15m]) > 0
         for: 1h

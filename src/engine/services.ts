@@ -161,6 +161,7 @@ export class BackgroundServices {
       fail,
     })
     this.health.addNotes(() => this.#backlogs.notes())
+    this.health.addNotes(() => this.tiering?.storeNotes.notes() ?? [])
     this.#replication = new MinInsyncUpdater({ clock, node, storage, whyNotStored: () => this.whyNotStored(), fail })
     this.all = asOneService([
       ...[this.retention, this.erasure ?? {}, this.health, this.#backlogs, this.#replication],

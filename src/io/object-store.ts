@@ -86,6 +86,8 @@ export interface ObjectStore {
    * recreated.
    */
   found?(): Promise<void>
+  /** Why the credentials will stop working unless an operator acts, or null. */
+  credentialsWarning?(): string | null
   /** Closes the connections to the store. */
   close(): Promise<void>
 }

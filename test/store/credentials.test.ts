@@ -117,7 +117,7 @@ describe('credentials', { timeout: 50_000 }, () => {
       })
       const source = credentialsOfIdentity({ ...environment, AWS_ENDPOINT_URL_STS: origin }, 'eu-west-1', clock)
       const ask = async (): Promise<Credentials> => source.current()
-      await assert.rejects(ask(), { code: 'STORE_DENIED', message: /token cannot be read/ })
+      await assert.rejects(ask(), { code: 'STORE_DENIED', message: /AWS_WEB_IDENTITY_TOKEN_FILE cannot be read/ })
       await writeFile(token, 'hush-token\n')
       await clock.run(1_000)
       answer = {

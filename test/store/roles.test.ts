@@ -70,8 +70,14 @@ describe('the URL that gives credentials', () => {
   })
 
   it('is not used unless the store’s URL asks for it, and the error says how', () => {
-    assert.throws(() => credentialsIn(irsa), { code: 'CONFIG', message: /add &credentials=web-identity/ })
-    assert.throws(() => credentialsIn(ecs), { code: 'CONFIG', message: /add &credentials=container/ })
+    assert.throws(() => credentialsIn(irsa, new ManualClock()), {
+      code: 'CONFIG',
+      message: /add &credentials=web-identity/,
+    })
+    assert.throws(() => credentialsIn(ecs, new ManualClock()), {
+      code: 'CONFIG',
+      message: /add &credentials=container/,
+    })
   })
 })
 

@@ -11,8 +11,10 @@ import type { Clock } from '../../io/clock.ts'
 import type { ServiceLifetime } from '../../io/lifetime.ts'
 import { isDenied, isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import { topicOfKey } from '../../objects/keys.ts'
+import { needsOperator } from '../../objects/retry.ts'
 import { holdingBody } from '../../objects/upload-memory.ts'
 import { StoreRequestLimiter, type StoreUse } from './request-limiter.ts'
+import type { StoreNotes } from './store-notes.ts'
 
 export type StoreOperation = 'put' | 'get' | 'list' | 'remove'
 
@@ -52,6 +54,7 @@ export class ObjectStoreRequestMeter {
   readonly #errors = new Map(operations.map(operation => [operation, new Map<string, number>()]))
   readonly #requestMs = new Map(operations.map(operation => [operation, new Histogram(latencyBoundsMs)]))
   readonly #topics: Topics
+  readonly #notes: StoreNotes | undefined
   /** Deleted topics are dropped when an operation has counts of more topics than this. */
   #topicsMax = 0
   #failedDeletes = 0
@@ -66,7 +69,8 @@ export class ObjectStoreRequestMeter {
    */
   #failure: { readonly why: string; readonly isRefusal: boolean } | null = null
 
-  constructor(store: ObjectStore, clock: Clock, lifetime: ServiceLifetime, topics: Topics) {
+  constructor(store: ObjectStore, clock: Clock, lifetime: ServiceLifetime, topics: Topics, notes?: StoreNotes) {
+    this.#notes = notes
     this.#topics = topics
     this.#store = store
     this.#clock = clock
@@ -171,11 +175,14 @@ export class ObjectStoreRequestMeter {
       this.#failingSinceMs = null
       this.#failure = null
       this.#requestMs.get(operation)?.record(this.#clock.monotonicMs() - startedMs)
+      if (operation === 'get') this.#notes?.noteRead(key, null)
       return answer
     } catch (error) {
       const code = error instanceof TidelogError ? error.code : 'OTHER'
       if (code === 'CLOSED') throw error
       add(this.#errors.get(operation), code)
+      if (operation === 'get' && isStoreError(error) && (code === 'STORE_MISSING' || needsOperator(error)))
+        this.#notes?.noteRead(key, code === 'STORE_MISSING' ? null : error.message)
       // A "no such object" response proves that the store is up.
       if (code === 'STORE_MISSING') this.#failingSinceMs = null
       else this.#failingSinceMs ??= startedMs
@@ -187,6 +194,8 @@ export class ObjectStoreRequestMeter {
         this.#failure = { why: error.message, isRefusal }
       }
       throw error
+    } finally {
+      this.#notes?.checkCredentials()
     }
   }
 }

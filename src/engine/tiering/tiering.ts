@@ -36,6 +36,7 @@ import type { RecoveryDeps } from './object-recovery.ts'
 import { RelayObjects } from './relay-objects.ts'
 import { ObjectScrubber } from './scrub.ts'
 import { ObjectStoreRequestMeter, type StoreStats } from './store-meter.ts'
+import { StoreNotes } from './store-notes.ts'
 import { OrphanSweeper } from './sweep.ts'
 import { type TieredBytes, tieredBytesOf } from './tiered-bytes.ts'
 import { TieredReads } from './tiered-reads.ts'
@@ -75,6 +76,7 @@ export class Tiering {
   readonly relayObjects: RelayObjects
   readonly uploader: SegmentUploader
   readonly tables: TableStore
+  readonly storeNotes: StoreNotes
   /** Supply the health warnings of other components that depend on the store. */
   readonly otherWarnings: (() => string | null)[] = []
   readonly #options: TieringOptions
@@ -89,7 +91,8 @@ export class Tiering {
     const { store, clock } = options
     this.#options = options
     this.#lifetime = new ServiceLifetime(clock)
-    this.#meter = new ObjectStoreRequestMeter(store, clock, this.#lifetime, options.topics)
+    this.storeNotes = new StoreNotes(options)
+    this.#meter = new ObjectStoreRequestMeter(store, clock, this.#lifetime, options.topics, this.storeNotes)
     this.deps = {
       ...options,
       lifetime: this.#lifetime,

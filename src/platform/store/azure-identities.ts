@@ -7,10 +7,11 @@ import {
   type Environment,
   fieldsOf,
   RefreshingCredentialSource,
+  readSecretFile,
   readVariable,
   requireVariables,
 } from './credentials.ts'
-import { CredentialsEndpoint, readToken, reasonInJson } from './credentials-endpoint.ts'
+import { CredentialsEndpoint, reasonInJson } from './credentials-endpoint.ts'
 import { isSafeForTokens } from './location.ts'
 
 /** The audience of tokens for storage accounts, in all of Azure's clouds. */
@@ -25,7 +26,7 @@ export function workloadIdentity(environment: Environment, clock: Clock): Creden
     throw new TidelogError('CONFIG', 'AZURE_AUTHORITY_HOST must be a URL such as https://login.microsoftonline.com')
   const endpoint = new CredentialsEndpoint(url, environment, clock)
   return new RefreshingCredentialSource(async () => {
-    const assertion = await readToken(given.AZURE_FEDERATED_TOKEN_FILE)
+    const assertion = await readSecretFile(given.AZURE_FEDERATED_TOKEN_FILE, 'AZURE_FEDERATED_TOKEN_FILE')
     const form = new URLSearchParams({
       grant_type: 'client_credentials',
       client_id: given.AZURE_CLIENT_ID,
@@ -76,7 +77,9 @@ export function identityAgentOf(environment: Environment): { readonly url: URL; 
 
 /** Takes the earlier expiry: a cached token may keep its first `expires_in`, and some agents send only `expires_on`. */
 function tokenIn(status: number, text: string, clock: Clock): BearerToken | null {
-  const { access_token: token, expires_in, expires_on } = fieldsOf(text)
+  const { access_token: token, expires_in, expires_on, refresh_in } = fieldsOf(text)
   const ends = [clock.nowMs() + Number(expires_in) * 1000, Number(expires_on) * 1000].filter(Number.isFinite)
-  return status === 200 && typeof token === 'string' && ends.length > 0 ? { token, endMs: Math.min(...ends) } : null
+  if (status !== 200 || typeof token !== 'string' || ends.length === 0) return null
+  const refreshMs = Number(refresh_in) * 1000
+  return { token, endMs: Math.min(...ends), ...(refreshMs > 0 && { renewAtMs: clock.nowMs() + refreshMs }) }
 }

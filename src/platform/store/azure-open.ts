@@ -5,7 +5,7 @@ import { AzureStore } from './azure.ts'
 import { managedIdentity, workloadIdentity } from './azure-identities.ts'
 import { type AzureCredentials, AzureSigner } from './azure-signer.ts'
 import { StoreConnection } from './connection.ts'
-import { type Environment, readVariable } from './credentials.ts'
+import { type CredentialSource, type Environment, fixedCredentials, readVariable } from './credentials.ts'
 import { type AzureLocation, containerUrlOf } from './location.ts'
 import { proxyFor } from './proxy.ts'
 import type { TimeLimits } from './time-limit.ts'
@@ -28,22 +28,34 @@ const sasName = 'AZURE_STORAGE_SAS_TOKEN'
 function credentialsOf({ credentials }: AzureLocation, environment: Environment, clock: Clock): AzureCredentials {
   if (credentials === 'workload-identity') return { tokens: workloadIdentity(environment, clock) }
   if (credentials === 'managed-identity') return { tokens: managedIdentity(environment, clock) }
-  const [key, sas] = [readVariable(environment, keyName), readVariable(environment, sasName)]
+  // `az` prints JSON by default, so a key or a token from it has quotes.
+  const unquoted = (name: string) => readVariable(environment, name).replace(/^(["'])(.*)\1$/s, '$2')
+  const [key, sas] = [unquoted(keyName), unquoted(sasName)]
   if (key !== '' && sas !== '') throw new TidelogError('CONFIG', `set only one of ${keyName} and ${sasName}`)
   if (key !== '') {
     if (/^[A-Za-z0-9+/]+={0,2}$/.test(key)) return { key: Buffer.from(key, 'base64') }
     const others = `of a connection string, give only its AccountKey, and put a SAS token into ${sasName}`
     throw new TidelogError('CONFIG', `${keyName} must be an account key in base64; ${others}`)
   }
-  if (sas !== '') {
-    // Azure's tools print a token with or without a question mark, or as a whole URL. A `+` in a signature is no space.
-    const query = new URLSearchParams(sas.slice(sas.indexOf('?') + 1).replaceAll('+', '%2B'))
-    if (query.has('sig') && query.has('sv')) return { sas: query }
-    throw new TidelogError('CONFIG', `${sasName} must be a whole SAS token, with sv= and sig=; quote it in a shell`)
-  }
+  if (sas !== '') return { sas: sasIn(sas, clock) }
   const identities = "add credentials=workload-identity or credentials=managed-identity to the store's URL"
   throw new TidelogError(
     'CONFIG',
     `the store needs credentials: set ${keyName} or ${sasName} in the environment, or ${identities}`,
   )
+}
+
+/** Azure's tools print a token with or without a question mark, as a whole URL, or in a connection string. */
+function sasIn(text: string, clock: Clock): CredentialSource<URLSearchParams> {
+  const token = /(?:^|;)\s*SharedAccessSignature=([^;]*)/i.exec(text)?.[1] ?? text
+  // A `+` in a signature is no space.
+  const query = new URLSearchParams(token.slice(token.indexOf('?') + 1).replaceAll('+', '%2B'))
+  if (!query.has('sig') || !query.has('sv'))
+    throw new TidelogError('CONFIG', `${sasName} must be a whole SAS token, with sv= and sig=; quote it in a shell`)
+  if (/["'\s\\]/.test(token))
+    throw new TidelogError('CONFIG', `${sasName} has a stray quote, backslash or space, which no SAS token has`)
+  const timeOf = (name: string) => Date.parse(query.get(name) ?? '')
+  // A token that a user delegation key has signed also ends with that key. One with a stored access policy may name no end.
+  const endMs = Math.min(...[timeOf('se'), timeOf('ske')].filter(Number.isFinite))
+  return fixedCredentials(query, sasName, { startMs: timeOf('st'), endMs }, clock)
 }

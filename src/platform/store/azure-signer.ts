@@ -6,7 +6,7 @@ import type { BearerToken, CredentialSource } from './credentials.ts'
 
 export type AzureCredentials =
   | { readonly key: Buffer }
-  | { readonly sas: URLSearchParams }
+  | { readonly sas: CredentialSource<URLSearchParams> }
   | { readonly tokens: CredentialSource<BearerToken> }
 
 /** The first version of the API in which a list can start at a name. */
@@ -21,7 +21,7 @@ export class AzureSigner implements RequestSigner {
   readonly #account: string
   readonly #credentials: AzureCredentials
   readonly #clock: Clock
-  #lastToken = ''
+  secrets: readonly string[] = []
 
   constructor(account: string, credentials: AzureCredentials, clock: Clock) {
     this.#account = account
@@ -29,15 +29,15 @@ export class AzureSigner implements RequestSigner {
     this.#clock = clock
   }
 
-  get secrets(): readonly string[] {
-    const signature = 'sas' in this.#credentials ? (this.#credentials.sas.get('sig') ?? '') : ''
-    return [this.#lastToken, signature, encodeURIComponent(signature)]
+  get source(): CredentialSource<unknown> | null {
+    const credentials = this.#credentials
+    return 'sas' in credentials ? credentials.sas : 'tokens' in credentials ? credentials.tokens : null
   }
 
   async sign(request: StoreRequest): Promise<SignedRequest> {
     const credentials = this.#credentials
     const token = 'tokens' in credentials ? (await credentials.tokens.current()).token : ''
-    this.#lastToken = token
+    if (token !== '') this.secrets = [token]
     const url = new URL(request.url)
     const headers = {
       ...request.headers,
@@ -45,7 +45,10 @@ export class AzureSigner implements RequestSigner {
       'x-ms-version': apiVersion,
     }
     if ('sas' in credentials) {
-      url.search += `${url.search === '' ? '' : '&'}${credentials.sas}`
+      const sas = await credentials.sas.current()
+      const signature = sas.get('sig') ?? ''
+      this.secrets = [signature, encodeURIComponent(signature)]
+      url.search += `${url.search === '' ? '' : '&'}${sas}`
       return { url, headers }
     }
     if ('tokens' in credentials) return { url, headers: { ...headers, authorization: `Bearer ${token}` } }

@@ -14,10 +14,11 @@ import { TidelogError } from '../../base/errors.ts'
 import { emptyRope, type Rope, ropeFrom } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import { isLong, sendLong } from '../sockets/large-writes.ts'
+import type { CredentialSource } from './credentials.ts'
 import { DirectGetClient } from './direct-gets.ts'
 import { failureOf } from './failures.ts'
 import { agentFor, proxyFailure } from './proxy.ts'
-import { isSuccessStatus, type StoreResponse } from './response.ts'
+import { bodyTextOf, isSuccessStatus, type StoreResponse } from './response.ts'
 import { InactivityTimer, limitMsOf, type TimeLimits } from './time-limit.ts'
 
 export interface StoreServer {
@@ -30,6 +31,8 @@ export interface RequestSigner {
   sign(request: StoreRequest): Promise<SignedRequest>
   /** The secrets that a server may echo in a response, and that must be redacted from messages. */
   readonly secrets: readonly string[]
+  /** Null for credentials that never expire. */
+  readonly source: CredentialSource<unknown> | null
 }
 
 export interface SignedRequest {
@@ -96,6 +99,10 @@ export class StoreConnection {
 
   get secrets(): readonly string[] {
     return this.#signer.secrets
+  }
+
+  get credentialsWarning(): string | null {
+    return this.#signer.source?.warning?.() ?? null
   }
 
   async ask(request: StoreRequest): Promise<StoreResponse> {
@@ -169,7 +176,9 @@ export class StoreConnection {
       if (!isSuccess && body.length > 0 && isFromMinio(response)) sent.shouldKeepAlive = false
       collect(response, isSuccess ? answerBytesMax : errorBytesMax).then(bytes => {
         silence.cancel()
-        resolve({ status: response.statusCode ?? 0, headers: response.headers, body: bytes })
+        const answer = { status: response.statusCode ?? 0, headers: response.headers, body: bytes }
+        if (refusesCredentials(answer)) this.#signer.source?.refused?.()
+        resolve(answer)
       }, fail)
     })
     sendBody(sent, body, progress)
@@ -181,6 +190,12 @@ export class StoreConnection {
     this.#agent.destroy()
   }
 }
+
+/** A role whose sessions were revoked gets an ordinary 403, and S3 reports a bad session token with 400. */
+const refusesCredentials = (answer: StoreResponse): boolean =>
+  answer.status === 401 ||
+  answer.status === 403 ||
+  (answer.status === 400 && /<Code>(?:ExpiredToken|InvalidToken|TokenRefreshRequired)</.test(bodyTextOf(answer)))
 
 const isFromMinio = ({ headers: { server } }: http.IncomingMessage) => String(server).startsWith('MinIO')
 

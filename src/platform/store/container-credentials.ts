@@ -11,22 +11,26 @@ import {
   type Environment,
   fieldsOf,
   RefreshingCredentialSource,
+  readSecretFile,
   readVariable,
 } from './credentials.ts'
-import { CredentialsEndpoint, readToken } from './credentials-endpoint.ts'
+import { CredentialsEndpoint } from './credentials-endpoint.ts'
 
 const relativeName = 'AWS_CONTAINER_CREDENTIALS_RELATIVE_URI'
 const fullName = 'AWS_CONTAINER_CREDENTIALS_FULL_URI'
+const tokenFileName = 'AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE'
 const ecsAgent = '169.254.170.2'
 /** As in Amazon's SDKs, tokens and credentials travel without TLS only to loopback and to the agents of ECS and EKS. */
 const plainHosts: ReadonlySet<string> = new Set(['localhost', '[::1]', ecsAgent, '169.254.170.23', '[fd00:ec2::23]'])
 
 export function credentialsOfContainer(environment: Environment, clock: Clock): CredentialSource {
   const endpoint = new CredentialsEndpoint(containerEndpointOf(environment), environment, clock)
-  const tokenFile = readVariable(environment, 'AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE')
+  const tokenFile = readVariable(environment, tokenFileName)
   return new RefreshingCredentialSource(async () => {
     const token =
-      tokenFile === '' ? readVariable(environment, 'AWS_CONTAINER_AUTHORIZATION_TOKEN') : await readToken(tokenFile)
+      tokenFile === ''
+        ? readVariable(environment, 'AWS_CONTAINER_AUTHORIZATION_TOKEN')
+        : await readSecretFile(tokenFile, tokenFileName)
     const { status, text } = await endpoint.request(token === '' ? {} : { authorization: token })
     const fields = fieldsOf(text)
     const credentials = status === 200 ? credentialsInJson(fields, 'Token') : null

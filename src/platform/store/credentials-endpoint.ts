@@ -6,7 +6,6 @@ import * as http from 'node:http'
 import * as https from 'node:https'
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
-import { readText } from '../read-text.ts'
 import { type Environment, fieldsOf } from './credentials.ts'
 import { printable } from './failures.ts'
 import { agentFor, proxyFailure, proxyFor } from './proxy.ts'
@@ -77,14 +76,6 @@ export function reasonInJson(text: string): string {
   const error = typeof fields['error'] === 'object' ? { ...fields['error'] } : fields
   const names = ['error', 'error_description', 'message']
   return names.flatMap(name => (error as typeof fields)[name] ?? []).join(': ') || text.trim()
-}
-
-/** Reads the token file. Called for each request, because the platform replaces the token before it expires. */
-export async function readToken(path: string): Promise<string> {
-  const text = await readText(path).catch((error: NodeJS.ErrnoException) => {
-    throw new Error(`${path} cannot be read (${error.code})`)
-  })
-  return text.trim()
 }
 
 async function read(response: http.IncomingMessage): Promise<CredentialsResponse> {

@@ -6,7 +6,6 @@
 import { exec } from 'node:child_process'
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
-import { readText } from '../read-text.ts'
 import {
   type CredentialSource,
   type Credentials,
@@ -15,6 +14,7 @@ import {
   fieldsOf,
   type LoadedCredentials,
   RefreshingCredentialSource,
+  readSecretFile,
   readVariable,
   requireVariables,
 } from './credentials.ts'
@@ -45,10 +45,7 @@ export async function credentialsOfFile(environment: Environment, clock: Clock):
 }
 
 async function readProfile(path: string, profile: string): Promise<ReadonlyMap<string, string>> {
-  const text = await readText(path).catch((error: NodeJS.ErrnoException) => {
-    throw new Error(`${path} cannot be read (${error.code})`)
-  })
-  const found = parseProfiles(text).get(profile)
+  const found = parseProfiles(await readSecretFile(path, 'AWS_SHARED_CREDENTIALS_FILE')).get(profile)
   if (found === undefined) throw new Error(`${path} has no profile [${profile}]`)
   return found
 }

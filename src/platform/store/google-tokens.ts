@@ -10,10 +10,11 @@ import {
   type Environment,
   fieldsOf,
   RefreshingCredentialSource,
+  readSecretFile,
   readVariable,
   requireVariables,
 } from './credentials.ts'
-import { CredentialsEndpoint, type CredentialsResponse, readToken, reasonInJson } from './credentials-endpoint.ts'
+import { CredentialsEndpoint, type CredentialsResponse, reasonInJson } from './credentials-endpoint.ts'
 import { isSafeForTokens } from './location.ts'
 
 type Fields = Readonly<Record<string, unknown>>
@@ -27,16 +28,16 @@ const asForm = { 'content-type': 'application/x-www-form-urlencoded' }
 
 export class TokenSigner implements RequestSigner {
   secrets: readonly string[] = []
-  readonly #tokens: CredentialSource<BearerToken>
+  readonly source: CredentialSource<BearerToken>
   readonly #clock: Clock
 
   constructor(tokens: CredentialSource<BearerToken>, clock: Clock) {
-    this.#tokens = tokens
+    this.source = tokens
     this.#clock = clock
   }
 
   async sign({ url, headers }: StoreRequest): Promise<SignedRequest> {
-    const { token } = await this.#tokens.current()
+    const { token } = await this.source.current()
     this.secrets = [token]
     const date = new Date(this.#clock.nowMs()).toUTCString()
     return { url: new URL(url), headers: { ...headers, date, authorization: `Bearer ${token}` } }
@@ -61,13 +62,10 @@ export function tokensOfMetadata(environment: Environment, clock: Clock): Creden
 
 /** Reads the file again for each token, so that a key can be replaced. Rejects with `CONFIG` if it is unusable now. */
 export async function tokensOfFile(environment: Environment, clock: Clock): Promise<CredentialSource<BearerToken>> {
-  const given = requireVariables(environment, ['GOOGLE_APPLICATION_CREDENTIALS'], 'credentials=google-file')
-  const path = given.GOOGLE_APPLICATION_CREDENTIALS
-  // A key that was put into the variable itself must not appear in an error.
-  if (path.startsWith('{'))
-    throw new TidelogError('CONFIG', 'GOOGLE_APPLICATION_CREDENTIALS must be the path of a file')
+  const name = 'GOOGLE_APPLICATION_CREDENTIALS'
+  const path = requireVariables(environment, [name], 'credentials=google-file')[name]
   const read = async () => {
-    const file = fieldsOf(await readToken(path))
+    const file = fieldsOf(await readSecretFile(path, name))
     try {
       return exchangeFor(file, environment, clock)
     } catch (error) {
@@ -122,7 +120,7 @@ function federation(file: Fields, serviceAt: ServiceAt, clock: Clock): Exchange 
   const sts = serviceAt('token_url')
   const iam = file['service_account_impersonation_url'] ? serviceAt('service_account_impersonation_url') : null
   return async () => {
-    const content = await readToken(path)
+    const content = await readSecretFile(path, 'credential_source.file')
     const subject = field === undefined ? content : String(fieldsOf(content)[field] ?? '')
     const form = new URLSearchParams({
       grant_type: 'urn:ietf:params:oauth:grant-type:token-exchange',

@@ -114,6 +114,10 @@ export abstract class HttpStore {
     return left
   }
 
+  credentialsWarning(): string | null {
+    return this.connection.credentialsWarning
+  }
+
   async close(): Promise<void> {
     this.connection.close()
   }

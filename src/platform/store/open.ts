@@ -68,7 +68,7 @@ async function signerFor(
     new (await import('./s3-signer.ts')).S3Signer(source, region, clock)
   switch (credentials) {
     case 'environment':
-      return withKeys(credentialsIn(environment))
+      return withKeys(credentialsIn(environment, clock))
     case 'file':
       return withKeys(await (await import('./credentials-file.ts')).credentialsOfFile(environment, clock))
     case 'web-identity':

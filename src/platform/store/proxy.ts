@@ -1,7 +1,7 @@
 /**
- * Applies `HTTPS_PROXY` and `NO_PROXY` to requests to the object store and to its credential services. Node's agent
- * opens the tunnel. This file decides whether to use the proxy, because Node does not handle subdomains or CIDR ranges
- * in `NO_PROXY` as other programs do.
+ * Applies `HTTPS_PROXY` and `NO_PROXY` to requests to the object store, its credential services and the identity
+ * provider. Node's agent opens the tunnel. This file decides whether to use the proxy, because Node does not handle
+ * subdomains or CIDR ranges in `NO_PROXY` as other programs do.
  *
  * Plain HTTP is never proxied: a store without TLS is on the local network, and so is a container's credentials agent.
  */

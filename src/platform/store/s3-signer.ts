@@ -6,7 +6,7 @@ import type { CredentialSource, Credentials } from './credentials.ts'
 import { signForGoogle } from './google.ts'
 
 export class S3Signer implements RequestSigner {
-  readonly #credentials: CredentialSource
+  readonly source: CredentialSource
   readonly #region: string
   readonly #clock: Clock
   #last: Credentials | null = null
@@ -14,7 +14,7 @@ export class S3Signer implements RequestSigner {
   readonly #signingKeys = new Map<string, ArrayBuffer>()
 
   constructor(credentials: CredentialSource, region: string, clock: Clock) {
-    this.#credentials = credentials
+    this.source = credentials
     this.#region = region
     this.#clock = clock
   }
@@ -25,7 +25,7 @@ export class S3Signer implements RequestSigner {
   }
 
   async sign({ method, url, headers = {} }: StoreRequest): Promise<SignedRequest> {
-    this.#last = await this.#credentials.current()
+    this.#last = await this.source.current()
     const datetime = new Date(this.#clock.nowMs()).toISOString().replace(/[:-]|\.\d{3}/g, '')
     // Google refuses its own headers together with those of Amazon's signature.
     if (Object.keys(headers).some(name => name.startsWith('x-goog-')))

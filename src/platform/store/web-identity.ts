@@ -8,10 +8,11 @@ import {
   type CredentialSource,
   type Environment,
   RefreshingCredentialSource,
+  readSecretFile,
   readVariable,
   requireVariables,
 } from './credentials.ts'
-import { CredentialsEndpoint, readToken } from './credentials-endpoint.ts'
+import { CredentialsEndpoint } from './credentials-endpoint.ts'
 import { amazonOrigin, regionPattern } from './location.ts'
 import { reasonIn, textIn } from './xml.ts'
 
@@ -25,7 +26,7 @@ export function credentialsOfIdentity(environment: Environment, bucketRegion: st
   )
   const endpoint = new CredentialsEndpoint(stsEndpointOf(environment, bucketRegion), environment, clock)
   return new RefreshingCredentialSource(async () => {
-    const token = await readToken(given.AWS_WEB_IDENTITY_TOKEN_FILE)
+    const token = await readSecretFile(given.AWS_WEB_IDENTITY_TOKEN_FILE, 'AWS_WEB_IDENTITY_TOKEN_FILE')
     const form = new URLSearchParams({
       Action: 'AssumeRoleWithWebIdentity',
       Version: '2011-06-15',

@@ -85,6 +85,12 @@ export const storeMetrics: readonly Metric[] = [
     tell: of(({ store }) => store.failedDeletes),
   },
   {
+    name: 'tidelog_store_credentials_expiring',
+    type: 'gauge',
+    help: '1 when the renewal of the credentials for the object store fails, or a token that only a restart replaces is near its end.',
+    tell: of(({ storeNotes }) => Number(storeNotes.areCredentialsExpiring)),
+  },
+  {
     name: 'tidelog_store_versioned',
     type: 'gauge',
     help: '1 when the bucket keeps deleted objects as noncurrent versions.',
