@@ -12,6 +12,7 @@ import { apis } from '../src/wire/api-keys.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
 import { kafkaErrorName } from '../src/wire/kafka-errors.ts'
 import { TestAuthority, tlsFlags } from './support/certificates.ts'
+import { Cli } from './support/cli.ts'
 import { ask } from './support/http.ts'
 import { KafkaClient } from './support/kafka-client.ts'
 import { apiAt, basic } from './support/openapi.ts'
@@ -133,6 +134,15 @@ describe('the audit trail', () => {
       (await http()('POST', `/api/v1/topics/${name}/records`, { records: [{ value: 'forged' }] })).status,
       400,
     )
+    await tidelog.logs(/"WRITE".*"listener":"http".*"access denied"/)
+    assert.deepEqual(
+      linesOf(tidelog, 'access denied').map(
+        ({ principal, operation, resourceName, listener }) => `${principal} ${operation} ${resourceName} ${listener}`,
+      ),
+      ['DELETE kafka', 'ALTER kafka', 'WRITE kafka', 'ALTER_CONFIGS kafka', 'WRITE http'].map(
+        one => `User:admin ${one.replace(' ', ` ${name} `)}`,
+      ),
+    )
 
     await using eve = await kafka('eve', 'eve-secret')
     assert.equal((await eve.fetch('by-kafka', 0, 0)).error, 'NONE')
@@ -177,7 +187,10 @@ describe('the audit trail', () => {
       ({ principal, cause, count }) => `${principal} ${cause} ${count}`,
     )
     assert.deepEqual(failures, ['User:eve wrong password 1', 'null unknown user 1', 'User:eve wrong password 2'])
-    assert.equal(linesOf(tidelog, 'access denied').at(-1)?.['resourceName'], hostile)
+    assert.equal(
+      linesOf(tidelog, 'access denied').findLast(({ resourceType }) => resourceType === 'group')?.['resourceName'],
+      hostile,
+    )
 
     await start({ 'tidelog.audit.retention.ms': 1_000_000_000 })
     const topic = await stored()
@@ -197,6 +210,17 @@ describe('the audit trail', () => {
       '1000000000',
     )
   })
+})
+
+it('has no denial for a user who lists groups', async t => {
+  await using broker = await startBroker({
+    users: { admin: password, eve: 'secret' },
+    configs: { 'tidelog.audit.topic.enable': true },
+  })
+  const recorded = spyOnTrail(t)
+  await new Cli(broker.bootstrap, { TIDELOG_CLIENT_USER: 'eve:secret' }).text(['group', 'ls'])
+  const events = recorded().flatMap(({ principal, event }) => (principal === 'User:eve' ? event : []))
+  assert.deepEqual([...new Set(events)], ['logged in'])
 })
 
 it('records the logins of client certificates, and those that fail', async () => {

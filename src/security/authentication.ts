@@ -21,15 +21,23 @@ export interface Login extends Omit<Identity, 'alias'> {
   readonly mechanism: SaslMechanism
   /** The time by which the client must re-authenticate, in ms since 1970. Null if it never has to. */
   readonly expiresAtMs: number | null
+  /** The name that the identity provider has for the user. Users can often edit it, so it never decides access. */
+  readonly displayName?: string | undefined
+}
+
+/** What the audit trail records about the user of an authentication. */
+export interface Person extends Pick<Login, 'displayName' | 'groups'> {
+  /** Null if the user is not known. An unknown user's name may be a password in the wrong field. */
+  readonly principal: Principal | null
+  /** The claim `sub` of a refused token that has no valid name. */
+  readonly subject?: string | undefined
 }
 
 /** An authentication, for the audit trail. */
-export interface LoginAttempt {
+export interface LoginAttempt extends Person {
   readonly address: string
   /** A SASL mechanism, `certificate` or `openid`. */
   readonly mechanism: string
-  /** Null unless the user exists, because an unknown name may be a password in the wrong field. */
-  readonly principal: Principal | null
   /** Why the attempt failed, or null if it succeeded. It must not quote the client's credentials. */
   readonly cause: string | null
 }
@@ -79,6 +87,8 @@ export interface Authenticator {
 /** Authentication failed. The message is sent to the client, and does not reveal whether the user exists. */
 export class AuthenticationFailed extends Error {
   override readonly name: string = 'AuthenticationFailed'
+  /** The user of a refused token. Set only if the token's signature was verified. */
+  person: Person | undefined
 }
 
 /** The attempt was rejected without being checked. The credentials may be right, and the client should retry. */

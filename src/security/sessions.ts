@@ -40,7 +40,11 @@ export interface SessionEntry {
   readonly expiresAtMs: number
   readonly usedAtMs: number
   readonly groups?: Login['groups']
+  /** Empty or missing if the user has none. */
+  readonly displayName?: string | undefined
 }
+
+export type OpenSession = SessionEntry & { readonly principal: string }
 
 export interface SessionChanges {
   readonly entries: readonly SessionEntry[]
@@ -78,16 +82,35 @@ export class SessionTable {
   use(id: string): Session | null {
     const row = this.#rows.get(id)
     if (row === undefined || row.entry.principal === null || this.#hasExpired(row.entry)) return null
-    const { principal, keysHash, expiresAtMs, usedAtMs, groups } = row.entry
+    const { principal, keysHash, expiresAtMs, usedAtMs, groups, displayName } = row.entry
     const nowMs = this.#clock.nowMs()
     this.#rows.delete(id)
     if (nowMs - usedAtMs >= sessionBounds.usePrecisionMs) this.#put({ ...row.entry, usedAtMs: nowMs })
     else this.#rows.set(id, row)
     const login: Login =
       keysHash === null
-        ? { principal, ...(groups && { groups }), mechanism: 'OAUTHBEARER', expiresAtMs }
+        ? {
+            principal,
+            ...(groups && { groups }),
+            ...(displayName && { displayName }),
+            mechanism: 'OAUTHBEARER',
+            expiresAtMs,
+          }
         : { principal, mechanism: 'PLAIN', expiresAtMs: null }
     return { id, login, keysHash, expiresAtMs }
+  }
+
+  /** The sessions that have neither ended nor expired. */
+  open(): OpenSession[] {
+    const entries = Array.from(this.#rows.values(), ({ entry }) => entry)
+    return entries.filter((entry): entry is OpenSession => entry.principal !== null && !this.#hasExpired(entry))
+  }
+
+  /** Ends all sessions of a user, and returns their number. */
+  endAllOf(principal: string): number {
+    const own = this.open().filter(entry => entry.principal === principal)
+    this.merge(own.map(endOf))
+    return own.length
   }
 
   end({ id, expiresAtMs }: Pick<Session, 'id' | 'expiresAtMs'>): void {
@@ -99,7 +122,9 @@ export class SessionTable {
     for (const entry of entries) {
       const known = this.#rows.get(entry.id)?.entry
       if (known?.principal === null || this.#hasExpired(entry)) continue
-      if (known === undefined || entry.principal === null || entry.usedAtMs > known.usedAtMs) this.#put(entry)
+      if (known === undefined || entry.principal === null) this.#put(entry)
+      // Take only the time, because a node of release 0.7.0 passes a session on without its display name.
+      else if (entry.usedAtMs > known.usedAtMs) this.#put({ ...known, usedAtMs: entry.usedAtMs })
     }
     if (this.#changes > before) this.trim()
   }

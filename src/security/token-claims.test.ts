@@ -15,6 +15,38 @@ test('the groups are a list, one name, or names with a separator', () => {
   assert.equal(groupsIn({ groups: ['a'] }, { groupsClaim: '' }), undefined)
 })
 
+test("Cognito's flattened lists of groups are parsed, whatever the separator", () => {
+  for (const groupsSeparator of ['none', 'comma', 'space'] as const) {
+    for (const groups of ['[a, b c]', '[a,b+c]', '[a, b%20c]', '["a","b c"]', '%5B%22a%22%2C%22b+c%22%5D'])
+      assert.deepEqual(groupsIn({ groups }, { groupsSeparator }), ['a', 'b c'], groups)
+    assert.deepEqual(groupsIn({ groups: '[]' }, { groupsSeparator }), [])
+  }
+  assert.deepEqual(groupsIn({ groups: '[CN%3Da%2COU%3Dx, 100%]' }), ['100%', 'CN=a,OU=x'])
+  for (const groups of ['[EU] sales', '[EU] sales [old]', 'C++', ['[a, b]']])
+    assert.deepEqual(groupsIn({ groups }), [groups].flat())
+})
+
+test('an address that the provider calls unverified is no name, and matters only where it would be one', () => {
+  const claims = { sub: 'another', email: 'ada@example.com' }
+  const byEmail = { ...plain, nameClaim: 'email' }
+  for (const email_verified of [false, 'false', 'False']) {
+    assert.throws(() => identityIn({ ...claims, email_verified }, byEmail), {
+      message: /not verified/,
+      person: { principal: null, subject: 'another', displayName: undefined },
+    })
+    assert.deepEqual(identityIn({ ...claims, email_verified }, plain), { principal: 'User:another', groups: [] })
+  }
+  for (const email_verified of [true, 'true', undefined])
+    assert.equal(identityIn({ ...claims, email_verified }, byEmail).principal, 'User:ada@example.com')
+})
+
+test('the display name is short and on one line, and changes neither the principal nor the groups', () => {
+  const shown = (claims: object) => identityIn({ sub: 'ada', ...claims }, plain)
+  assert.deepEqual(shown({ name: 'admin', email: 'a@b' }), { principal: 'User:ada', groups: [], displayName: 'admin' })
+  assert.equal(shown({ name: 7, preferred_username: 'ada', email: 'a@b' }).displayName, 'a@b')
+  assert.equal(shown({ name: `a\n${'b'.repeat(500)}` }).displayName, `a ${'b'.repeat(98)}`)
+})
+
 test('the names in a path may contain dots', () => {
   for (const [groupsClaim, claims] of [
     ['realm_access.roles', { realm_access: { roles: ['a'] } }],

@@ -247,12 +247,15 @@ export class UserAuthenticator implements Authenticator {
     try {
       const result: Login | SaslStep = await check
       const login = 'login' in result ? result.login : result
-      if (login !== null) onAttempt?.({ address, mechanism, principal: login.principal, cause: null })
+      if (login !== null) {
+        const { principal, displayName, groups } = login
+        onAttempt?.({ address, mechanism, principal, displayName, groups, cause: null })
+      }
       return result as Result
     } catch (error) {
       const refusal = error instanceof AuthenticationFailed ? error : uncheckable(error)
       const principal = users().get(user) === undefined ? null : principalOf(user)
-      onAttempt?.({ address, mechanism, principal, cause: causeOf(refusal, principal !== null) })
+      onAttempt?.({ address, mechanism, principal, ...refusal.person, cause: causeOf(refusal, principal !== null) })
       onRefusal?.(address, refusal.message)
       throw refusal
     }

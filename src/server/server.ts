@@ -125,12 +125,10 @@ export class Server implements AsyncDisposable {
     const authenticator = openUsers(
       () => backend.engine.security,
       startup,
-      problemOfKeys =>
+      (code, problemOf) =>
         backend.engine.health.addNotes(() => {
-          const problem = problemOfKeys()
-          return problem === null
-            ? []
-            : [{ code: 'TOKEN_KEYS_FAILING', message: `node ${backend.engine.nodeId}: ${problem}` }]
+          const problem = problemOf()
+          return problem === null ? [] : [{ code, message: `node ${backend.engine.nodeId}: ${problem}` }]
         }),
     )
     // Check early that clients must authenticate, so that a start that fails this check leaves the object store

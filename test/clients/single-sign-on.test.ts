@@ -12,12 +12,13 @@ import { spyOnTrail } from '../../src/services/audit/testing/coverage.ts'
 import { ask } from '../support/http.ts'
 import { clientSecret, type ProviderOptions, startProvider } from '../support/identity-provider.ts'
 import { tempDir } from '../support/temp-dir.ts'
+import { TokenIssuer } from '../support/tokens.ts'
 import { eventually } from '../support/waiting.ts'
 
 const consoleUrl = 'https://console.example/kafka/'
 const guids = Array.from({ length: 700 }, (_, at) => String(at).padStart(36, '0'))
 const users = {
-  ada: { groups: ['a', 'b'], email: 'ada@example.com', email_verified: true },
+  ada: { groups: ['a', 'b'], name: 'Ada Lovelace', email: 'ada@example.com', email_verified: true },
   bo: { groups: 'one group', email: 'ada@example.com', email_verified: false },
   many: { groups: guids },
   more: { _claim_names: { groups: 'src1' }, _claim_sources: { src1: { endpoint: 'unused' } } },
@@ -82,9 +83,21 @@ it('a login and a failed one are in the audit trail', async t => {
   await w.finish(visit)
   const cause = 'the identity provider responded with invalid_grant: the login has expired or was finished before'
   assert.partialDeepStrictEqual(recorded(), [
-    { event: 'logged in', principal: 'User:ada', address: '127.0.0.1', details: { mechanism: 'openid' } },
+    {
+      event: 'logged in',
+      principal: 'User:ada',
+      address: '127.0.0.1',
+      details: { mechanism: 'openid', displayName: 'Ada Lovelace', groups: ['a', 'b'] },
+    },
     { event: 'login failed', principal: null, address: '127.0.0.1', details: { mechanism: 'openid', cause } },
   ])
+  await w.logIn('more')
+  await w.logIn('many')
+  assert.partialDeepStrictEqual(recorded(), [
+    { event: 'login failed', principal: 'User:more' },
+    { event: 'logged in', details: { groups: guids.slice(0, 50), moreGroups: 650 } },
+  ])
+  assert.equal((await w.logIn('ada')).displayName, 'Ada Lovelace')
 })
 
 it('a code works once, and only with the secret of the browser that asked for it', async () => {
@@ -143,6 +156,70 @@ it('the groups may be in the access token alone, and the client may have no secr
   assert.deepEqual((await w.logIn('ada')).groups, ['r'])
 })
 
+it("the groups of an access token count only for the ID token's user, and are never dropped", async () => {
+  await using w = await world({ users: { ...users, eve: {} } })
+  // Okta's access tokens have the login name in `sub`, and the ID token's `sub` in `uid`.
+  const logInWith = (claims: object, userInfo = {}) => {
+    const access_token = new TokenIssuer('key').token({ iss: w.provider.issuer, sub: 'eve@example.com', ...claims })
+    w.provider.intercept = ({ url }, response) => {
+      response.setHeader('content-type', 'application/json')
+      if (url === '/me') return Boolean(response.end(JSON.stringify({ sub: 'eve', ...userInfo })))
+      const end = response.end.bind(response)
+      if (url === '/token')
+        response.end = (body: unknown) => {
+          response.removeHeader('content-length')
+          return end(JSON.stringify({ ...JSON.parse(String(body)), access_token }))
+        }
+      return false
+    }
+    return w.logIn('eve')
+  }
+  const groups = ['contractors']
+  assert.partialDeepStrictEqual(await logInWith({ uid: 'eve', groups }), { user: 'eve', groups })
+  for (const claims of [
+    { uid: 'ada', groups },
+    { uid: 'eve', iss: 'other', groups },
+    { uid: 'eve', hasgroups: true },
+  ])
+    assert.match((await logInWith(claims)).message, /groups are only in an access token/)
+  assert.equal((await logInWith({ groups }, { groups: [] })).status, 401)
+  assert.deepEqual((await logInWith({ groups }, { groups: ['own'] })).groups, ['own'])
+  assert.deepEqual((await logInWith({ uid: 'ada', groups: [] })).groups, [])
+})
+
+it("health has the provider's reason for refusing the client, and no text from a browser", async () => {
+  await using w = await world()
+  const notes = () => w.broker.engine.health.ownNotes().flatMap(one => (one.code === 'SSO_FAILING' ? one.message : []))
+  const begun = await w.visit('ada')
+  const forged = new URLSearchParams(begun.query)
+  forged.set('error', 'invalid_client')
+  forged.set('error_description', 'forged')
+  assert.match((await w.finish({ ...begun, query: `${forged}` })).message, /invalid_client/)
+  await w.finish({ ...begun, query: begun.query.replace('code=', 'code=x') })
+  assert.deepEqual(notes(), [])
+
+  const body = JSON.stringify({
+    error: 'invalid_client',
+    error_description: `AADSTS7000222: ${clientSecret} has expired`,
+  })
+  for (const challenge of [{}, { 'www-authenticate': 'Basic realm="provider"' }]) {
+    await writeFile(w.secretFile, clientSecret)
+    const headers = { 'content-type': 'application/json', ...challenge }
+    w.provider.intercept = ({ url }, response) =>
+      url === '/token' && Boolean(response.writeHead(401, headers).end(body))
+    assert.doesNotMatch((await w.logIn('ada')).message, /AADSTS/)
+    assert.match(notes().join(), /^node 1: .*invalid_client: AADSTS7000222: … has expired/)
+    await writeFile(w.secretFile, 'another')
+    await eventually(30_000, 'the end of the note', () => notes().length === 0)
+  }
+  await writeFile(w.secretFile, clientSecret)
+  await w.logIn('ada')
+  assert.equal(notes().length, 1)
+  w.provider.intercept = () => false
+  await w.logIn('ada')
+  assert.deepEqual(notes(), [])
+})
+
 it('an e-mail address is a name only if the provider does not call it unverified', async () => {
   await using w = await world({}, { 'sasl.oauthbearer.sub.claim.name': 'email' })
   assert.equal((await w.logIn('ada')).user, 'ada@example.com')
@@ -199,8 +276,11 @@ it('a node starts while its provider is down, and offers logins once it is back'
   await using broker = await startBroker({ http: true, configs })
   const begin = async () => (await fetch(`http://${broker.http}/api/v1/session/sso`)).text()
   assert.match(await begin(), /tidelog.sso.issuer cannot be loaded \(HTTP status 404\)/)
+  const codes = () => broker.engine.health.ownNotes().map(({ code }) => code)
+  assert.deepEqual(codes(), ['SSO_FAILING'])
   provider.intercept = () => false
   assert.match(await begin(), /code_challenge_method=S256/)
+  assert.deepEqual(codes(), [])
   await assert.rejects(startBroker({ configs: { ...configs, 'tidelog.sso.client.secret.file': 'low-water' } }), {
     message: 'tidelog.sso.client.secret.file must name a readable file that holds the secret.',
   })

@@ -9,11 +9,13 @@ import { WebSocket } from 'ws'
 import { type ClusterBroker, startCluster } from '../../src/embed/cluster.ts'
 import { operations } from '../../src/security/acl.ts'
 import { type AclSpec, aclsOf } from '../../src/security/acl-spec.ts'
+import { spyOnTrail } from '../../src/services/audit/testing/coverage.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { kafkaErrorName } from '../../src/wire/kafka-errors.ts'
 import { Cli } from '../support/cli.ts'
 import { ask } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
+import { apiAt } from '../support/openapi.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { TokenIssuer } from '../support/tokens.ts'
 
@@ -28,6 +30,7 @@ const configs = {
   'tidelog.token.user.prefix': 'sso:',
   'super.users': 'Group:root',
   'offsets.topic.num.partitions': 1,
+  'tidelog.audit.topic.enable': true,
 }
 const cluster = cleanups.use(
   await startCluster({ brokers: 2, oneAddress: true, http: true, text: true, users: { admin: 'secret' }, configs }),
@@ -166,4 +169,42 @@ it("a node without the options ignores groups, health says so, and the others re
   }
   const session = `Session ${JSON.parse((await call(third, bearer([], 'admin'), 'session', {})).text).session}`
   assert.equal((await call(first, session, 'topics')).status, 401)
+})
+
+it("super users list the sessions of all nodes and end a user's, and those of a tenant only inside it", async t => {
+  const as = (at: ClusterBroker, authorization: string) => apiAt(portOf(at.http), { authorization })
+  const begin = async (sub: string, roles: string[]) => {
+    const token = issuer.token({ sub, name: `Name of ${sub}`, exp: Date.now() / 1000 + 600, realm_access: { roles } })
+    return `Session ${(await as(first, `Bearer ${token}`)('POST', '/api/v1/session', {})).body['session']}`
+  }
+  const [dismissed, ofTenant] = [await begin('x-1', ['root']), await begin('acme/x-2', staff)]
+  await begin('x-1', ['root'])
+  const [root, tenantRoot] = [as(second, bearer(['root'])), as(second, bearer(['root'], 'acme/boss'))]
+  const listed = async (api: typeof root) => (await api('GET', '/api/v1/sessions?q=name+of')).body
+  assert.partialDeepStrictEqual(await listed(root), {
+    users: [
+      { name: 'acme/sso:x-2', superUser: false, sessions: 1 },
+      { name: 'sso:x-1', displayName: 'Name of x-1', groups: ['root'], superUser: true, sessions: 2 },
+    ],
+  })
+  assert.doesNotMatch(JSON.stringify(await listed(tenantRoot)), /x-1/)
+  assert.deepEqual((await root('GET', '/api/v1/users')).body['otherSuperUsers'], ['Group:root'])
+  assert.deepEqual((await tenantRoot('GET', '/api/v1/users')).body['otherSuperUsers'], [])
+
+  const end = (api: typeof root, user: string) => api('DELETE', `/api/v1/users/${encodeURIComponent(user)}/sessions`)
+  for (const api of [as(second, bearer(staff)), as(second, ofTenant)]) {
+    assert.equal((await api('GET', '/api/v1/sessions')).status, 403)
+    assert.equal((await end(api, 'acme/sso:x-2')).status, 403)
+  }
+  const recorded = spyOnTrail(t)
+  assert.equal((await end(tenantRoot, 'sso:x-1')).status, 403)
+  assert.deepEqual((await end(root, 'sso:x-1')).body, { ended: 2, unreachedNodes: [] })
+  assert.partialDeepStrictEqual(recorded(), [
+    { event: 'access denied', principal: 'User:acme/sso:boss' },
+    { event: 'sessions ended', principal: 'User:sso:ada', details: { user: 'sso:x-1', sessions: 2 } },
+  ])
+  assert.equal((await call(first, dismissed, 'topics')).status, 401)
+  assert.equal((await call(first, ofTenant, 'topics')).status, 200)
+  assert.equal((await end(tenantRoot, 'acme/sso:x-2')).body['ended'], 1)
+  assert.equal((await call(first, ofTenant, 'topics')).status, 401)
 })

@@ -47,11 +47,14 @@ describe('a session', () => {
     const port = portOf(broker)
     const before = {
       user: null,
+      displayName: null,
       tenant: null,
       groups: null,
       authentication: 'required',
       methods: ['password'],
       expiresAtMs: null,
+      managesSessions: false,
+      readsAuditTopic: false,
     }
     assert.deepEqual(await infoOf(apiAt(port)), { ...before, changes: allowed, records: allowed })
     for (const wrong of [{}, basic('ada', 'wrong'), basic('nobody', 'wrong'), { authorization: 'Session made-up' }])

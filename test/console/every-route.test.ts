@@ -68,6 +68,7 @@ const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt =
   'POST /api/v1/acls/delete': { acls: [aclOf(user, topic)] },
   'PUT /api/v1/cluster/nodes/{id}/drain': {},
   'DELETE /api/v1/cluster/nodes/{id}/drain': {},
+  'DELETE /api/v1/users/{name}/sessions': undefined,
   'DELETE /api/v1/users/{name}': undefined,
   'DELETE /api/v1/groups/{name}': {},
   'DELETE /api/v1/topics/{name}': {},

@@ -41,7 +41,7 @@ export async function startProvider({ consoleUrl, users, client, configuration }
       clients: [{ client_id: 'console', client_secret: clientSecret, redirect_uris: [consoleUrl], ...client }],
       jwks: { keys: [generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ format: 'jwk' })] },
       cookies: { keys: ['test'] },
-      claims: { email: ['email', 'email_verified'], profile: ['groups', '_claim_names', '_claim_sources'] },
+      claims: { email: ['email', 'email_verified'], profile: ['name', 'groups', '_claim_names', '_claim_sources'] },
       pkce: { required: () => true },
       ttl: { AccessToken: 60, IdToken: 60, Interaction: 600, Session: 600, Grant: 600 },
       findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, ...users[sub] }) }),

@@ -53,10 +53,11 @@ export class AclAuthorizer {
 
   tenantOf(client: Identity): Membership | null {
     const tenant = this.#store.state.tenants.ofClient(client)
-    return tenant === undefined ? null : { name: tenant.name, isSuper: this.#hasSuperName(client) }
+    return tenant === undefined ? null : { name: tenant.name, isSuper: this.hasSuperName(client) }
   }
 
-  #hasSuperName({ principal, alias, groups }: Identity): boolean {
+  /** Whether the client is a super user: of its tenant if it has one, and otherwise of the cluster. */
+  hasSuperName({ principal, alias, groups }: Identity): boolean {
     if (this.isSuper(principal) || (alias !== undefined && this.isSuper(alias))) return true
     return groups?.some(group => this.#settings.superUsers.has(group)) === true
   }
@@ -137,7 +138,7 @@ export class AclAuthorizer {
       const isAllowed = resourceType === resourceTypes.CLUSTER && operation === operations.IDEMPOTENT_WRITE
       return { isAllowed, by: 'tenant' }
     }
-    if (this.#hasSuperName(question)) return { isAllowed: true, by: 'super-user' }
+    if (this.hasSuperName(question)) return { isAllowed: true, by: 'super-user' }
     const found = acls.deciding(question)
     const needsAcl = resourceType === resourceTypes.TOPIC && resourceName === auditTopicName
     if (found === 'silent' && !needsAcl)

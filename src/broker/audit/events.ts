@@ -29,6 +29,7 @@ export type ChangeEvent =
   | Of<'schedule set' | 'schedule removed', { topic: string; schedule: string }>
   | Of<'acl created' | 'acl deleted', { acl: Readonly<Record<string, string>> }>
   | Of<'user created' | 'user changed' | 'user deleted', { user: string; set: string[]; removed: string[] }>
+  | Of<'sessions ended', { user: string; sessions: number; unreachedNodes: readonly number[] }>
   | Of<'quota changed', { entity: Configs; quota: string; limit: number | null }>
   | Of<'tenant added' | 'tenant changed' | 'tenant removed', { tenant: string; limits: object }>
   | Of<'schema registered', { subject: string; version: number; schemaId: number | null }>
@@ -44,8 +45,8 @@ export type ChangeEvent =
 
 /** An event that clients may repeat often. The first occurrence is written, and later ones are counted. */
 export type RepeatedEvent =
-  | Of<'logged in', { mechanism: string }>
-  | Of<'login failed', { mechanism: string; cause: string }>
+  | Of<'logged in', { mechanism: string; displayName?: string; groups?: readonly string[]; moreGroups?: number }>
+  | Of<'login failed', { mechanism: string; cause: string; displayName?: string; subject?: string }>
   | Of<'logged out' | 'offsets copied'>
   | Of<'access denied', { operation: string; resourceType: string; resourceName: string }>
   | Of<'offsets committed' | 'job cancelled' | 'job promoted', { group: string; topic: string }>

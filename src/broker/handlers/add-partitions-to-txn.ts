@@ -95,7 +95,7 @@ function refusalOf(
   { deps, principal }: RequestContext,
 ): KafkaErrorName | null {
   const rule = topicRules.write
-  if (!isPeer && (isInternalTopic(topic) || !deps.access.check(principal, rule, topic))) return rule.refusal
+  if (!isPeer && (!deps.access.check(principal, rule, topic) || isInternalTopic(topic))) return rule.refusal
   const isThere = deps.storage.topicByName(topic)?.partitions[partition] !== undefined
   return isThere ? null : 'UNKNOWN_TOPIC_OR_PARTITION'
 }

@@ -10,7 +10,7 @@ import { transactionApis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { WriteTxnMarkersRequest, WriteTxnMarkersResponse } from '../../wire/messages/write-txn-markers.ts'
 import { accessRules, clusterResource, permits } from '../access/api-permissions.ts'
-import { auditResult } from '../request/audit.ts'
+import { auditDenial, auditResult } from '../request/audit.ts'
 import { peerConnection } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 
@@ -29,7 +29,10 @@ export const writeTxnMarkers = handler({
     const answered = markers.map(async ({ topics, transactionResult, ...marker }) => {
       const write = async (topic: string, partition: number): Promise<KafkaErrorName> => {
         if (!isAllowed) return rule.refusal
-        if (topic === auditTopicName) return 'INVALID_TOPIC_EXCEPTION'
+        if (topic === auditTopicName) {
+          auditDenial(context, accessRules.produce, topic)
+          return 'INVALID_TOPIC_EXCEPTION'
+        }
         const written = deps.transactions.writeMarker({ topic, partition }, { ...marker, isCommit: transactionResult })
         const error = (await within(deps.clock, waitMsMax, written)) ?? 'REQUEST_TIMED_OUT'
         // Markers from coordinators are not audited, because every transaction ends with them.

@@ -1,5 +1,6 @@
 /** How handlers and services add to the audit trail on behalf of a request's client. */
 
+import { auditTopicName } from '../../cluster/commands.ts'
 import type { Storage, TopicSpec } from '../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Access, AccessRule } from '../access/api-permissions.ts'
@@ -71,6 +72,8 @@ export function originOf(
 /**
  * Makes a client's authorizer record its denials, and each use of READ on a topic that asks for that. A check that only
  * filters a list or chooses a message goes through `permits`, and is not recorded.
+ *
+ * A change of the audit topic counts as a denial even if ACLs allow it, because every handler then refuses it.
  */
 function auditedAccess(access: Access, trail: AuditTrail, origin: Origin, storage: Storage): Access {
   return {
@@ -78,7 +81,8 @@ function auditedAccess(access: Access, trail: AuditTrail, origin: Origin, storag
     unaudited: access,
     check(principal, rule, name) {
       const isAllowed = access.check(principal, rule, name)
-      if (!isAllowed) trail.record(denialOf(rule, name), { ...origin, principal }, 'failure')
+      if (!isAllowed || changesAuditTopic(rule, name, storage))
+        trail.record(denialOf(rule, name), { ...origin, principal }, 'failure')
       else if (
         rule.operation === 'READ' &&
         rule.resource === 'topic' &&
@@ -88,6 +92,13 @@ function auditedAccess(access: Access, trail: AuditTrail, origin: Origin, storag
       return isAllowed
     },
   }
+}
+
+const changes: readonly AccessRule['operation'][] = ['WRITE', 'DELETE', 'ALTER', 'ALTER_CONFIGS']
+
+function changesAuditTopic({ resource, operation }: AccessRule, name: string, storage: Storage): boolean {
+  if (name !== auditTopicName || resource !== 'topic' || !changes.includes(operation)) return false
+  return storage.topicByName(name)?.internal === true
 }
 
 function denialOf({ operation, resource }: AccessRule, resourceName: string): AuditEvent {

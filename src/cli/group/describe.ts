@@ -77,9 +77,9 @@ export async function knownGroups(cluster: ClusterConnection) {
 }
 
 async function missingGroups(cluster: ClusterConnection): Promise<CliError | null> {
-  const [[topic], up] = await attempt('list groups', () =>
-    Promise.all([cluster.topics([offsetsTopicName]), cluster.nodeIds()]),
-  )
+  // Few users may describe the offsets topic, and asking for it by name would be a denial in the audit trail.
+  const [topics, up] = await attempt('list groups', () => Promise.all([cluster.topics(null), cluster.nodeIds()]))
+  const topic = topics.find(({ name }) => name === offsetsTopicName)
   const leaderless = topic?.partitions.flatMap(({ partition, leader }) => (up.includes(leader) ? [] : partition)) ?? []
   if (leaderless.length === 0) return null
   const which = leaderless.length === topic?.partitions.length ? 'all' : leaderless.join(', ')

@@ -12,12 +12,17 @@ import * as openId from 'openid-client'
 import type { SingleSignOnSettings } from '../../config/token-settings.ts'
 import type { Clock } from '../../io/clock.ts'
 import { readText } from '../../platform/read-text.ts'
+import { reasonInJson } from '../../platform/store/credentials-endpoint.ts'
+import { printable } from '../../platform/store/failures.ts'
 import { AuthenticationBusy, AuthenticationFailed, type SingleSignOn } from '../../security/authentication.ts'
-import { type Claims, claimAt, identityIn } from '../../security/token-claims.ts'
+import { type Claims, claimAt, hasGroups, identityIn, personIn } from '../../security/token-claims.ts'
 import type { Logger } from '../logging/log.ts'
+import { ProviderClient } from './provider-client.ts'
 
 const timeoutSeconds = 5
 const metadataAgeMsMax = 10 * 60_000
+/** The minimum time between two loads of the metadata that health causes. */
+const pauseMs = 10_000
 /** The most logins that may finish at once, since any client can make the node call the provider. Others must retry. */
 const finishingMax = 32
 
@@ -26,13 +31,18 @@ export class OpenIdLogin implements SingleSignOn {
   readonly #clock: Clock
   readonly #log: Logger
   #discovery: { readonly metadata: Promise<openId.ServerMetadata>; readonly atMs: number } | null = null
-  #isFailing = false
+  readonly #http: ProviderClient
+  /** Why the last load of the metadata failed, and when. */
+  #outage: { readonly why: string; readonly atMs: number } | null = null
+  /** The provider's last refusal of this node's client credentials, and the secret that it refused. */
+  #refusal: { readonly why: string; readonly secret: string | null } | null = null
   #finishing = 0
 
   constructor(settings: SingleSignOnSettings, clock: Clock, log: Logger) {
     this.#settings = settings
     this.#clock = clock
     this.#log = log
+    this.#http = new ProviderClient(process.env, clock, log)
     // Log a wrong issuer at the start, and not only at the first login.
     this.#metadata().catch(() => {})
   }
@@ -40,7 +50,7 @@ export class OpenIdLogin implements SingleSignOn {
   async begin(): ReturnType<SingleSignOn['begin']> {
     const { consoleUrl, scopes } = this.#settings
     const secret = openId.randomPKCECodeVerifier()
-    const url = openId.buildAuthorizationUrl(await this.#client(), {
+    const url = openId.buildAuthorizationUrl(await this.#client(await this.#clientSecret()), {
       redirect_uri: consoleUrl.href,
       scope: scopes.join(' '),
       state: derived('state', secret),
@@ -54,66 +64,106 @@ export class OpenIdLogin implements SingleSignOn {
   async finish(secret: string, query: string): ReturnType<SingleSignOn['finish']> {
     if (this.#finishing >= finishingMax) throw new AuthenticationBusy('Too many logins at once; try again later')
     this.#finishing++
+    let verified: Claims | undefined
     try {
-      const claims = await this.#claimsFor(secret, query)
-      // Refuse an unverified email address, because some providers let users enter any address.
-      if (this.#settings.nameClaim === 'email' && String(claims['email_verified']) === 'false')
-        throw new AuthenticationFailed(
-          'Authentication failed: the identity provider has not verified the e-mail address',
-        )
+      const clientSecret = await this.#clientSecret()
+      const client = await this.#client(clientSecret)
+      const tokens = await this.#redeem(client, clientSecret, secret, query)
+      const ofIdToken = tokens.claims() as openId.IDToken
+      verified = ofIdToken
+      const claims = await this.#claimsFor(client, ofIdToken, tokens.access_token)
       // An ID token often lasts only minutes, so its expiry does not end the session.
       return {
         ...identityIn(claims, this.#settings),
         expiresAtMs: Math.floor(this.#clock.nowMs()) + this.#settings.sessionMs,
       }
     } catch (error) {
-      throw error instanceof AuthenticationFailed ? error : refusalFor(error)
+      const refusal = error instanceof AuthenticationFailed ? error : refusalFor(error)
+      if (verified !== undefined) refusal.person ??= personIn(verified, this.#settings)
+      throw refusal
     } finally {
       this.#finishing--
     }
   }
 
+  /**
+   * Why logins fail at this node, for health, or else null. Also checks whether the cause is gone, because the next
+   * login may not come to this node for a long time.
+   */
+  problem(): string | null {
+    if (this.#refusal !== null) this.#clientSecret().catch(() => {})
+    if (this.#outage !== null && this.#clock.monotonicMs() - this.#outage.atMs >= pauseMs)
+      this.#metadata().catch(() => {})
+    return (this.#outage ?? this.#refusal)?.why ?? null
+  }
+
+  /** Exchanges the code in `query` for the tokens, and verifies the ID token. */
+  async #redeem(client: openId.Configuration, clientSecret: string | null, secret: string, query: string) {
+    try {
+      const tokens = await openId.authorizationCodeGrant(client, new URL(`?${query}`, this.#settings.consoleUrl), {
+        pkceCodeVerifier: secret,
+        expectedState: derived('state', secret),
+        expectedNonce: derived('nonce', secret),
+      })
+      this.#refusal = null
+      return tokens
+    } catch (error) {
+      const reason = await clientRefusalIn(error)
+      if (reason !== null) this.#noteRefusal(reason, clientSecret)
+      throw error
+    }
+  }
+
+  #noteRefusal(reason: string, secret: string | null): void {
+    const sent =
+      secret === null ? [] : [secret, encodeURIComponent(secret), `${new URLSearchParams({ s: secret })}`.slice(2)]
+    const why = `the identity provider refused this node's client (${printable(reason, sent)}), so single sign-on fails: ${checkClient}`
+    if (this.#refusal === null) this.#log.warn(why)
+    this.#refusal = { why, secret }
+  }
+
   /** Collects claims from the ID token, access token and UserInfo, because providers differ in where they put them. */
-  async #claimsFor(secret: string, query: string): Promise<Claims> {
-    const { consoleUrl, nameClaim, groupsClaim } = this.#settings
-    const client = await this.#client()
-    const tokens = await openId.authorizationCodeGrant(client, new URL(`?${query}`, consoleUrl), {
-      pkceCodeVerifier: secret,
-      expectedState: derived('state', secret),
-      expectedNonce: derived('nonce', secret),
-    })
-    const ofIdToken = tokens.claims() as openId.IDToken
-    const claims = withMissing(ofIdToken, accessClaimsOf(tokens.access_token, ofIdToken), groupsClaim)
-    const isComplete = nameClaim in claims && (groupsClaim === '' || claimAt(claims, groupsClaim) !== undefined)
-    if (isComplete || client.serverMetadata().userinfo_endpoint === undefined) return claims
-    // If this fails, so does the login: the user may have groups that ACLs deny something.
-    const userInfo = await openId.fetchUserInfo(client, tokens.access_token, ofIdToken.sub)
-    return withMissing({ ...userInfo, ...claims }, userInfo, groupsClaim)
+  async #claimsFor(client: openId.Configuration, ofIdToken: openId.IDToken, accessToken: string): Promise<Claims> {
+    const { nameClaim, groupsClaim } = this.#settings
+    const lacksGroups = (claims: Claims) => groupsClaim !== '' && claimAt(claims, groupsClaim) == null
+    const ofAccess = accessClaimsOf(accessToken)
+    const isOwn = isOfSameUser(ofAccess, ofIdToken)
+    let claims = withMissing(ofIdToken, isOwn ? ofAccess : {}, groupsClaim)
+    if ((!(nameClaim in claims) || lacksGroups(claims)) && client.serverMetadata().userinfo_endpoint !== undefined) {
+      // If this fails, so does the login: the user may have groups that ACLs deny something.
+      const userInfo = await openId.fetchUserInfo(client, accessToken, ofIdToken.sub)
+      claims = withMissing({ ...userInfo, ...claims }, userInfo, groupsClaim)
+    }
+    const hasNone = isOwn ? lacksGroups(claims) : !hasGroups(claims, groupsClaim)
+    if (groupsClaim !== '' && hasNone && hasGroups(ofAccess, groupsClaim)) {
+      throw new AuthenticationFailed(
+        `Authentication failed: the groups are only in an access token that cannot be used; have the identity provider put the claim ${groupsClaim} into the ID token`,
+      )
+    }
+    return claims
   }
 
   /** Creates the OpenID client. Each login gets a new one, so that a new secret or new provider keys apply at once. */
-  async #client(): Promise<openId.Configuration> {
+  async #client(secret: string | null): Promise<openId.Configuration> {
     const { clientId, clockSkewSeconds } = this.#settings
     const metadata = await this.#metadata()
     const tolerance = { [openId.clockTolerance]: clockSkewSeconds }
-    const client = new openId.Configuration(metadata, clientId, tolerance, await this.#credentials(metadata))
+    const client = new openId.Configuration(metadata, clientId, tolerance, credentialsFor(metadata, secret))
     client.timeout = timeoutSeconds
+    client[openId.customFetch] = this.#http.fetch
     for (const extend of [...this.#allowances, openId.enableNonRepudiationChecks]) extend(client)
     return client
   }
 
-  /**
-   * Chooses how to send the client secret. Prefers the request's body, because providers disagree on how Basic encodes
-   * special characters.
-   */
-  async #credentials(metadata: openId.ServerMetadata): Promise<openId.ClientAuth> {
+  /** Null for a public client. A refusal of another secret than the file's is over. */
+  async #clientSecret(): Promise<string | null> {
     const { clientSecretFile } = this.#settings
-    if (clientSecretFile === null) return openId.None()
-    const secret = await readText(clientSecretFile).catch(({ code }: NodeJS.ErrnoException) => {
+    if (clientSecretFile === null) return null
+    const text = await readText(clientSecretFile).catch(({ code }: NodeJS.ErrnoException) => {
       throw new AuthenticationBusy(`The node cannot read tidelog.sso.client.secret.file (${code})`)
     })
-    const takesBody = metadata.token_endpoint_auth_methods_supported?.includes('client_secret_post')
-    return (takesBody ? openId.ClientSecretPost : openId.ClientSecretBasic)(secret.trim())
+    if (this.#refusal?.secret !== text.trim()) this.#refusal = null
+    return text.trim()
   }
 
   /** Lets the library call an `http:` issuer, which the config accepts only on this machine. */
@@ -131,19 +181,45 @@ export class OpenIdLogin implements SingleSignOn {
   async #discover(): Promise<openId.ServerMetadata> {
     const { issuer, clientId } = this.#settings
     try {
-      const options = { timeout: timeoutSeconds, execute: this.#allowances }
+      const options = { timeout: timeoutSeconds, execute: this.#allowances, [openId.customFetch]: this.#http.fetch }
       const found = await openId.discovery(issuer, clientId, undefined, undefined, options)
-      if (this.#isFailing) this.#log.info('loaded the metadata of tidelog.sso.issuer')
-      this.#isFailing = false
+      if (this.#outage !== null) this.#log.info('loaded the metadata of tidelog.sso.issuer')
+      this.#outage = null
       return found.serverMetadata()
     } catch (error) {
       const why = `metadata of tidelog.sso.issuer cannot be loaded (${causeOf(error)})`
-      if (!this.#isFailing) this.#log.warn(`the ${why}; single sign-on fails meanwhile`)
-      this.#isFailing = true
+      const outage = { why: `the ${why}; single sign-on fails meanwhile`, atMs: this.#clock.monotonicMs() }
+      if (this.#outage === null) this.#log.warn(outage.why)
+      this.#outage = outage
       this.#discovery = null
       throw new AuthenticationBusy(`The ${why}`)
     }
   }
+}
+
+/**
+ * Chooses how to send the client secret. Prefers the request's body, because providers disagree on how Basic encodes
+ * special characters.
+ */
+function credentialsFor(metadata: openId.ServerMetadata, secret: string | null): openId.ClientAuth {
+  if (secret === null) return openId.None()
+  const takesBody = metadata.token_endpoint_auth_methods_supported?.includes('client_secret_post')
+  return (takesBody ? openId.ClientSecretPost : openId.ClientSecretBasic)(secret)
+}
+
+/**
+ * The token endpoint's reason if it has refused the client's id or secret, and otherwise null. An error in the query
+ * that the browser brings has another class, so no client can put its own text into health.
+ */
+async function clientRefusalIn(error: unknown): Promise<string | null> {
+  if (error instanceof openId.WWWAuthenticateChallengeError) {
+    const { error: code, error_description: description } = error.cause[0]?.parameters ?? {}
+    const body = reasonInJson(await error.response.text().catch(() => ''))
+    return error.status === 401 ? body || [code, description].filter(Boolean).join(': ') : null
+  }
+  if (!(error instanceof openId.ResponseBodyError)) return null
+  const isOfClient = error.status === 401 || ['invalid_client', 'unauthorized_client'].includes(error.error)
+  return isOfClient ? reasonInJson(JSON.stringify(error.cause)) : null
 }
 
 /** Derives the state or the nonce. They appear in URLs, so they must not reveal the secret. */
@@ -156,21 +232,25 @@ function withMissing(claims: Claims, other: Claims, path: string): Claims {
 }
 
 /**
- * The claims of an access token, or none unless it is a JWT with the ID token's issuer and subject. The signature is
- * not checked, because the provider sent the token directly to this node.
+ * The claims of an access token, or none unless it is a JWT. The signature is not checked, because the provider sent
+ * the token directly to this node.
  */
-function accessClaimsOf(token: string, { iss, sub }: openId.IDToken): Claims {
+function accessClaimsOf(token: string): Claims {
   try {
-    const claims = decodeJwt(token)
-    return claims.iss === iss && claims.sub === sub ? claims : {}
+    return decodeJwt(token)
   } catch {
     return {}
   }
 }
 
+/** Okta's access token has the login name in `sub`, and the ID token's subject in `uid`. */
+const isOfSameUser = ({ iss, sub, uid }: Claims, ofIdToken: openId.IDToken) =>
+  iss === ofIdToken.iss && (sub === ofIdToken.sub || uid === ofIdToken.sub)
+
+const checkClient = 'check tidelog.sso.client.id and tidelog.sso.client.secret.file'
 const advice: ReadonlyMap<string, string> = new Map([
   ['access_denied', 'the login was cancelled, or the user is not assigned to this application'],
-  ['invalid_client', 'check tidelog.sso.client.id and tidelog.sso.client.secret.file'],
+  ['invalid_client', checkClient],
   ['invalid_grant', 'the login has expired or was finished before'],
   ['invalid_scope', 'check tidelog.sso.scopes'],
 ])

@@ -3,11 +3,19 @@
  * startup, and again when it is old or lacks a token's key. If loading fails, the last keys stay in use, so that an
  * outage of the identity provider does not lock out valid tokens.
  */
-import { createLocalJWKSet, createRemoteJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose'
+import {
+  createLocalJWKSet,
+  createRemoteJWKSet,
+  customFetch,
+  errors,
+  type JSONWebKeySet,
+  type JWTVerifyGetKey,
+} from 'jose'
 import type { Clock } from '../../io/clock.ts'
 import { readText } from '../../platform/read-text.ts'
 import { AuthenticationBusy } from '../../security/authentication.ts'
 import type { Logger } from '../logging/log.ts'
+import { ProviderClient } from './provider-client.ts'
 
 const fileAgeMsMax = 10_000
 const remoteAgeMsMax = 10 * 60_000
@@ -26,7 +34,8 @@ export class JwksCache {
 
   constructor(url: URL, clock: Clock, log: Logger) {
     const isFile = url.protocol === 'file:'
-    this.#load = isFile ? async () => JSON.parse(await readText(url)) as JSONWebKeySet : () => fetchKeys(url)
+    const client = new ProviderClient(process.env, clock, log)
+    this.#load = isFile ? async () => JSON.parse(await readText(url)) as JSONWebKeySet : () => fetchKeys(url, client)
     this.#ageMsMax = isFile ? fileAgeMsMax : remoteAgeMsMax
     this.#clock = clock
     this.#log = log
@@ -95,8 +104,8 @@ export class JwksCache {
 }
 
 /** Fetches the JWK set. The JOSE library limits the request to five seconds, and follows no redirect. */
-async function fetchKeys(url: URL): Promise<JSONWebKeySet> {
-  const remote = createRemoteJWKSet(url)
+async function fetchKeys(url: URL, client: ProviderClient): Promise<JSONWebKeySet> {
+  const remote = createRemoteJWKSet(url, { [customFetch]: client.fetch })
   await remote.reload()
   return remote.jwks() as JSONWebKeySet
 }

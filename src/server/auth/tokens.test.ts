@@ -63,6 +63,10 @@ test('a token lets in whom it names, until it runs out, if the right one has sig
     for (const [why, token] of Object.entries(refused)) {
       await assert.rejects(tokens.check(token), { name: 'AuthenticationFailed' }, why)
     }
+    const personOf = (token: string) => tokens.check(token).catch(error => error.person?.principal)
+    assert.equal(await personOf(refused['ran out']), 'User:alice')
+    assert.equal(await personOf(refused['is for others']), 'User:alice')
+    assert.equal(await personOf(tokenOf({ ...claims, exp: exp - 100 }, undefined, stranger.privateKey)), undefined)
   } finally {
     await rm(path)
   }

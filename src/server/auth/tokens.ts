@@ -4,11 +4,11 @@
  * principal.
  */
 
-import { jwtVerify } from 'jose'
+import { errors, jwtVerify } from 'jose'
 import type { TokenSettings } from '../../config/token-settings.ts'
 import type { Clock } from '../../io/clock.ts'
 import { AuthenticationBusy, AuthenticationFailed } from '../../security/authentication.ts'
-import { identityIn } from '../../security/token-claims.ts'
+import { identityIn, personIn } from '../../security/token-claims.ts'
 import type { Tokens } from '../../security/users.ts'
 import type { Logger } from '../logging/log.ts'
 import { JwksCache } from './token-keys.ts'
@@ -39,7 +39,12 @@ export class OAuthTokenValidator implements Tokens {
       ...(issuer === null ? {} : { issuer }),
       ...(audience.length === 0 ? {} : { audience: [...audience] }),
     }).catch((error: unknown) => {
-      throw error instanceof AuthenticationBusy ? error : new AuthenticationFailed(refusal().message, { cause: error })
+      if (error instanceof AuthenticationBusy) throw error
+      const failure = new AuthenticationFailed(refusal().message, { cause: error })
+      // The library checks the claims only after it has verified the signature.
+      if (error instanceof errors.JWTExpired || error instanceof errors.JWTClaimValidationFailed)
+        failure.person = personIn(error.payload, this.#settings)
+      throw failure
     })
     const { exp = 0 } = verified.payload
     // `exp` may be any number, and responses carry the expiry as an integer.

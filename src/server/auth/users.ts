@@ -4,6 +4,7 @@ import { TidelogError } from '../../base/errors.ts'
 import { mechanismNumbers, type User } from '../../cluster/security-state.ts'
 import type { SingleSignOnSettings, TokenSettings } from '../../config/token-settings.ts'
 import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
+import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import { changeOutcomeOf, type SecurityStore } from '../../engine/api/security-store.ts'
 import { MetadataNotUploaded } from '../../node/stored-metadata.ts'
 import { nodeClock } from '../../platform/clock.ts'
@@ -25,6 +26,9 @@ interface UserDeps {
   readonly health: { warnOfSetting(warning: typeof anyAudience): void }
 }
 
+/** Adds a note to health, which is there while `problem` returns a text. */
+type WatchProblem = (code: ClusterNote['code'], problem: () => string | null) => void
+
 /**
  * Creates the node's authenticator. `store` is called on every use, because the node may reopen its engine on other
  * data.
@@ -32,7 +36,7 @@ interface UserDeps {
 export function openUsers(
   store: () => SecurityStore,
   { settings, authenticationLog, log, health }: UserDeps,
-  watchKeys: (problem: () => string | null) => void,
+  watch: WatchProblem,
 ): Authenticator {
   const onRefusal = (client: string, why: string) => authenticationLog.refused(client, why)
   const { failedLoginDelayMs: failureDelayMs, tokens: how, singleSignOn: provider } = settings.broker.settings
@@ -44,11 +48,11 @@ export function openUsers(
   // Load the token validator's module now, because an upgrade may remove its file before the first authentication.
   const load = async (how: TokenSettings) => {
     const validator = new (await import('./tokens.ts')).OAuthTokenValidator(how, nodeClock, tokenLog)
-    watchKeys(() => validator.keys.problem())
+    watch('TOKEN_KEYS_FAILING', () => validator.keys.problem())
     return validator
   }
   const tokens = how === null ? null : whenLoaded(load(how))
-  const singleSignOn = provider === null ? null : openSingleSignOn(provider, tokenLog)
+  const singleSignOn = provider === null ? null : openSingleSignOn(provider, tokenLog, watch)
   const claimRules = how ?? provider
   const users = () => store().state.users
   return new UserAuthenticator({
@@ -99,8 +103,12 @@ function whenLoaded(loading: Promise<Tokens>): Tokens {
   return { check: async token => (await loading).check(token) }
 }
 
-function openSingleSignOn(settings: SingleSignOnSettings, log: Logger): SingleSignOn {
-  const loading = import('./single-sign-on.ts').then(({ OpenIdLogin }) => new OpenIdLogin(settings, nodeClock, log))
+function openSingleSignOn(settings: SingleSignOnSettings, log: Logger, watch: WatchProblem): SingleSignOn {
+  const loading = import('./single-sign-on.ts').then(({ OpenIdLogin }) => {
+    const login = new OpenIdLogin(settings, nodeClock, log)
+    watch('SSO_FAILING', () => login.problem())
+    return login
+  })
   loading.catch(error => log.error({ cause: String(error) }, 'the code for single sign-on cannot be loaded'))
   return { begin: async () => (await loading).begin(), finish: async (...given) => (await loading).finish(...given) }
 }

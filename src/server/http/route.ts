@@ -67,8 +67,8 @@ export interface ReadRoute<T = unknown> {
   /** The response contains record keys, values or headers. On a node without users, not every client may read those. */
   readonly showsRecords?: true
   /**
-   * The route is also served to unauthenticated clients. Its `run` must not use the `seen` argument, which exposes the
-   * node's data.
+   * The route is also served to unauthenticated clients. For them, its `run` must not use the `seen` argument, which
+   * exposes the node's data.
    */
   readonly isPublic?: true
   /** Resolves with the JSON body, or with a `StreamedResponse`. May throw `HttpProblem`. */

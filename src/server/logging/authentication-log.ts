@@ -9,8 +9,11 @@ import type { AuditTrail } from '../../broker/audit/trail.ts'
 import type { Clock } from '../../io/clock.ts'
 import { kafkaHost, plainHost } from '../../platform/sockets/address.ts'
 import type { LoginAttempt } from '../../security/authentication.ts'
-import type { Identity } from '../../security/principal.ts'
+import { groupNameOf, type Identity } from '../../security/principal.ts'
 import { type Logger, RateLimitedLog } from './log.ts'
+
+/** The most groups in a login's event. The trail keeps a thousand such events in memory while it counts them. */
+const groupsMax = 50
 
 export class AuthenticationLog {
   /** Set once the broker exists. No client can authenticate before that. */
@@ -24,10 +27,17 @@ export class AuthenticationLog {
   }
 
   /** Adds an authentication to the audit trail, which counts all of them. */
-  audit({ address, principal, mechanism, cause }: LoginAttempt): void {
+  audit({ address, principal, mechanism, cause, displayName, subject, groups }: LoginAttempt): void {
     const actor = { principal, address, listener: null, clientId: null }
-    if (cause === null) this.trail()?.record({ event: 'logged in', mechanism }, actor)
-    else this.trail()?.record({ event: 'login failed', mechanism, cause }, actor, 'failure')
+    const details = {
+      mechanism,
+      ...(displayName !== undefined && { displayName }),
+      ...(subject !== undefined && { subject }),
+      ...(groups && { groups: groups.slice(0, groupsMax).flatMap(group => groupNameOf(group) ?? []) }),
+      ...(groups && groups.length > groupsMax && { moreGroups: groups.length - groupsMax }),
+    }
+    if (cause === null) this.trail()?.record({ event: 'logged in', ...details }, actor)
+    else this.trail()?.record({ event: 'login failed', ...details, cause }, actor, 'failure')
   }
 
   /** Audits the check of a client's certificate, unless the client neither needed nor presented one. */

@@ -66,9 +66,11 @@ function outsideTenant(context: RequestContext, why: string | null): Refused | n
   return { error: 'CLUSTER_AUTHORIZATION_FAILED', message: why }
 }
 
-/** Lists the users, sorted by name. */
-export function listUsers(gateway: Gateway): Promise<Done<{ readonly users: readonly ListedUser[] }>> {
-  return asAdmin(gateway, accessRules.describeUserScramCredentials, ({ deps: { storage, acls } }, managed) => {
+/** Lists the users, sorted by name. `otherSupers` are the groups in `super.users`, and its users without a password. */
+export function listUsers(
+  gateway: Gateway,
+): Promise<Done<{ readonly users: readonly ListedUser[]; readonly otherSupers: readonly string[] }>> {
+  return asAdmin(gateway, accessRules.describeUserScramCredentials, ({ deps: { storage, acls, configs } }, managed) => {
     const seen = [...storage.security.state.users].filter(([name]) => managed.whyNotUser(name) === null)
     const users = seen.map(([name, { credentials, earlierPassword = null }]) => ({
       name,
@@ -76,7 +78,11 @@ export function listUsers(gateway: Gateway): Promise<Done<{ readonly users: read
       mechanisms: scramMechanisms.filter(mechanism => mechanism in credentials),
       earlierPassword,
     }))
-    return { error: 'NONE', users: users.sort((a, b) => (a.name < b.name ? -1 : 1)) }
+    const otherSupers = [...configs.settings.access.superUsers].filter(principal => {
+      const name = userOf(principal) ?? ''
+      return managed.whyNotUser(name) === null && !storage.security.state.users.has(name)
+    })
+    return { error: 'NONE', users: users.sort((a, b) => (a.name < b.name ? -1 : 1)), otherSupers }
   })
 }
 

@@ -82,7 +82,50 @@ class Nodes {
   }
 }
 
+describe("ending a user's sessions", () => {
+  it('reaches every node, also for a session that this node did not know', async () => {
+    const nodes = new Nodes(3)
+    const [known, other] = [await nodes.begin(1), await nodes.begin(1, 'bob')]
+    nodes.cutOff = 3
+    const unknown = await nodes.begin(3)
+    nodes.cutOff = null
+    assert.deepEqual(await nodes.at(1).endAllOf('User:ada'), { ended: 2, unreached: [] })
+    for (const id of nodes.ids) {
+      const open = [known, unknown, other].map(({ secret }) => nodes.at(id).use(sessionIdOf(secret)) !== null)
+      assert.deepEqual(open, [false, false, true])
+    }
+    assert.equal(await nodes.isOpen(2, await nodes.begin(1)), true)
+  })
+
+  it('names a node that is cut off or silent, which ends the known sessions when it is back', async () => {
+    const nodes = new Nodes(3)
+    const ada = await nodes.begin(1)
+    nodes.cutOff = 3
+    assert.deepEqual(await nodes.at(1).endAllOf('User:ada'), { ended: 1, unreached: [3] })
+    nodes.lossRate = 1
+    assert.deepEqual(await nodes.at(1).list(), { sessions: [], unreached: [2, 3] })
+    nodes.cutOff = null
+    nodes.lossRate = 0
+    await nodes.clock.run(2_000)
+    assert.equal(nodes.at(3).use(sessionIdOf(ada.secret)), null)
+  })
+})
+
 describe('a session', () => {
+  it('keeps its display name when a node of an earlier release reports a use', () => {
+    const clock = new ManualClock()
+    const table = new SessionTable(clock)
+    const entry = {
+      id: 'a',
+      principal: 'User:7',
+      keysHash: null,
+      expiresAtMs: clock.nowMs() + 9,
+      usedAtMs: clock.nowMs(),
+    }
+    table.merge([{ ...entry, displayName: 'Ada', usedAtMs: entry.usedAtMs - 1 }, entry])
+    assert.partialDeepStrictEqual(table.open(), [{ displayName: 'Ada', usedAtMs: entry.usedAtMs }])
+  })
+
   it('is found by its secret only, which no node sends to another', async () => {
     const { begin, isOpen, end, requests } = new Nodes(2)
     const ada = await begin(1)

@@ -11,7 +11,14 @@ import type { ClusterNode, Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import type { Random } from '../../io/random.ts'
-import { type Proof, type Session, SessionTable, sessionBounds, sessionIdOf } from '../../security/sessions.ts'
+import {
+  type OpenSession,
+  type Proof,
+  type Session,
+  SessionTable,
+  sessionBounds,
+  sessionIdOf,
+} from '../../security/sessions.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { exchangeSessionsApi, packed } from './messages.ts'
 
@@ -49,6 +56,8 @@ const staleMs = 3_000
 const pageEntriesMax = 200
 /** Twice as many pages as a full table has. */
 const pagesMax = (2 * (sessionBounds.sessionsMax + sessionBounds.endedMax)) / pageEntriesMax
+/** How often `endAllOf` exchanges at most. Only a user who keeps logging in needs more than two rounds. */
+const endingRoundsMax = 3
 
 export class ConsoleSessions {
   readonly #lifetime: ServiceLifetime
@@ -70,8 +79,10 @@ export class ConsoleSessions {
     const lifetimeMs = reauthMs > 0 ? Math.min(reauthMs, sessionBounds.lifetimeMsMax) : sessionBounds.lifetimeMsMax
     const expiresAtMs = Math.min(nowMs + lifetimeMs, login.expiresAtMs ?? Number.POSITIVE_INFINITY)
     const secret = random.bytes(32).toString('base64url')
-    const { principal, groups } = login
-    this.#table.merge([{ id: sessionIdOf(secret), principal, groups, keysHash, expiresAtMs, usedAtMs: nowMs }])
+    const { principal, groups, displayName } = login
+    this.#table.merge([
+      { id: sessionIdOf(secret), principal, groups, displayName, keysHash, expiresAtMs, usedAtMs: nowMs },
+    ])
     await this.#exchangeWith(this.#reachable())
     return { secret, expiresAtMs }
   }
@@ -101,6 +112,28 @@ export class ConsoleSessions {
     return (await this.#exchangeWith(this.#reachable())) || this.#others().length === 0
   }
 
+  /** The open sessions of all nodes. The nodes in `unreached` may have others. */
+  async list(): Promise<{ readonly sessions: readonly OpenSession[]; readonly unreached: readonly NodeId[] }> {
+    const unreached = await this.#exchangeWithAll()
+    return { sessions: this.#table.open(), unreached }
+  }
+
+  /**
+   * Ends all sessions of a user. The nodes in `unreached` accept them until they are back, and keep those that only
+   * they know.
+   */
+  async endAllOf(principal: string): Promise<{ readonly ended: number; readonly unreached: readonly NodeId[] }> {
+    let ended = this.#table.endAllOf(principal)
+    for (let round = 1; ; round++) {
+      const unreached = await this.#exchangeWithAll()
+      // The exchange may have brought sessions that this node did not know.
+      const more = this.#table.endAllOf(principal)
+      ended += more
+      if (more === 0) return { ended, unreached }
+      if (round === endingRoundsMax) return { ended, unreached: await this.#exchangeWithAll() }
+    }
+  }
+
   stop(): void {
     this.#lifetime.end()
   }
@@ -126,6 +159,17 @@ export class ConsoleSessions {
   #reachable(): NodeId[] {
     const connected = this.#deps.connected()
     return this.#others().filter(nodeId => connected.includes(nodeId))
+  }
+
+  /** Returns the nodes that have not completed an exchange. One that counts as down may be cut off, and still serve. */
+  async #exchangeWithAll(): Promise<NodeId[]> {
+    const { storage } = this.#deps
+    const reachable = this.#reachable()
+    const others = storage.nodes().filter(({ nodeId }) => nodeId !== storage.nodeId)
+    const missed = others.map(async ({ nodeId }) =>
+      reachable.includes(nodeId) && (await this.#exchangeWith([nodeId])) ? [] : [nodeId],
+    )
+    return (await Promise.all(missed)).flat()
   }
 
   /** Returns whether any of the nodes has completed an exchange that began after this call. */

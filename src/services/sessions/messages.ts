@@ -22,19 +22,24 @@ const entry = {
   usedAtMs: float64,
 }
 
+const displayName = tagged(0, 0, string, '')
+
 const changes = {
-  entries: array(struct(entry)),
+  entries: array(struct({ ...entry, displayName })),
   /**
    * The sessions that have groups, in a tagged field that earlier releases skip. Those would otherwise pass a session
    * on without its groups, and the groups' deny ACLs would not apply.
    */
-  withGroups: tagged(0, 0, array(struct({ ...entry, groups: array(string) })), []),
+  withGroups: tagged(0, 0, array(struct({ ...entry, groups: array(string), displayName })), []),
 }
 
-export const packed = (entries: readonly SessionEntry[]) => ({
-  entries: entries.filter(({ groups }) => groups === undefined),
-  withGroups: entries.flatMap(({ groups, ...rest }) => (groups === undefined ? [] : [{ ...rest, groups }])),
-})
+export function packed(given: readonly SessionEntry[]) {
+  const entries = given.map(entry => ({ ...entry, displayName: entry.displayName ?? '' }))
+  return {
+    entries: entries.filter(({ groups }) => groups === undefined),
+    withGroups: entries.flatMap(({ groups, ...rest }) => (groups === undefined ? [] : [{ ...rest, groups }])),
+  }
+}
 
 /**
  * The sender has the changes of the receiver's table `tableId` up to the number `after`. A receiver that has restarted

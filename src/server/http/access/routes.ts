@@ -7,8 +7,9 @@ import { nodeRandom } from '../../../platform/random.ts'
 import { type Acl, operations, resourceTypes } from '../../../security/acl.ts'
 import { storedPrincipals } from '../../../security/acl-spec.ts'
 import { aclWarning } from '../../../security/acl-warnings.ts'
-import { anonymous, everyone, groupPrincipalOf, principalOf } from '../../../security/principal.ts'
+import { anonymous, everyone, groupNameOf, groupPrincipalOf, principalOf } from '../../../security/principal.ts'
 import * as admin from '../../../services/gateway/security-admin.ts'
+import * as sessionAdmin from '../../../services/sessions/admin.ts'
 import { pageByName, pageByNumber, pageQuery, parsePageParams } from '../paging.ts'
 import { HttpProblem, type Problem, problem } from '../problem.ts'
 import { type ReadCall, type Reply, type Routes, read, type WriteCall } from '../route.ts'
@@ -17,7 +18,7 @@ import { booleanIn, listIn, objectIn, textIn, wrongField } from '../writes/field
 import { problemOf } from '../writes/refusals.ts'
 import { aclRow, addressIn, newAclIn, numberNamed, oldAclIn, principalIn } from './acl-json.ts'
 import * as session from './session-routes.ts'
-import type { AclDecision, AclList, AclPreview, UserList } from './types.ts'
+import type { AclDecision, AclList, AclPreview, EndedSessions, SessionList, UserList } from './types.ts'
 import * as schemas from './types.ts'
 
 const quotas = ['request_percentage'] as const
@@ -45,6 +46,7 @@ const empty = object({})
 const orTenant = "A tenant's super user can do this inside the tenant."
 const needsDescribe = `Needs Describe on the cluster. ${orTenant}`
 const needsAlter = `Needs Alter on the cluster. ${orTenant}`
+const needsSuper = `Needs a super user. ${orTenant}`
 
 export const accessRoutes: Routes = {
   'GET /api/v1/session': read({
@@ -54,7 +56,7 @@ export const accessRoutes: Routes = {
     response: schemas.sessionInfo,
     rule: { open: 'it tells the client about itself' },
     isPublic: true,
-    run: async (_, call) => session.describeSession(call),
+    run: async (seen, call) => session.describeSession(seen, call),
   }),
   'GET /api/v1/session/sso': read({
     id: 'beginSingleSignOn',
@@ -85,6 +87,24 @@ export const accessRoutes: Routes = {
     isAboutSession: true,
     quotas: [],
     run: session.logOut,
+  },
+  'GET /api/v1/sessions': read({
+    id: 'listSessions',
+    summary: 'List the users that have console sessions, at any node',
+    description: needsSuper,
+    query: { q: string('Only names and display names that contain this text, in either case.'), ...pageQuery },
+    response: schemas.sessionList,
+    rule: { open: 'it checks that the client is a super user' },
+    run: listSessions,
+  }),
+  'DELETE /api/v1/users/:name/sessions': {
+    id: 'endSessions',
+    summary: "End a user's console sessions, at every node",
+    description: `${needsSuper} The user needs no password here, and can log in again.`,
+    response: schemas.endedSessions,
+    action: 'end sessions',
+    quotas,
+    run: endSessions,
   },
   'GET /api/v1/users': read({
     id: 'listUsers',
@@ -189,12 +209,37 @@ export const accessRoutes: Routes = {
   }),
 }
 
+async function listSessions({ gateway, caller, broker }: CallerView, { query }: ReadCall): Promise<SessionList> {
+  const { q, ...page } = query
+  const [text, ask] = [filterIn(q), parsePageParams(page)]
+  const call = { gateway: gateway(), caller, sessions: broker().sessions }
+  const { users, unreached } = orThrow(await sessionAdmin.listSessions(call))
+  const found = users.filter(({ name, displayName }) => `${name}\n${displayName ?? ''}`.toLowerCase().includes(text))
+  const { items, next } = pageByName(found, ({ name }) => name, ask)
+  const rows = items.map(({ isSuper, groups, usedAtMs, expiresAtMs, ...user }) => ({
+    ...user,
+    groups: groups?.flatMap(group => groupNameOf(group) ?? []) ?? null,
+    superUser: isSuper,
+    usedAtMs: Math.floor(usedAtMs),
+    expiresAtMs: Math.floor(expiresAtMs),
+  }))
+  return { users: rows, unreachedNodes: unreached, next }
+}
+
+async function endSessions(call: WriteCall): Promise<Reply> {
+  objectIn(call.body, 'the body', [])
+  const { ended, unreached: unreachedNodes } = orThrow(await sessionAdmin.endSessions(call, call.name))
+  return { status: 200, body: { ended, unreachedNodes } satisfies EndedSessions, logged: { ended, unreachedNodes } }
+}
+
 async function listUsers({ gateway }: CallerView, { query }: ReadCall): Promise<UserList> {
   const { q, ...page } = query
   const [text, ask] = [filterIn(q), parsePageParams(page)]
-  const users = orThrow(await admin.listUsers(gateway())).users.filter(({ name }) => name.toLowerCase().includes(text))
-  const { items, next } = pageByName(users, ({ name }) => name, ask)
-  return { users: items.map(({ name, isSuper, ...passwords }) => ({ name, superUser: isSuper, ...passwords })), next }
+  const { users, otherSupers } = orThrow(await admin.listUsers(gateway()))
+  const found = users.filter(({ name }) => name.toLowerCase().includes(text))
+  const { items, next } = pageByName(found, ({ name }) => name, ask)
+  const rows = items.map(({ name, isSuper, ...passwords }) => ({ name, superUser: isSuper, ...passwords }))
+  return { users: rows, otherSuperUsers: otherSupers, next }
 }
 
 async function createUser(call: WriteCall): Promise<Reply> {

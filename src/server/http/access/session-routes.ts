@@ -1,22 +1,31 @@
 /** Logging in and out of the console. The credentials come in the Authorization header, and are checked like those of any request. */
 
+import { topicRules } from '../../../broker/access/api-permissions.ts'
+import { auditTopicName } from '../../../cluster/commands.ts'
 import { groupNameOf, userOf } from '../../../security/principal.ts'
+import { managesSessions } from '../../../services/sessions/admin.ts'
 import { HttpProblem, type Problem } from '../problem.ts'
 import type { ReadCall, Reply, WriteCall } from '../route.ts'
+import type { CallerView } from '../subject.ts'
 import { objectIn } from '../writes/fields.ts'
 import type { NewSession, Permission, SessionInfo } from './types.ts'
 
-export function describeSession({ client }: ReadCall): SessionInfo {
+export async function describeSession(seen: CallerView, { client }: ReadCall): Promise<SessionInfo> {
   const { caller, tenant, methods, changes, records } = client()
   const { authentication, principal, session } = caller
   const isKnown = authentication !== 'none' && authentication !== 'required'
+  const gateway = authentication === 'required' ? null : seen.gateway()
+  const hasAuditTopic = gateway !== null && seen.engine().topicByName(auditTopicName)?.internal === true
   return {
     user: isKnown ? userOf(principal) : null,
+    displayName: caller.login?.displayName ?? null,
     tenant: isKnown ? tenant : null,
     groups: caller.groups?.flatMap(group => groupNameOf(group) ?? []) ?? null,
     authentication,
     methods,
     expiresAtMs: session?.expiresAtMs ?? null,
+    managesSessions: isKnown && (await managesSessions(seen.gateway(), caller)),
+    readsAuditTopic: hasAuditTopic && gateway.permits(topicRules.read, auditTopicName),
     changes: permissionOf(changes),
     records: permissionOf(records),
   }

@@ -20,9 +20,12 @@ export const permission = named(
   "What the node's settings allow this client. ACLs apply besides.",
 )
 
+const displayName = nullable(string("The user's name at the identity provider. It never decides access."))
+
 export type SessionInfo = TypeOf<typeof sessionInfo>
 export const sessionInfo = object({
   user: nullable(string('Null where the node has no users, and before a login.')),
+  displayName,
   tenant: nullable(string("The user's tenant.")),
   groups: nullable(array(string(), "The groups from the user's token. Null if none were read.")),
   authentication: oneOf(
@@ -31,6 +34,8 @@ export const sessionInfo = object({
   ),
   methods: array(oneOf(['password', 'token', 'sso']), 'How a client can log in on this connection.'),
   expiresAtMs: nullable(integer('When the session ends at the latest.')),
+  managesSessions: boolean('Whether the client may list and end sessions.'),
+  readsAuditTopic: boolean('Whether there is an audit topic that the client may read.'),
   changes: permission,
   records: permission,
 })
@@ -51,6 +56,34 @@ export const providerLogin = object({
   ),
 })
 
+const unreachedNodes = (what: string) => array(integer(), `The nodes that could not be reached. ${what}`)
+
+export type SessionList = TypeOf<typeof sessionList>
+export type SessionRow = SessionList['users'][number]
+export const sessionList = object({
+  users: array(
+    object({
+      name: string(),
+      displayName,
+      groups: nullable(array(string(), 'Those of the session that was used last. Null if none were read.')),
+      superUser: boolean("Whether any of the sessions has a super user's rights."),
+      sessions: integer(),
+      usedAtMs: integer('When a session was last used, to a minute.'),
+      expiresAtMs: integer('When the last session ends at the latest.'),
+    }),
+  ),
+  unreachedNodes: unreachedNodes('They may have other sessions.'),
+  next: nextPage,
+})
+
+export type EndedSessions = TypeOf<typeof endedSessions>
+export const endedSessions = object({
+  ended: integer(),
+  unreachedNodes: unreachedNodes(
+    'They may still accept sessions of the user, so repeat the request when they are back.',
+  ),
+})
+
 export type UserList = TypeOf<typeof userList>
 export type UserRow = UserList['users'][number]
 export const userList = object({
@@ -62,6 +95,7 @@ export const userList = object({
       earlierPassword: nullable(string('The mechanism that kept its password when the other got a new one.')),
     }),
   ),
+  otherSuperUsers: array(string(), 'The groups in `super.users`, and its users without a password, as principals.'),
   next: nextPage,
 })
 

@@ -124,6 +124,7 @@ export const eventsOfRoutes: Readonly<Record<string, Declared>> = {
   'POST /api/v1/groups/{name}/resume': ['group configured'],
   'POST /api/v1/users': ['user created'],
   'PUT /api/v1/users/{name}/password': ['user changed'],
+  'DELETE /api/v1/users/{name}/sessions': ['sessions ended'],
   'DELETE /api/v1/users/{name}': ['user deleted'],
   'POST /api/v1/acls/preview': reads,
   'POST /api/v1/acls': ['acl created'],
