@@ -29,6 +29,21 @@ export interface RecordFilter {
   readonly hidesAborted: boolean
   /** Only records of this time or later. */
   readonly sinceMs?: number
+  /** Only records whose value meets all of these. */
+  readonly where?: readonly FieldCondition[]
+}
+
+/** Whether the filter looks into the records, so that a scan must read many, and must decode those with a schema. */
+export const isSearch = ({ search, where = [] }: RecordFilter): boolean => search !== null || where.length > 0
+
+/** A field of a JSON value: paths such as `items.0.sku`, of which the first that the value has counts. */
+export type FieldPaths = readonly string[]
+
+export interface FieldCondition {
+  readonly field: FieldPaths
+  /** Equals, contains, greater and less. */
+  readonly operator: '=' | '~' | '>' | '<'
+  readonly operand: string
 }
 
 export interface Search {
@@ -53,7 +68,7 @@ export type ExportFormat = (typeof exportFormats)[number]
 
 export type ScanOutput =
   /** `fieldBytesMax` truncates the value. Keys and headers are truncated to a fraction of it. */
-  | { readonly as: 'previews'; readonly fieldBytesMax: number }
+  | { readonly as: 'previews'; readonly fieldBytesMax: number; readonly columns?: readonly FieldPaths[] }
   /** Outputs only the raw bytes of that field. */
   | { readonly as: 'key' | 'value' }
   | { readonly as: ExportFormat; readonly topic: string; readonly partition: number }
@@ -92,6 +107,8 @@ export interface RecordPreview {
   readonly compression: string
   /** Null without a search. */
   readonly match: SearchMatch | null
+  /** The beginning of each field that was asked for, or null if the value lacks it. */
+  readonly columns?: readonly (string | null)[]
 }
 
 /**

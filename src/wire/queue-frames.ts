@@ -44,6 +44,7 @@ export function decodeFrame(chunks: readonly Buffer[]): QueueFrame {
 
 /** The record header with the name of a job. */
 export const nameHeader = 'tidelog-name'
+export const idHeader = 'tidelog-id'
 export const nameBytesMax = 256
 
 /** The record header that delays delivery. Its value is a time in ms since 1970, in decimal digits. */

@@ -26,7 +26,14 @@ const openMail = (broker: Pick<ClusterBroker, 'queue'>) =>
 test('locked, delayed and dead jobs are listed at any node, with their errors as text', async () => {
   await using cluster = await startCluster({ http: true, configs })
   const mail = await openMail(cluster)
-  await mail.add(['held', 'again', 'broken'].map(value => ({ key: `key-${value}`, value })))
+  await mail.add(
+    ['held', 'again', 'broken'].map(value => ({
+      key: `key-${value}`,
+      value,
+      id: `id-${value}`,
+      headers: { 'tidelog-name': 'send' },
+    })),
+  )
   const [, again, broken] = await mail.take({ max: 3, waitMs: 10_000 })
   await mail.add({ value: 'later', delayMs: 2.5 * hourMs })
   await again!.release({ delayMs: 1.5 * hourMs, error: new Error('the server is busy') })
@@ -40,19 +47,22 @@ test('locked, delayed and dead jobs are listed at any node, with their errors as
   await page.locator('summary').click()
 
   await page.getByRole('link', { name: 'Locked jobs' }).click()
-  assert.match(await cellsOf(page, '"held"'), /^in \d+ min\|key-held\|"held"\|none\|1\|$/)
+  assert.match(await cellsOf(page, '"held"'), /^in \d+ min\|send\|id-held\|key-held\|"held"\|none\|1\|$/)
   assert.equal(await page.locator('tbody tr').count(), 1)
   await tab.check('queue-locked')
 
   await page.getByRole('link', { name: 'Delayed jobs' }).click()
-  assert.match(await cellsOf(page, '"again"'), /^in 1 h\|key-again\|"again"\|Error: the server is busy\|1\|$/)
-  assert.equal(await cellsOf(page, '"later"'), 'in 2 h|none|"later"|none|0|')
+  assert.match(
+    await cellsOf(page, '"again"'),
+    /^in 1 h\|send\|id-again\|key-again\|"again"\|Error: the server is busy\|1\|$/,
+  )
+  assert.equal(await cellsOf(page, '"later"'), 'in 2 h|none|none|none|"later"|none|0|')
   await button(page, 'Details of partition 0, offset 1').click()
   assert.match(String(await page.locator('.detail').textContent()), /Due[\d :-]+UTC.*busy\s+at .*jobs\.test\.ts/s)
   await tab.check('queue-delayed')
 
   await page.getByRole('link', { name: 'Dead jobs' }).click()
-  assert.ok((await cellsOf(page, '"broken"')).includes(`|${markup}RLO|`))
+  assert.ok((await cellsOf(page, '"broken"')).includes(`|send|id-broken|key-broken|"broken"|${markup}RLO|`))
   await button(page, 'Details of partition 0, offset 2').click()
   const details = String(await page.locator('.detail').textContent())
   assert.ok(details.includes('<b>long</b>') && details.length < 3_000)

@@ -4,7 +4,7 @@ import { type Clock, sleep } from '../../io/clock.ts'
 import type { ListedState } from '../../queues/types.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { listedStates } from '../../wire/queue-operations.ts'
-import { excerptOf } from './excerpts.ts'
+import { excerptOf, namesIn } from './excerpts.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import { type clearApi, type listApi, packHeaders } from './messages.ts'
 import { QueueDriver } from './queue-driver.ts'
@@ -89,7 +89,7 @@ async function readPage(
     const content = isWhole
       ? { key: null, value: null, whole: { key, value, headers: packHeaders(headers) } }
       : { key: excerptOf(key), value: excerptOf(value), whole: null }
-    jobs.push({ ...job, timestampMs, ...content })
+    jobs.push({ ...job, timestampMs, ...content, ...namesIn(isWhole ? [] : headers) })
     for (const part of Object.values(content.whole ?? {})) bytes += part?.length ?? 0
     if (clock.monotonicMs() >= endMs || bytes >= pageBytesMax) break
   }

@@ -283,6 +283,8 @@ export const listApi = nodeApi(
           nullableSince(0, struct({ key: nullableBytes, value: nullableBytes, headers: nullableBytes })),
           null,
         ),
+        name: tagged(1, 0, nullableString, null),
+        id: tagged(2, 0, nullableString, null),
       }),
     ),
   },

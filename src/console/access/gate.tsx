@@ -172,13 +172,14 @@ function ProviderButton() {
 export function Account() {
   const info = useStore(sessionInfo)
   if (info?.user == null) return null
-  const { user, authentication, expiresAtMs, groups } = info
+  const { user, authentication, expiresAtMs, groups, displayName } = info
   const how = expiresAtMs === null ? `Identified by ${authentication}` : `Logged in until ${dateTime(expiresAtMs)}`
+  const lines = [displayName && user, how, groups && `Groups: ${groups.join(', ') || 'none'}`]
   return (
     <div class="account">
-      <span class="account-name wide-only" title={groups ? `${how}\nGroups: ${groups.join(', ') || 'none'}` : how}>
+      <span class="account-name wide-only" title={lines.filter(Boolean).join('\n')}>
         <Icon name="user" />
-        <Text value={user} clip />
+        <Text value={displayName ?? user} clip />
       </span>
       {authentication === 'session' && <Button kind="quiet" icon="logout" label="Log out" onClick={logOut} />}
     </div>

@@ -102,7 +102,7 @@ export function Users() {
   )
   return (
     <Loaded from={list}>
-      {({ users, next }) => {
+      {({ users, otherSuperUsers = [], next }) => {
         const hasNone = users.length === 0 && filter === ''
         return (
           <>
@@ -132,6 +132,7 @@ export function Users() {
                 />
               )}
             </Card>
+            {otherSuperUsers.length > 0 && <OtherSuperUsers principals={otherSuperUsers} />}
             {open?.dialog === 'create' && <CreateUser isFirst={hasNone} onClose={close} />}
             {open?.dialog === 'password' && <ChangePassword name={open.user.name} onClose={close} />}
             {open?.dialog === 'delete' && <DeleteUser name={open.user.name} onClose={close} />}
@@ -139,6 +140,21 @@ export function Users() {
         )
       }}
     </Loaded>
+  )
+}
+
+function OtherSuperUsers({ principals }: { readonly principals: readonly string[] }) {
+  return (
+    <Card title="Other super users">
+      <p class="muted">
+        The config <code>super.users</code> names these too. Every member of such a group is a super user.
+      </p>
+      <div class="access-supers">
+        {principals.map(principal => (
+          <Text key={principal} value={principal} mono clip />
+        ))}
+      </div>
+    </Card>
   )
 }
 

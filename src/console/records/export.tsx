@@ -11,6 +11,7 @@ import { ProblemNotice } from '../ui/state.tsx'
 import { Text } from '../ui/text.tsx'
 import { toast } from '../ui/toast.tsx'
 import { download } from './bytes.ts'
+import { conditionsIn, describeCondition } from './fields.ts'
 import { type Filter, orderOf } from './filter.ts'
 
 const formats = [
@@ -48,7 +49,11 @@ export function ExportDialog({ filter, onClose }: { readonly filter: Filter; rea
       setReceived(null)
     }
   }
-  const { search, partitions, aborted } = selection
+  const { search, partitions, aborted, where } = selection
+  const wanted = [
+    ...(search ? [search] : []),
+    ...conditionsIn(where ? String(where) : null).map(describeCondition),
+  ].join(', and ')
   const { offset, timeMs } = start
   const from = offset ? `offset ${offset}` : timeMs ? dateTime(Number(timeMs)) : null
   return (
@@ -57,7 +62,7 @@ export function ExportDialog({ filter, onClose }: { readonly filter: Filter; rea
         facts={[
           [
             'Records',
-            search ? <Text value={`All that match ${search}`} max={200} /> : 'All, not only those on the screen',
+            wanted ? <Text value={`All that match ${wanted}`} max={200} /> : 'All, not only those on the screen',
           ],
           ['Range', from === null ? 'The whole topic' : `${direction === 'older' ? 'Up to' : 'From'} ${from}`],
           ['Partitions', <Text value={String(partitions || 'All')} max={200} />],

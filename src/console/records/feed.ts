@@ -125,9 +125,9 @@ export class RecordListPager {
   }
 
   #get(direction: Direction, isFirst: boolean, limit: number, signal: AbortSignal): Promise<RecordsPage> {
-    const { topic, selection, start } = this.#filter
+    const { topic, selection, start, columns } = this.#filter
     const from = isFirst ? start : { cursor: sideOf(this.state.value, direction)?.cursor }
-    return getPage(topic, { ...selection, ...from, order: orderOf(direction), limit }, signal)
+    return getPage(topic, { ...selection, ...from, order: orderOf(direction), limit, columns: columns.join() }, signal)
   }
 
   #add(direction: Direction, page: RecordsPage, isFirst: boolean): void {

@@ -1,6 +1,7 @@
 /** The filter of the records tab: parsed from the URL, and converted to API parameters. */
 import type { PageRecord } from '../../services/gateway/browse/types.ts'
 import { href, type Query } from '../core/router.ts'
+import { columnsIn } from './fields.ts'
 
 export type Direction = 'older' | 'newer'
 
@@ -8,6 +9,8 @@ export interface Filter {
   readonly topic: string
   /** The search and the partitions, as parameters of the API. */
   readonly selection: Query
+  /** The fields of the value that the list shows instead of the value. */
+  readonly columns: readonly string[]
   /** The offset or time of the first page, as parameters of the API. */
   readonly start: Query
   /** The direction in which the list runs from top to bottom. */
@@ -25,11 +28,13 @@ export function filterIn(topic: string, query: URLSearchParams): Filter {
     selection: {
       partitions: query.get('partition')?.replace(/\s/g, ''),
       aborted: query.get('aborted'),
+      where: query.get('where'),
       ...(search !== '' && { search, ...how }),
     },
+    columns: columnsIn(topic, query),
     start: isLive ? {} : { offset: query.get('offset'), timeMs: query.get('time') },
     direction: query.get('order') === 'oldest' && !isLive ? 'newer' : 'older',
-    isSearch: search !== '',
+    isSearch: search !== '' || Boolean(query.get('where')),
     isLive,
   }
 }

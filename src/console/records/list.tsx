@@ -5,11 +5,13 @@ import type { BytesPreview, SearchField, SearchMatch } from '../../io/record-sca
 import type { PageRecord } from '../../services/gateway/browse/types.ts'
 import { bytes, clockTime, dateTime, zoneAt } from '../core/format.ts'
 import { usePlace } from '../core/router.ts'
+import { visible } from '../core/visible-text.ts'
 import { Badge } from '../ui/badge.tsx'
 import { Icon } from '../ui/icon.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Text } from '../ui/text.tsx'
 import { bytesOf, decodedOf, hexOf, withIntegerKey } from './bytes.ts'
+import { labelOf } from './fields.ts'
 import { idOf } from './filter.ts'
 import { TransactionBadge } from './record.tsx'
 
@@ -23,9 +25,11 @@ export interface RecordListProps {
    */
   readonly detail?: (record: PageRecord) => ComponentChildren
   readonly openId?: string | null
+  /** The fields that the records have in `columns`. They take the place of the value. */
+  readonly fields?: readonly string[]
 }
 
-export function RecordList({ label, records, onOpen, detail, openId }: RecordListProps) {
+export function RecordList({ label, records, onOpen, detail, openId, fields = [] }: RecordListProps) {
   const { query } = usePlace()
   const opener = (record: PageRecord) => (
     <button
@@ -43,8 +47,8 @@ export function RecordList({ label, records, onOpen, detail, openId }: RecordLis
     { id: 'time', label: `Time (${zoneAt()})`, cell: opener },
     { id: 'partition', label: 'Partition', numeric: true, wideOnly: true, cell: record => record.partition },
     { id: 'offset', label: 'Offset', numeric: true, wideOnly: true, cell: record => record.offset },
-    { id: 'key', label: 'Key', wideOnly: true, cell: record => <KeyCell record={record} /> },
-    { id: 'value', label: 'Value', grow: true, cell: record => <ValueCell record={record} /> },
+    ...(fields.length === 0 || records.some(({ key }) => key !== null) ? [keyColumn] : []),
+    ...(fields.length === 0 ? [valueColumn] : fields.map(fieldColumn)),
     {
       id: 'size',
       label: 'Size',
@@ -66,6 +70,41 @@ export function RecordList({ label, records, onOpen, detail, openId }: RecordLis
       />
     </div>
   )
+}
+
+const keyColumn: Column<PageRecord> = {
+  id: 'key',
+  label: 'Key',
+  wideOnly: true,
+  cell: record => <KeyCell record={record} />,
+}
+const valueColumn: Column<PageRecord> = {
+  id: 'value',
+  label: 'Value',
+  grow: true,
+  cell: record => <ValueCell record={record} />,
+}
+
+/** A record that has none of the fields shows its value in the first of their columns, so that no row is blank. */
+function fieldColumn(field: string, at: number): Column<PageRecord> {
+  const cell = (record: PageRecord) => {
+    const { columns = [], transaction } = record
+    const hasNone = columns.every(text => text === null)
+    return (
+      <div class="record-field">
+        {at === 0 && hasNone && <ValueCell record={record} />}
+        {!hasNone && (
+          <div class="record-value">
+            {at === 0 && transaction !== null && transaction !== 'committed' && (
+              <TransactionBadge state={transaction} />
+            )}
+            <Text value={columns[at] ?? ''} mono clip />
+          </div>
+        )}
+      </div>
+    )
+  }
+  return { id: `field-${at}`, label: visible(labelOf(field)), cell }
 }
 
 function Time({ ms }: { readonly ms: number }) {

@@ -13,6 +13,7 @@ import { Text } from '../ui/text.tsx'
 import { FilterControls, SearchControls, setFilter } from './controls.tsx'
 import { ExportDialog } from './export.tsx'
 import { type FeedState, RecordListPager, recordsOf, sideOf } from './feed.ts'
+import { FieldControls } from './field-controls.tsx'
 import { type Direction, type Filter, filterIn, idOf, placeIn } from './filter.ts'
 import { RecordList } from './list.tsx'
 import { ProduceDialog } from './produce.tsx'
@@ -75,6 +76,7 @@ export function RecordsTab({ topic, mayProduce }: { readonly topic: string; read
           </div>
         </div>
         <FilterControls />
+        <FieldControls filter={filter} records={records} />
       </div>
       <Problems state={state} onRetry={() => feed.start()} />
       {linked !== null && isApart && (
@@ -88,7 +90,9 @@ export function RecordsTab({ topic, mayProduce }: { readonly topic: string; read
       {(state.chunks.length > 0 || state.problem === null) && (
         <Card flush>
           <Status {...{ feed, state, filter }} shown={records.length} />
-          {records.length > 0 && <RecordList label="Records" {...{ records, onOpen, detail, openId }} />}
+          {records.length > 0 && (
+            <RecordList label="Records" fields={filter.columns} {...{ records, onOpen, detail, openId }} />
+          )}
           {records.length === 0 && <Nothing state={state} filter={filter} />}
           {records.length > 0 && <Foot {...{ feed, state, filter }} />}
         </Card>

@@ -191,8 +191,6 @@ export function HistoryTab({ group }: Shown) {
   const facts = (job: Ended) =>
     [
       ['Job', <RecordLink key="job" topic={topic} at={job} />],
-      ['Name', textOrNone(job.name)],
-      ['Id', textOrNone(job.id)],
       ['Added', dateTime(job.timestampMs)],
       ['Started', dateTime(job.startedAtMs ?? null)],
       ['Ended', dateTime(job.endedAtMs ?? null)],
@@ -233,12 +231,6 @@ const ended: Column<Ended> = { id: 'ended', label: 'Ended', cell: ({ endedAtMs =
 
 const outcome: readonly Column<Ended>[] = [
   { id: 'state', label: 'State', cell: ({ state }) => <Badge tone={state === 'dead' ? 'bad' : 'good'}>{state}</Badge> },
-  {
-    id: 'name',
-    label: 'Name',
-    wideOnly: true,
-    cell: ({ name }) => (name ? <Text value={name} clip max={24} /> : <None />),
-  },
 ]
 
 const added: Column<ListedJob> = {

@@ -11,7 +11,7 @@ import { type Column, Table } from '../ui/table.tsx'
 import { Text } from '../ui/text.tsx'
 
 export type Place = Pick<DeadJob, 'partition' | 'offset'>
-type Shown = Place & Pick<DeadJob, 'deliveries' | 'error' | 'key' | 'value'>
+type Shown = Place & Pick<DeadJob, 'deliveries' | 'error' | 'key' | 'value'> & Partial<Pick<DeadJob, 'name' | 'id'>>
 
 export interface JobTableProps<Job> {
   readonly state: 'ready' | 'locked' | 'delayed' | 'dead' | 'ended'
@@ -51,13 +51,19 @@ export function JobTable<Job extends Shown>(props: JobTableProps<Job>) {
       </div>
     ),
   }
-  const detail = (job: Job) => opened === keyOf(job) && <Facts facts={[...facts(job), ...contentOf(job)]} />
+  const detail = (job: Job) =>
+    opened === keyOf(job) && <Facts facts={[...facts(job), ...labelsOf(job), ...contentOf(job)]} />
+  // Many queues use neither names nor ids, and the value needs the width.
+  const labelColumns = labels.flatMap(([id, label]): Column<Job>[] => {
+    const cell = (job: Job) => (job[id] ? <Text value={job[id]} clip max={24} /> : <None />)
+    return page.jobs.some(job => job[id]) ? [{ id, label, wideOnly: true, cell }] : []
+  })
   const isPaged = page.next !== null || after !== ''
   return (
     <Card flush>
       <Table
         label={`${state} jobs`}
-        columns={[time, ...more, ...content, cause, attempts, buttons]}
+        columns={[time, ...more, ...labelColumns, ...content, cause, attempts, buttons]}
         rows={page.jobs}
         rowKey={keyOf}
         onRowClick={toggle}
@@ -82,6 +88,14 @@ export function JobTable<Job extends Shown>(props: JobTableProps<Job>) {
     </Card>
   )
 }
+
+const labels = [
+  ['name', 'Name'],
+  ['id', 'Id'],
+] as const
+
+const labelsOf = (job: Shown) =>
+  labels.flatMap(([id, label]) => (job[id] ? [[label, <Text key={id} value={job[id]} mono multiline />] as const] : []))
 
 const content: readonly Column<Shown>[] = [
   { id: 'key', label: 'Key', wideOnly: true, cell: ({ key }) => <Bytes of={key} max={24} /> },

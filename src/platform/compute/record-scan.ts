@@ -9,6 +9,7 @@ import { ropeOf } from '../../base/rope.ts'
 import { decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
 import type {
   BytesPreview,
+  FieldPaths,
   RecordPreview,
   ScanJob,
   Scanned,
@@ -31,6 +32,7 @@ import {
 import { type KafkaRecord, readRecord } from '../../wire/records.ts'
 import { monotonicMs } from '../real-time.ts'
 import { decompress } from './decompress.ts'
+import { fieldIn, meets, textOf } from './json-fields.ts'
 import { recordLine, unreadableLine } from './record-lines.ts'
 import { type Finder, finderOf } from './record-search.ts'
 
@@ -40,6 +42,7 @@ const sliceMs = 100
 const sliceBytes = 8 << 20
 /** The time limit of a search. Even linear-time matching can take minutes for a large pattern and a large value. */
 const searchMsMaxDefault = 5_000
+const columnCharsMax = 200
 const headersMax = 1 << 16
 /** Binary keys can resemble any number of schema ids. */
 const unknownIdsMax = 100_000
@@ -49,7 +52,7 @@ type Job = ScanJob & { readonly decode?: (framed: Framed) => Decoded }
 
 const timed = new Script('work()')
 /** The last compiled search, which the next job probably uses too. RE2 gets faster as it builds up its states. */
-let compiled: { readonly key: string; readonly finder: Finder | string } | null = null
+let compiled: { readonly key: string; readonly finder: Finder | string | null } | null = null
 /**
  * The last search that timed out. The same request's jobs for other partitions are already queued and would each take
  * as long, so they are refused at once.
@@ -58,11 +61,12 @@ let tooSlow: (ScanRefused & { readonly key: string; readonly untilMs: number }) 
 let timedContext: { work?: (() => Scanned) | null } | undefined
 
 export function scanRecords(job: Job, searchMsMax = searchMsMaxDefault): Scanned | ScanRefused {
-  const { search } = job.filter
-  if (search === null) return new RecordScan(job, null).run()
-  const key = JSON.stringify(search)
+  const { search, where = [] } = job.filter
+  const columns = (job.output.as === 'previews' && job.output.columns) || []
+  if (search === null && where.length + columns.length === 0) return new RecordScan(job, null).run()
+  const key = JSON.stringify([search, where, columns])
   if (tooSlow?.key === key && monotonicMs() < tooSlow.untilMs) return { refusal: tooSlow.refusal }
-  if (compiled?.key !== key) compiled = { key, finder: finderOf(search) }
+  if (compiled?.key !== key) compiled = { key, finder: search && finderOf(search) }
   const { finder } = compiled
   if (typeof finder === 'string') return { refusal: finder }
   timedContext ??= createContext({})
@@ -192,11 +196,19 @@ class RecordScan {
       isFirst = false
       if (record.timestampMs < sinceMs || (this.#finder !== null && this.#matchIn(record, mayBeInBytes) === null))
         continue
+      if (!this.#meetsConditions(record)) continue
       starts.push(start)
       if (!isBackward && starts.length === recordsMax) break
       if (starts.length === 2 * recordsMax) starts = starts.slice(recordsMax)
     }
     return starts.slice(-recordsMax)
+  }
+
+  #meetsConditions(record: KafkaRecord): boolean {
+    const { where } = this.#job.filter
+    if (where === undefined || where.length === 0) return true
+    const json = jsonOf(record, this.#decoded(record, 'value'))
+    return where.every(condition => meets(json, condition))
   }
 
   #matchIn(record: KafkaRecord, mayBeInBytes = true): { field: SearchMatch['field']; bytes: Buffer } | null {
@@ -233,7 +245,7 @@ class RecordScan {
     this.#selected++
     const fieldBytesMax = output.as === 'previews' ? output.fieldBytesMax : 0
     const isShown = 'topic' in output || fieldBytesMax > 0
-    const shown = isShown
+    const shown: KafkaRecord & DecodedFields = isShown
       ? { ...record, keyDecoded: this.#decoded(record, 'key'), valueDecoded: this.#decoded(record, 'value') }
       : record
     if ('topic' in output) {
@@ -242,7 +254,11 @@ class RecordScan {
     }
     const found = this.#finder === null ? null : this.#matchIn(record)
     const match = found && { field: found.field, ...(this.#finder as Finder).excerpt(found.bytes) }
-    const contents = previewsOf(shown, fieldBytesMax)
+    const columns = (output.as === 'previews' && output.columns) || []
+    const contents = {
+      ...previewsOf(shown, fieldBytesMax),
+      ...(columns.length > 0 && { columns: columnsOf(jsonOf(record, shown.valueDecoded), columns) }),
+    }
     const { offset, timestampMs } = record
     const entry = { offset, timestampMs, ...contents, transaction, compression: codecOfBatch(header) ?? '', match }
     this.#entries.push(entry)
@@ -261,6 +277,18 @@ class RecordScan {
     this.#parts.push(bytes)
     this.#bytes += bytes.length
   }
+}
+
+function jsonOf({ value }: KafkaRecord, decoded: Decoded | undefined): Buffer {
+  return decoded !== undefined && 'json' in decoded ? Buffer.from(decoded.json) : (value ?? Buffer.alloc(0))
+}
+
+function columnsOf(json: Buffer, columns: readonly FieldPaths[]): (string | null)[] {
+  return columns.map(paths => {
+    const field = fieldIn(json, paths)
+    const text = field && textOf(field)
+    return text !== null && text.length > columnCharsMax ? `${text.slice(0, columnCharsMax).toWellFormed()}…` : text
+  })
 }
 
 const endOf = ({ baseOffset, lastOffsetDelta }: BatchHeader) => baseOffset + lastOffsetDelta + 1

@@ -7,6 +7,7 @@ import type { TopicId } from '../../base/ids.ts'
 import type { IdRule } from '../../broker/queues/found-job.ts'
 import { digestOf } from '../../security/digest.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
+import { idHeader } from '../../wire/queue-frames.ts'
 import { idRules } from '../../wire/queue-operations.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { bytesToJson } from '../gateway/json-bytes.ts'
@@ -14,7 +15,7 @@ import type { NewRecord } from '../gateway/new-records.ts'
 import { idKeyBytes } from './id-table.ts'
 
 export const addHeader = 'tidelog-add'
-export const idHeader = 'tidelog-id'
+export { idHeader }
 /** With this header, the id is taken while the job is unfinished, and not for the topic's window. */
 export const ruleHeader = 'tidelog-if-unfinished'
 const idBytesMax = 256

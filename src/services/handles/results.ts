@@ -4,6 +4,7 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { DeadLetterDeps } from '../../broker/queues/dead-letters.ts'
+import { namesIn } from '../../broker/queues/excerpts.ts'
 import { pageBytesMax } from '../../broker/queues/job-lists.ts'
 import type { LoadedQueues } from '../../broker/queues/loaded-queues.ts'
 import { QueueDriver } from '../../broker/queues/queue-driver.ts'
@@ -13,7 +14,6 @@ import { ok, type Refused } from '../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import { none } from '../../queues/offset-set.ts'
-import { nameBytesMax, nameHeader } from '../../wire/queue-frames.ts'
 import { receiptActions } from '../../wire/queue-operations.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { batchesIn } from '../dedup/added-batches.ts'
@@ -206,7 +206,7 @@ export class JobResults {
       const timestampMs = Math.floor(clock.nowMs())
       const history = keepsHistory && {
         id,
-        name: nameIn(record),
+        name: namesIn(record.headers).name,
         startedAtMs: core.lockedAtMs(offset),
         endedAtMs: timestampMs,
       }
@@ -265,6 +265,3 @@ function endOf({ queue, receipt: { partition, offset, action, error, text } }: R
   if (receiptActions[action] === 'accept') return { ...job, state: 'completed', error, result: text }
   return { ...job, state: 'dead', error: error ?? queue.errors.of(offset), result: null }
 }
-
-const nameIn = ({ headers }: KafkaRecord) =>
-  headers.findLast(({ key }) => key === nameHeader)?.value?.toString('utf8', 0, nameBytesMax) ?? null

@@ -8,7 +8,7 @@ import { accessRules, permits, topicRules } from '../../broker/access/api-permis
 import type { AuditEvent } from '../../broker/audit/events.ts'
 import { type DescribedQueue, type JobAddress, type JobPlace, placeIn, type Retried } from '../../broker/queues/api.ts'
 import { addressOf, causeOf, type LetterAddress, outdatedAmong } from '../../broker/queues/dead-letters.ts'
-import { excerptOf } from '../../broker/queues/excerpts.ts'
+import { excerptOf, namesIn } from '../../broker/queues/excerpts.ts'
 import { isUnfinished, type JobHandle } from '../../broker/queues/found-job.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { forgetDeadApi, jobControls, jobHistory } from '../../broker/queues/messages.ts'
@@ -171,6 +171,7 @@ function jobOf(letter: KafkaRecord, letterPartition: number, { topic, partition,
     offset,
     diedAtMs: letter.timestampMs,
     ...causeOf(letter),
+    ...namesIn(letter.headers),
     key: excerptOf(letter.key),
     value: excerptOf(letter.value),
     letter: { partition: letterPartition, offset: letter.offset },

@@ -289,7 +289,7 @@ export class QueueService {
     if (state === 'dead') return this.#wholeDead(groupId, topic, { limit, resumeAt })
     const listed = await this.#list(groupId, topic, { state, limit, resumeAt }, true).catch(this.#deps.failed)
     if (listed.error !== 'NONE') return listed
-    const jobs = listed.jobs.map(({ whole, ...job }) => {
+    const jobs = listed.jobs.map(({ whole, name: _name, id: _id, ...job }) => {
       const { key = null, value = null, headers = null } = whole ?? {}
       const content = { key, value, headers: unpackHeaders(headers) }
       this.#gateway.charge('consumer_byte_rate', bytesOf(content))

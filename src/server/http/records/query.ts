@@ -1,10 +1,12 @@
 /** Parses the query parameters of the record routes. */
 
-import { type Search, searchFields } from '../../../io/record-scan.ts'
+import { type FieldCondition, type FieldPaths, type Search, searchFields } from '../../../io/record-scan.ts'
 import type { Selection } from '../../../services/gateway/browse/selection.ts'
 import { choiceIn, integerIn, wrongQuery } from '../query.ts'
 
 export const searchCharsMax = 1_000
+/** The limit on the paths in `columns`, and in `where`. Each path takes one pass over a record's value. */
+const pathsMax = 32
 /**
  * An upper bound on partition numbers, above what any topic has. It limits the list that a range such as `0-999999`
  * expands to.
@@ -24,6 +26,7 @@ export const selectionParameters = [
   'case',
   'in',
   'aborted',
+  'where',
 ] as const
 
 export type Parameters = Readonly<Record<string, string | undefined>>
@@ -35,7 +38,11 @@ export function selectionIn(topic: string, given: Parameters): Selection {
     partitions: partitions === undefined ? null : partitionsIn(partitions),
     isNewestFirst: choiceIn(order, 'order', ['newest', 'oldest']) === 'newest',
     from: startIn(given),
-    filter: { search: searchIn(given), hidesAborted: choiceIn(aborted, 'aborted', ['show', 'hide']) === 'hide' },
+    filter: {
+      search: searchIn(given),
+      where: conditionsIn(given['where']),
+      hidesAborted: choiceIn(aborted, 'aborted', ['show', 'hide']) === 'hide',
+    },
   }
 }
 
@@ -67,4 +74,32 @@ function searchIn({ search: text = '', match, case: letterCase, in: list }: Para
   const fields = [...new Set(list?.split(',').map(field => choiceIn(field, 'in', searchFields)) ?? searchFields)]
   if (text.length > searchCharsMax) throw wrongQuery(`search has more than ${searchCharsMax} characters`)
   return text === '' ? null : { text, isPattern, matchesCase, fields }
+}
+
+export function columnsIn(text = ''): FieldPaths[] {
+  return fieldsIn(text, text.match(/[^,]+/g) ?? [], 'columns')
+}
+
+function conditionsIn(text = ''): FieldCondition[] {
+  const parts = (text.match(/[^\r\n]+/g) ?? []).map(line => {
+    const at = line.search(/[=~><]/)
+    if (at > 0) return { name: line.slice(0, at), operator: line[at], operand: line.slice(at + 1) }
+    throw wrongQuery(
+      'where has a line that is no condition',
+      'give a field, one of = ~ > <, and a text, as in total>100',
+    )
+  })
+  const fields = fieldsIn(
+    text,
+    parts.map(({ name }) => name),
+    'where',
+  )
+  return parts.map(({ operator, operand }, at) => ({ field: fields[at], operator, operand }) as FieldCondition)
+}
+
+function fieldsIn(text: string, names: readonly string[], parameter: string): FieldPaths[] {
+  if (text.length > searchCharsMax) throw wrongQuery(`${parameter} has more than ${searchCharsMax} characters`)
+  const fields = names.map(name => name.split('|'))
+  if (fields.flat().length > pathsMax) throw wrongQuery(`${parameter} has more than ${pathsMax} paths`)
+  return fields
 }

@@ -15,7 +15,7 @@ import { HttpProblem } from '../problem.ts'
 import { choiceIn, integerIn, parametersIn } from '../query.ts'
 import { type ReadCall, type Routes, read, StreamedResponse } from '../route.ts'
 import type { CallerView } from '../subject.ts'
-import { placeMax, searchCharsMax, selectionIn, selectionParameters } from './query.ts'
+import { columnsIn, placeMax, searchCharsMax, selectionIn, selectionParameters } from './query.ts'
 import { ConcurrentReadLimiter } from './read-slots.ts'
 
 const pageLimit = { byDefault: 50, max: 500 }
@@ -35,6 +35,9 @@ const selectionQuery = {
   case: { ...oneOf(['ignore', 'match']), default: 'ignore' },
   in: { ...string('The fields to search.'), default: searchFields.join(',') },
   aborted: { ...oneOf(['show', 'hide'], 'Records of aborted transactions.'), default: 'show' },
+  where: string(
+    'Conditions on fields of a JSON or decoded value, one on each line: a path, one of `=`, `~` (contains), `>` and `<`, and a text, as in `total>100`.',
+  ),
 }
 
 const value = { value: nullable(string()), valueBase64: string() }
@@ -75,6 +78,9 @@ export const recordRoutes: Routes = {
     description: `${needs} A request scans for about a quarter of a second; continue with a cursor until \`done\`.`,
     query: {
       ...selectionQuery,
+      columns: string(
+        'Fields of a JSON or decoded value to return, as in `city,items.0.sku`. With `a|b`, the first that a value has.',
+      ),
       limit: { ...integer(), minimum: 1, maximum: pageLimit.max, default: pageLimit.byDefault },
     },
     response: schemas.page,
@@ -103,12 +109,13 @@ export const recordRoutes: Routes = {
 }
 
 async function listRecords(seen: CallerView, { params, query, signal }: ReadCall) {
-  const given = parametersIn(query, [...selectionParameters, 'limit'])
+  const given = parametersIn(query, [...selectionParameters, 'limit', 'columns'])
   const selection = selectionIn(params.name, given)
   const limit = integerIn(given.limit ?? String(pageLimit.byDefault), 'limit', 1, pageLimit.max)
+  const columns = columnsIn(given.columns)
   const { page } = await inTurn(seen, async gateway => {
     const refusal = await searchRefusal(gateway, selection.topic, selection.filter.search)
-    return refusal ?? readPage({ gateway, clock: seen.clock, signal: signal(), selection, limit })
+    return refusal ?? readPage({ gateway, clock: seen.clock, signal: signal(), selection, limit, columns })
   })
   // A read that shutdown interrupted would wrongly report its partitions as unavailable, so fail the request instead.
   if (signal().aborted) throw new HttpProblem('UNAVAILABLE', 'the node is stopping', 'try again, at any node')

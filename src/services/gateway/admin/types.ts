@@ -306,6 +306,8 @@ export const listedJobs = object({
       untilMs: integer('The end of the lock, or the due time.'),
       timestampMs: nullable(number('Null if the record is deleted or does not decode.')),
       error: nullable(string('The last error that a worker reported.')),
+      name: nullable(string()),
+      id: nullable(string()),
       key: excerpt,
       value: excerpt,
     }),
@@ -355,6 +357,8 @@ export const deadJobs = object({
       deliveries: count(),
       reason: string(),
       error: nullable(string('The last error that a worker reported.')),
+      name: nullable(string()),
+      id: nullable(string()),
       key: excerpt,
       value: excerpt,
       /** Position of the job's record in the dead-letter topic. */

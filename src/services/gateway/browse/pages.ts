@@ -10,7 +10,7 @@
 import { forEachConcurrently } from '../../../base/concurrently.ts'
 import type { Done, Refused } from '../../../engine/api/refusals.ts'
 import type { Clock } from '../../../io/clock.ts'
-import type { RecordPreview, UnreadableBatch } from '../../../io/record-scan.ts'
+import { type FieldPaths, isSearch, type RecordPreview, type UnreadableBatch } from '../../../io/record-scan.ts'
 import type { Gateway } from '../gateway.ts'
 import { kindOfRefusal } from '../refusal-kinds.ts'
 import { encodeCursor } from './cursor.ts'
@@ -41,6 +41,7 @@ export interface PageRequest {
   readonly signal: AbortSignal
   readonly selection: Selection
   readonly limit: number
+  readonly columns?: readonly FieldPaths[]
 }
 
 interface Lane {
@@ -105,7 +106,7 @@ class RecordPageMerger {
     this.#lanes = places.map(place => {
       const { start, end, bytes } = place.range
       const recordBytes = bytes / Math.max(end - start, 1)
-      const wanted = selection.filter.search === null ? recordBytes * limit : pageBytes
+      const wanted = isSearch(selection.filter) ? pageBytes : recordBytes * limit
       const stepBytes = Math.min(wanted, pageBytes / 4 / places.length)
       const scan = new PartitionScan(place.source, place.range, place.position, this.#isBackward, stepBytes)
       const boundMs = this.#isBackward ? newestBefore(place, scan.position) : Number.NEGATIVE_INFINITY
@@ -187,7 +188,7 @@ class RecordPageMerger {
     lane.hasStepped = true
     const done = await lane.scan.step({
       filter: this.#request.selection.filter,
-      output: { as: 'previews', fieldBytesMax: previewBytes },
+      output: { as: 'previews', fieldBytesMax: previewBytes, columns: this.#request.columns ?? [] },
       recordsMax: this.#room,
       bytesMax: pageBytes / this.#lanes.length,
     })

@@ -7,7 +7,7 @@
  */
 
 import type { Done, Refused } from '../../../engine/api/refusals.ts'
-import type { ScanJob, Scanned } from '../../../io/record-scan.ts'
+import { isSearch, type ScanJob, type Scanned } from '../../../io/record-scan.ts'
 import { ScanSchemas } from './scan-schemas.ts'
 import { type BatchSource, joined, readStored, type StoredBatches } from './stored-batches.ts'
 
@@ -78,7 +78,7 @@ export class PartitionScan {
     const { scanned } = done
     if ('refusal' in scanned) {
       // A search that went on without decoding would miss records, and not say so.
-      if (step.filter.search === null && this.#schemas.giveUp(scanned.refusal)) return this.step(step)
+      if (!isSearch(step.filter) && this.#schemas.giveUp(scanned.refusal)) return this.step(step)
       return { error: 'INVALID_REGULAR_EXPRESSION', message: scanned.refusal }
     }
     if (scanned.unknownIds.length > 0) {

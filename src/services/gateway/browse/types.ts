@@ -45,18 +45,21 @@ export const transaction = oneOf(
 export type PageRecord = RecordPreview & { readonly partition: number }
 export const record: Schema<PageRecord> = named(
   'RecordPreview',
-  object({
-    partition: integer(),
-    offset: integer(),
-    timestampMs: integer('-1 if the producer set none.'),
-    key: preview,
-    value: preview,
-    headers: array(object({ key: string(), value: preview })),
-    headersLeftOut: integer(),
-    transaction: nullable(transaction),
-    compression: string("The codec of the record's batch."),
-    match: nullable(object({ field: oneOf(searchFields), before: string(), text: string(), after: string() })),
-  }),
+  object(
+    {
+      partition: integer(),
+      offset: integer(),
+      timestampMs: integer('-1 if the producer set none.'),
+      key: preview,
+      value: preview,
+      headers: array(object({ key: string(), value: preview })),
+      headersLeftOut: integer(),
+      transaction: nullable(transaction),
+      compression: string("The codec of the record's batch."),
+      match: nullable(object({ field: oneOf(searchFields), before: string(), text: string(), after: string() })),
+    },
+    { columns: array(nullable(string()), 'The beginning of each field in `columns`. Null if the value lacks it.') },
+  ),
 )
 
 export type PageGap = ObjectOf<typeof unreadable>
