@@ -89,7 +89,7 @@ test("no node takes a client's records for the topic, and a node that stops leav
   const own = (await eventsUntil(cluster, 'audit stopped')).filter(({ source }) => source.endsWith(`/${leader}`))
   assert.deepEqual(
     own.map(({ sequence, action, count }) => `${sequence} ${action} ${count}`),
-    ['1 audit started 1', '2 logged out 1', '3 logged out 9', '4 audit stopped 1'],
+    ['1 audit started 1', '2 access denied 1', '3 logged out 1', '4 logged out 9', '5 audit stopped 1'],
   )
 })
 
