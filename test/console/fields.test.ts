@@ -47,7 +47,7 @@ test('fields beyond the preview become columns and filters, which a link and an 
   await tab.check('columns-dialog')
   await button(page, 'Show columns').click()
   await page.getByRole('cell', { name: 'rope-39', exact: true }).waitFor()
-  assert.match(await cellsOf(page, 'rope-39'), /\|order-1039\|<b>Cork<\/b>\|195\|rope-39\|/)
+  assert.match(await cellsOf(page, 'rope-39'), /\|order-1039\|<b>Cork<\/b>\|195\|rope-39$/)
   await rowOf(page, 'no JSON').waitFor()
   await tab.check('columns')
 
@@ -136,5 +136,5 @@ test("a super user ends a user's sessions, and the audit topic shows who did wha
   await tab.check('audit-topic')
   await addFilter(page, 'Resource', 'equals', 'salaries')
   await status(page, /^2 matches/)
-  assert.match(await cellsOf(page, 'access denied'), /\|salaries\|\|failure\|/)
+  assert.match(await cellsOf(page, 'access denied'), /\|salaries\|\|failure$/)
 })

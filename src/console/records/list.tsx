@@ -48,14 +48,7 @@ export function RecordList({ label, records, onOpen, detail, openId, fields = []
     { id: 'partition', label: 'Partition', numeric: true, wideOnly: true, cell: record => record.partition },
     { id: 'offset', label: 'Offset', numeric: true, wideOnly: true, cell: record => record.offset },
     ...(fields.length === 0 || records.some(({ key }) => key !== null) ? [keyColumn] : []),
-    ...(fields.length === 0 ? [valueColumn] : fields.map(fieldColumn)),
-    {
-      id: 'size',
-      label: 'Size',
-      numeric: true,
-      wideOnly: true,
-      cell: ({ value }) => <span class="muted">{value && bytes(value.bytes)}</span>,
-    },
+    ...(fields.length === 0 ? [valueColumn, sizeColumn] : fields.map(fieldColumn)),
   ]
   return (
     <div class="records">
@@ -84,6 +77,13 @@ const valueColumn: Column<PageRecord> = {
   grow: true,
   cell: record => <ValueCell record={record} />,
 }
+const sizeColumn: Column<PageRecord> = {
+  id: 'size',
+  label: 'Size',
+  numeric: true,
+  wideOnly: true,
+  cell: ({ value }) => <span class="muted">{value && bytes(value.bytes)}</span>,
+}
 
 /** A record that has none of the fields shows its value in the first of their columns, so that no row is blank. */
 function fieldColumn(field: string, at: number): Column<PageRecord> {
@@ -91,7 +91,7 @@ function fieldColumn(field: string, at: number): Column<PageRecord> {
     const { columns = [], transaction } = record
     const hasNone = columns.every(text => text === null)
     return (
-      <div class="record-field">
+      <div class="record-field" title={visible(columns[at] ?? '')}>
         {at === 0 && hasNone && <ValueCell record={record} />}
         {!hasNone && (
           <div class="record-value">
