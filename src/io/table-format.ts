@@ -1,5 +1,5 @@
 /** What turns records into the columns and data files of an Iceberg table. It runs in a child process. */
-import type { SchemasById } from './schemas.ts'
+import type { KnownSchema, SchemasById } from './schemas.ts'
 
 /** A type as Iceberg's JSON writes it. */
 export type ColumnType =
@@ -72,7 +72,7 @@ export interface EncodedRows {
   readonly columns: Columns
   /** The data files: usually one, and none without rows. A change of the columns may begin another file. */
   readonly files: readonly DataFile[]
-  /** The number of rows that have an error in place of their values. */
+  /** The number of rows that have an error. */
   readonly errorRows: number
   readonly lastError: string | null
 }
@@ -80,14 +80,22 @@ export interface EncodedRows {
 export interface RowEncoder {
   /** About how large the files would be now. */
   readonly bytes: number
-  /** Makes one row of each record, whatever it holds. `schemas` has every schema that these records name. */
-  add(records: readonly TableRecord[], schemas: SchemasById): void
+  /** The ids of schemas that `add` needs even if no record names them. */
+  readonly neededSchemas?: readonly number[]
+  /**
+   * Makes one row of each record, whatever it holds. `schemas` has every schema that these records name. `plain` is the
+   * schema of values that name none, or the reason why the topic's subject gives none.
+   */
+  add(records: readonly TableRecord[], schemas: SchemasById, plain?: KnownSchema | string): void
   finish(): EncodedRows
 }
 
 export interface TableFormat {
-  /** `columns` is null for a new table. */
-  encoder(columns: Columns | null): RowEncoder
+  /**
+   * `columns` is null for a new table. Only with `isUpgraded` may the encoder add columns that release 0.7.0 would write
+   * wrongly.
+   */
+  encoder(columns: Columns | null, isUpgraded?: boolean): RowEncoder
   /** Writes all rows of `files`, which may have earlier columns, into one file. */
   merge(columns: Columns, files: readonly Uint8Array[]): DataFile
 }

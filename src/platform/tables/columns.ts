@@ -1,15 +1,40 @@
-/** Finds the column of each field of a schema, and adds those that are missing. No column is ever dropped. */
+/**
+ * Finds the column of each field of a schema, and adds those that are missing. No column is ever dropped.
+ *
+ * A value is under the name that its own schema gives it, or under another name of the same field of the same type. A
+ * rename relabels all earlier rows, so in any doubt the field gets a new column.
+ */
 import type { Column, Columns, ColumnType } from '../../io/table-format.ts'
 import { type Field, limits, type Shape, type Struct, tooWide } from './decoders/shapes.ts'
 import { membersOf, widerOf } from './parquet/file.ts'
 
-/** Which fields a column holds. `Columns.sources` has these by column id. */
+/**
+ * Which fields a column holds. `Columns.sources` has these by column id. Release 0.7.0 drops `owner` and `isRenumbered`
+ * from each column that it writes.
+ */
 interface Source {
   /** The names and aliases of the fields. The first is the current name. */
   readonly names: readonly string[]
   readonly numbers: readonly string[]
-  /** The id of the schema that gave the column its name. Only a later schema renames it. */
+  /** The highest id of a schema that has the current name. Only a later schema renames the column. */
   readonly schema: number
+  /** The only Avro record or Protobuf message with values in the column. Null if there are several; absent if unknown. */
+  readonly owner?: string | null | undefined
+  /** Set once a name of its Protobuf message has moved to another number. */
+  readonly isRenumbered?: true | undefined
+}
+
+type Sources = Record<number, Source>
+
+/** The schema whose fields are matched. */
+export interface Version {
+  readonly id: number
+  /** The full name and the aliases of an Avro schema's outermost type. Empty for the other formats. */
+  readonly names: readonly string[]
+  /** Whether a new column may get a type that release 0.7.0 would not give it. */
+  readonly isUpgraded: boolean
+  /** Returns the `names` of one of the `renamingSchemas`. */
+  namesOf(id: number): readonly string[]
 }
 
 export interface Matched {
@@ -32,13 +57,25 @@ const reserved = [
 /** A column forgets the oldest of its names and numbers beyond this. */
 const rememberedMax = 16
 
+export const hasOwnColumn = ({ sources }: Columns, name: string): boolean =>
+  Object.values<Source>(JSON.parse(sources)).some(({ numbers }) => numbers.includes(ownNumber(name)))
+
+/** The Avro schemas that gave former names to columns of release 0.7.0. They tell which type had those names. */
+export const renamingSchemas = ({ sources }: Columns): number[] =>
+  Object.values<Source>(JSON.parse(sources)).flatMap(({ owner, names, numbers, schema }) =>
+    owner === undefined && names.length > 1 && numbers.length === 0 ? schema : [],
+  )
+
 /** Throws if the table would get too wide. */
-export function match(before: Columns, root: Struct, schema: number): Matched {
-  const sources: Record<number, Source> = JSON.parse(before.sources)
+export function match(before: Columns, root: Struct, version: Version): Matched {
+  const sources: Sources = JSON.parse(before.sources)
   const ids = new Map<Field, number>()
+  const { id: schema } = version
   let { lastId } = before
 
   function evolved(type: ColumnType | undefined, shape: Shape): ColumnType {
+    if (shape.kind === 'scalar' && shape.former && (type === undefined ? !version.isUpgraded : type !== shape.type))
+      return evolved(type, shape.former)
     if (shape.kind === 'scalar') return type === undefined ? shape.type : widerOf(type as string, shape.type)!
     const old = typeof type === 'object' ? membersOf(type) : []
     if (shape.kind === 'struct') return { type: 'struct', fields: fieldsOf(old, shape.fields, []) }
@@ -52,13 +89,28 @@ export function match(before: Columns, root: Struct, schema: number): Matched {
   }
 
   function fieldsOf(old: readonly Column[], fields: readonly Field[], forbidden: readonly string[]): Column[] {
-    const found = columnsOf(fields, old, sources)
+    const message = messageOf(fields[0]?.number)
+    const isOfMessage = (number: string) => message !== '' && messageOf(number) === message
+    const ofMessage = old.filter(({ id }) => sources[id]!.numbers.some(isOfMessage))
+    const siblings = ofMessage.map(({ id }) => sources[id]!)
+    const numberByName = new Map(fields.map(({ name, number }) => [name, number!]))
+    const hasMoved = ({ names: [name = ''], numbers }: Source) =>
+      numberByName.has(name) && !numbers.includes(numberByName.get(name)!)
+    // Converters number their fields by position. The numbers of such a message identify nothing.
+    const isRenumbered = siblings.some(source => source.isRenumbered || hasMoved(source))
+    const owners = message === '' ? version.names : [message]
+    const found = columnsOf(fields, old, sources, rulesOf(version, owners, isRenumbered ? null : siblings))
+    // Release 0.7.0 matches by number. If it gets the table, it still writes the message's newest version correctly.
+    const keepsNumbers = !isRenumbered || siblings.every(source => source.schema <= schema)
+    if (isRenumbered && keepsNumbers)
+      for (const { id } of ofMessage)
+        sources[id] = { ...sources[id]!, numbers: sources[id]!.numbers.filter(number => !isOfMessage(number)) }
+
     const columns = new Map(old.map(column => [column.id, column]))
     const renamed = new Set<Column>()
     for (const [field, column] of found) {
       const source = sources[column.id]!
-      // One message cannot rename a column that it shares with another.
-      const mayRename = schema > source.schema && source.numbers.length <= 1 && !isOwn(field)
+      const mayRename = schema > source.schema && isOwnedBy(source, owners) && !isOwn(field)
       if (mayRename && field.name !== source.names[0]) renamed.add(column)
     }
     const taken = new Set([...forbidden, ...old.filter(each => !renamed.has(each)).map(each => each.name)].map(folded))
@@ -66,18 +118,20 @@ export function match(before: Columns, root: Struct, schema: number): Matched {
     for (const field of [...found.keys(), ...fields.filter(each => !found.has(each))]) {
       const column = found.get(field)
       const id = column?.id ?? ++lastId
-      const source = sources[id] ?? { names: [], numbers: [], schema }
+      const source = sources[id] ?? { names: [], numbers: [], schema, owner: owners[0] ?? null }
       const isNamed = column === undefined || renamed.has(column)
       if (isOwn(field) && !old.some(each => each.name === field.name)) taken.delete(folded(field.name))
       const name = isNamed ? freeName(field.name, taken) : column.name
       taken.add(folded(name))
       const names = isOwn(field) ? [] : [field.name, ...(field.aliases ?? [])]
+      const isNewNumber = field.number !== undefined && keepsNumbers && !source.numbers.includes(field.number)
+      const isUnknown = source.owner === undefined && source.numbers.length === 0 && message === ''
       sources[id] = {
         names: remembered(isNamed ? [...names, ...source.names] : [...source.names, ...names]),
-        numbers: source.numbers.includes(field.number ?? '')
-          ? source.numbers
-          : remembered([field.number ?? [], source.numbers].flat()),
+        numbers: isNewNumber ? remembered([field.number!, ...source.numbers]) : source.numbers,
         schema: isNamed || field.name === source.names[0] ? Math.max(schema, source.schema) : source.schema,
+        owner: isUnknown || isOwnedBy(source, owners) ? source.owner : null,
+        isRenumbered: source.isRenumbered || isRenumbered || undefined,
       }
       ids.set(field, id)
       columns.set(id, { id, name, required: false, type: evolved(column?.type, field.shape) })
@@ -90,24 +144,45 @@ export function match(before: Columns, root: Struct, schema: number): Matched {
   return { columns: { fields, lastId, sources: JSON.stringify(sources) }, ids }
 }
 
-/**
- * Finds the existing column of each field. Each rule is tried for all fields before the next rule, so that an alias
- * cannot take the column of another field.
- */
-function columnsOf(fields: readonly Field[], columns: readonly Column[], sources: Record<number, Source>) {
-  const messageOf = (number = '') => number.split('#')[0]
-  // A name that returns under another number of the same message is another field.
-  const isRenumbered = ({ number }: Field, { numbers }: Source) =>
-    numbers.some(each => messageOf(each) === messageOf(number))
-  const rules: readonly ((field: Field, source: Source) => boolean)[] = [
-    (field, source) => source.numbers.includes(field.number!),
-    (field, source) => source.names[0] === field.name && !isOwn(field) && !isRenumbered(field, source),
-    // Protobuf has no aliases: a former name may have gone to another field.
-    (field, { names, numbers }) =>
-      field.number === undefined &&
-      numbers.length === 0 &&
-      [field.name, ...(field.aliases ?? [])].some(name => names.includes(name)),
+const messageOf = (number = '') => number.split('#')[0]!
+
+/** Whether all values of a column are known to be of one type, whose names are `owners`. */
+function isOwnedBy({ owner, numbers }: Source, owners: readonly string[]): boolean {
+  const only = owner === undefined && numbers.length === 1 ? messageOf(numbers[0]) : owner
+  return typeof only === 'string' && owners.includes(only)
+}
+
+type Rule = (field: Field, source: Source) => boolean
+
+/** `siblings` are the sources of a Protobuf message's columns, or null if its numbers identify nothing. */
+function rulesOf({ id, namesOf }: Version, owners: readonly string[], siblings: readonly Source[] | null): Rule[] {
+  const hasName: Rule = (field, { names }) => names[0] === field.name && !isOwn(field)
+  const hasNumber: Rule = (field, { numbers }) => numbers.includes(field.number!)
+  // If a later version lacked the field, its number was used again.
+  const wasDropped = ({ schema }: Source) =>
+    id > schema && siblings!.some(other => other.schema > schema && isOwnedBy(other, owners))
+  const byNumber: Rule = (field, source) =>
+    siblings !== null &&
+    hasNumber(field, source) &&
+    (source.names.includes(field.name) || (isOwnedBy(source, owners) && !wasDropped(source)))
+  const byAlias: Rule = ({ name, aliases = [] }, source) => {
+    const { names, schema, owner } = source
+    if (id > schema) return aliases.some(alias => names.includes(alias)) && isOwnedBy(source, owners)
+    if (!names.includes(name)) return false
+    return owner === undefined ? namesOf(schema).some(each => owners.includes(each)) : isOwnedBy(source, owners)
+  }
+  return [
+    (field, source) => hasNumber(field, source) && (isOwn(field) || hasName(field, source)),
+    hasName,
+    (field, source) => (field.number === undefined ? byAlias : byNumber)(field, source),
   ]
+}
+
+/**
+ * Finds the existing column of each field. Each rule is tried for all fields before the next rule, so that a number or
+ * an alias cannot take the column of another field.
+ */
+function columnsOf(fields: readonly Field[], columns: readonly Column[], sources: Sources, rules: readonly Rule[]) {
   const found = new Map<Field, Column>()
   const free = new Set(columns)
   for (const rule of rules) {
@@ -120,6 +195,7 @@ function columnsOf(fields: readonly Field[], columns: readonly Column[], sources
 }
 
 function fits(type: ColumnType, shape: Shape): boolean {
+  if (shape.kind === 'scalar' && shape.former && fits(type, shape.former)) return true
   if (shape.kind === 'scalar') return typeof type === 'string' && widerOf(type, shape.type) !== null
   if (typeof type === 'string' || type.type !== shape.kind) return false
   if (shape.kind === 'struct') return true

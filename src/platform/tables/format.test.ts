@@ -11,17 +11,6 @@ const arrayOf = (items: unknown) => ({ type: 'array', items })
 const long = (value: bigint | number) => protobufjs.Writer.create().sint64(String(value)).finish()
 const object = (properties: object, more = {}) => ({ type: 'object', properties, ...more })
 
-/** Returns a serializer for the file's first message. */
-function proto(table: TestTable, body: string, head = 'syntax = "proto3";') {
-  const text = `${head} ${body}`
-  const framed = table.register('PROTOBUF', text)
-  const { root } = protobufjs.parse(text, { keepCase: true })
-  for (const name of ['timestamp', 'wrappers', 'struct'])
-    root.addJSON(protobufjs.common.get(`google/protobuf/${name}.proto`)!.nested!)
-  const type = root.lookupType(/message (\w+)/.exec(body)![1]!)
-  return (value: object, ...more: number[]) => framed([0], type.encode(type.fromObject(value)).finish(), more)
-}
-
 describe('rows without typed values', () => {
   it('has only _kafka and no file without records', async () => {
     const { columns, files } = await tableFormat.encoder(null).finish()
@@ -62,14 +51,14 @@ describe('rows without typed values', () => {
     )
   })
 
-  it('keeps the bytes and the error of a record that does not fit, and adds no column for it', async () => {
+  it('keeps the bytes and the error of a malformed record, and adds no column for it', async () => {
     const table = new TestTable()
     const framed = table.register('AVRO', recordOf('A', { a: recordOf('B', { b: 'string' }) }))
-    const values = [framed([4, 65]), framed([2, 255]), framed([0, 0]), Buffer.of(0, 0, 0, 0, 9, 1)]
+    const values = [framed([4, 65]), framed([2, 255, 0]), framed([0, 0]), Buffer.of(0, 0, 0, 0, 9, 1)]
     await table.commit(...values)
     assert.deepEqual(await table.values(), [
       'schema 1: field a.b: the record ends before its last value',
-      'schema 1: field a.b: a string is not UTF-8',
+      'schema 1: the record has bytes after its last value',
       'schema 1: the record has bytes after its last value',
       'schema 9: it is not known',
     ])
@@ -149,12 +138,10 @@ describe('Protobuf', () => {
 
   it('maps each type, with zeros where a writer leaves them out', async () => {
     const table = new TestTable()
-    const row = proto(
-      table,
-      `${imports} message A { int32 a = 1; optional sint64 b = 2; uint32 c = 3; E e = 4; repeated sfixed32 r = 5;
+    const row =
+      table.proto(`${imports} message A { int32 a = 1; optional sint64 b = 2; uint32 c = 3; E e = 4; repeated sfixed32 r = 5;
        map<int32, string> m = 6; oneof o { string x = 7; A again = 8; } google.protobuf.Timestamp at = 9;
-       google.protobuf.BoolValue w = 10; google.protobuf.Struct s = 11; uint64 u = 12; } enum E { ZERO = 0; }`,
-    )
+       google.protobuf.BoolValue w = 10; google.protobuf.Struct s = 11; uint64 u = 12; } enum E { ZERO = 0; }`)
     const s = { fields: { k: { numberValue: 1 } } }
     const full = { a: -1, b: '-9223372036854775808', c: 2 ** 32 - 1, r: [1, -2], m: { 0: '' }, x: '', w: {}, s }
     await table.commit(row({}), row({ ...full, at: { seconds: 1, nanos: 2003 } }, 32, 7))
@@ -171,11 +158,9 @@ describe('Protobuf', () => {
 
   it('takes empty messages, and messages and oneofs that share their names', async () => {
     const table = new TestTable()
-    const row = proto(
-      table,
-      `message A { message Data { oneof is { Ping ping = 1; B b = 2; } } Data data = 1; } message Ping {}
-       message B { message Data { oneof is { string text = 1; } } Data data = 1; }`,
-    )
+    const row =
+      table.proto(`message A { message Data { oneof is { Ping ping = 1; B b = 2; } } Data data = 1; } message Ping {}
+       message B { message Data { oneof is { string text = 1; } } Data data = 1; }`)
     await table.commit(row({ data: { ping: {} } }), row({ data: { b: { data: { text: 'x' } } } }))
     assert.deepEqual(await table.values(), [
       { data: { ping: true, b: null } },
@@ -196,14 +181,14 @@ describe('Protobuf', () => {
 
   it('keeps the bytes of a record with a field that its schema lacks', async () => {
     const table = new TestTable()
-    const value = proto(table, 'message A { int32 a = 1; }')({ a: 1 }, 16, 5)
+    const value = table.proto('message A { int32 a = 1; }')({ a: 1 }, 16, 5)
     const [row] = await rowsIn(await table.commit(value))
     assert.deepEqual([row!['a'], row!._kafka['value_bytes'], row!._kafka['error']], [1, [...value], null])
   })
 
   it('cuts no number in a message that becomes JSON', async () => {
     const table = new TestTable()
-    const row = proto(table, 'message A { A a = 1; int32 n = 2; repeated int32 r = 3; }')
+    const row = table.proto('message A { A a = 1; int32 n = 2; repeated int32 r = 3; }')
     const wide = protobufjs.Writer.create()
       .uint64(2 ** 32 + 5)
       .finish()
@@ -214,30 +199,9 @@ describe('Protobuf', () => {
 
   it('keeps the bytes of a record with an unknown field in a message that becomes JSON', async () => {
     const table = new TestTable()
-    const value = proto(table, 'message A { A a = 1; }')({}, 10, 2, 16, 5)
+    const value = table.proto('message A { A a = 1; }')({}, 10, 2, 16, 5)
     const [row] = await rowsIn(await table.commit(value))
     assert.deepEqual([row!._kafka['value_bytes'], row!._kafka['error']], [[...value], null])
-  })
-
-  it('gives a column the name that another gives up in the same version', async () => {
-    const table = new TestTable()
-    await table.commit(proto(table, 'message A { int32 a = 1; int32 b = 2; }')({}))
-    await table.commit(proto(table, 'message A { int32 b = 1; int32 c = 2; }')({}))
-    assert.equal(table.described, 'b int, c int')
-  })
-
-  it('follows a field by its number, but not into another message', async () => {
-    const table = new TestTable()
-    const first = proto(table, 'message A { string a = 1; string b = 2; }')
-    const second = proto(table, 'message A { string c = 1; string b = 3; }')
-    const other = proto(table, 'message B { string reason = 1; }')
-    await table.commit(second({ c: '1', b: '2' }))
-    await table.commit(first({ a: '3', b: '4' }), other({ reason: '5' }))
-    assert.deepEqual(await table.values(), [
-      { c: '1', b: '2', b_2: null, reason: null },
-      { c: '3', b: null, b_2: '4', reason: null },
-      { c: null, b: null, b_2: null, reason: '5' },
-    ])
   })
 })
 
@@ -398,5 +362,174 @@ describe('limits', () => {
     const tree = recordOf('Tree', { next: ['null', 'Tree'], leaves: arrayOf('null') })
     assert.match(String(await errorOf(tree, [2, 0], long(2n ** 60n))), /more than 100000 values/)
     assert.equal(await errorOf('"bytes"', Buffer.alloc((4 << 20) + 1)), 'schema 1: the record has more than 4 MiB')
+  })
+})
+
+describe('a field that does not fit', () => {
+  /** Each row's values and error. A row with an error must keep its bytes. */
+  async function outcomes(table: TestTable, ...values: Buffer[]) {
+    await table.commit(...values)
+    const [rows, present] = [await table.rows(), await table.present()]
+    return rows.map(({ _kafka: { error, value_bytes } }, at) => {
+      if (error !== null) assert.deepEqual(value_bytes, [...values[at]!])
+      return [present[at], String(error).replace('schema 1: ', '')]
+    })
+  }
+
+  it('is null beside the other fields of JSON, unless the record is malformed', async () => {
+    const table = new TestTable()
+    const [n, s] = [{ type: 'integer' }, { type: 'string' }]
+    const more = { list: { type: 'array', items: object({ n }) }, map: { type: 'object', additionalProperties: n } }
+    const framed = table.register('JSON', object({ n, s, ...more }))
+    const members = [
+      '"s":"\\ud83d"',
+      '"s":[{}]',
+      '"list":[{"n":0.5},{"n":2}]',
+      '"map":{"\\ud83d":1}',
+      '"\\ud83d":"\\ud83d"',
+    ]
+    const values = [...members, '"s":[{]'].map(member => framed(`{${member},"n":1}`))
+    assert.deepEqual(await outcomes(table, ...values, framed('[]')), [
+      [{ n: 1n }, 'field s: a string has half of a surrogate pair'],
+      [{ n: 1n }, 'field s: the schema allows no array here'],
+      [{ n: 1n, list: [{ n: null }, { n: 2n }] }, 'field list.n: an integer has a fraction'],
+      [{ n: 1n }, 'field map: a string has half of a surrogate pair'],
+      [{ n: 1n }, 'null'],
+      [{}, 'field s: the record is not JSON'],
+      [{}, 'the schema allows no array here'],
+    ])
+  })
+
+  it('is null beside the other fields of Avro', async () => {
+    const table = new TestTable()
+    const fields = { s: 'string', d: decimal(2, 0), m: { type: 'map', values: 'int' }, n: 'int' }
+    const framed = table.register('AVRO', recordOf('A', fields))
+    const values = [framed([2, 240, 2, 1, 0, 2]), framed([0, 2, 100, 0, 2]), framed([0, 2, 1, 2, 2, 240, 2, 0, 2])]
+    assert.deepEqual(await outcomes(table, ...values), [
+      [{ d: 1, m: {}, n: 1 }, 'field s: a string is not UTF-8'],
+      [{ s: '', m: {}, n: 1 }, 'field d: a decimal has more digits than its precision'],
+      [{ s: '', d: 1, n: 1 }, 'field m: a string is not UTF-8'],
+    ])
+  })
+
+  it('is null, and not zero, beside the other fields of Protobuf', async () => {
+    const table = new TestTable()
+    const row = table.proto(`import "google/protobuf/timestamp.proto"; message A { int32 n = 1; string s = 2;
+      uint32 u = 3; repeated int32 r = 4; map<string, bool> m = 5; google.protobuf.Timestamp t = 6; }`)
+    const wide = [133, 128, 128, 128, 16]
+    const tails = [
+      [18, 1, 240],
+      [24, ...wide],
+      [34, 6, ...wide, 7],
+      [42, 3, 10, 1, 240],
+      [50, 6, 16, ...wide],
+      [16, 1],
+    ]
+    assert.deepEqual(await outcomes(table, ...tails.map(tail => row({ n: 1 }, ...tail))), [
+      [{ n: 1, u: 0n, r: [], m: {} }, 'field s: a string is not UTF-8'],
+      [{ n: 1, s: '', r: [], m: {} }, 'field u: a number has more than 32 bits'],
+      [{ n: 1, s: '', u: 0n, r: [null, 7], m: {} }, 'field r: a number has more than 32 bits'],
+      [{ n: 1, s: '', u: 0n, r: [] }, 'field m.key: a string is not UTF-8'],
+      [{ n: 1, s: '', u: 0n, r: [], m: {} }, 'field t.nanos: a number has more than 32 bits'],
+      [{}, 'field s: the record has wire type 0, which no string has'],
+    ])
+  })
+})
+
+describe('the columns that release 0.7.0 lacks', () => {
+  const upgraded = () => Object.assign(new TestTable(), { isUpgraded: true })
+  const zoned = { type: 'string', 'connect.name': 'io.debezium.time.ZonedTimestamp' }
+  const numeric = recordOf('io.debezium.data.VariableScaleDecimal', { scale: 'int', value: 'bytes' })
+
+  it('name the type of each record, and repeat its timestamp', async () => {
+    const table = upgraded()
+    const file = 'package bank; message Deposited { int32 a = 1; } message Withdrawn { int32 a = 1; }'
+    const union = table.register('AVRO', [recordOf('bank.Opened', {}), recordOf('bank.Closed', {})])
+    const titled = table.register('JSON', object({ _type: { type: 'string' } }, { title: 'Note' }))
+    await table.commit(table.proto(file)({}), table.proto(file, 1)({}), table.avro({ a: 'int' })({ a: 1 }), union([2]))
+    await table.commit(titled('{"_type":"own"}'), { value: Buffer.from('text'), timestampMs: -1 })
+    const rows = await table.rows()
+    assert.deepEqual(
+      rows.map(row => row['_type']),
+      ['bank.Deposited', 'bank.Withdrawn', 'Row', 'bank.Closed', 'Note', null],
+    )
+    assert.deepEqual([rows[4]!['_type_2'], rows[4]!['_timestamp'], rows[5]!['_timestamp']], ['own', 1_000_000n, null])
+  })
+
+  it('are not added to a table that has begun without them', async () => {
+    const table = new TestTable()
+    const row = table.avro({ _type: 'string' })
+    await table.commit(row({ _type: 'a' }))
+    table.isUpgraded = true
+    await table.commit(row({ _type: 'b' }))
+    assert.deepEqual(await table.values(), [{ _type: 'a' }, { _type: 'b' }])
+  })
+
+  it("hold Debezium's timestamps with a zone and its numbers without a scale", async () => {
+    const table = upgraded()
+    const row = table.avro({ at: zoned, n: numeric })
+    const cases = [
+      ['1970-01-01T00:00:01.5Z', 2, 1_500_000n, '-2.56', false],
+      ['1970-01-01T01:00:00.000001-00:30', 0, 5_400_000_001n, '-256', false],
+      ['1969-12-31T23:59:59.9999999Z', -3, -1n, '-256E3', true],
+      ['infinity', 5, 253_402_300_799_999_999n, '-0.00256', true],
+      ['2027-02-30T00:00:00Z', 0, null, '-256', true],
+    ] as const
+    await table.commit(...cases.map(([at, scale]) => row({ at, n: { scale, value: Buffer.of(255, 0) } })))
+    const rows = await table.rows()
+    assert.deepEqual(
+      rows.map(({ at, n, _kafka }) => [at, n, _kafka['value_bytes'] !== null]),
+      cases.map(each => each.slice(2)),
+    )
+    assert.equal(table.errorRows, 1)
+    assert.equal(rows[4]!._kafka['error'], 'schema 1: field at: a string is no date and time with an offset')
+  })
+
+  it('leave the types of existing columns as they are', async () => {
+    const table = new TestTable()
+    const [at, n] = ['1970-01-01T00:00:01Z', { scale: 1, value: Buffer.of(5) }]
+    const [first, later] = [
+      { at: zoned, n: numeric, all: arrayOf(zoned) },
+      { at2: zoned, n2: numeric.name },
+    ]
+    await table.commit(table.avro(first)({ at, n, all: [at] }))
+    table.isUpgraded = true
+    await table.commit(table.avro({ ...first, ...later })({ at, n, all: [at], at2: at, n2: n }))
+    const former = { at, n: { scale: 1, value: [5] }, all: [at] }
+    assert.deepEqual(await table.present(), [former, { ...former, at2: 1_000_000n, n2: '0.5' }])
+  })
+
+  it('take a string of JSON as a timestamp only if it must be one', async () => {
+    const table = upgraded()
+    const time = { type: 'string', format: 'date-time' }
+    const properties = { a: time, b: { anyOf: [time, { type: 'null' }] }, c: { anyOf: [time, { type: 'string' }] } }
+    await table.commit(table.register('JSON', object(properties))('{}'))
+    assert.match(table.described, /a timestamptz, b timestamptz, c string$/)
+  })
+})
+
+describe('values that name no schema', () => {
+  it("get the columns of the topic's subject, and keep their text", async () => {
+    const table = new TestTable()
+    table.register('JSON', object({ n: { type: 'integer' }, s: { type: 'string' } }))
+    table.plain = table.schemas.get(1)
+    const texts = ['{"n":1,"more":2}', '{"n":"1","s":"a"}', 'no JSON']
+    await table.commit(...texts.map(text => Buffer.from(text)), {}, table.avro({ s: 'string' })({ s: 'b' }))
+    table.plain = 'the subject is missing'
+    await table.commit(Buffer.from('{}'))
+    assert.deepEqual(await table.present(), [{ n: 1n }, { s: 'a' }, {}, {}, { s: 'b' }, {}])
+    assert.deepEqual(
+      (await table.rows()).map(({ _kafka }) =>
+        ['value', 'value_bytes', 'schema_id', 'error'].map(name => _kafka[name]),
+      ),
+      [
+        [texts[0], null, 1, null],
+        [texts[1], null, 1, 'schema 1: field n: the schema allows no string here'],
+        [texts[2], null, 1, 'schema 1: the record is not JSON'],
+        [null, null, null, null],
+        [null, null, 2, null],
+        ['{}', null, null, 'the subject is missing'],
+      ],
+    )
   })
 })

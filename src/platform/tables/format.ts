@@ -1,16 +1,19 @@
-/** Makes a row of each record: `_kafka`, a column for each field of the value's schema, and `_key` if the key has a schema. */
+/**
+ * Makes a row of each record: `_kafka`, `_timestamp`, `_type`, a column for each field of the value's schema, and `_key`
+ * if the key has a schema.
+ */
 import { isUtf8 } from 'node:buffer'
 import { type Framed, framedIn } from '../../io/schema-framing.ts'
-import type { SchemasById } from '../../io/schemas.ts'
+import type { KnownSchema, SchemasById } from '../../io/schemas.ts'
 import type { Columns, EncodedRows, RowEncoder, TableFormat, TableRecord } from '../../io/table-format.ts'
-import { type Matched, match, noColumns, ownNumber } from './columns.ts'
-import { attempt, type Decoded, decode } from './decoders/by-schema.ts'
-import { listOf, type Shape, type Struct, scalar, structOf, type Value } from './decoders/shapes.ts'
+import { hasOwnColumn, type Matched, match, noColumns, ownNumber, renamingSchemas } from './columns.ts'
+import { attempt, avroNamesOf, type Decoded, decode } from './decoders/by-schema.ts'
+import { listOf, type RowFindings, type Shape, type Struct, scalar, structOf, type Value } from './decoders/shapes.ts'
 import { ParquetFile } from './parquet/file.ts'
 import { fieldWriters, type Write, writeNull } from './rows.ts'
 
 export const tableFormat: TableFormat = {
-  encoder: columns => new Encoder(columns ?? noColumns),
+  encoder: (columns, isUpgraded = false) => new Encoder(columns, isUpgraded),
   merge({ fields }, files) {
     const merged = new ParquetFile(fields)
     for (const file of files) merged.addFile(file)
@@ -28,28 +31,32 @@ const column = (name: string, shape: Shape, isOwn = true): Struct => ({
   fields: [{ name, ...(isOwn && { number: ownNumber(name) }), at: null, shape }],
 })
 
-const kafka = column(
-  '_kafka',
-  named({
-    partition: 'int',
-    offset: 'long',
-    generation: 'int',
-    timestamp: 'timestamptz',
-    raw_timestamp: 'long',
-    key: 'string',
-    key_bytes: 'binary',
-    headers: listOf(named({ key: 'string', value: 'binary' })),
-    value: 'string',
-    value_bytes: 'binary',
-    tombstone: 'boolean',
-    schema_id: 'int',
-    error: 'string',
-  }),
+/** It must gain no field: iceberg-rust cannot read the earlier files of a struct that has gained one. */
+const kafka = named({
+  partition: 'int',
+  offset: 'long',
+  generation: 'int',
+  timestamp: 'timestamptz',
+  raw_timestamp: 'long',
+  key: 'string',
+  key_bytes: 'binary',
+  headers: listOf(named({ key: 'string', value: 'binary' })),
+  value: 'string',
+  value_bytes: 'binary',
+  tombstone: 'boolean',
+  schema_id: 'int',
+  error: 'string',
+})
+
+const ownFields = Object.entries({ _kafka: kafka, _timestamp: scalar('timestamptz'), _type: scalar('string') }).map(
+  ([name, shape], at) => ({ name, number: ownNumber(name), at, shape }),
 )
 
 /** The year 10000. Python cannot read a later time. */
 const timestampMsEnd = 253_402_300_800_000
 const errorLengthMax = 500
+/** For tidelog's own columns, which convert nothing. */
+const noFindings: RowFindings = { hasMore: false, problem: null }
 
 /** How the values of one schema get into the columns. */
 interface Plan extends Pick<Matched, 'ids'> {
@@ -61,9 +68,11 @@ interface Typed extends Decoded {
 }
 
 class Encoder implements RowEncoder {
+  readonly neededSchemas: readonly number[]
+  readonly #isUpgraded: boolean
   #columns: Columns
   #file: ParquetFile
-  readonly #kafka: Plan
+  readonly #own: Plan
   /** The plan for each decoder, or the reason why its schema gets no columns. */
   readonly #plans = { key: new WeakMap<object, Plan | string>(), value: new WeakMap<object, Plan | string>() }
   /** Each plan's writers for the columns of the current `#file`. */
@@ -71,19 +80,24 @@ class Encoder implements RowEncoder {
   #errorRows = 0
   #lastError: string | null = null
 
-  constructor(before: Columns) {
-    const { columns, ids } = match(before, kafka, 0)
+  constructor(before: Columns | null, isUpgraded: boolean) {
+    // A table that began without `_timestamp` and `_type` never gets them, because a filter on them would miss its old rows.
+    const hasAll = before === null ? isUpgraded : hasOwnColumn(before, '_type')
+    const root: Struct = { kind: 'struct', fields: hasAll ? ownFields : ownFields.slice(0, 1) }
+    const { columns, ids } = match(before ?? noColumns, root, { id: 0, names: [], isUpgraded, namesOf: () => [] })
+    this.neededSchemas = renamingSchemas(columns)
+    this.#isUpgraded = isUpgraded
     this.#columns = columns
     this.#file = new ParquetFile(columns.fields)
-    this.#kafka = { root: kafka, ids }
+    this.#own = { root, ids }
   }
 
   get bytes(): number {
     return this.#file.bytes
   }
 
-  add(records: readonly TableRecord[], schemas: SchemasById): void {
-    for (const record of records) this.#add(record, schemas)
+  add(records: readonly TableRecord[], schemas: SchemasById, plain?: KnownSchema | string): void {
+    for (const record of records) this.#add(record, schemas, plain)
   }
 
   finish(): EncodedRows {
@@ -91,70 +105,92 @@ class Encoder implements RowEncoder {
     return { columns: this.#columns, files, errorRows: this.#errorRows, lastError: this.#lastError }
   }
 
-  #add(record: TableRecord, schemas: SchemasById): void {
+  #add(record: TableRecord, schemas: SchemasById, plainSchema: KnownSchema | string | undefined): void {
     const { partition, offset, generation, timestampMs, key, value, headers, problem } = record
     const framedKey = problem === undefined ? framedIn(record, 'key') : null
     const framedValue = problem === undefined ? framedIn(record, 'value') : null
-    const found = problem ?? (framedValue && this.#decode('value', framedValue, schemas))
-    // A key that fails to decode is no error: a binary key may only seem to name a schema, and the row has its bytes.
-    const foundKey = framedKey && this.#decode('key', framedKey, schemas)
-    const [typed, typedKey] = [found, foundKey].map(each => (typeof each === 'string' ? null : each))
+    const isPlain = value !== null && framedValue === null && problem === undefined
+    const source = framedValue ? sourceOf(framedValue, schemas) : isPlain ? plainSchema : undefined
+    const found =
+      typeof source === 'object' ? this.#decode('value', source, framedValue?.bytes ?? value!, schemas) : source
+    const typed = typeof found === 'object' ? found : null
+    const typedKey = framedKey && this.#decodeKey(framedKey, schemas)
+
+    // The typed columns come first, because their conversions can add to the row's findings.
+    const { places } = this.#file
+    const ofOwn = this.#writersOf(this.#own)
+    const ofValue = typed ? this.#writersOf(typed.plan) : []
+    const ofKey = typedKey ? this.#writersOf(typedKey.plan) : []
+    for (let at = 0; at < places.length; at++) {
+      if (ofValue[at]) ofValue[at]!(typed!.value, 0, typed!)
+      else if (ofKey[at]) ofKey[at]!(typedKey!.value, 0, typedKey!)
+      else if (!ofOwn[at]) writeNull(places[at]!, 0)
+    }
+
+    const why = typeof found === 'string' ? found : (typed?.problem ?? null)
+    const schemaId =
+      typeof source === 'object' ? source.id : typeof framedValue?.schema === 'number' ? framedValue.schema : null
+    const schemaName = framedValue?.schema ?? schemaId
+    const valueError = problem ?? (why === null || schemaName === null ? why : `schema ${schemaName}: ${why}`)
     // The parser of records caps a timestamp at the largest safe integer.
     const isExact = Math.abs(timestampMs) < Number.MAX_SAFE_INTEGER
     const timeError = isExact ? null : 'a timestamp of the batch is too large to read exactly'
-    const error = typeof found === 'string' ? found.slice(0, errorLengthMax).toWellFormed() : timeError
+    const error = valueError?.slice(0, errorLengthMax).toWellFormed() ?? timeError
     if (error !== null) {
       this.#errorRows++
       this.#lastError = error
     }
     const isKeyText = key !== null && framedKey === null && isUtf8(key)
-    const isValueText = value !== null && found === null && isUtf8(value)
+    const isValueText = isPlain && isUtf8(value)
     const isTime = timestampMs >= 0 && timestampMs < timestampMsEnd
+    const timestamp = isTime ? BigInt(timestampMs) * 1000n : null
     const details: Value = [
       partition,
       offset,
       generation,
-      isTime ? BigInt(timestampMs) * 1000n : null,
+      timestamp,
       isTime || timestampMs === -1 || !isExact ? null : BigInt(timestampMs),
       isKeyText ? key : null,
       isKeyText ? null : key,
       headers.map(header => [header.key, header.value]),
       isValueText ? value : null,
-      isValueText || (typed && !typed.hasMore) ? null : value,
+      isValueText || (typed && !typed.hasMore && why === null) ? null : value,
       value === null && problem === undefined,
-      framedValue && idOf(framedValue, schemas),
+      schemaId,
       error,
     ]
-
-    const { places } = this.#file
-    const ofKafka = this.#writersOf(this.#kafka)
-    const ofValue = typed ? this.#writersOf(typed.plan) : []
-    const ofKey = typedKey ? this.#writersOf(typedKey.plan) : []
-    for (let at = 0; at < places.length; at++) {
-      if (ofKafka[at]) ofKafka[at]!(details, 0)
-      else if (ofValue[at]) ofValue[at]!(typed!.value, 0)
-      else if (ofKey[at]) ofKey[at]!(typedKey!.value, 0)
-      else writeNull(places[at]!, 0)
-    }
+    const own = [details, timestamp, typed?.typeName]
+    for (let at = 0; at < this.#own.root.fields.length; at++) ofOwn[at]!(own, 0, noFindings)
     this.#file.rows++
   }
 
-  /** Only a record that fits its schema adds columns, so stray bytes that name a schema leave none behind. */
-  #decode(part: 'key' | 'value', { schema, bytes }: Framed, schemas: SchemasById): Typed | string {
-    const source = schemas.get(schema) ?? 'it is not known'
-    if (typeof source === 'string') return `schema ${schema}: ${source}`
-    const decoded = decode(source, bytes)
-    if (typeof decoded === 'string') return `schema ${schema}: ${decoded}`
-    const { decoder, value, hasMore } = decoded
-    const plan = this.#plans[part].get(decoder) ?? this.#plan(part, decoder, source.id)
-    return typeof plan === 'string' ? `schema ${schema}: ${plan}` : { decoder, value, hasMore, plan }
+  /** A key that does not fit is no error: a binary key may only seem to name a schema, and the row has its bytes. */
+  #decodeKey(framed: Framed, schemas: SchemasById): Typed | null {
+    const source = sourceOf(framed, schemas)
+    const found = typeof source === 'string' ? source : this.#decode('key', source, framed.bytes, schemas)
+    return typeof found === 'string' ? null : found
   }
 
-  #plan(part: 'key' | 'value', decoder: Decoded['decoder'], schemaId: number): Plan | string {
+  /** Only a record that is not malformed adds columns, so stray bytes that name a schema leave none behind. */
+  #decode(part: 'key' | 'value', source: KnownSchema, bytes: Buffer, schemas: SchemasById): Typed | string {
+    const decoded = decode(source, bytes)
+    if (typeof decoded === 'string') return decoded
+    const { decoder, value, typeName, hasMore, problem } = decoded
+    if (part === 'key' && problem !== null) return problem
+    const plan = this.#plans[part].get(decoder) ?? this.#plan(part, decoder, source, schemas)
+    return typeof plan === 'string' ? plan : { decoder, value, typeName, hasMore, problem, plan }
+  }
+
+  #plan(part: 'key' | 'value', decoder: Decoded['decoder'], source: KnownSchema, schemas: SchemasById): Plan | string {
     const { shape } = decoder
     const root =
       part === 'key' ? column('_key', shape) : shape.kind === 'struct' ? shape : column('value', shape, false)
-    const matched = attempt(() => match(this.#columns, root, schemaId))
+    const namesOf = (id: number) => {
+      const other = schemas.get(id)
+      return typeof other === 'object' ? avroNamesOf(other) : []
+    }
+    const version = { id: source.id, names: avroNamesOf(source), isUpgraded: this.#isUpgraded, namesOf }
+    const matched = attempt(() => match(this.#columns, root, version))
     const plan = typeof matched === 'string' ? matched : { root, ids: matched.ids }
     this.#plans[part].set(decoder, plan)
     if (typeof matched === 'string') return plan
@@ -172,8 +208,4 @@ class Encoder implements RowEncoder {
   }
 }
 
-function idOf({ schema }: Framed, schemas: SchemasById): number | null {
-  if (typeof schema === 'number') return schema
-  const source = schemas.get(schema)
-  return typeof source === 'object' ? source.id : null
-}
+const sourceOf = ({ schema }: Framed, schemas: SchemasById) => schemas.get(schema) ?? 'it is not known'

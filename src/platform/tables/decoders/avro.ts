@@ -1,10 +1,12 @@
 /** Avro records as the values of columns. */
+import { asError } from '../../../base/errors.ts'
 import { decodeAvro } from '../../schemas/avro/decode.ts'
 import { type AvroType, symbolsOf } from '../../schemas/avro/types.ts'
 import { decimalJson, isoTime } from '../../schemas/json-values.ts'
 import { checkRecordNesting } from '../../schemas/limits.ts'
 import { decimalType, type Scalar, signedOf } from '../parquet/values.ts'
-import { type Cursor, int32, int64, recursive, utf8 } from './cursor.ts'
+import { isoTimestamp, variableDecimal } from './conversions.ts'
+import { type Cursor, isInt32, not32Bits, recursive } from './cursor.ts'
 import {
   checkName,
   type Decoder,
@@ -26,11 +28,15 @@ const sized = (cursor: Cursor) => cursor.take(Number(cursor.zigzag()))
 const primitives: Readonly<Record<string, Reader>> = {
   null: { shape: onlyNull, read: () => null },
   boolean: reader('boolean', cursor => choose([false, true], cursor.bytes[cursor.skip(1)]!)),
-  int: reader('int', cursor => int32(cursor.zigzag())),
+  int: reader('int', cursor => {
+    const value = cursor.zigzag()
+    // No writer of this schema makes such an int, so the record has another schema.
+    return isInt32(value) ? Number(value) : fail(not32Bits)
+  }),
   long: reader('long', cursor => cursor.zigzag()),
   float: reader('float', cursor => cursor.bytes.readFloatLE(cursor.skip(4))),
   double: reader('double', cursor => cursor.bytes.readDoubleLE(cursor.skip(8))),
-  string: reader('string', cursor => utf8(sized(cursor))),
+  string: reader('string', cursor => cursor.text(sized(cursor))),
 }
 
 /** Kafka Connect and Debezium mark their types with `connect.name`. */
@@ -52,8 +58,12 @@ export function avroDecoder(root: AvroType): Reader {
     if (outer.includes(type)) return reader('string', cursor => jsonAt(cursor, type))
     const inner = (member: AvroType) => compile(member, [...outer, type])
     switch (type.kind) {
-      case 'record':
-        return record(type.fields.map(({ name, aliases, type }) => ({ name, aliases, ...inner(type) })))
+      case 'record': {
+        const { shape, read } = record(
+          type.fields.map(({ name, aliases, type }) => ({ name, aliases, ...inner(type) })),
+        )
+        return { shape: isVariableDecimal(type) ? variableDecimal(shape) : shape, read }
+      }
       case 'union': {
         const typed = type.members.filter(member => member.kind !== 'null')
         if (typed.length > 1) return union(type.members, type.members.map(inner))
@@ -84,12 +94,20 @@ export function avroDecoder(root: AvroType): Reader {
   return {
     shape,
     read(cursor) {
+      // A topic with several event types may have their union as its schema.
+      cursor.typeName = (root.kind === 'union' ? choose(root.members, cursor.zigzag()) : root).name ?? null
+      cursor.at = 0
       const value = read(cursor)
       if (cursor.at < cursor.bytes.length) throw new Error('the record has bytes after its last value')
       return value
     },
   }
 }
+
+const isVariableDecimal = ({ name, fields }: AvroType) =>
+  name === 'io.debezium.data.VariableScaleDecimal' &&
+  fields.map(({ name, type: { kind, attributes } }) => [name, kind, attributes['logicalType']]).join() ===
+    'scale,int,,value,bytes,'
 
 const record = (fields: readonly (Reader & { name: string; aliases: readonly string[] })[]): Reader => ({
   shape: structOf(fields),
@@ -132,12 +150,15 @@ const map = ({ shape, read }: Reader): Reader => ({
   shape: mapOf(scalar('string'), shape),
   read(cursor) {
     const entries = new Map<Scalar, Value>()
+    let fits = true
     eachItem(cursor, () => {
-      const key = utf8(sized(cursor)).toString()
-      if (entries.has(key)) cursor.hasMore = true
-      entries.set(key, read(cursor))
+      const key = cursor.text(sized(cursor))?.toString()
+      const value = read(cursor)
+      if (key === undefined) fits = false
+      else if (entries.has(key)) cursor.hasMore = true
+      entries.set(key ?? '', value)
     })
-    return entries
+    return fits ? entries : null
   },
 })
 
@@ -160,6 +181,8 @@ function fail(message: string): never {
 
 /** Avro ignores a logical type that does not suit its type, and so do this function and the next. */
 function time({ kind, attributes }: AvroType): Reader | undefined {
+  if (kind === 'string' && attributes['connect.name'] === 'io.debezium.time.ZonedTimestamp')
+    return { ...primitives['string']!, shape: isoTimestamp }
   const logical = attributes['logicalType'] ?? connectTypes.get(attributes['connect.name'] as string)
   if (typeof logical !== 'string') return undefined
   if (logical === 'date' && kind === 'int') return { ...primitives['int']!, shape: scalar('date') }
@@ -169,12 +192,12 @@ function time({ kind, attributes }: AvroType): Reader | undefined {
   if (what === 'time') {
     return reader('string', cursor => {
       const text = isoTime(BigInt(cursor.zigzag()), unit === 'millis' ? 3 : unit === 'micros' ? 6 : 9)
-      return text?.startsWith('1970-01-01') ? text.slice(11) : fail('a time is not within a day')
+      return text?.startsWith('1970-01-01') ? text.slice(11) : cursor.misfit('a time is not within a day')
     })
   }
   const type = what === 'timestamp' ? 'timestamptz' : 'timestamp'
   if (unit === 'nanos') return { shape: nanosecondsOf(type), read: cursor => BigInt(cursor.zigzag()) }
-  return reader(type, cursor => (unit === 'micros' ? cursor.zigzag() : int64(BigInt(cursor.zigzag()) * 1000n)))
+  return reader(type, cursor => (unit === 'micros' ? cursor.zigzag() : cursor.int64(BigInt(cursor.zigzag()) * 1000n)))
 }
 
 function binary({ attributes }: AvroType, bytesAt: (cursor: Cursor) => Buffer): Reader {
@@ -191,19 +214,23 @@ function binary({ attributes }: AvroType, bytesAt: (cursor: Cursor) => Buffer): 
   if (logicalType !== 'decimal' || !isDecimal) return reader('binary', bytesAt)
   const tooLong = 'a decimal has more digits than its precision'
   // Iceberg's decimals have at most 38 digits.
-  if (precision! > 38) return reader('string', cursor => decimalJson(bytesAt(cursor), scale) ?? fail(tooLong))
+  if (precision! > 38) return reader('string', cursor => decimalJson(bytesAt(cursor), scale) ?? cursor.misfit(tooLong))
   const end = 10n ** BigInt(precision!)
   return reader(decimalType(precision!, scale), cursor => {
     const bytes = bytesAt(cursor)
     const value = bytes.length > 0 && bytes.length <= 6 ? BigInt(bytes.readIntBE(0, bytes.length)) : signedOf(bytes)
-    return value < end && value > -end ? value : fail(tooLong)
+    return value < end && value > -end ? value : cursor.misfit(tooLong)
   })
 }
 
-function jsonAt(cursor: Cursor, type: AvroType): string {
+function jsonAt(cursor: Cursor, type: AvroType): string | null {
   const start = cursor.at
   skip(cursor, type, 0)
-  return decodeAvro(type, recursive(cursor.bytes.subarray(start, cursor.at)))
+  try {
+    return decodeAvro(type, recursive(cursor.bytes.subarray(start, cursor.at)))
+  } catch (error) {
+    return cursor.misfit(asError(error).message)
+  }
 }
 
 function skip(cursor: Cursor, type: AvroType, depth: number): void {

@@ -11,17 +11,17 @@ import { avroDecoder } from './avro.ts'
 import { Cursor } from './cursor.ts'
 import { jsonDecoder } from './json.ts'
 import { protobufDecoder } from './protobuf.ts'
-import { type Decoder, limits, type Shape, type Value } from './shapes.ts'
+import { type Decoder, limits, type RowFindings, type Shape, type Value } from './shapes.ts'
 
-export interface Decoded {
+export interface Decoded extends RowFindings {
   /** The same object for all records of one schema and message type, while the schema is cached. */
   readonly decoder: { readonly shape: Shape }
   readonly value: Value
-  readonly hasMore: boolean
+  readonly typeName: string | null
 }
 
 /** Returns a record's decoder, or the reason why it has none, and the bytes to decode. */
-type Parsed = (bytes: Buffer) => readonly [Decoder<Cursor> | string, Buffer]
+type Parsed = ((bytes: Buffer) => readonly [Decoder<Cursor> | string, Buffer]) & { readonly names?: readonly string[] }
 
 /** Parsed schemas by the hash of their source. Emptied when their estimated size exceeds `cachedLengthMax`. */
 const cache = new Map<string, Parsed>()
@@ -39,11 +39,19 @@ export function decode(source: SchemaSource, bytes: Buffer): Decoded | string {
     if (typeof decoder === 'string') return decoder
     cursor.bytes = body
     const value = decoder.read(cursor)
-    return { decoder, value, hasMore: cursor.hasMore }
+    const { hasMore, typeName, firstMisfit } = cursor
+    const problem = firstMisfit && inField(firstMisfit.path, firstMisfit.why)
+    return value === null && problem !== null ? problem : { decoder, value, typeName, hasMore, problem }
   } catch (error) {
-    return `${cursor.path.length > 0 ? `field ${cursor.path.join('.')}: ` : ''}${asError(error).message}`
+    return inField(cursor.path, asError(error).message)
   }
 }
+
+export const inField = (path: readonly string[], why: string): string =>
+  path.length > 0 ? `field ${path.join('.')}: ${why}` : why
+
+/** The full name and the aliases of an Avro schema's outermost type, or else its kind. Empty for the other formats. */
+export const avroNamesOf = (source: SchemaSource): readonly string[] => cached(source).names ?? []
 
 function cached(source: SchemaSource): Parsed {
   const { type, text, imports } = source
@@ -85,10 +93,16 @@ function counted(decoder: Decoder<Cursor>): Decoder<Cursor> {
 }
 
 function parse(source: SchemaSource): Parsed {
-  if (source.type !== 'PROTOBUF') {
-    const decoder =
-      source.type === 'AVRO' ? avroDecoder(avro.parse(source).root) : jsonDecoder(jsonSchema.parse(source).root)
-    counted(decoder)
+  if (source.type === 'AVRO') {
+    const { root } = avro.parse(source)
+    const decoder = counted(avroDecoder(root))
+    const names = [root.name ?? root.kind, ...root.aliases].filter(name => name.length <= limits.nameLength)
+    return Object.assign((bytes: Buffer) => [decoder, bytes] as const, { names })
+  }
+  if (source.type === 'JSON') {
+    const { root, text } = jsonSchema.parse(source)
+    const { title } = Object(JSON.parse(text))
+    const decoder = counted(jsonDecoder(root, typeof title === 'string' ? title.toWellFormed() : null))
     return bytes => [decoder, bytes]
   }
   const schema = protobuf.parse(source)

@@ -7,8 +7,13 @@ export class Cursor {
   at = 0
   /** Set if the record has something that the schema does not declare. The row then keeps the bytes too. */
   hasMore = false
+  /** The full name of the Avro record or the Protobuf message, or the title of the JSON Schema. */
+  typeName: string | null = null
   /** The fields that led to an error, from the outermost. */
   readonly path: string[] = []
+  /** The first value that does not fit its column, and the fields that led to it. */
+  firstMisfit: { readonly why: string; readonly path: string[] } | null = null
+  misfits = 0
   #valuesLeft: number = limits.recordValues
 
   constructor(bytes: Buffer) {
@@ -59,10 +64,28 @@ export class Cursor {
     return value % 2 === 0 ? value / 2 : -(value + 1) / 2
   }
 
-  /** Reads a field, and notes its name if that fails. */
+  /** Notes why a value becomes null. The cursor must be past it, so that the rest of the record decodes soundly. */
+  misfit(why: string): null {
+    this.misfits++
+    this.firstMisfit ??= { why, path: [] }
+    return null
+  }
+
+  text(bytes: Buffer): Buffer | null {
+    return isUtf8(bytes) ? bytes : this.misfit(notUtf8)
+  }
+
+  int64(value: bigint): bigint | null {
+    return value === BigInt.asIntN(64, value) ? value : this.misfit('a value is out of the range of its column')
+  }
+
+  /** Reads a field, and notes its name if that fails or has the first misfit. */
   field(name: string, read: (cursor: Cursor) => Value): Value {
+    const earlier = this.firstMisfit
     try {
-      return read(this)
+      const value = read(this)
+      if (earlier === null) this.firstMisfit?.path.unshift(name)
+      return value
     } catch (error) {
       this.path.unshift(name)
       throw error
@@ -70,20 +93,9 @@ export class Cursor {
   }
 }
 
-export function utf8(bytes: Buffer): Buffer {
-  if (!isUtf8(bytes)) throw new Error('a string is not UTF-8')
-  return bytes
-}
-
-export function int32(value: number | bigint): number {
-  if (value < -(2 ** 31) || value >= 2 ** 31) throw new Error('a number has more than 32 bits')
-  return Number(value)
-}
-
-export function int64(value: bigint): bigint {
-  if (value !== BigInt.asIntN(64, value)) throw new Error('a value is out of the range of its column')
-  return value
-}
+export const notUtf8 = 'a string is not UTF-8'
+export const not32Bits = 'a number has more than 32 bits'
+export const isInt32 = (value: number | bigint): boolean => value >= -(2 ** 31) && value < 2 ** 31
 
 export function recursive(bytes: Buffer): Buffer {
   if (bytes.length > limits.recursiveBytes)

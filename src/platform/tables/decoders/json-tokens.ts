@@ -1,5 +1,5 @@
 /** Reads the tokens of JSON from bytes that are UTF-8. */
-import { type Cursor, int64 } from './cursor.ts'
+import type { Cursor } from './cursor.ts'
 
 export type Start = 'object' | 'array' | 'string' | 'boolean' | 'null' | 'number' | 'end'
 
@@ -45,6 +45,7 @@ export const eachMember = (cursor: Cursor, read: (name: string) => void): void =
     read(name)
   })
 
+/** A string with escapes may have half of a surrogate pair. */
 export function stringAt(cursor: Cursor): Buffer | string {
   const { bytes, at: start } = cursor
   let hasEscapes = false
@@ -57,15 +58,15 @@ export function stringAt(cursor: Cursor): Buffer | string {
   }
   cursor.at = at + 1
   if (!hasEscapes) return bytes.subarray(start + 1, at)
-  let text: string
   try {
-    text = JSON.parse(bytes.toString('utf8', start, at + 1))
+    return JSON.parse(bytes.toString('utf8', start, at + 1))
   } catch {
     throw notJson()
   }
-  if (!text.isWellFormed()) throw new Error('a string has half of a surrogate pair')
-  return text
 }
+
+export const wellFormed = (cursor: Cursor, text: Buffer | string): Buffer | string | null =>
+  typeof text !== 'string' || text.isWellFormed() ? text : cursor.misfit('a string has half of a surrogate pair')
 
 /** A number, `true`, `false` or `null`. */
 export function wordAt(cursor: Cursor): string {
@@ -86,24 +87,26 @@ function digitsOf(word: string): { sign: string; digits: string; power: number }
   return { sign, digits: all.slice(0, end), power: end && Number(exponent) - fraction.length + all.length - end }
 }
 
-export function longOf(word: string): number | bigint {
+export function longAt(cursor: Cursor): number | bigint | null {
+  const word = wordAt(cursor)
   if (/^-?\d{1,15}$/.test(word)) return Number(word)
   const { sign, digits, power } = digitsOf(word)
-  if (power < 0) throw new Error('an integer has a fraction')
+  if (power < 0) return cursor.misfit('an integer has a fraction')
   // The digits and the power are capped at 20, which already overflows an int64.
-  return int64(BigInt(`${sign}0${digits.slice(0, 20)}`) * 10n ** BigInt(Math.min(power, 20)))
+  return cursor.int64(BigInt(`${sign}0${digits.slice(0, 20)}`) * 10n ** BigInt(Math.min(power, 20)))
 }
 
 /**
- * Parses a double, and throws if that loses digits. The double must print as the record's number, either in its
- * shortest form or with as many digits as the record has.
+ * Parses a double, which must not lose digits: it must print as the record's number, either in its shortest form or
+ * with as many digits as the record has.
  */
-export function doubleOf(word: string): number {
+export function doubleAt(cursor: Cursor): number | null {
+  const word = wordAt(cursor)
   const value = Number(word)
   if (word.length <= 15 && !/e/i.test(word)) return value
   const { digits, power } = digitsOf(word)
   const isSame = (printed: string) => digitsOf(printed).digits === digits && digitsOf(printed).power === power
   const length = Math.min(Math.max(digits.length, 1), 100)
   if (Number.isFinite(value) && (isSame(String(value)) || isSame(value.toPrecision(length)))) return value
-  throw new Error('a number has more digits than a double holds')
+  return cursor.misfit('a number has more digits than a double holds')
 }

@@ -1,9 +1,21 @@
 /** JSON records as the values of columns. `JSON.parse` would round numbers, and has no limit on what it builds. */
+import { isUtf8 } from 'node:buffer'
 import { type Kind, kinds, type Rule } from '../../schemas/json/rules.ts'
 import { checkRecordNesting } from '../../schemas/limits.ts'
 import type { Scalar } from '../parquet/values.ts'
-import { type Cursor, utf8 } from './cursor.ts'
-import { doubleOf, eachItem, eachMember, kindAt, longOf, type Start, stringAt, wordAt } from './json-tokens.ts'
+import { isoTimestamp } from './conversions.ts'
+import { type Cursor, notUtf8 } from './cursor.ts'
+import {
+  doubleAt,
+  eachItem,
+  eachMember,
+  kindAt,
+  longAt,
+  type Start,
+  stringAt,
+  wellFormed,
+  wordAt,
+} from './json-tokens.ts'
 import { type Decoder, listOf, mapOf, onlyNull, scalar, sizeCheck, structOf, type Value } from './shapes.ts'
 
 type Reader = Decoder<Cursor>
@@ -20,12 +32,12 @@ const text = reader('string', cursor => {
 
 const scalars = {
   boolean: reader('boolean', cursor => wordAt(cursor) === 'true'),
-  integer: reader('long', cursor => longOf(wordAt(cursor))),
-  number: reader('double', cursor => doubleOf(wordAt(cursor))),
-  string: reader('string', stringAt),
+  integer: reader('long', longAt),
+  number: reader('double', doubleAt),
+  string: reader('string', cursor => wellFormed(cursor, stringAt(cursor))),
 }
 
-export function jsonDecoder(root: Rule): Reader {
+export function jsonDecoder(root: Rule, title: string | null): Reader {
   const check = sizeCheck()
   const known = new Map<Rule, readonly Kind[]>()
 
@@ -47,6 +59,8 @@ export function jsonDecoder(root: Rule): Reader {
       )
     const branches = typed.map(kind => {
       if (kind === 'object') return object(parts, inner)
+      if (kind === 'string' && rules.every(rule => isDateTime(rule, known)))
+        return { ...scalars.string, shape: isoTimestamp }
       if (kind !== 'array') return scalars[kind as keyof typeof scalars]
       return parts.some(part => part.prefixItems) ? text : array(inner(membersOf(parts, 'items')))
     })
@@ -63,7 +77,9 @@ export function jsonDecoder(root: Rule): Reader {
   return {
     shape,
     read(cursor) {
-      if (utf8(cursor.bytes).toString('utf8', 0, 3) === '\ufeff') cursor.skip(3)
+      cursor.typeName = title
+      if (!isUtf8(cursor.bytes)) throw new Error(notUtf8)
+      if (cursor.bytes.toString('utf8', 0, 3) === '\ufeff') cursor.skip(3)
       const value = read(cursor)
       if (kindAt(cursor) !== 'end') throw new Error('the record has text after its last value')
       return value
@@ -79,8 +95,9 @@ const nullable = (readerOf: (start: Start) => Pick<Reader, 'read'> | undefined, 
     if (start === 'end') throw new Error('the record ends before its last value')
     if (start === 'null') return wordAt(cursor) && null
     const found = readerOf(start)
-    if (found === undefined) throw new Error(`the schema allows no ${start} here`)
-    return found.read(cursor)
+    if (found !== undefined) return found.read(cursor)
+    skip(cursor, 0)
+    return cursor.misfit(`the schema allows no ${start} here`)
   },
 })
 
@@ -96,6 +113,17 @@ function kindsOf(rule: Rule, known: Map<Rule, readonly Kind[]>): readonly Kind[]
   const own = rule.kinds.length === kinds.length && rule.properties ? (['object'] as const) : rule.kinds
   const found = own.filter(kind => constraints.every(allowed => allowed.includes(kind)))
   known.set(rule, found)
+  return found
+}
+
+/** Whether every string that a rule allows has the format `date-time`. */
+function isDateTime(rule: Rule, known: Map<Rule, readonly Kind[]>, seen = new Map<Rule, boolean>()): boolean {
+  const is = (part: Rule) => seen.get(part) ?? isDateTime(part, known, seen)
+  const found =
+    rule.opaque?.get('format')?.[0] === 'date-time' ||
+    !kindsOf(rule, known).includes('string') ||
+    [rule.allOf?.some(is), rule.anyOf?.every(is), rule.oneOf?.every(is)].includes(true)
+  seen.set(rule, found)
   return found
 }
 
@@ -161,12 +189,14 @@ const map = ({ shape, read }: Reader): Reader => ({
   shape: mapOf(scalar('string'), shape),
   read(cursor) {
     const entries = new Map<Scalar, Value>()
+    let fits = true
     eachMember(cursor, name => {
       cursor.count(1)
+      if (wellFormed(cursor, name) === null) fits = false
       if (entries.has(name)) cursor.hasMore = true
       entries.set(name, read(cursor))
     })
-    return entries
+    return fits ? entries : null
   },
 })
 

@@ -1,16 +1,17 @@
 /** Protobuf messages as the values of columns. */
-import { decimalJson } from '../../schemas/json-values.ts'
 import { checkRecordNesting } from '../../schemas/limits.ts'
 import { hasImplicitZero, messageJson } from '../../schemas/protobuf/decode.ts'
 import type { Field, Symbols } from '../../schemas/protobuf/descriptor.ts'
 import { isMapEntry } from '../../schemas/protobuf/options.ts'
 import { isMessage } from '../../schemas/protobuf/wire.ts'
 import { decimalType, type Scalar } from '../parquet/values.ts'
-import { Cursor, int32, int64, recursive, utf8 } from './cursor.ts'
+import { decimalText } from './conversions.ts'
+import { Cursor, isInt32, not32Bits, recursive } from './cursor.ts'
 import {
   checkName,
   type Decoder,
   listOf,
+  Misfit,
   mapOf,
   nanosecondsOf,
   type Shape,
@@ -33,17 +34,24 @@ function signed(cursor: Cursor): number | bigint {
   return typeof value === 'bigint' ? BigInt.asIntN(64, value) : value
 }
 
+const int32 = (cursor: Cursor, value: number | bigint) => (isInt32(value) ? Number(value) : cursor.misfit(not32Bits))
+
 /** Some libraries write a negative number with 32 bits. */
-function signed32(cursor: Cursor): number {
+function signed32(cursor: Cursor): number | null {
   const value = signed(cursor)
-  return typeof value === 'number' && value < 2 ** 32 ? value | 0 : int32(value)
+  return typeof value === 'number' && value < 2 ** 32 ? value | 0 : int32(cursor, value)
+}
+
+function unsigned32(cursor: Cursor): number | null {
+  const value = signed32(cursor)
+  return value === null ? null : value >>> 0
 }
 
 const scalars: Readonly<Record<string, Wired>> = {
   bool: wired(varint, 'boolean', cursor => cursor.varint() > 0),
   int32: wired(varint, 'int', signed32),
-  sint32: wired(varint, 'int', cursor => int32(cursor.zigzag())),
-  uint32: wired(varint, 'long', cursor => signed32(cursor) >>> 0),
+  sint32: wired(varint, 'int', cursor => int32(cursor, cursor.zigzag())),
+  uint32: wired(varint, 'long', unsigned32),
   int64: wired(varint, 'long', signed),
   sint64: wired(varint, 'long', cursor => cursor.zigzag()),
   uint64: wired(varint, unsigned64, cursor => cursor.varint()),
@@ -53,7 +61,7 @@ const scalars: Readonly<Record<string, Wired>> = {
   sfixed64: wired(fixed64, 'long', cursor => cursor.bytes.readBigInt64LE(cursor.skip(8))),
   fixed64: wired(fixed64, unsigned64, cursor => cursor.bytes.readBigUInt64LE(cursor.skip(8))),
   double: wired(fixed64, 'double', cursor => cursor.bytes.readDoubleLE(cursor.skip(8))),
-  string: wired(delimited, 'string', cursor => utf8(sized(cursor))),
+  string: wired(delimited, 'string', cursor => cursor.text(sized(cursor))),
   bytes: wired(delimited, 'binary', sized),
 }
 
@@ -98,7 +106,15 @@ export function protobufDecoder(symbols: Symbols, rootName: string): Reader {
     return wellKnown(typeName, slots, read) ?? { shape: structOf(fields), read }
   }
 
-  return compile(rootName, [])
+  const { shape, read } = compile(rootName, [])
+  const typeName = rootName.slice(1)
+  return {
+    shape,
+    read(cursor) {
+      cursor.typeName = typeName
+      return read(cursor)
+    },
+  }
 }
 
 /** Returns the reader of a well-known type. Also checks its fields, because a schema may redefine these names. */
@@ -109,25 +125,29 @@ function wellKnown(typeName: string, slots: readonly Slot[], read: (cursor: Curs
     return {
       shape: nanosecondsOf('timestamptz'),
       read(cursor) {
-        const [seconds, nanos] = read(cursor) as (number | null)[]
-        const total = BigInt(seconds ?? 0) * 10n ** 9n + BigInt(nanos ?? 0)
-        int64(total / 1000n - 1n)
-        int64(total / 1000n)
-        return total
+        const parts = wholeAt(cursor, read) as (number | null)[] | null
+        if (parts === null) return null
+        const total = BigInt(parts[0] ?? 0) * 10n ** 9n + BigInt(parts[1] ?? 0)
+        return cursor.int64(total / 1000n - 1n) === null || cursor.int64(total / 1000n) === null ? null : total
       },
     }
   }
   if (typeName !== '.confluent.type.Decimal' || types !== 'bytes,uint32,int32') return undefined
-  // Each value has a scale of its own, so no decimal column could hold them all.
   return {
     shape: scalar('string'),
     read(cursor) {
-      const [bytes, , scale] = read(cursor) as [Buffer, number, number]
-      const text = decimalJson(bytes, Math.max(scale, 0))
-      if (text === undefined) throw new Error('a decimal has too many digits')
-      return scale < 0 ? `${text}E${-scale}` : text
+      const parts = wholeAt(cursor, read) as [Buffer, number, number] | null
+      const text = parts && decimalText(parts[0], parts[2])
+      return text instanceof Misfit ? cursor.misfit(text.why) : text
     },
   }
+}
+
+/** Reads a message that becomes one value. Returns null if any of its fields does not fit. */
+function wholeAt<T>(cursor: Cursor, read: (cursor: Cursor) => T): T | null {
+  const { misfits } = cursor
+  const value = read(cursor)
+  return cursor.misfits === misfits ? value : null
 }
 
 function enumOf(symbols: Symbols, { typeName }: Field): Wired {
@@ -137,7 +157,7 @@ function enumOf(symbols: Symbols, { typeName }: Field): Wired {
   const names = new Map(values.toReversed().map(({ number, name }) => [number, name]))
   return wired(varint, 'string', cursor => {
     const number = signed32(cursor)
-    return names.get(number) ?? String(number)
+    return number === null ? null : (names.get(number) ?? String(number))
   })
 }
 
@@ -178,21 +198,23 @@ function gather(cursor: Cursor, { field, item }: Slot, wireType: number, earlier
   if (isScalar && wireType === item.wireType) add(item.read(cursor))
   else if (!isScalar && (wireType === delimited || wireType === groupStart)) add(bytesOf(cursor, wireType))
   else if (wireType === delimited && field.label === 'repeated') {
-    const packed = new Cursor(sized(cursor))
-    while (packed.at < packed.bytes.length) add(item.read(packed))
+    within(cursor, sized(cursor), () => {
+      while (cursor.at < cursor.bytes.length) add(item.read(cursor))
+    })
   } else throw new Error(`the record has wire type ${wireType}, which no ${field.type} has`)
   return items
 }
 
 function complete(cursor: Cursor, { field, item, shape, absent }: Slot, gathered: Value): Value {
   const isRepeated = field.label === 'repeated'
-  if ('wireType' in item) return gathered ?? (isRepeated ? [] : absent)
+  if ('wireType' in item) return gathered !== undefined ? gathered : isRepeated ? [] : absent
   const parts = (gathered ?? []) as Buffer[]
   const decode = (bytes: Buffer) => within(cursor, bytes, item.read)
   if (!isRepeated) return parts.length === 0 ? null : decode(parts.length === 1 ? parts[0]! : Buffer.concat(parts))
   if (shape.kind !== 'map') return parts.map(decode)
-  const entries = parts.map(decode) as [Scalar, Value][]
-  return new Map(entries.map(([key, value]) => [Buffer.isBuffer(key) ? key.toString() : key, value]))
+  const entries = parts.map(decode) as [Scalar | null, Value][]
+  if (entries.some(([key]) => key === null)) return null
+  return new Map(entries.map(([key, value]) => [Buffer.isBuffer(key) ? key.toString() : key!, value]))
 }
 
 function within<T>(cursor: Cursor, part: Buffer, read: (cursor: Cursor) => T): T {
@@ -230,13 +252,13 @@ function bytesOf(cursor: Cursor, wireType: number, depth = 0): Buffer {
   }
 }
 
-function jsonAt(cursor: Cursor, symbols: Symbols, typeName: string): string {
+function jsonAt(cursor: Cursor, symbols: Symbols, typeName: string): string | null {
   const bytes = recursive(cursor.bytes)
-  countValues(cursor, symbols, typeName, 0)
-  return messageJson(symbols, typeName, bytes, 0)
+  const fits = wholeAt(cursor, () => countValues(cursor, symbols, typeName, 0)) !== null
+  return fits ? messageJson(symbols, typeName, bytes, 0) : null
 }
 
-/** Counts the values of a message that becomes JSON, and checks its numbers as a typed column would. */
+/** Counts the values of a message that becomes JSON, and checks them as typed columns would. */
 function countValues(cursor: Cursor, symbols: Symbols, typeName: string, depth: number): void {
   checkRecordNesting(depth)
   const { message, fields } = symbols.messages.get(typeName)!
@@ -247,13 +269,16 @@ function countValues(cursor: Cursor, symbols: Symbols, typeName: string, depth: 
     const bytes = bytesOf(cursor, tag & 7)
     cursor.countNamed(field?.name ?? '')
     if (field === undefined) cursor.hasMore = true
+    if (field?.type === 'string') cursor.text(bytes)
     if (field === undefined || field.type === 'string' || field.type === 'bytes') continue
     if (isMessage(field)) within(cursor, bytes, () => countValues(cursor, symbols, field.typeName!, depth + 1))
     else {
       // Each byte of a packed list may be a value.
       if ((tag & 7) === delimited) cursor.count(bytes.length)
       const { read } = scalars[field.type] ?? scalars['int32']!
-      for (const numbers = new Cursor(bytes); numbers.at < bytes.length; ) read(numbers)
+      within(cursor, bytes, () => {
+        while (cursor.at < bytes.length) read(cursor)
+      })
     }
   }
 }

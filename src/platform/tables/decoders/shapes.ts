@@ -18,9 +18,32 @@ export const limits = {
 export type Value = Scalar | null | undefined | readonly Value[] | ReadonlyMap<Scalar, Value>
 
 export type Shape =
-  | { readonly kind: 'scalar'; readonly type: string; readonly convert?: (value: Value) => Scalar }
+  | {
+      readonly kind: 'scalar'
+      readonly type: string
+      readonly convert?: (value: Value, row: RowFindings) => Scalar | Misfit
+      /** The shape that release 0.7.0 gave such a field. A column that has it keeps it. Both take the same values. */
+      readonly former?: Shape
+    }
   | Struct
   | { readonly kind: 'list' | 'map'; readonly members: readonly Shape[] }
+
+/** What the columns of a row lack of its value. With either, the row keeps the value's bytes. */
+export interface RowFindings {
+  /** Set if the record has something that no column holds, such as a field that the schema does not declare. */
+  hasMore: boolean
+  /** Why the first field that does not fit its column is null. */
+  problem: string | null
+}
+
+/** A value that a column cannot hold. */
+export class Misfit {
+  readonly why: string
+
+  constructor(why: string) {
+    this.why = why
+  }
+}
 
 export interface Struct {
   readonly kind: 'struct'
@@ -32,14 +55,17 @@ export interface Struct {
 export interface Field {
   readonly name: string
   readonly aliases?: readonly string[]
-  /** A Protobuf field's message and number, as `Order#1`. Columns are matched by this first, and then by name. */
+  /** A Protobuf field's message and number, as `Order#1`. It identifies a field that was renamed. */
   readonly number?: string
   /** The index of the field's value in the struct's value. Null if the field takes the whole value. */
   readonly at: number | null
   readonly shape: Shape
 }
 
-/** A decoder throws an `Error` that says why a record does not fit. Its message has none of the record's values. */
+/**
+ * A decoder throws an `Error` that says why a record is malformed. For a sound field that its column cannot hold, it
+ * returns `Cursor.misfit`. No message has any of the record's values.
+ */
 export interface Decoder<Input> {
   readonly shape: Shape
   read(input: Input): Value

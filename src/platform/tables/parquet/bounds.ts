@@ -1,4 +1,8 @@
-/** The least and greatest value of a column. Readers skip a file by them, so a wrong bound silently loses rows. */
+/**
+ * The least and greatest value of a column. Readers skip a file by them, so a wrong bound silently loses rows.
+ *
+ * Bounds only widen: each page starts from those of the pages before it. A merge computes them anew from the values.
+ */
 import type { Storage } from './values.ts'
 
 /** String bounds are truncated to this length, because every commit writes the bounds again. */

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parquetMetadata } from 'hyparquet'
 import fc from '../../../base/testing/fast-check.ts'
-import type { Column } from '../../../io/table-format.ts'
+import type { Column, DataFile } from '../../../io/table-format.ts'
 import { rowsIn } from '../testing/table.ts'
 import { ParquetFile } from './file.ts'
-import { Bytes, type Scalar } from './values.ts'
+import { Bytes, boundBytes, type Scalar } from './values.ts'
 
 const columnOf = (type: string, id = 7): Column[] => [{ id, name: 'a', required: false, type }]
 
@@ -54,6 +54,51 @@ describe('a Parquet file', () => {
       }),
     )
   })
+
+  const digits = (count: number) => fc.bigInt({ min: 1n - 10n ** BigInt(count), max: 10n ** BigInt(count) - 1n })
+  const long = fc.oneof(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), fc.maxSafeInteger())
+  // Other tests cover NaN, the two zeros and long texts.
+  const floats = [fc.float, fc.double].map(of => of({ noNaN: true }).filter(value => value !== 0))
+  const valuesByType: readonly (readonly [type: string, values: fc.Arbitrary<Scalar>, wider?: string])[] = [
+    ['boolean', fc.boolean()],
+    ['int', fc.integer(), 'long'],
+    ['long', long],
+    ['float', floats[0]!, 'double'],
+    ['double', floats[1]!],
+    ['date', fc.integer()],
+    ['timestamp', long],
+    ['timestamptz', long],
+    ['decimal(9, 2)', digits(9), 'decimal(18, 2)'],
+    ['decimal(18, 2)', digits(18), 'decimal(30, 2)'],
+    ['decimal(30, 2)', digits(30), 'decimal(38, 2)'],
+    ['string', fc.string({ unit: 'binary', maxLength: 8 }).map(text => Buffer.from(text))],
+  ]
+  for (const [type, value, wider = type] of valuesByType) {
+    it(`has the least and the greatest ${type} of all its pages as bounds, also after a merge`, () => {
+      const order = (a: Scalar, b: Scalar) => (Buffer.isBuffer(a) ? a.compare(b as Buffer) : a < b ? -1 : Number(a > b))
+      function check({ statistics }: DataFile, as: string, values: readonly (Scalar | null)[]) {
+        const sorted = values.filter(each => each !== null).sort(order)
+        const [lower, upper] = [sorted[0], sorted.at(-1)].map(each =>
+          each === undefined ? each : boundBytes(as, each),
+        )
+        const { nans: _, ...found } = statistics[0]!
+        const counts = { id: 7, values: values.length, nulls: values.length - sorted.length }
+        assert.deepEqual(found, { ...counts, ...(lower && { lower, upper }) })
+      }
+      const parts = fc.array(fc.array(fc.option(value), { minLength: 1 }), { minLength: 1, maxLength: 3 })
+      const property = fc.property(parts, fc.integer({ min: 1, max: 40 }), (all, pageBytes) => {
+        const merged = new ParquetFile(columnOf(wider))
+        merged.places[0]!.chunks[0]!.pageBytesMax = pageBytes
+        for (const values of all) {
+          const file = fileOf(type, values, pageBytes)
+          check(file, type, values)
+          merged.addFile(file.bytes)
+        }
+        check(merged.finish(), wider, all.flat())
+      })
+      fc.assert(property, { numRuns: 20 })
+    })
+  }
 
   it('gives up the buffer of a large value when its page ends', t => {
     const chunk = new ParquetFile(columnOf('binary')).places[0]!.chunks[0]!

@@ -1,8 +1,16 @@
-/** A Parquet file with one row group. It can take over rows that were written with an earlier schema of the table. */
+/**
+ * A Parquet file with one row group. It can take over rows that were written with an earlier schema of the table.
+ *
+ * Readers join columns by position, so these must hold:
+ * - Each row has one entry with repetition level 0 in every column, and a page begins only at such an entry.
+ * - Every value passes through `Chunk.endPage` before the footer is written, so the bounds cover all of them.
+ * - A column is known by its field id. Its name may change, and its type may only widen.
+ */
 import type { ColumnChunk, SchemaElement, SchemaTree } from 'hyparquet'
 import { parquetMetadata, parquetSchema } from 'hyparquet/src/metadata.js'
 import { ByteWriter } from 'hyparquet-writer/src/bytewriter.js'
 import { writeMetadata } from 'hyparquet-writer/src/metadata.js'
+import { invariant } from '../../../base/invariant.ts'
 import type { Column, ColumnStatistics, ColumnType, DataFile } from '../../../io/table-format.ts'
 import { Chunk, type Levels, type Page, pagesIn } from './chunk.ts'
 import { boundBytes, decimalOf, type Storage, storageOf, typeOf } from './values.ts'
@@ -115,6 +123,7 @@ export class ParquetFile {
   finish(): DataFile {
     let offset = magic.length
     const columns = this.#leaves.map(leaf => {
+      invariant(leaf.repetition > 0 || leaf.chunk.entries === this.rows, 'a column has an entry for each row')
       leaf.chunk.endPage()
       offset += leaf.chunk.pages.length
       return footerEntryOf(leaf, offset - leaf.chunk.pages.length)

@@ -2,6 +2,7 @@
 import { zstdDecompressSync } from 'node:zlib'
 import avsc from 'avsc'
 import { parquetReadObjects } from 'hyparquet'
+import protobufjs from 'protobufjs'
 import type { KnownSchema, SchemaType } from '../../../io/schemas.ts'
 import type { Column, Columns, ColumnType, DataFile, TableRecord } from '../../../io/table-format.ts'
 import { tableFormat } from '../format.ts'
@@ -13,6 +14,9 @@ export class TestTable {
   readonly files: DataFile[] = []
   columns: Columns | null = null
   errorRows = 0
+  isUpgraded = false
+  /** The schema of values that name none. */
+  plain: KnownSchema | string | undefined
   #offset = 0
 
   /** Returns a function that frames a record with the schema's id. */
@@ -23,20 +27,37 @@ export class TestTable {
   }
 
   /** Returns a serializer for records with these fields. */
-  avro(fields: Record<string, unknown>, aliases: Record<string, string[]> = {}): (value: object) => Buffer {
-    const schema = recordOf('Row', fields, aliases)
+  avro(
+    fields: Record<string, unknown>,
+    aliases: Record<string, string[]> = {},
+    name = 'Row',
+  ): (value: object) => Buffer {
+    const schema = recordOf(name, fields, aliases)
     const [framed, type] = [this.register('AVRO', schema), avsc.Type.forSchema(schema as avsc.Schema)]
     return value => framed(type.toBuffer(value))
   }
 
+  /** Returns a serializer for the message at `index` of a file. */
+  proto(body: string, index = 0): (value: object, ...more: number[]) => Buffer {
+    const text = `syntax = "proto3"; ${body}`
+    const framed = this.register('PROTOBUF', text)
+    const { root } = protobufjs.parse(text, { keepCase: true })
+    for (const name of ['timestamp', 'wrappers', 'struct'])
+      root.addJSON(protobufjs.common.get(`google/protobuf/${name}.proto`)!.nested!)
+    const type = root.lookupType([...body.matchAll(/message (\w+)/g)][index]![1]!)
+    return (value, ...more) =>
+      framed(index === 0 ? [0] : [2, 2 * index], type.encode(type.fromObject(value)).finish(), more)
+  }
+
   /** Writes one file. */
   async commit(...records: (Buffer | Partial<TableRecord>)[]): Promise<DataFile> {
-    const encoder = tableFormat.encoder(this.columns && JSON.parse(JSON.stringify(this.columns)))
+    const encoder = tableFormat.encoder(this.columns && JSON.parse(JSON.stringify(this.columns)), this.isUpgraded)
     const base = { partition: 0, generation: 0, timestampMs: 1000, key: null, value: null, headers: [] }
     const parts = records.map(record => (Buffer.isBuffer(record) ? { value: record } : record))
     encoder.add(
       parts.map(part => ({ ...base, offset: this.#offset++, ...part })),
       this.schemas,
+      this.plain,
     )
     const { columns, files, errorRows } = await encoder.finish()
     this.columns = columns
@@ -54,6 +75,12 @@ export class TestTable {
   /** The rows without `_kafka`, or their errors. */
   async values(): Promise<unknown[]> {
     return (await this.rows()).map(({ _kafka, ...values }) => _kafka['error'] ?? values)
+  }
+
+  /** The values of each row that are not null, without tidelog's own columns. */
+  async present(): Promise<Record<string, unknown>[]> {
+    const isPresent = ([name, value]: [string, unknown]) => value !== null && !name.startsWith('_')
+    return (await this.rows()).map(row => Object.fromEntries(Object.entries(row).filter(isPresent)))
   }
 
   /** The columns after `_kafka`. */
