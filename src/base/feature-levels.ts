@@ -91,6 +91,8 @@ export const tables = 16
 export const schemaValidation = 16
 /** The feature level for cutting a lost node's partitions at their ends. Release 0.7.0 cuts them at their starts. */
 export const exactCuts = 17
+/** The feature level for the columns and configs of tables that release 0.7.0 would write wrongly or ignore. */
+export const tableColumns = 17
 /** The highest feature level of which this release knows every command. */
 export const newestFeatureLevel = 17
 

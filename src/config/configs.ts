@@ -260,6 +260,11 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
       ? (text(`confluent.${field}.subject.name.strategy`).slice(strategyPackage.length) as SchemaValidation['key'])
       : null
   const [key, value] = [strategyOf('key'), strategyOf('value')]
+  const tableOptions = {
+    historyMs: number('tidelog.table.history.ms'),
+    valueSubject: text('tidelog.table.value.subject') || null,
+  }
+  const hasTableOptions = overrides.has('tidelog.table.history.ms') || overrides.has('tidelog.table.value.subject')
   return {
     deletesOld: policies.includes('delete'),
     compacts: policies.includes('compact'),
@@ -320,8 +325,10 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
             commitMs: number('tidelog.table.commit.ms'),
             retentionMs: number('tidelog.table.retention.ms'),
             holdMs: number('tidelog.table.hold.ms'),
+            ...tableOptions,
           }
         : null,
+    ...(hasTableOptions && { tableOptions }),
     ...(link !== null && { link }),
   }
 }

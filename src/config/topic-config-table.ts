@@ -479,6 +479,14 @@ export const topicConfigTable = [
     doc: 'How often new records are added to the table.',
   },
   {
+    name: 'tidelog.table.history.ms',
+    type: 'long',
+    default: '3600000',
+    min: hourMs,
+    synonyms: [],
+    doc: 'How long the table lists a replaced snapshot, for incremental readers. Above the default, it lists at most 1,000. Expired rows stay in the store for that long too.',
+  },
+  {
     name: 'tidelog.table.hold.ms',
     type: 'long',
     default: '604800000',
@@ -493,6 +501,13 @@ export const topicConfigTable = [
     min: -1,
     synonyms: [],
     doc: 'How long rows stay after they were written to the table; -1 for no limit. It applies while tidelog.table is true.',
+  },
+  {
+    name: 'tidelog.table.value.subject',
+    type: 'string',
+    default: '',
+    synonyms: [],
+    doc: 'The subject whose latest JSON Schema gives columns to values that name no schema. Setting it needs DESCRIBE on the subject.',
   },
   {
     name: 'unclean.leader.election.enable',

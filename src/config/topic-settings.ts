@@ -82,6 +82,8 @@ export interface TopicSettings {
   readonly schemaValidation: SchemaValidation | null
   /** Null unless `tidelog.table` is true. */
   readonly table: TableSettings | null
+  /** Present if the topic sets one of these configs, even while its table is off. They need a later feature level. */
+  readonly tableOptions?: Pick<TableSettings, 'historyMs' | 'valueSubject'>
   /** Left out for a topic that was never linked. */
   readonly link?: TopicLink
 }
@@ -91,4 +93,7 @@ export interface TableSettings {
   /** -1 for no limit. */
   readonly retentionMs: number
   readonly holdMs: number
+  readonly historyMs: number
+  /** The subject whose JSON Schema decodes the values that name no schema. */
+  readonly valueSubject: string | null
 }

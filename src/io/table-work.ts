@@ -1,5 +1,5 @@
 /** The jobs of the child process that writes the data files of tables. It has one encoder, so tables take turns. */
-import type { SchemaKey, SchemasById } from './schemas.ts'
+import type { KnownSchema, SchemaKey, SchemasById } from './schemas.ts'
 import type { Columns, DataFile, EncodedRows } from './table-format.ts'
 
 export interface BatchesJob {
@@ -24,9 +24,16 @@ export interface AddedBatches {
   readonly fileBytes: number
 }
 
+/** What holds for all rows of one commit. `TableFormat` and `RowEncoder` describe the fields. */
+export interface BeginJob {
+  readonly columns: Columns | null
+  readonly isUpgraded?: boolean
+  readonly plain?: KnownSchema | string | undefined
+}
+
 /** `add` and `finish` return null if the process has restarted since `begin`. */
 export interface TableJobs {
-  begin(job: { columns: Columns | null }): null
+  begin(job: BeginJob): null
   add(job: BatchesJob): AddedBatches | null
   finish(job: object): EncodedRows | null
   merge(job: { columns: Columns; files: readonly Uint8Array[] }): DataFile

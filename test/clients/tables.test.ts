@@ -1,11 +1,12 @@
 /** What users see of tables: the catalog, `tidelog table`, tenants, the console's API, metrics, health and backups. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { cpSync, existsSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { TidelogError } from '../../src/base/errors.ts'
 import { type EmbeddedBroker, startBroker } from '../../src/index.ts'
+import { rowsIn } from '../../src/platform/tables/testing/table.ts'
 import { spyOnTrail } from '../../src/services/audit/testing/coverage.ts'
 import { startCluster } from '../../src/testing.ts'
 import { Cli } from '../support/cli.ts'
@@ -53,7 +54,11 @@ test('the catalog serves what Iceberg’s clients ask, and refuses the rest in t
       .replace('{namespace}', 'topics')
       .replace('{table}', 'orders')
       .split(' ')
-    assert.equal((await ask(broker, `/iceberg${path}?pageToken=`, undefined, { method })).status, 200, endpoint)
+    assert.equal(
+      (await ask(broker, `/iceberg${path}?pageToken=`, undefined, { method })).status,
+      method === 'HEAD' ? 204 : 200,
+      endpoint,
+    )
   }
   assert.deepEqual((await ask(broker, `${namespaces}?parent=`)).body, { namespaces: [['topics']] })
   assert.deepEqual((await ask(broker, `${namespaces}?parent=topics`)).body, { namespaces: [] })
@@ -120,6 +125,18 @@ test('a table has the ACLs of its topic, and counts against its tenant', async t
   await broker.addRule({ user: 'eve', operations: 'read', topic: 'payroll' })
   assert.equal((await ask(broker, `${tables}/payroll`, 'eve')).status, 200)
   await eve.text(turn('payroll', true))
+
+  const subject = (topic: string, name: string) => [
+    'topic',
+    'config',
+    topic,
+    '--add-config',
+    `tidelog.table.value.subject=${name}`,
+  ]
+  assert.match((await alice.run(subject('acme.orders', 'payroll-value'))).stderr, /also needs DESCRIBE/)
+  assert.match((await admin.run(subject('acme.orders', 'payroll-value'))).stderr, /must belong to the topic's tenant/)
+  assert.match((await eve.run(subject('payroll', 'secrets-value'))).stderr, /also needs DESCRIBE/)
+  await eve.text(subject('payroll', 'payroll-value'))
 
   // The table alone fills the tenant, and stays when the topic is gone.
   for (let i = 0; i < 2; i++) await broker.produce('acme.orders', { value: randomBytes(600_000) })
@@ -217,6 +234,42 @@ test('rows, errors and a failing writer show in the console’s API, the metrics
   for (const { mock } of mocks) mock.restore()
   await broker.waitForTable('orders')
   assert.doesNotMatch((await ask(broker, '/api/v1/health')).text, /TABLE_FAILING/)
+})
+
+test('plain JSON gets the columns of an inferred schema, and health tells if the subject has none', async () => {
+  await using dir = await tempDir()
+  await using broker = await startBroker({ tables: true, http: true })
+  const cli = new Cli(broker.bootstrap)
+  const file = join(dir.path, 'order.json')
+  const setSubject = (name: string) =>
+    cli.text(['topic', 'config', 'orders', '--add-config', `tidelog.table.value.subject=${name}`])
+  const lastRow = async (value: string) => {
+    await broker.produce('orders', { value })
+    const { files } = await broker.waitForTable('orders')
+    const rows = (await Promise.all(files.map(path => rowsIn({ bytes: readFileSync(path) })))).flat()
+    return rows.find(row => row._kafka['value'] === value)
+  }
+  await broker.createTopic('orders', { configs })
+  assert.match((await cli.run(['schema', 'infer', 'orders'])).stderr, /none of the newest values/)
+  await lastRow('{"cents":1}')
+  const schema = JSON.parse(await cli.text(['schema', 'infer', 'orders']))
+  await setSubject('orders-value')
+  await assert.rejects(broker.waitForTable('orders'), /orders-value .* is not registered/)
+  for (const properties of [schema.properties, { ...schema.properties, note: { type: 'string' } }]) {
+    writeFileSync(file, JSON.stringify({ ...schema, properties }))
+    await cli.text(['schema', 'add', 'orders-value', file])
+  }
+  assert.partialDeepStrictEqual(await lastRow('{"cents":2,"note":"a"}'), {
+    cents: 2n,
+    note: 'a',
+    _kafka: { schema_id: 2 },
+  })
+
+  await cli.text(['schema', 'add', 'avro', '-', '--type', 'avro'], '"int"')
+  await setSubject('avro')
+  await assert.rejects(broker.waitForTable('orders'), /is no JSON Schema/)
+  await broker.clock.advance(61_000)
+  assert.match((await ask(broker, '/api/v1/health')).text, /TABLE_FAILING/)
 })
 
 test('every node of a cluster serves, describes and removes a table that another node writes', async () => {

@@ -222,10 +222,12 @@ describe('what one types who runs a broker', () => {
     await eventually(30_000, "the new topic's event", hasEvent)
   })
 
-  it('docs/tables.md', async () => {
+  it('docs/tables.md and table-columns.md', async () => {
     await using reader = await Reader.at()
     await typeAll(reader, typedOf('docs/tables.md', /^echo /))
     assert.match(await reader.type('tidelog table ls'), /^orders +on /m)
+    await reader.type(`echo '{"cents":1}' | tidelog produce orders`)
+    await typeAll(reader, typedOf('docs/table-columns.md'))
   })
 
   it('docs/compaction.md, running.md, object-storage.md, cli.md and deploy/', async () => {

@@ -72,6 +72,7 @@ def with_nanos(nanos):
 class Format:
     """The versions of one topic's schema."""
 
+    type_name = 'Row'
     promotions = {}
     odd_names = {'odd': 'odd', 'ODD': 'ODD_2', '_file': '_file_2'}
     can_rename = True
@@ -315,6 +316,7 @@ class Protobuf(Format):
 
 class Json(Format):
     name = 'JSON'
+    type_name = None
     can_rename = False
     odd_names = Format.odd_names | {'_kafka.offset': '_kafka_offset', '1 é': '1_é'}
     scalars = {

@@ -100,14 +100,15 @@ def row_of(record, format, ids):
         'tombstone': value is None,
         **text_or_bytes('key', record.key()),
     }
+    own = {'_timestamp': kafka['timestamp']}
     if value is None or value[0] != 0:
-        return {'_kafka': kafka | text_or_bytes('value', value)}
+        return own | {'_kafka': kafka | text_or_bytes('value', value)}
     kafka['schema_id'] = int.from_bytes(value[1:5], 'big')
     version = ids.index(kafka['schema_id'])
     try:
-        return {'_kafka': kafka, **format.row(version, value[5:])}
+        return own | {'_kafka': kafka, '_type': format.type_name, **format.row(version, value[5:])}
     except (ValueError, DecodeError):
-        return {'_kafka': kafka | {'value_bytes': value, 'error': True}}
+        return own | {'_kafka': kafka | {'value_bytes': value, 'error': True}}
 
 
 def text_or_bytes(name, data):

@@ -149,6 +149,9 @@ export function permits(access: Access, principal: string, rule: AccessRule, res
   return (access.unaudited ?? access).check(principal, rule, resourceName)
 }
 
+/** A subject of the schema registry has the ACLs and the tenant of this topic. */
+export const topicOfSubject = (subject: string): string => subject.replace(/-(?:key|value)$/, '')
+
 export interface Membership {
   readonly name: string
   /** Whether the principal is the tenant's super user. */

@@ -3,12 +3,12 @@ import { schemaValidation } from '../../base/feature-levels.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import type { RequestContext } from '../request/context.ts'
-import { refuseAtLevel, refuseTable, type TableRefusal } from './table-config.ts'
+import { newColumns, refuseAtLevel, refuseSubject, refuseTable, type TableRefusal } from './table-config.ts'
 
 const validation: Feature = { level: schemaValidation, name: 'Topics that validate schema ids' }
 
 export const usesFeatures = (settings: TopicSettings): boolean =>
-  settings.table !== null || settings.schemaValidation !== null
+  settings.table !== null || settings.tableOptions !== undefined || settings.schemaValidation !== null
 
 /** Raises the feature level unless `validateOnly`. `before` is null for a new topic. */
 export async function refuseFeatures(
@@ -19,7 +19,10 @@ export async function refuseFeatures(
   validateOnly: boolean,
 ): Promise<TableRefusal | null> {
   const becomesTable = after.table !== null && before?.table == null
-  const noTable = becomesTable ? await refuseTable(context, topic, validateOnly) : null
+  const noTable =
+    refuseSubject(context, topic, before, after) ??
+    (becomesTable ? await refuseTable(context, topic, validateOnly) : null) ??
+    (after.tableOptions ? await refuseAtLevel(context.deps.storage, newColumns, validateOnly) : null)
   if (noTable !== null || after.schemaValidation === null) return noTable
   return refuseAtLevel(context.deps.storage, validation, validateOnly)
 }

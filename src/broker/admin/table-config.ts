@@ -1,11 +1,17 @@
-/** Decides whether a topic may get `tidelog.table=true`. */
-import { tables } from '../../base/feature-levels.ts'
+/** Decides whether a topic may get `tidelog.table=true`, and the other configs of its table. */
+import { tableColumns, tables } from '../../base/feature-levels.ts'
+import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import type { Storage } from '../../engine/api/storage.ts'
-import { topicRules } from '../access/api-permissions.ts'
+import { topicOfSubject, topicRule, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 
 const feature: Feature = { level: tables, name: 'Tables' }
+/** Also covers the columns `_timestamp` and `_type`, and the column types that release 0.7.0 lacks. */
+export const newColumns: Feature = {
+  level: tableColumns,
+  name: 'tidelog.table.history.ms and tidelog.table.value.subject',
+}
 /** Limits the tables in the metadata. The partition limit does not, because the tables of deleted topics remain. */
 const tablesMax = 100_000
 
@@ -28,6 +34,28 @@ export async function refuseTable(
   const unfit = await storage.whyNotStored()
   if (unfit !== null) return { error: 'INVALID_CONFIG', message: `tidelog.table cannot be true: ${unfit}.` }
   return refuseAtLevel(storage, feature, validateOnly)
+}
+
+/** The table's columns show a subject's fields to everyone who can read the table. */
+export function refuseSubject(
+  { deps: { storage, access }, principal }: RequestContext,
+  topic: string,
+  before: TopicSettings | null,
+  after: TopicSettings,
+): TableRefusal | null {
+  const subject = after.tableOptions?.valueSubject ?? null
+  if (subject === null || subject === before?.tableOptions?.valueSubject) return null
+  const [{ tenants }, ofSubject] = [storage.security.state, topicOfSubject(subject)]
+  if (!access.check(principal, topicRule('DESCRIBE'), ofSubject))
+    return {
+      error: 'TOPIC_AUTHORIZATION_FAILED',
+      message: 'tidelog.table.value.subject also needs DESCRIBE on the topic of that subject.',
+    }
+  if (tenants.ofTopic(ofSubject) === tenants.ofTopic(topic)) return null
+  return {
+    error: 'INVALID_CONFIG',
+    message: "tidelog.table.value.subject must belong to the topic's tenant, or like the topic to none.",
+  }
 }
 
 export async function refuseAtLevel(

@@ -14,7 +14,7 @@ function referenceIn(text: string) {
 }
 
 export function define(program: Command): void {
-  const schema = program.command('schema').description('List, show, register, check and import schemas.')
+  const schema = program.command('schema').description('List, show, register, check, infer and import schemas.')
   const subcommand = (usage: string, description: string) =>
     verb(schema, usage, description).addOption(brokersOption()).addOption(outputOption())
   const withFile = (name: string, description: string) =>
@@ -43,6 +43,10 @@ export function define(program: Command): void {
   withFile('check', 'Check whether a schema is compatible with a subject, and register nothing.').action(
     async (subject, file, flags) => (await import('./subjects.ts')).checkSchema(subject, file, flags),
   )
+  verb(schema, 'infer <TOPIC>', 'Print a first JSON Schema for the newest values of a topic, and register nothing.')
+    .addOption(brokersOption())
+    .option('-n, --count <N>', 'how many records to read', wholeNumber(1), 1000)
+    .action(async (topic, flags) => (await import('./infer.ts')).inferSchema(topic, flags))
   subcommand('import', 'Copy the schemas of another registry, with their ids.')
     .requiredOption('--from <URL>', 'the other registry, as in http://registry:8081')
     .option('--from-credentials <FILE>', 'a file with USER:PASSWORD or a bearer token for it')

@@ -100,6 +100,7 @@ export interface ClusterNote {
     | 'TENANT_FULL'
     | 'TABLE_HOLDING'
     | 'TABLE_GAP'
+    | 'TABLE_HISTORY_SHORT'
     | 'DENY_INEFFECTIVE'
     | 'CONFIGS_DIFFER'
     | 'USER_HAS_PREFIX'

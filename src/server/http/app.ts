@@ -77,7 +77,10 @@ class HttpReadService {
       if (found === 'malformed') return refuseMalformed(response, url)
       if (found === null) throw new HttpProblem('UNKNOWN_PATH', `there is nothing at ${pathOf(url)}`, seeDocs)
       const result = await this.#run(request, response, found, permissions)
-      if (!(result instanceof StreamedResponse)) await this.#send(response, 200, result)
+      // Iceberg's API asks with HEAD whether a table or a namespace exists, and expects 204.
+      if (request.method === 'HEAD' && isCatalogPath(url))
+        response.writeHead(204, { 'cache-control': 'no-store' }).end()
+      else if (!(result instanceof StreamedResponse)) await this.#send(response, 200, result)
     } catch (error) {
       const refusal = error instanceof HttpProblem ? error.problem : failed
       if (refusal.code === 'FAILED') onFault(error, pathOf(url))

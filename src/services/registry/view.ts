@@ -10,6 +10,7 @@ import {
   clusterRule,
   type Operation,
   permits,
+  topicOfSubject,
   topicRule,
 } from '../../broker/access/api-permissions.ts'
 import { auditDenial } from '../../broker/request/audit.ts'
@@ -42,8 +43,6 @@ const catchUpsMax = 5
 
 export const builtIn = { level: 'BACKWARD', mode: 'READWRITE' } as const
 export type Setting = keyof typeof builtIn
-
-const topicOf = (subject: string) => subject.replace(/-(?:key|value)$/, '')
 
 const sortedNames = new WeakMap<StoredRegistry, { readonly revision: number; readonly names: readonly string[] }>()
 
@@ -89,13 +88,13 @@ export class RegistryView {
   }
 
   may(operation: Operation, subject: string): boolean {
-    return permits(this.context.deps.access, this.context.principal, topicRule(operation), topicOf(subject))
+    return permits(this.context.deps.access, this.context.principal, topicRule(operation), topicOfSubject(subject))
   }
 
   require(operation: Operation, subject: string): void {
     if (this.may(operation, subject)) return
     const { principal, deps } = this.context
-    const topic = topicOf(subject)
+    const topic = topicOfSubject(subject)
     auditDenial(this.context, topicRule(operation), topic)
     const hint = outsideTenantHint(deps.access, principal, topicRule(operation), topic)
     throw new RegistryError(
@@ -185,7 +184,7 @@ export class RegistryView {
     if (found !== undefined) return this.schemaOf({ id: found })
     if (this.#idsOf(id).length === 0) throw new RegistryError('unknownSchema', `Schema ${id} not found.`)
     const [subject = ''] = this.#idsOf(id).flatMap(one => this.stored.subjectsOf(one))
-    auditDenial(this.context, topicRule('DESCRIBE'), topicOf(subject))
+    auditDenial(this.context, topicRule('DESCRIBE'), topicOfSubject(subject))
     const needed = 'needs DESCRIBE on the topic of a subject that has it'
     throw new RegistryError('denied', `For schema ${id}, ${this.context.principal} ${needed}.`)
   }

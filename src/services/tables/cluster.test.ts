@@ -1,13 +1,14 @@
 /** The writers of tables on whole nodes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { tables } from '../../base/feature-levels.ts'
+import { tableColumns, tables } from '../../base/feature-levels.ts'
 import { Prng } from '../../base/prng.ts'
 import { alterConfigs } from '../../broker/testing/config-client.ts'
 import { machineClock } from '../../broker/testing/engine-broker.ts'
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
 import { rowsIn } from '../../platform/tables/testing/table.ts'
 import { SimulatedBucket } from '../../sim/testing/object-store.ts'
+import { columnsOf } from './metadata.ts'
 import { folderOf, listTables, readTable } from './stored-tables.ts'
 import { TableFiles } from './table-files.ts'
 
@@ -52,6 +53,32 @@ test('a table is refused while a node runs an earlier release', async () => {
   await assertRefused(cluster, /Tables are not available while node 1 runs an earlier release/)
 })
 
+test('a new table gets the columns of release 0.7.0, and no newer config, until all nodes are upgraded', async () => {
+  await using cluster = await EngineCluster.start(1, { store: newBucket().connect(), set })
+  const { engine, broker } = cluster.node(1)
+  const gateway = broker.ownGateway('User:a')
+  const runRelease = (featureLevel: number) => {
+    for (const [id, node] of engine.node.metadata.nodes) engine.node.metadata.nodes.set(id, { ...node, featureLevel })
+  }
+  const columnsOfNew = async (name: string) => {
+    const created = await gateway.createTopic(name, { configs: on })
+    assert.ok(created.error === 'NONE')
+    await cluster.until('its writer', () => broker.tables.statuses().some(({ topic }) => topic.name === name))
+    await broker.tables.flush(created.topic.id)
+    const store = engine.tiering?.tables ?? assert.fail()
+    const { metadata } = (await readTable(store, folderOf(store, created.topic))) ?? assert.fail()
+    return columnsOf(metadata).fields.map(field => field.name)
+  }
+  runRelease(tables)
+  assert.deepEqual([await columnsOfNew('old'), levelOf(cluster)], [['_kafka'], tables])
+  assert.equal((await gateway.createTopic('off')).error, 'NONE')
+  for (const topic of ['old', 'off'])
+    for (const config of [{ 'tidelog.table.history.ms': '7200000' }, { 'tidelog.table.value.subject': 's' }])
+      await assert.rejects(alterConfigs(cluster.node(1), { topic }, config), /node 1 runs an earlier release/)
+  runRelease(tableColumns)
+  assert.deepEqual([await columnsOfNew('new'), levelOf(cluster)], [['_kafka', '_timestamp', '_type'], tableColumns])
+})
+
 test('the leader of partition 0 writes all partitions, and its successor goes on', async () => {
   await using cluster = await EngineCluster.start(3, { store: newBucket().connect(), set })
   const any = () => cluster.node(cluster.running[0] as number)
@@ -62,7 +89,7 @@ test('the leader of partition 0 writes all partitions, and its successor goes on
   await alterConfigs(any(), { topic: 't' }, on, { validateOnly: true })
   assert.ok(levelOf(cluster) < tables)
   await alterConfigs(any(), { topic: 't' }, on)
-  assert.equal(levelOf(cluster), tables)
+  assert.ok(levelOf(cluster) >= tables)
 
   const writers = () => cluster.running.filter(id => cluster.node(id).broker.tables.statuses().length > 0)
   const store = () => any().engine.tiering?.tables ?? assert.fail()

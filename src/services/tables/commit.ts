@@ -4,10 +4,18 @@
  * succeed, and `sweep.ts` finds what a lost race has left.
  */
 import { TidelogError } from '../../base/errors.ts'
+import type { TableSettings } from '../../config/topic-settings.ts'
 import { type Clock, deletionTimeMs } from '../../io/clock.ts'
 import { guidText } from '../../io/schemas.ts'
 import type { Columns, DataFile } from '../../io/table-format.ts'
-import { encodeManifest, encodeManifestList, type FileEntry, type ManifestEntry, statisticsOf } from './manifests.ts'
+import {
+  encodeManifest,
+  encodeManifestList,
+  type FileEntry,
+  type ManifestEntry,
+  statisticsOf,
+  withoutBounds,
+} from './manifests.ts'
 import {
   encodeMetadata,
   formatProperty,
@@ -42,6 +50,8 @@ export interface CommitDeps {
   readonly files: TableFiles
   readonly clock: Clock
   readonly fileBytesMax: number
+  /** Returns the table's current settings. */
+  settings(): TableSettings
 }
 
 /** The number of files in a sealed manifest. */
@@ -86,7 +96,7 @@ async function nextMetadata(deps: CommitDeps, base: TableMetadata | null, versio
   const isMoved = base !== null && base.location !== files.location
   const added = change.files && (await nextSnapshot(deps, base, { version, timeMs, schema, isMoved }, change.files))
   const all = [...(isMoved && added ? [] : (base?.snapshots ?? [])), ...(added ? [added] : [])]
-  const snapshots = keptSnapshots(all, deletionTimeMs(clock))
+  const snapshots = keptSnapshots(all, deletionTimeMs(clock), deps.settings().historyMs)
   const isUsed = (one: TableSchema) => one !== schema && snapshots.some(used => used['schema-id'] === one['schema-id'])
   const current = snapshots.at(-1)?.['snapshot-id']
   return {
@@ -170,7 +180,8 @@ async function nextSnapshot(
     manifests.push(await seal(sealed))
     open = open.filter(file => !sealed.includes(file))
   }
-  const deleted = removed.map(file => ({ ...file, snapshotId }))
+  // Bounds are values of rows, and an idle table keeps this manifest for ever.
+  const deleted = removed.map(file => ({ ...file, snapshotId, statistics: withoutBounds(file) }))
   manifests.push(await putManifest('open', open, added, deleted))
 
   const parent = base?.['current-snapshot-id']

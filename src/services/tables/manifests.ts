@@ -106,6 +106,16 @@ export function statisticsOf({ statistics }: DataFile): object {
   }
 }
 
+export const withoutBounds = ({ statistics }: FileEntry): object => ({
+  ...statistics,
+  lower_bounds: [],
+  upper_bounds: [],
+})
+
+/** Whether a manifest has the bounds of files that have left the table, as those of release 0.7.0 do. */
+export const hasDeletedBounds = (bytes: Buffer): boolean =>
+  fileFormat.decode(bytes).some(entry => entry.status === status.deleted && entry.data_file.lower_bounds?.length > 0)
+
 /** `byStatus` has the files of each status. */
 export function encodeManifest(
   location: string,

@@ -30,6 +30,8 @@ export interface PartitionSource {
 export interface ReadBatch {
   /** The batch, or null if it gives no rows: it is a marker, aborted or empty. */
   readonly bytes: Buffer | null
+  /** The batch's highest timestamp. */
+  readonly timestampMs: number
   readonly after: Position
 }
 
@@ -43,7 +45,6 @@ export interface Read {
   readonly end: number
 }
 
-const readBytesMax = 1 << 20
 const abandonedMax = 8
 const marksMax = 12
 
@@ -105,11 +106,15 @@ function withAbandoned({ offset, epoch, abandoned = [] }: Position) {
 }
 
 /** Rejects if the partition cannot be read now. */
-export async function readPartition(source: PartitionSource, position: Position | undefined): Promise<Read> {
+export async function readPartition(
+  source: PartitionSource,
+  position: Position | undefined,
+  bytesMax: number,
+): Promise<Read> {
   const { partition } = source
   for (let isCurrent = false; ; isCurrent = true) {
     const { start, missed } = startOf(partition, position)
-    const { error, bytes, aborted = [], lastStableOffset: end } = await copyOf(source, start.offset, readBytesMax)
+    const { error, bytes, aborted = [], lastStableOffset: end } = await copyOf(source, start.offset, bytesMax)
     const headers = headersIn(bytes)
     const [first] = headers
     // An empty batch that covers a gap can have the epoch of an earlier segment.
@@ -137,7 +142,7 @@ export async function readPartition(source: PartitionSource, position: Position 
         const more = isNewGeneration(after.epoch, epoch) && { abandoned: withAbandoned(after) }
         const timestampMs = Math.max(after.timestampMs ?? -1, header.maxTimestamp)
         after = { ...after, ...more, offset, epoch, crc: crcOf(header), timestampMs, marks }
-        return [{ bytes: hasRows ? batch : null, after }]
+        return [{ bytes: hasRows ? batch : null, timestampMs: header.maxTimestamp, after }]
       })
     }
   }

@@ -8,6 +8,7 @@ import { noWriter, storedFiguresOf, type TableFigures } from './figures.ts'
 import { tableWritersApi } from './messages.ts'
 import { totalsOf } from './metadata.ts'
 import type { NodeTables } from './node-tables.ts'
+import { isHistoryShort } from './upkeep.ts'
 
 type Deps = Pick<BrokerDeps, 'storage' | 'clock' | 'forwarder'> & { readonly onFatal: (error: unknown) => void }
 
@@ -87,14 +88,25 @@ export class TableReports {
     }
   }
 
-  /** The note names no topic, because it is shown without a check of the topics' ACLs. */
+  /** A note names no topic, because it is shown without a check of the topics' ACLs. */
   #notes(): ClusterNote[] {
     const { storage, clock } = this.#deps
-    const nowMs = clock.nowMs()
-    const { length } = this.#tables.statuses().filter(one => nowMs - (one.failingSinceMs ?? nowMs) > failingMsMax)
-    if (length === 0) return []
-    const some = length === 1 ? 'the writer of 1 table' : `the writers of ${length} tables`
-    const message = `${some} at node ${storage.nodeId} failed for more than a minute; 'tidelog table ls' shows the reason`
-    return [{ code: 'TABLE_FAILING', message }]
+    const [nowMs, statuses] = [clock.nowMs(), this.#tables.statuses()]
+    const notes: ClusterNote[] = []
+    const { length } = statuses.filter(one => nowMs - (one.failingSinceMs ?? nowMs) > failingMsMax)
+    if (length > 0) {
+      const some = length === 1 ? 'the writer of 1 table' : `the writers of ${length} tables`
+      const message = `${some} at node ${storage.nodeId} failed for more than a minute; 'tidelog table ls' shows the reason`
+      notes.push({ code: 'TABLE_FAILING', message })
+    }
+    const short = statuses.filter(({ topic, table }) =>
+      isHistoryShort(table?.metadata.snapshots ?? [], nowMs, topic.settings.table?.historyMs ?? 0),
+    )
+    if (short.length > 0) {
+      const some = short.length === 1 ? '1 table' : `${short.length} tables`
+      const message = `the limit on snapshots makes the history of ${some} at node ${storage.nodeId} shorter than tidelog.table.history.ms; raise tidelog.table.commit.ms, or lower that config`
+      notes.push({ code: 'TABLE_HISTORY_SHORT', message })
+    }
+    return notes
   }
 }

@@ -8,10 +8,11 @@ import { asError, TidelogError } from '../../base/errors.ts'
 import { isFatal } from '../../engine/api/faults.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { SchemaKey, SchemasById } from '../../io/schemas.ts'
-import type { Columns, EncodedRows } from '../../io/table-format.ts'
-import type { BatchesJob, TableWork } from '../../io/table-work.ts'
+import type { EncodedRows } from '../../io/table-format.ts'
+import type { BatchesJob, BeginJob, TableWork } from '../../io/table-work.ts'
 import type { Position, Progress } from './metadata.ts'
 import { afterRollback, type PartitionSource, type Read, readPartition } from './partition-reader.ts'
+import type { PartitionTurns } from './partition-turns.ts'
 
 export interface CopierDeps {
   readonly clock: Clock
@@ -22,9 +23,6 @@ export interface CopierDeps {
   /** Rejects if this node may lack one of the schemas. */
   schemas(keys: readonly SchemaKey[]): Promise<SchemasById>
 }
-
-/** The partitions that remain to be read, each with the offset to reach, or null before its first read. */
-export type Pending = Map<PartitionSource, number | null>
 
 export interface Copied {
   readonly progress: Progress
@@ -52,8 +50,8 @@ export class RowCopier {
     this.#deps = deps
   }
 
-  /** Encodes one commit's rows. A partition leaves `pending` when it has reached its offset, or cannot be read. */
-  async copy(pending: Pending, columns: Columns, before: Progress): Promise<Copied> {
+  /** Encodes one commit's rows. A partition leaves `turns` when it has reached its offset, or cannot be read. */
+  async copy(turns: PartitionTurns, begin: BeginJob, before: Progress): Promise<Copied> {
     const { clock, work, child, fileBytesMax } = this.#deps
     const positions: Record<number, Position> = { ...before.positions }
     let { gaps, missedOffsets, lastError } = before
@@ -62,12 +60,11 @@ export class RowCopier {
     const sent = { batches: 0, rows: 0, fileBytes: 0, partition: -1, end: -1 }
     const hasRoom = () => sent.batches < this.#batchesMax && sent.fileBytes < fileBytesMax
     try {
-      // A map's iterator also visits the entries that are added again, so the partitions take turns.
-      for (const [source, wanted] of pending) {
+      for (const { source, bytesMax } of turns.reads()) {
         const { index: partition } = source.partition
-        pending.delete(source)
-        const read = await this.#read(source, positions[partition])
+        const read = await this.#read(source, positions[partition], bytesMax)
         if (typeof read === 'string') {
+          turns.drop(source)
           problem ??= read
           continue
         }
@@ -77,12 +74,13 @@ export class RowCopier {
           lastError = `partition ${partition} was rolled back, so its records from offset ${start.offset} on were written again, in generation ${start.generation}; the first of them may have two rows`
         const gap = { partition, from: start.offset - missed, to: start.offset, atMs: clock.nowMs() }
         if (missed > 0) [gaps, missedOffsets] = [[...gaps.slice(1 - gapsMax), gap], missedOffsets + missed]
-        const { batches, ends, position, skips } = this.#choose(partition, read, this.#batchesMax - sent.batches)
+        const due = { ...read, batches: turns.due(read) }
+        const { batches, ends, position, skips } = this.#choose(partition, due, this.#batchesMax - sent.batches)
         if (batches.length > 0 && !turn.isTaken) {
           await child.take()
           turn.isTaken = true
           turn.untilMs = clock.monotonicMs() + turnMsMax
-          await work('begin', { columns })
+          await work('begin', begin)
         }
         const [firstEnd] = ends
         if (firstEnd !== undefined)
@@ -90,10 +88,8 @@ export class RowCopier {
         const job = { partition, generation: start.generation, from: start.offset, skips }
         await this.#add(job, Buffer.concat(batches), sent)
         positions[partition] = position
-        const target = Math.min(wanted ?? end, end)
-        if (position.offset < target) pending.set(source, target)
         // A read is empty while the leader fetches old records from the object store.
-        const isLate = position === start && position.offset < target
+        const isLate = turns.advance(source, read, position.offset)
         if ((isLate && !turn.isTaken) || !hasRoom() || clock.monotonicMs() >= turn.untilMs) break
         if (isLate) await sleep(clock, latePauseMs)
       }
@@ -112,13 +108,13 @@ export class RowCopier {
     }
   }
 
-  async #read(source: PartitionSource, position: Position | undefined) {
+  async #read(source: PartitionSource, position: Position | undefined, bytesMax: number) {
     const { index } = source.partition
     try {
       const earlier = position === undefined || this.#compared.has(index) ? null : await afterRollback(source, position)
       // After a rollback the next read compares again, because the commit of the earlier position may fail.
       if (earlier === null) this.#compared.add(index)
-      return { ...(await readPartition(source, earlier ?? position)), isRolledBack: earlier !== null }
+      return { ...(await readPartition(source, earlier ?? position, bytesMax)), isRolledBack: earlier !== null }
     } catch (error) {
       if (isFatal(error)) throw error
       return asError(error).message

@@ -6,7 +6,14 @@ import { crc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { TableStore } from '../../engine/api/table-store.ts'
 import type { Random } from '../../io/random.ts'
-import { decodeManifest, decodeManifestList, type FileEntry, type ManifestEntry, pathOf } from './manifests.ts'
+import {
+  decodeManifest,
+  decodeManifestList,
+  type FileEntry,
+  hasDeletedBounds,
+  type ManifestEntry,
+  pathOf,
+} from './manifests.ts'
 import { checksumText, type Snapshot } from './metadata.ts'
 import { getFile, putFile } from './stored-tables.ts'
 
@@ -83,6 +90,12 @@ export class TableFiles {
 
   async filesOf(manifest: ManifestEntry): Promise<FileEntry[]> {
     return decodeManifest(await this.get(manifest)).sort((a, b) => originOf(a).fromMs - originOf(b).fromMs)
+  }
+
+  /** Whether the rows that a snapshot has expired have left values in its open manifest. */
+  async hasExpiredValues(snapshot: Snapshot | undefined): Promise<boolean> {
+    const open = snapshot?.summary['operation'] === 'delete' ? (await this.manifestsOf(snapshot)).at(-1) : undefined
+    return open !== undefined && hasDeletedBounds(await this.get(open))
   }
 
   /** The open manifest is the last of the list. */

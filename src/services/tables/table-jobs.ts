@@ -5,7 +5,7 @@ import { type Codec, decompressedBytesMax } from '../../io/compute.ts'
 import { framedIn } from '../../io/schema-framing.ts'
 import type { KnownSchema, SchemaKey } from '../../io/schemas.ts'
 import type { RowEncoder, TableFormat, TableRecord } from '../../io/table-format.ts'
-import type { BatchesJob, TableJobs } from '../../io/table-work.ts'
+import type { BatchesJob, BeginJob, TableJobs } from '../../io/table-work.ts'
 import { batchHeaderBytes, codecOfBatch, logAppendTimeBit, readBatchHeader } from '../../wire/record-batch.ts'
 import { readRecords } from '../../wire/records.ts'
 
@@ -21,9 +21,11 @@ const headerBytes = 150
 export function tableJobs(format: TableFormat, decompress: Decompress): TableJobs {
   let encoder: RowEncoder | null = null
   let schemas = new Map<SchemaKey, KnownSchema | string>()
+  let plain: BeginJob['plain']
   return {
-    begin({ columns }) {
-      encoder = format.encoder(columns)
+    begin(job) {
+      encoder = format.encoder(job.columns, job.isUpgraded)
+      plain = job.plain
       schemas = new Map()
       return null
     },
@@ -32,7 +34,7 @@ export function tableJobs(format: TableFormat, decompress: Decompress): TableJob
       for (const [key, schema] of job.schemas) schemas.set(key, schema)
       const batches = Buffer.from(job.batches.buffer, job.batches.byteOffset, job.batches.length)
       const records: TableRecord[] = []
-      const named = new Set<SchemaKey>()
+      const named = new Set<SchemaKey>(encoder.neededSchemas)
       let usedBytes = 0
       for (let plainBytes = 0; usedBytes < batches.length && plainBytes < plainBytesMax; ) {
         const batch = batches.subarray(usedBytes, usedBytes + readBatchHeader(batches, usedBytes).bytes)
@@ -49,7 +51,8 @@ export function tableJobs(format: TableFormat, decompress: Decompress): TableJob
       }
       const missing = job.skips === undefined ? [...named].filter(key => !schemas.has(key)) : []
       if (missing.length > 0) return { usedBytes: 0, missing, rows: 0, fileBytes: encoder.bytes }
-      encoder.add(records, job.skips === undefined ? schemas : new Map([...named].map(key => [key, tooCostly])))
+      if (job.skips === undefined) encoder.add(records, schemas, plain)
+      else encoder.add(records, new Map([...named].map(key => [key, tooCostly])), plain && tooCostly)
       return { usedBytes, missing, rows: records.length, fileBytes: encoder.bytes }
     },
     finish() {

@@ -3,10 +3,13 @@ import type { FileEntry } from './manifests.ts'
 import type { Snapshot } from './metadata.ts'
 import { originOf } from './table-files.ts'
 
-/** How long a replaced snapshot is listed, and how long the files of a replaced version stay for running queries. */
+/** How long a replaced snapshot is listed by default, and how long the files of a replaced version stay for running queries. */
 export const keepMs = 3_600_000
-/** The most snapshots that a table lists. That covers an hour at the default of 120 commits an hour. */
-const snapshotsMax = 150
+/**
+ * The most snapshots that a table lists. 150 cover an hour at the default of 120 commits an hour. Each adds about 700
+ * bytes to every metadata file, and none can be left out in between, because readers follow their parents.
+ */
+const snapshotsMaxOf = (historyMs: number) => (historyMs > keepMs ? 1000 : 150)
 const mergedFilesMax = 16
 /** Bounds the time for which a merge keeps other tables waiting. */
 const mergedRowsMax = 250_000
@@ -42,7 +45,17 @@ export const sumOf = (files: readonly FileEntry[], name: 'bytes' | 'rows'): numb
   files.reduce((sum, file) => sum + file[name], 0)
 
 /** Drops the oldest snapshots, and never the current one. */
-export function keptSnapshots(snapshots: readonly Snapshot[], deletionTimeMs: number): readonly Snapshot[] {
-  const currentThen = snapshots.findLastIndex(snapshot => snapshot['timestamp-ms'] <= deletionTimeMs - keepMs)
-  return snapshots.slice(Math.max(currentThen, snapshots.length - snapshotsMax, 0))
+export function keptSnapshots(
+  snapshots: readonly Snapshot[],
+  deletionTimeMs: number,
+  historyMs: number,
+): readonly Snapshot[] {
+  const currentThen = snapshots.findLastIndex(snapshot => snapshot['timestamp-ms'] <= deletionTimeMs - historyMs)
+  return snapshots.slice(Math.max(currentThen, snapshots.length - snapshotsMaxOf(historyMs), 0))
 }
+
+/** Whether the limit on snapshots has cut a history that is longer than the default. */
+export const isHistoryShort = (snapshots: readonly Snapshot[], nowMs: number, historyMs: number): boolean =>
+  historyMs > keepMs &&
+  snapshots.length >= snapshotsMaxOf(historyMs) &&
+  snapshots[0]!['timestamp-ms'] > nowMs - historyMs

@@ -2,19 +2,25 @@
  * The writer of one table. It keeps no progress of its own: each commit continues from the offsets in the version that
  * it extends. So a writer may stop at any point, and two may run at once.
  *
+ * In every version:
+ * - The rows are those of the committed records before its offsets, each once, less what has expired or is a gap.
+ * - Columns, offsets and files come from one base version. After any doubt, `#isLoaded` is false and the base is read again.
+ * - Every file can be read with the current columns, and a merge keeps the number of rows.
+ *
  *     load ──► copy up to the ends of the partitions ──► expire, merge and sweep ──► wait ──► copy …
  */
 import { backoffMs } from '../../base/backoff.ts'
 import type { Slots } from '../../base/concurrently.ts'
 import { asError, TidelogError } from '../../base/errors.ts'
-import type { TableSettings } from '../../config/topic-settings.ts'
 import { isFatal } from '../../engine/api/faults.ts'
 import { deletionTimeMs } from '../../io/clock.ts'
 import { isStoreError } from '../../io/object-store.ts'
+import type { KnownSchema } from '../../io/schemas.ts'
 import { type Change, type CommitDeps, commit, type FileChange, writeHint } from './commit.ts'
 import { columnsOf, type Progress, progressOf, type TableMetadata } from './metadata.ts'
 import { type PartitionSource, resumeOffset } from './partition-reader.ts'
-import { type CopierDeps, type Pending, RowCopier, restarted } from './row-copier.ts'
+import { PartitionTurns } from './partition-turns.ts'
+import { type CopierDeps, RowCopier, restarted } from './row-copier.ts'
 import { readTable, type StoredTable } from './stored-tables.ts'
 import { sweep } from './sweep.ts'
 import { type Layout, mergedOrigin, oldestMsOf, originOf } from './table-files.ts'
@@ -24,8 +30,12 @@ export interface WriterDeps extends CopierDeps, CommitDeps {
   readonly topic: { readonly name: string; readonly id: string }
   /** Bounds how many tables hold records or files in memory. */
   readonly memory: Slots
-  /** Returns the table's current settings. */
-  settings(): TableSettings
+  /** Whether the cluster's feature level rules out writers of release 0.7.0. */
+  isUpgraded(): boolean
+  /** Raises the level to that, unless a node runs an earlier release. */
+  upgrade(): Promise<void>
+  /** Returns the latest schema of a subject if that is a JSON Schema, or else why there is none. */
+  subject(name: string): Promise<KnownSchema | string>
   partitions(): readonly PartitionSource[]
   catchUp(): Promise<boolean>
   /** Why the store must not be used now; null if it may. */
@@ -49,6 +59,8 @@ const retryMsMax = 30_000
 const upkeepMs = keepMs / 4
 /** How long a writer waits for records that the partition's leader is fetching from the object store. */
 const lateMsMax = 30_000
+/** How long rows wait for the JSON Schema of `tidelog.table.value.subject`. */
+const subjectMsMax = 60_000
 
 /** Another writer has committed, which is no failure. */
 class Overtaken extends Error {}
@@ -65,6 +77,7 @@ export class TableWriter {
   #caughtUpMs: number | null = null
   #failure: { readonly why: string; readonly sinceMs: number } | null = null
   #upkeepFailure: { readonly why: string; readonly sinceMs: number } | null = null
+  #subjectFailure: { readonly why: string; readonly sinceMs: number; readonly untilMs: number } | null = null
   #upkeptMs = Number.NEGATIVE_INFINITY
   #mayMerge = true
   /** The number of consecutive failed commits. Each may have left files, which no sweep deletes until a commit succeeds. */
@@ -80,7 +93,7 @@ export class TableWriter {
   }
 
   get status(): WriterStatus {
-    const failure = this.#failure ?? this.#upkeepFailure
+    const failure = this.#failure ?? this.#upkeepFailure ?? this.#subjectFailure
     const [problem, failingSinceMs] = [failure?.why ?? null, failure?.sinceMs ?? null]
     return { table: this.#table, lag: this.#lag, caughtUpMs: this.#caughtUpMs, problem, failingSinceMs }
   }
@@ -143,13 +156,13 @@ export class TableWriter {
     let problem: string | null = null
     await this.#loaded()
     const sources = this.#deps.partitions()
-    const pending: Pending = new Map(sources.map(source => [source, null]))
-    for (let advancedMs = clock.monotonicMs(); pending.size > 0; ) {
+    const turns = new PartitionTurns(clock, sources)
+    for (let advancedMs = clock.monotonicMs(); !turns.isDone; ) {
       const table = await this.#loaded()
-      const copied = await memory.use(() => this.#copy(table, sources, pending))
+      const copied = await memory.use(() => this.#copy(table, sources, turns))
       problem ??= copied.problem
       if (this.#table !== table) advancedMs = clock.monotonicMs()
-      else if (pending.size > 0) {
+      else if (!turns.isDone) {
         if (clock.monotonicMs() - advancedMs > lateMsMax) throw new PartlyRead('a partition returns no records')
         await this.#sleep(retryMsMin)
       }
@@ -159,11 +172,12 @@ export class TableWriter {
     this.#caughtUpMs = beganMs
   }
 
-  async #copy({ metadata }: StoredTable, sources: readonly PartitionSource[], pending: Pending) {
+  async #copy({ metadata }: StoredTable, sources: readonly PartitionSource[], turns: PartitionTurns) {
     const { clock } = this.#deps
     if (this.#isStopped) throw closed()
     const [columns, before] = [columnsOf(metadata), progressOf(metadata)]
-    const { rows, progress, problem } = await this.#copier.copy(pending, columns, before)
+    const begin = { columns, isUpgraded: this.#deps.isUpgraded(), plain: await this.#plainSchema() }
+    const { rows, progress, problem } = await this.#copier.copy(turns, begin, before)
     this.#lag = this.#lagOf(sources, before)
     if (JSON.stringify(progress) === JSON.stringify(before)) return { problem }
     const nowMs = clock.nowMs()
@@ -173,6 +187,21 @@ export class TableWriter {
     this.#lag = this.#lagOf(sources, progress)
     this.#mayMerge ||= added.length > 0
     return { problem }
+  }
+
+  /** Returns the schema of values that name none. Throws while rows should wait for it. */
+  async #plainSchema(): Promise<KnownSchema | string | undefined> {
+    const { clock } = this.#deps
+    const { valueSubject } = this.#deps.settings()
+    const found = valueSubject === null ? undefined : await this.#deps.subject(valueSubject)
+    if (typeof found !== 'string') {
+      this.#subjectFailure = null
+      return found
+    }
+    const first = this.#subjectFailure ?? { sinceMs: clock.nowMs(), untilMs: clock.monotonicMs() + subjectMsMax }
+    this.#subjectFailure = { ...first, why: `${found}, so values without a schema id get no columns` }
+    if (clock.monotonicMs() >= first.untilMs) return found
+    throw new TidelogError('REFUSED', `${found}; the table waits up to a minute for it`)
   }
 
   /** Reads a version's manifests. After a failure the writer reloads the table, since a sweep may have deleted them. */
@@ -210,8 +239,9 @@ export class TableWriter {
       this.#mayMerge = true
       return this.#adopt(this.#table)
     }
+    await this.#deps.upgrade()
     const { columns } = await child.use(async () => {
-      await work('begin', { columns: null })
+      await work('begin', { columns: null, isUpgraded: this.#deps.isUpgraded() })
       return (await work('finish', {})) ?? restarted()
     })
     const counts = { errorRows: 0, lastError: null, missedOffsets: 0, gaps: [] }
@@ -281,23 +311,23 @@ export class TableWriter {
     }
   }
 
-  /** Drops expired rows and snapshots, and repairs what a late put or a moved store has outdated. */
+  /** Drops expired rows and snapshots, and repairs what a late put, a moved store or an earlier release has outdated. */
   async #expire(): Promise<void> {
     const { files, clock } = this.#deps
     this.#isLoaded = false
     for (;;) {
       const { metadata } = await this.#loaded()
-      const { retentionMs } = this.#deps.settings()
+      const { retentionMs, historyMs } = this.#deps.settings()
       const { snapshots } = metadata
-      const isMoved = metadata.location !== files.location
-      if (retentionMs >= 0 || isMoved) {
+      const isOutdated = metadata.location !== files.location || (await files.hasExpiredValues(snapshots.at(-1)))
+      if (retentionMs >= 0 || isOutdated) {
         const beforeMs = retentionMs < 0 ? Number.NEGATIVE_INFINITY : deletionTimeMs(clock) - retentionMs
         const { sealed, open } = await this.#layoutOf(metadata)
         const reopened = sealed.find(manifest => oldestMsOf(manifest) < beforeMs)
         const all = reopened === undefined ? open : [...(await files.filesOf(reopened)), ...open]
         const removed = all.filter(file => originOf(file).toMs < beforeMs)
         if (removed.length > 0 && !(await files.tables.confirmOwnership())) return
-        if (removed.length > 0 || isMoved) {
+        if (removed.length > 0 || isOutdated) {
           await this.#rewrite({
             layout: { sealed: sealed.filter(one => one !== reopened), open: all },
             added: [],
@@ -308,7 +338,8 @@ export class TableWriter {
       }
       // Any other commit drops snapshots too, so only an idle table needs one for that.
       const isIdle = deletionTimeMs(clock) - metadata['last-updated-ms'] > keepMs
-      if (isIdle && keptSnapshots(snapshots, deletionTimeMs(clock)).length < snapshots.length) await this.#rewrite(null)
+      const kept = keptSnapshots(snapshots, deletionTimeMs(clock), historyMs)
+      if (isIdle && kept.length < snapshots.length) await this.#rewrite(null)
       return
     }
   }

@@ -3,6 +3,7 @@
 import { Slots } from '../../base/concurrently.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Access } from '../../broker/access/api-permissions.ts'
+import { newColumns } from '../../broker/admin/table-config.ts'
 import { nothingFound } from '../../broker/records/fetch-read.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { TableSettings } from '../../config/topic-settings.ts'
@@ -71,6 +72,13 @@ export class TableWriters {
       },
       partitions: () => this.#sourcesOf(topic()),
       schemas: keys => this.#schemas(first, keys),
+      subject: name => this.#latestJson(first, name),
+      isUpgraded: () => storage.features.has(newColumns),
+      async upgrade() {
+        const refusal = await storage.features.requireLevel(newColumns)
+        if (refusal !== null && refusal.error !== 'UNSUPPORTED_VERSION')
+          throw new TidelogError('REFUSED', refusal.message)
+      },
       catchUp: () => storage.catchUp(),
       whyNoStore: async () =>
         storage.metadata.current?.tables.records.get(first.id)?.isRemoving ? removing : this.#whyNoStore(),
@@ -103,21 +111,40 @@ export class TableWriters {
     return storage.whyNotStored()
   }
 
-  /** Looks up schemas of the topic's tenant only, because the table's columns would reveal another tenant's schema. */
-  async #schemas(topic: Topic, keys: readonly SchemaKey[]): Promise<SchemasById> {
-    const { storage } = this.#deps
-    const tenantOf = (name: string) => storage.security.state.tenants.ofTopic(name)
-    const access: Access = { check: (_principal, _rule, name) => tenantOf(name) === tenantOf(topic.name) }
-    const found = await this.#deps.gateway().withContext('table', async context => {
-      const view = new RegistryView({ ...context, deps: { ...context.deps, access } })
+  #schemas(topic: Topic, keys: readonly SchemaKey[]): Promise<SchemasById> {
+    return this.#withRegistry(topic, async view => {
       await view.prepare(keys)
-      if (!keys.every(key => view.isReadable(key)) && !(await storage.catchUp()))
-        return { error: 'REQUEST_TIMED_OUT' as const, message: 'the controller does not respond' }
+      if (!keys.every(key => view.isReadable(key)) && !(await this.#deps.storage.catchUp())) return null
       await view.prepare(keys)
-      return { error: 'NONE' as const, schemas: new Map(keys.map(key => [key, schemaOf(view, key)])) }
+      return new Map(keys.map(key => [key, schemaOf(view, key)]))
     })
-    if (found.error === 'NONE') return found.schemas
-    throw new Error(`a schema cannot be looked up: ${found.message}`)
+  }
+
+  #latestJson(topic: Topic, subject: string): Promise<KnownSchema | string> {
+    return this.#withRegistry(topic, async view => {
+      // Catch up first, because records may already follow a version that was just registered.
+      const isCurrent = await this.#deps.storage.catchUp()
+      const latest = view.may('DESCRIBE', subject) ? view.versions(subject).at(-1) : undefined
+      const what = `the subject ${subject} of tidelog.table.value.subject`
+      if (latest === undefined) return isCurrent ? `${what} is not registered` : null
+      return view.schemaOf(latest).type === 'JSON' ? schemaOf(view, latest.id) : `${what} is no JSON Schema`
+    })
+  }
+
+  /**
+   * Shows the schemas of the topic's tenant only, because the table's columns would reveal another tenant's schema.
+   * `find` returns null if this node may lack a schema.
+   */
+  async #withRegistry<T>(topic: Topic, find: (view: RegistryView) => Promise<T | null>): Promise<T> {
+    const tenantOf = (name: string) => this.#deps.storage.security.state.tenants.ofTopic(name)
+    const access: Access = { check: (_principal, _rule, name) => tenantOf(name) === tenantOf(topic.name) }
+    const result = await this.#deps.gateway().withContext('table', async context => {
+      const found = await find(new RegistryView({ ...context, deps: { ...context.deps, access } }))
+      if (found === null) return { error: 'REQUEST_TIMED_OUT' as const, message: 'the controller does not respond' }
+      return { error: 'NONE' as const, found }
+    })
+    if (result.error === 'NONE') return result.found
+    throw new Error(`a schema cannot be looked up: ${result.message}`)
   }
 }
 

@@ -1,14 +1,18 @@
 /** A table's writer in single situations, on the simulated store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { progressOf } from '../../services/tables/metadata.ts'
+import { nothingFound } from '../../broker/records/fetch-read.ts'
+import type { KnownSchema } from '../../io/schemas.ts'
+import { encodeManifest, encodeManifestList } from '../../services/tables/manifests.ts'
+import { encodeMetadata, progressOf, type Snapshot } from '../../services/tables/metadata.ts'
 import { listTables, removeTable, versionKey } from '../../services/tables/stored-tables.ts'
 import { sweep } from '../../services/tables/sweep.ts'
 import { TableFiles } from '../../services/tables/table-files.ts'
+import { isHistoryShort, keptSnapshots } from '../../services/tables/upkeep.ts'
 import type { WriterDeps } from '../../services/tables/writer.ts'
 import { fairWeather } from '../testing/object-store.ts'
 import { ModelPartition } from './testing/partition.ts'
-import { textFormat } from './testing/text-format.ts'
+import { rowsIn, textFormat } from './testing/text-format.ts'
 import { dayMs, folder, hourMs, minuteMs, TableWorld } from './testing/world.ts'
 
 function begin(partitions = 1, overrides: Partial<WriterDeps> = {}) {
@@ -384,4 +388,130 @@ test('a node that knows of a leader change, but not of the restore after it, ski
   await pass()
   assert.deepEqual(values(), ['0.0', '0.1', '0.2', '0.3', '0.4'])
   assert.equal(world.rows().at(-1)?.generation, 1)
+})
+
+for (const isEarlier of [false, true]) {
+  test(`no file keeps the values of expired rows in an idle table${isEarlier ? ' of release 0.7.0' : ''}`, async () => {
+    const { world, process, commits, values } = begin()
+    const holders = () =>
+      [...world.bucket.objects].flatMap(([key, { bytes }]) => (bytes.includes('least 0.0') ? key : []))
+    world.settings = { ...world.settings, retentionMs: hourMs }
+    await commits(1)
+    const expired = world.dataFiles(world.metadata?.snapshots.at(-1))
+    assert.equal(holders().length, 1)
+    await world.scheduler.run(6 * hourMs)
+    if (isEarlier) {
+      process.kill()
+      const files = new TableFiles(world.tableStore(), folder, world.scheduler.prng)
+      const metadata = world.metadata ?? assert.fail()
+      const [snapshot, sync] = [metadata.snapshots[0]!, Buffer.alloc(16)]
+      const putBoundsBack = async () => {
+        const [open] = await files.manifestsOf(snapshot)
+        const bytes = encodeManifest(files.location, metadata.schemas[0]!, [[], [], expired], sync)
+        const manifest = { ...open!, path: await files.put('manifests', 1, 'open', bytes), bytes: bytes.length }
+        const list = await files.put('manifests', 1, 'list', encodeManifestList(files.location, [manifest], {}, sync))
+        const snapshots = [{ ...snapshot, 'manifest-list': `${files.location}/${list}` }]
+        const key = `${folder}metadata/v${world.newestVersion}.metadata.json`
+        world.bucket.objects.set(key, {
+          ...world.bucket.objects.get(key)!,
+          bytes: encodeMetadata({ ...metadata, snapshots }),
+        })
+      }
+      await Promise.all([putBoundsBack(), world.scheduler.run(minuteMs)])
+      assert.notDeepEqual(holders(), [])
+      world.settings = { ...world.settings, retentionMs: -1 }
+      world.start()
+      await world.scheduler.run(4 * hourMs)
+    }
+    const version = world.newestVersion
+    assert.deepEqual([values(), holders()], [[], []])
+    await world.scheduler.run(dayMs)
+    assert.equal(world.newestVersion, version)
+  })
+}
+
+test('every snapshot within tidelog.table.history.ms stays readable, and the older ones go', async () => {
+  const { world, commits, keys } = begin()
+  world.settings = { ...world.settings, commitMs: hourMs, historyMs: dayMs }
+  await commits(40)
+  const { snapshots } = world.metadata ?? assert.fail()
+  const counts = [...new Set(snapshots.map(snapshot => world.rows(snapshot).length))]
+  assert.ok(counts.length >= 24 && counts.length <= 26, String(counts))
+  await world.scheduler.run(dayMs + 5 * hourMs)
+  assert.deepEqual([world.metadata?.snapshots.length, keys('/manifests/').length], [1, 2])
+})
+
+test('a limit on snapshots shortens a long history, and tells so', () => {
+  const snapshots = Array.from({ length: 1200 }, (_, at) => ({ 'timestamp-ms': at * minuteMs }) as Snapshot)
+  const outcomes = [hourMs, 10 * hourMs, dayMs].map(historyMs => {
+    const kept = keptSnapshots(snapshots, 1200 * minuteMs, historyMs)
+    return [kept.length, isHistoryShort(kept, 1200 * minuteMs, historyMs)]
+  })
+  assert.deepEqual(outcomes, [
+    [60, false],
+    [600, false],
+    [1000, true],
+  ])
+})
+
+test('the files of a table that catches up each cover a short time, although its partitions differ in rate', async () => {
+  const world = new TableWorld(1, 3)
+  const hours = new Map<string, number>()
+  for (let hour = 0; hour < 120; hour++) {
+    for (const partition of world.partitions.filter(({ index }) => hour % [1, 4, 20][index]! === 0)) {
+      partition.timestampMs = hour * hourMs
+      partition.append(1)
+      hours.set([...partition.everCommitted].at(-1)!, hour)
+    }
+  }
+  world.start({ fileBytesMax: 64 * 16 })
+  await world.scheduler.run(minuteMs)
+  const spans = world.dataFiles(world.metadata?.snapshots.at(-1)).map(({ path }) => {
+    const times = rowsIn(world.file(path)).map(({ value }) => hours.get(value)!)
+    return Math.max(...times) - Math.min(...times)
+  })
+  assert.equal(world.rows().length, hours.size)
+  assert.ok(spans.length > 5 && Math.max(...spans) <= 16, String(spans))
+})
+
+test('a partition is not starved by a long backlog with earlier timestamps', async () => {
+  const world = new TableWorld(1, 2)
+  const [early, late] = world.partitions as [ModelPartition, ModelPartition]
+  for (let i = 0; i < 100; i++) early.append(1)
+  late.timestampMs = dayMs
+  late.append(1)
+  world.bucket.latencyMs = [3000, 3000]
+  world.start({ fileBytesMax: 100 })
+  await world.scheduler.run(8 * minuteMs)
+  const values = world.rows().map(({ value }) => value)
+  assert.ok(values.includes('1.0') && !values.includes('0.99'), String(values))
+})
+
+test('a partition whose reads stay empty does not hold up those with later timestamps', async () => {
+  const world = new TableWorld(1, 2)
+  for (const partition of world.partitions) partition.append(1)
+  const [stuck, other] = world.partitions.map(partition => partition.source())
+  const sources = [{ ...stuck!, read: async () => ({ ...nothingFound('NONE'), lastStableOffset: 1 }) }, other!]
+  world.start({ partitions: () => sources })
+  await world.scheduler.run(15_000)
+  assert.deepEqual(
+    world.rows().map(({ value }) => value),
+    ['1.0'],
+  )
+})
+
+test("rows wait a minute for the topic's subject, and the writer reports it until it exists", async () => {
+  let found: KnownSchema | string = 'the subject is missing'
+  const { world, partition, process, pass, values } = begin(1, { subject: async () => found })
+  world.settings = { ...world.settings, valueSubject: 's' }
+  partition.append(1)
+  await world.scheduler.run(50_000)
+  assert.deepEqual(values(), [])
+  assert.match(process.writer.status.problem ?? '', /missing; the table waits/)
+  await world.scheduler.run(minuteMs)
+  assert.deepEqual(values(), ['0.0'])
+  assert.match(process.writer.status.problem ?? '', /missing, so values .* get no columns/)
+  found = { id: 1, type: 'JSON', text: '{}', imports: [] }
+  await pass()
+  assert.equal(process.writer.status.problem, null)
 })

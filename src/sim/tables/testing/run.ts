@@ -15,7 +15,7 @@ export async function runTable(seed: number): Promise<Counts> {
   const { prng } = scheduler
   const counts: Counts = { restores: 0, freezes: 0, kills: 0, merges: 0, removals: 0, lostRaces: 0 }
   const checker = new Checker(world)
-  world.settings = { ...world.settings, commitMs: 5 * minuteMs }
+  world.settings = { ...world.settings, commitMs: 5 * minuteMs, historyMs: (seed % 4 === 0 ? 2 : 1) * hourMs }
   world.childKills = 0.01
   bucket.clockAheadMs = prng.between(-5, 5) * hourMs
   const rates = { busy: 0.01, answerLost: 0.02, late: 0.02, flipped: 0.01, cut: 0.01, oldList: 0.03 }
@@ -36,6 +36,7 @@ export async function runTable(seed: number): Promise<Counts> {
   let backups = partitions.map(({ log }) => log)
   for (let step = 0; step < 240; step++) {
     const partition = prng.pick(partitions)
+    partition.timestampMs = Math.floor(prng.float() * hourMs)
     partition.append(prng.between(1, 4), prng.chance(0.3))
     if (prng.chance(0.4)) partition.endTransaction(prng.pick(['commit', 'abort']))
     if (prng.chance(0.05)) partition.changeLeader()
@@ -69,7 +70,7 @@ export async function runTable(seed: number): Promise<Counts> {
   await scheduler.run(5 * hourMs)
   // A last commit makes the orphans of all earlier versions collectable.
   for (const partition of partitions) partition.append(1)
-  for (let hour = 0; hour < 5; hour++) {
+  for (let hour = 0; hour < 4 + world.settings.historyMs / hourMs; hour++) {
     await scheduler.run(hourMs)
     checker.check()
   }

@@ -10,7 +10,7 @@ export const rowsIn = (file: Uint8Array): Row[] => JSON.parse(Buffer.from(file).
 const fileOf = (rows: readonly Row[]): DataFile => ({
   bytes: Buffer.from(JSON.stringify(rows)),
   rows: rows.length,
-  statistics: [{ id: 1, values: rows.length, lower: Uint8Array.of(0) }],
+  statistics: [{ id: 1, values: rows.length, lower: Buffer.from(`least ${rows[0]?.value}`) }],
 })
 
 export const textFormat: TableFormat = {

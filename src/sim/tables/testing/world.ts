@@ -30,7 +30,13 @@ export class TableWorld {
   readonly scheduler: Scheduler
   readonly bucket: SimulatedBucket
   readonly partitions: readonly ModelPartition[]
-  settings: TableSettings = { commitMs: 10 * minuteMs, retentionMs: -1, holdMs: 0 }
+  settings: TableSettings = {
+    commitMs: 10 * minuteMs,
+    retentionMs: -1,
+    holdMs: 0,
+    historyMs: hourMs,
+    valueSubject: null,
+  }
   readerUrl = 's3://bucket/'
   ownsStore = true
   format: TableFormat = textFormat
@@ -93,6 +99,9 @@ export class TableWorld {
       settings: () => this.settings,
       partitions: () => sources,
       schemas: async () => new Map(),
+      subject: async name => `${name} is not registered`,
+      isUpgraded: () => true,
+      upgrade: async () => {},
       catchUp: async () => {
         refresh()
         return true
