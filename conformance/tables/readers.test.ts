@@ -1,6 +1,7 @@
 /**
- * PyIceberg, polars and Spark read the tables of three real nodes after kills, and must agree with a Kafka consumer. The
- * schemas and records are random; `TEST_SEED` chooses them. The readers are installed on first use, in conformance/.cache.
+ * PyIceberg, polars, ClickHouse and Spark read the tables of three real nodes after kills, and must agree with a Kafka
+ * consumer. The schemas and records are random; `TEST_SEED` chooses them. The readers are installed on first use, in
+ * conformance/.cache.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -36,7 +37,7 @@ const source = (name: string) => join(import.meta.dirname, name)
 const cache = (name: string) => join(import.meta.dirname, '../.cache/tables', name)
 const opens = ['java.nio', 'sun.nio.ch', 'java.lang', 'java.util', 'sun.util.calendar']
 
-it('PyIceberg, polars and Spark agree with a consumer after kills, by catalog, by path and with filters', async t => {
+it('four readers agree with a consumer after kills, by catalog, by path and with filters', async t => {
   const [failure, spark] = await Promise.all([
     reasonAgainst(python) ?? prepare(python, { source: source('python'), cache: cache('python') }, waitMsMax),
     classPath(source('spark/pom.xml'), source('spark/src'), cache('spark')),
@@ -103,7 +104,7 @@ it('PyIceberg, polars and Spark agree with a consumer after kills, by catalog, b
     .map((line): Read => JSON.parse(line))
   const problems = reads.filter(read => read.problem !== null).map(read => JSON.stringify(read))
   assert.ok(problems.length === 0, `with TEST_SEED=${seed}:\n${problems.join('\n')}`)
-  for (const reader of ['PyIceberg', 'polars', 'Spark']) {
+  for (const reader of ['PyIceberg', 'polars', 'ClickHouse', 'Spark']) {
     const own = reads.filter(read => read.reader === reader && read.rows > 0)
     assert.ok(own.length >= topics.length * 4, `${reader} made only ${own.length} reads`)
     t.diagnostic(`${reader}: ${own.length} reads, ${own.reduce((sum, read) => sum + read.rows, 0)} rows`)

@@ -14,6 +14,7 @@ import random
 import subprocess
 import time
 
+import chdb
 import polars
 import pyarrow.parquet
 from pyiceberg import expressions
@@ -142,6 +143,55 @@ def read_in_python(topic, table, rows, filters):
         report(topic, 'polars', way, expected, lambda: map(position, polars.scan_iceberg(table).filter(compare(column, value)).select('_kafka').collect().to_dicts()))
 
 
+def without_zeros(type, value):
+    """ClickHouse reads a null struct as one of nulls, and a null list or map as an empty one."""
+    if value is None or type.is_primitive:
+        return value
+    if type.is_struct:
+        members = {field.name: without_zeros(field.field_type, value.get(field.name)) for field in type.fields}
+        return members if any(member is not None for member in members.values()) else None
+    if isinstance(type, ListType):
+        return [without_zeros(type.element_type, item) for item in value] or None
+    return [(key, without_zeros(type.value_type, item)) for key, item in value] or None
+
+
+def as_typed(type, value):
+    """ClickHouse has one type for text and bytes, and gives every time a zone."""
+    if value is None:
+        return None
+    if type.is_primitive:
+        return value.decode() if str(type) == 'string' else value.replace(tzinfo=None) if str(type) == 'timestamp' else value
+    if type.is_struct:
+        return {field.name: as_typed(field.field_type, value[field.name]) for field in type.fields}
+    if isinstance(type, ListType):
+        return [as_typed(type.element_type, item) for item in value]
+    return [(as_typed(type.key_type, key), as_typed(type.value_type, item)) for key, item in value]
+
+
+def read_in_clickhouse(topic, table, rows, filters):
+    """Its catalog client knows only tables in S3, so it opens the folder."""
+    source = f"icebergLocal('{table.location().removeprefix('file://')}/')"
+    settings = "output_format_arrow_string_as_string = 0, session_timezone = 'UTC'"
+    select = lambda sql: pyarrow.ipc.open_file(chdb.query(f'{sql} settings {settings}', 'Arrow').bytes()).read_all().to_pylist()
+    struct = table.schema().as_struct()
+    lenient = functools.partial(without_zeros, struct)
+    report(topic, 'ClickHouse', 'by folder', [*map(lenient, rows)], lambda: [lenient(as_typed(struct, row)) for row in select(f'select * from {source}')])
+    for path, sign, value, expected in filters:
+        column = '.'.join(map(quoted, path))
+        condition = f'{column} {sign} {clickhouse_literal(value)}'
+        report(topic, 'ClickHouse', f'where {condition}', expected, lambda: select(f'select _kafka.partition as partition, _kafka.offset as offset from {source} where {condition}'))
+
+
+def clickhouse_literal(value):
+    if isinstance(value, str):
+        return f"unhex('{value.encode().hex()}')"
+    if isinstance(value, datetime.datetime):
+        return f"fromUnixTimestamp64Micro({(value.replace(tzinfo=EPOCH.tzinfo) - EPOCH) // datetime.timedelta(microseconds=1)}, 'UTC')"
+    if isinstance(value, datetime.date):
+        return f"toDate32('{value}')"
+    return f"toDecimal128('{value:f}', 2)" if isinstance(value, decimal.Decimal) else repr(value)
+
+
 def spark_queries(topic, table, rows, filters):
     name = f'tidelog.topics.{topic}'
     yield 'by catalog', f'select * from {name}', rows
@@ -163,6 +213,7 @@ def main():
         table = caught_up(catalog, topic, len(rows))
         filters = list(filters_of(sorted(rows, key=lambda row: [*position(row).values()]), random.Random(f"{site['seed']} {topic}")))
         read_in_python(topic, table, rows, filters)
+        read_in_clickhouse(topic, table, rows, filters)
         queries += [(topic, table.location(), *query) for query in spark_queries(topic, table, rows, filters)]
     folders = [site_file.with_name(f'spark-{at}') for at in range(len(queries))]
     lines = ''.join(f'{folder}\t{location}\t{sql}\n' for folder, (_, location, _, sql, _) in zip(folders, queries))
