@@ -13,6 +13,7 @@ import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import {
   hasChecksum,
   isDiskless,
+  isSurelyCompacted,
   isUploaded,
   needsNoReplica,
   type Partition,
@@ -315,10 +316,9 @@ function needOf(audit: Audit, id: PartitionId, record: Partition, segment: Segme
  * segment again for compaction.
  */
 function compactsOn({ metadata }: Round, { topicId }: PartitionId, record: Partition, nodeId: NodeId): boolean {
-  const { chain } = record
   if (compactingNode(metadata, record) !== nodeId) return false
   const policy = metadata.topics.get(topicId)?.configs.get('cleanup.policy')
-  return policy?.includes('compact') ?? chain[0]?.sealReason === 'compaction'
+  return policy?.includes('compact') ?? record.chain.slice(0, 2).some(one => isSurelyCompacted(record, one))
 }
 
 const isComplete = ({ complete }: Segment, { nodeId }: Replica) => complete?.includes(nodeId) ?? false

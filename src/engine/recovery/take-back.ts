@@ -13,6 +13,7 @@ import {
   isDiskless,
   isGivenUp,
   isRewritten,
+  isSurelyCompacted,
   isUploaded,
   mayLackCommitted,
   type Segment,
@@ -147,9 +148,11 @@ function firstLeftOver(node: Node, restored: RestoredSegment, leaderEpoch?: numb
     return mayLackCommitted(partition, segment) ? (segment.end ?? end) : end
   }
   const successor = partition.chain.findLast(one => one.base <= Math.max(base, partition.logStartOffset))
-  // A merge keeps the leader epoch, so one of another epoch has other records at these offsets.
-  if (successor?.sealReason === 'merge' && successor.leaderEpoch !== leaderEpoch) return base
-  return successor !== undefined && isRewritten(successor) ? end : base
+  if (successor === undefined || !isRewritten(successor)) return base
+  if (isSurelyCompacted(partition, successor)) return end
+  // A merge and an erasure keep the leader epoch, so a segment of another epoch has other records at these offsets.
+  if (successor.leaderEpoch !== leaderEpoch) return base
+  return mayLackCommitted(partition, successor) ? (successor.end ?? end) : end
 }
 
 /** Saves the records in the format of Kafka's segment files. */
