@@ -518,7 +518,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'zeroes a journal file that no entry pins, before a checkpoint table has freed it',
     scenario: 'erasure',
-    seedsMax: 200,
+    seedsMax: 40,
     bug: edit(
       'log/journal-files.ts',
       'this.#spares.some(spare => spare.name === name)',

@@ -1,4 +1,5 @@
 import { compactionSettings } from '../../../config/compaction-settings.ts'
+import type { OpenTopic } from '../../../engine/open-topics.ts'
 import { ErasureOracle } from '../erasure-oracle.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
 import { drawProfile, drawTuning } from '../tuning.ts'
@@ -80,7 +81,10 @@ async function eraseMarks(simulation: Simulation): Promise<void> {
   await oracle.removeTopics()
 }
 
-/** Cuts the power during one of the next writes to a journal file that the running node has opened once more. */
+/**
+ * Cuts the power during one of the next writes to a journal file that the running node has opened once more, and after
+ * any write to a file that the journal has finished but not freed.
+ */
 function endWhileZeroing(simulation: Simulation): void {
   const { world, prng } = simulation
   const opened = new Set<string>()
@@ -89,7 +93,10 @@ function endWhileZeroing(simulation: Simulation): void {
     if (!path.startsWith('journal/')) return null
     if (kind === 'open') opened.add(path)
     if (kind === 'close') opened.delete(path)
-    if (kind !== 'writeSynced' || !opened.has(path) || --left !== 0) return null
+    if (kind !== 'writeSynced' || !opened.has(path)) return null
+    const [topic] = (world.process?.node.storage.topics() ?? []) as readonly OpenTopic[]
+    const finished = topic?.partitions[0]?.log.store.files.live.slice(0, -1) ?? []
+    if (--left !== 0 && !finished.some(({ name }) => name === path)) return null
     simulation.later(2 * prng.float(), () => {
       world.count('power losses while zeroing')
       world.losePower()
