@@ -245,7 +245,7 @@ describe('the seal file of a segment with a sparse index', () => {
   })
 })
 
-it('a corrupt page of the index in a seal file hides no record, and lookups by time stay exact', async () => {
+it('a corrupt page of the index in a seal file hides no record, and a lookup by time starts no later than its record', async () => {
   const { t: before, restart } = await written(draftsOf(400), roomy)
   await before.roll()
   await before.flush()
