@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { security } from '../base/feature-levels.ts'
-import { errorIn } from '../broker/testing/test-broker.ts'
+import { apart, errorIn } from '../broker/testing/test-broker.ts'
 import { type TimedCluster, timedCluster } from '../broker/testing/timed-cluster.ts'
 import { rememberedOutcomesMax } from '../cluster/metadata.ts'
 import { apis } from '../wire/api-keys.ts'
@@ -32,7 +32,7 @@ const creation = (name: string) => ({
 test('behind more commands than the metadata remembers, each request is carried out once', async () => {
   await using all = await timedCluster(3)
   await all.create(3)
-  const { ask, engine } = all.cluster.node(2)
+  const { ask, engine } = apart(all.cluster.node(2))
   await engine.node.propose({ do: 'setFeatureLevel', level: security })
   const quota = {
     entity: [{ entityType: 'client-id', entityName: 'c' }],
