@@ -49,13 +49,23 @@ interface EpochEntries {
   readonly entries: Entry[]
 }
 
-const bytesMax = 32 << 20
+/** The entries that are whole reads, or those that are slices. */
+interface Pool {
+  /** Oldest first. */
+  readonly entries: Set<Entry>
+  bytes: number
+  readonly bytesMax: () => number
+}
+
+const readBytesMax = () => withinBudget('gateway', 32 << 20)
+/** Only a queue that reorders more batches than fit the cache has slices, so they count as a ceiling. */
+const sliceBytesMax = () => withinBudget('ceiling', 16 << 20)
 const keepMs = 5_000
 /** Estimated memory overhead, in addition to the stored bytes. */
 const entryBytes = 1024
 const batchBytes = 400
 const recordBytes = 16
-/** Slices are sized so that this many fill half of the cache, or as many as it has entries. */
+/** Slices are sized so that this many fill three quarters of their limit, or as many as the cache has entries. */
 const slicesMin = 128
 /** Deliveries that stop in more places of one read use it well enough as a whole. */
 const stopsMax = 32
@@ -65,10 +75,8 @@ export class BatchCache {
   readonly #compute: Compute
   readonly #uncommitted = new WeakMap<PartitionStore, EpochEntries>()
   readonly #committed = new WeakMap<PartitionStore, EpochEntries>()
-  /** The entries that are whole reads, and those that are slices, each oldest first. */
-  readonly #reads = new Set<Entry>()
-  readonly #slices = new Set<Entry>()
-  #bytes = 0
+  readonly #reads: Pool = { entries: new Set(), bytes: 0, bytesMax: readBytesMax }
+  readonly #slices: Pool = { entries: new Set(), bytes: 0, bytesMax: sliceBytesMax }
 
   constructor(clock: Clock, compute: Compute) {
     this.#clock = clock
@@ -106,10 +114,10 @@ export class BatchCache {
     const bytes = await batch.decompress(this.#compute)
     const entry = range as Entry
     entry.bytes += bytes
-    if (!this.#reads.has(entry)) return
-    this.#bytes += bytes
+    if (!this.#reads.entries.has(entry)) return
+    this.#reads.bytes += bytes
     // An entry may exceed the limit by one batch. One read can have hundreds that each decompress to megabytes.
-    this.trim(entry.bytes - bytes > withinBudget('gateway', bytesMax) ? undefined : entry)
+    this.trim(entry.bytes - bytes > readBytesMax() ? undefined : entry)
   }
 
   /** Notes that the records in `[from, to)` of one of the range's batches are about to be delivered. */
@@ -121,39 +129,45 @@ export class BatchCache {
   }
 
   /**
-   * Evicts expired entries. While the cache is over its limit, it also replaces the oldest reads by their slices, and
-   * then evicts the oldest slices. `kept` is never evicted, so that even a batch larger than the limit is read only once.
+   * Evicts expired entries, and the oldest ones of a pool that is over its limit. Such a read leaves its slices. `kept`
+   * is never evicted, so that even a batch larger than the limit is read only once.
    */
   trim(kept?: BatchRange): void {
     const oldMs = this.#clock.monotonicMs() - keepMs
-    const limit = withinBudget('gateway', bytesMax)
-    for (const entries of [this.#reads, this.#slices]) {
-      // One large read must not displace the slices of all others.
-      const keptBytes = entries === this.#slices ? (kept?.bytes ?? 0) : 0
-      for (const entry of entries) {
-        if (this.#bytes - keptBytes <= limit && entry.readAtMs > oldMs) break
+    for (const pool of [this.#reads, this.#slices]) {
+      for (const entry of pool.entries) {
+        if (pool.bytes <= pool.bytesMax() && entry.readAtMs > oldMs) break
         if (entry === kept) continue
         this.evict(entry)
-        if (entry.readAtMs > oldMs) this.#leaveSlices(entry, limit)
+        if (entry.readAtMs > oldMs) this.#leaveSlices(entry)
       }
     }
   }
 
   evict(range: BatchRange): void {
     const entry = range as Entry
-    if (!this.#reads.delete(entry) && !this.#slices.delete(entry)) return
-    this.#bytes -= entry.bytes
+    const pool = this.#poolOf(entry)
+    if (!pool.entries.delete(entry)) return
+    pool.bytes -= entry.bytes
     entry.siblings.splice(entry.siblings.indexOf(entry), 1)
   }
 
   get isEmpty(): boolean {
-    return this.#reads.size + this.#slices.size === 0
+    return this.#size === 0
   }
 
-  #leaveSlices(read: Entry, limit: number): void {
+  get #size(): number {
+    return this.#reads.entries.size + this.#slices.entries.size
+  }
+
+  #poolOf({ stops }: Entry): Pool {
+    return stops === null ? this.#slices : this.#reads
+  }
+
+  #leaveSlices(read: Entry): void {
     const { stops, siblings } = read
     if (stops === null || stops.size === 0 || stops.size > stopsMax) return
-    const share = limit / 2 / Math.max(this.#reads.size + this.#slices.size, slicesMin)
+    const share = (0.75 * sliceBytesMax()) / Math.max(this.#size, slicesMin)
     const sliceBytes = Math.min(share, read.bytes / 4 / stops.size)
     let covered = read.from
     for (const stop of [...stops].sort((a, b) => a - b)) {
@@ -172,8 +186,9 @@ export class BatchCache {
   #insert(entry: Entry): void {
     const place = firstWhere(entry.siblings, ({ to }) => to > entry.from)
     entry.siblings.splice(place, 0, entry)
-    ;(entry.stops === null ? this.#slices : this.#reads).add(entry)
-    this.#bytes += entry.bytes
+    const pool = this.#poolOf(entry)
+    pool.entries.add(entry)
+    pool.bytes += entry.bytes
   }
 
   #add(siblings: Entry[], offset: number, { records, aborted = [] }: ReadResult): BatchRange | ReadMiss {
