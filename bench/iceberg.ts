@@ -4,7 +4,8 @@
  *
  *     node bench/iceberg.ts [cost] [latency] [many] [start] [--records 500000] [--against CHECKOUT]
  *
- * `cost` has each writer copy two topics of Avro orders to a folder, one after the other, so the second finds its code compiled.
+ * `cost` has each writer copy two topics of orders to a folder, one after the other, so the second finds its code compiled.
+ * It runs once with Avro, and once with plain JSON.
  * CPU time includes the broker's, which the sink needs for its fetches. The sink's start is not counted. Memory is the peak of
  * the writer's process, plus what the broker grew by for tidelog's. `start` compares the start of a broker without tables with
  * that of another checkout. Run `npm run build` first.
@@ -22,6 +23,7 @@ import { parseArgs } from 'node:util'
 import avsc from 'avsc'
 import { propertiesOf } from '../conformance/connect/distributed.ts'
 import { classPath } from '../conformance/java/maven.ts'
+import { JsonSample } from '../src/cli/schema/json-sample.ts'
 import { apis } from '../src/wire/api-keys.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
 import { ask } from '../test/support/http.ts'
@@ -62,8 +64,8 @@ const schema = JSON.stringify(
 )
 const type = avsc.Type.forSchema(JSON.parse(schema))
 
-/** Encodes an order of about 300 bytes. */
-function orderOf(id: number): Buffer {
+/** An order takes about 300 bytes in Avro. */
+function orderOf(id: number): object {
   const random = hash('sha256', String(id), 'buffer')
   const hex = (at: number, length: number) => random.toString('hex', at, at + length)
   const items = Array.from({ length: 1 + (id % 5) }, (_, at) => ({
@@ -79,10 +81,36 @@ function orderOf(id: number): Buffer {
   }
   const state = { coupon: id % 4 ? null : hex(15, 3), state: ['NEW', 'PAID', 'SENT'][id % 3], gift: id % 9 === 0 }
   const total = items.reduce((sum, { count, price }) => sum + count * price, 0)
-  return type.toBuffer({ id, placed: 1.8e12 + id * 7, customer: hex(16, 16), ...address, ...state, total, items })
+  return { id, placed: 1.8e12 + id * 7, customer: hex(16, 16), ...address, ...state, total, items }
 }
 
-async function startSite(under: readonly string[] = []) {
+function inferredSchema(): string {
+  const sample = new JsonSample()
+  for (let id = 0; id < 100; id++) sample.add(JSON.stringify(orderOf(id)))
+  return JSON.stringify(sample.schema())
+}
+
+const formats = {
+  Avro: {
+    registration: { schema },
+    encode: (order: object, start: Buffer) => Buffer.concat([start, type.toBuffer(order)]),
+    configs: {},
+    converter: { 'value.converter': 'AvroConverter', 'value.converter.schema': schema },
+  },
+  'plain JSON': {
+    registration: { schemaType: 'JSON', schema: inferredSchema() },
+    encode: (order: object) => Buffer.from(JSON.stringify(order)),
+    configs: { 'tidelog.table.value.subject': 'orders-value' },
+    converter: {
+      'value.converter': 'org.apache.kafka.connect.json.JsonConverter',
+      'value.converter.schemas.enable': 'false',
+    },
+  },
+}
+type Format = keyof typeof formats
+
+async function startSite(under: readonly string[] = [], format: Format = 'Avro') {
+  const { registration, encode, configs } = formats[format]
   await using stack = new AsyncDisposableStack()
   const dir = stack.use(await tempDir()).path
   const store = join(dir, 'store')
@@ -90,12 +118,12 @@ async function startSite(under: readonly string[] = []) {
   const flags = ['--store', store]
   const broker = stack.use(await Tidelog.start({ dataDir: join(dir, 'data'), httpPort: 0, flags, under }))
   const client = stack.use(await KafkaClient.connect(broker.port))
-  const start = framed(await registryAt(`http://127.0.0.1:${broker.httpPort}`).add('orders-value', { schema }), '')
+  const start = framed(await registryAt(`http://127.0.0.1:${broker.httpPort}`).add('orders-value', registration), '')
   const batchOf = (first: number, length = batchRecords) =>
     buildBatch(
       Array.from({ length }, (_, at) => ({
         key: Buffer.from(`order-${first + at}`),
-        value: Buffer.concat([start, orderOf(first + at)]),
+        value: encode(orderOf(first + at), start),
         timestamp: Date.now(),
       })),
     )
@@ -105,7 +133,8 @@ async function startSite(under: readonly string[] = []) {
     rows: (topic: string) => rowCountIn(tableFolder(store, topic)),
     /** Gives each topic the same records. */
     async fill(topics: readonly string[], count: number) {
-      for (const topic of topics) await client.createTopic(topic, 3, { 'tidelog.table.commit.ms': commitMs })
+      for (const topic of topics)
+        await client.createTopic(topic, 3, { 'tidelog.table.commit.ms': commitMs, ...configs })
       for (let first = 0; first < count; first += batchRecords) {
         const batch = batchOf(first)
         for (const topic of topics)
@@ -123,10 +152,14 @@ async function startSite(under: readonly string[] = []) {
 }
 
 async function cost(): Promise<void> {
+  for (const format of Object.keys(formats) as Format[]) await costOf(format)
+}
+
+async function costOf(format: Format): Promise<void> {
   const sink = (name: string) => join(import.meta.dirname, 'iceberg-sink', name)
   const cache = join(import.meta.dirname, '../conformance/.cache/bench/iceberg-sink')
   const libraries = await classPath(sink('pom.xml'), sink('src'), cache)
-  await using site = await startSite()
+  await using site = await startSite([], format)
   const { broker, dir } = site
   const topics = ['first', 'second']
   await site.fill(topics, records)
@@ -142,7 +175,7 @@ async function cost(): Promise<void> {
       assert.equal(rows(), records)
     }
     const peak = pids().reduce((sum, pid) => sum + peakResidentBytes(pid), 0)
-    return `${writer}: ${micros.join(', then ')} µs of CPU time for a record, ${mib(peak)} MiB`
+    return `${writer}, ${format}: ${micros.join(', then ')} µs of CPU time for a record, ${mib(peak)} MiB`
   }
 
   const resident = residentBytes(broker.pid)
@@ -167,8 +200,7 @@ async function cost(): Promise<void> {
     'plugin.discovery': 'service_load',
     'offset.storage.file.filename': join(dir, 'offsets'),
     'key.converter': 'org.apache.kafka.connect.storage.StringConverter',
-    'value.converter': 'AvroConverter',
-    'value.converter.schema': schema,
+    ...formats[format].converter,
   }
   await writeFile(join(dir, 'worker.properties'), propertiesOf(worker))
   await site.client.createTopic('control-iceberg')
