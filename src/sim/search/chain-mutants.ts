@@ -1,6 +1,6 @@
 /**
- * Planted bugs of the chain core, one for each rule that protects acknowledged records, and some that only hang. Rules that depend on time, such
- * as the lease behind acks=1, are left to the simulator.
+ * Planted bugs of the chain core, one for each rule that protects acknowledged records, and some that only hang. Rules
+ * that depend on time, such as the lease behind acks=1, are left to the simulator.
  */
 
 import type { Edit } from '../single/mutant.ts'
@@ -163,12 +163,12 @@ export const chainMutants: readonly SearchMutant[] = [
   },
   {
     name: 'hangs: a recoverer never copies the tail',
-    model: 'chain-two-nodes',
+    model: 'chain-wipe',
     edits: [edit('recoverer.ts', 'target.durableEnd < recovery.end && !target.isUnfit', 'false && !target.isUnfit')],
   },
   {
     name: 'hangs: the next writer never gets the producer state',
-    model: 'chain-two-nodes',
+    model: 'chain-resume',
     edits: [edit('roll.ts', 'writer.before !== segment || end !== writer.base) return', 'end === writer.base) return')],
   },
   {

@@ -10,7 +10,15 @@ export interface StateGraph {
   /** The state after the faults have stopped in this one. */
   withoutFaults(state: number): number
   isGoal(state: number): boolean
+  /** Whether the search has reached a limit. It is asked at every step. */
+  isOver(): boolean
 }
+
+/**
+ * A state counts as a dead end if this many others lead to no goal. Old messages can arrive in any order, so visiting
+ * all that follow a real dead end would take hours.
+ */
+const triedMax = 5000
 
 export class DeadEnds {
   readonly #graph: StateGraph
@@ -21,6 +29,7 @@ export class DeadEnds {
     this.#graph = graph
   }
 
+  /** Returns false too if the search reaches a limit first. */
   isDeadEnd(state: number): boolean {
     for (const next of this.#graph.successors(state)) if (this.#hasWay[next] === 1) return this.#mark([state])
     const first = this.#graph.withoutFaults(state)
@@ -29,6 +38,8 @@ export class DeadEnds {
     const untried: Iterator<number>[] = []
     for (let at = first; ; ) {
       if (this.#hasWay[at] === 1 || this.#graph.isGoal(at)) return this.#mark(path)
+      if (visited.size > triedMax) return true
+      if (this.#graph.isOver()) return false
       untried.push(this.#graph.successors(at)[Symbol.iterator]())
       while (visited.has(at)) {
         const step = untried.at(-1)?.next()

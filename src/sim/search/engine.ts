@@ -149,15 +149,18 @@ class Search<Node, Message, Event, Note, Env> {
     const states = this.#states.count
     const { progress } = this.#model
     if (progress !== undefined && end === 'complete') {
-      const deadEnds = this.#deadEnds(progress, frame)
+      const isOver = () => {
+        if (this.#states.count > statesMax) end = 'states'
+        if (now() - startedMs > timeMs) end = 'time'
+        return end !== 'complete'
+      }
+      const deadEnds = this.#deadEnds(progress, frame, isOver)
       for (let state = states - 1; state >= 0 && broken === null && end === 'complete'; state--) {
         let isDeadEnd = false
         broken = this.#attempt(() => {
           isDeadEnd = deadEnds.isDeadEnd(state)
         })
         if (isDeadEnd) broken = { sentence: progress.sentence, state, action: noAction, urgent: [] }
-        if (this.#states.count > statesMax) end = 'states'
-        if ((state & 0xf) === 0 && now() - startedMs > timeMs) end = 'time'
       }
     }
     const hasProgress = progress !== undefined && end === 'complete' && broken === null
@@ -233,10 +236,11 @@ class Search<Node, Message, Event, Note, Env> {
     }
   }
 
-  #deadEnds(progress: Progress<Node, Event, Env>, frame: Frame): DeadEnds {
+  #deadEnds(progress: Progress<Node, Event, Env>, frame: Frame, isOver: () => boolean): DeadEnds {
     const { events, nodes, envs } = this.#transitions
     const stop = events.intern(progress.stopFaults)
     return new DeadEnds({
+      isOver,
       successors: state => this.#reliableSuccessors(state, frame, progress),
       withoutFaults: state => this.#after(state, frame, actAction(0, stop), -1),
       isGoal: state => {
