@@ -45,7 +45,7 @@ const checkMs = 5
 const holdChecksMax = 20
 /**
  * Maximum time that later batches stay fenced after the error was sent, if the client neither pauses nor sends a
- * recognizable retry.
+ * recognizable retry. Time in which the broker starts no request does not count, because older batches still wait then.
  */
 const reportedMsMax = 2000
 /**
@@ -83,7 +83,7 @@ interface PlainFence extends Fence {
    * the same timestamp.
    */
   timestamp: number | null
-  /** The time at which the error was sent to a client that had not paused sending. Null in any other case. */
+  /** When the error was sent to a client that had not paused, plus the time since in which its input was blocked. */
   reportedMs: number | null
 }
 
@@ -366,10 +366,14 @@ export class ProduceOrderGuard {
     this.#isWatching = true
     const reported = () => [...this.#plain.values()].filter(fence => stands(fence) && fence.reportedMs !== null)
     for (let fences = reported(); fences.length > 0; fences = reported()) {
+      const beganMs = this.#clock.monotonicMs()
+      const wasBlocked = this.#connection.input === 'blocked'
       const hasPaused = await this.#pauses()
-      const overMs = this.#clock.monotonicMs() - reportedMsMax
+      const nowMs = this.#clock.monotonicMs()
+      const blockedMs = wasBlocked || this.#connection.input === 'blocked' ? nowMs - beganMs : 0
       for (const fence of fences) {
-        if (stands(fence) && (hasPaused || (fence.reportedMs as number) <= overMs)) fence.last = this.#count
+        fence.reportedMs = (fence.reportedMs as number) + blockedMs
+        if (stands(fence) && (hasPaused || fence.reportedMs <= nowMs - reportedMsMax)) fence.last = this.#count
       }
     }
     this.#isWatching = false

@@ -137,6 +137,25 @@ test('a batch that waits for its turn does not overtake an earlier one that was 
   assert.equal(await produce(broker, 'a'), 'NONE')
 })
 
+test('a batch does not overtake a refused one, however long it waits for its turn', async () => {
+  const broker = await testBroker()
+  const [partition, slow] = (await broker.storage.add('t', 2)).partitions
+  const send = async (index: number, baseTimestamp: number) => {
+    const topicData = [{ name: 't', partitionData: [{ index, records: batchOf(['v'], { baseTimestamp }) }] }]
+    const { responses } = await broker.ask(apis.produce, 9, { ...produceRequest(''), topicData })
+    return errorIn(responses[0]?.partitionResponses[0])
+  }
+  partition!.appendRefusal = { error: 'KAFKA_STORAGE_ERROR', message: 'the disk is full' }
+  slow!.hold()
+  const first = [send(0, 1), send(1, 2), metadata(broker)]
+  const last = send(0, 3)
+  partition!.appendRefusal = null
+  await broker.clock.run(10_000)
+  slow!.release()
+  await broker.clock.run(1000)
+  assert.deepEqual([await first[0], await last], ['KAFKA_STORAGE_ERROR', 'KAFKA_STORAGE_ERROR'])
+})
+
 for (const [waitMs, stored] of [
   [0, 3],
   [2000, 2],
