@@ -93,6 +93,8 @@ export const schemaValidation = 16
 export const exactCuts = 17
 /** The feature level for the columns and configs of tables that release 0.7.0 would write wrongly or ignore. */
 export const tableColumns = 17
+/** The feature level for storing how many partitions a topic had when a share group began to read it. */
+export const addedPartitions = 17
 /** The highest feature level of which this release knows every command. */
 export const newestFeatureLevel = 17
 

@@ -392,3 +392,31 @@ test('a final request waits only seconds for a coordinator, and its acknowledgem
   await world.restart(world.partition().leader)
   assert.deepEqual(await world.take(), [])
 })
+
+describe('a partition that is added to a topic', () => {
+  /** The group begins on partition 0 of two, with Kafka's default `latest`. Then the topic gets a third. */
+  async function grown(meanwhile: (world: QueueWorld) => Promise<unknown>) {
+    const world = await QueueWorld.start({ partitions: 2 })
+    assert.equal(await new Consumer(world, 'ada').fetch({ 0: [] }), '0:')
+    await world.until(world.cluster.node(1).createPartitions(world.partition().topicId, 3))
+    for (const index of [1, 2]) await world.add(numbered(4), index)
+    await meanwhile(world)
+    return world
+  }
+
+  for (const [when, meanwhile] of [
+    ['at once', async () => {}],
+    ['after a restart', (world: QueueWorld) => world.restart()],
+  ] as const) {
+    test(`is read from its beginning ${when}, and one that the group began with follows its config`, async () => {
+      await using world = await grown(meanwhile)
+      assert.equal(await new Consumer(world, 'bob').fetch({ 1: [], 2: [] }), '1:, 2: 0-3#1')
+    })
+  }
+
+  test('follows the config of a group that begins later', async () => {
+    await using world = await grown(async () => {})
+    assert.equal(await new Consumer(world, 'bob').fetch({ 0: [] }, { groupId: 'later' }), '0:')
+    assert.equal(await new Consumer(world, 'cat').fetch({ 2: [] }, { groupId: 'later' }), '2:')
+  })
+})

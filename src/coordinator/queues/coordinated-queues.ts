@@ -9,7 +9,7 @@ import type { GroupCoordinator } from '../groups/coordinator.ts'
 import { isInternalGroup } from '../groups/model/internal-groups.ts'
 import { isRefused, type Refused, refusal } from '../groups/model/membership.ts'
 import type { LoadRequest, QueueId, QueueSummaries, QueueWrite } from '../groups/share/queue-store.ts'
-import { type ShareGroup, shareKind } from '../groups/share/share-group.ts'
+import { partitionCounts, type ShareGroup, shareKind } from '../groups/share/share-group.ts'
 import type { Fenced, Outcomes, Portion, Reset } from '../groups/share/stored-queues.ts'
 
 export interface ShareQueueCoordinatorDeps {
@@ -43,7 +43,8 @@ export class ShareQueueCoordinator {
 
   async claim(groupId: string, asked: LoadRequest): Promise<Portion | Refused> {
     const storage = this.#storage
-    const refused = invalidGroupId(groupId) ?? (await this.requireLevel(groupId))
+    const refused =
+      invalidGroupId(groupId) ?? (await this.requireLevel(groupId)) ?? (await this.#allowCounts(groupId, asked))
     if (refused !== null) return refused
     const leaderEpoch = () => storage.topicById(asked.topicId)?.partitions[asked.partition]?.leaderEpoch ?? -1
     // The partition leader may have learned of a new partition or leader epoch before this node did, so catch up on the
@@ -127,6 +128,24 @@ export class ShareQueueCoordinator {
         for (const { topicId } of group.queues.ids()) this.#groups.deletedTopics.noteUse(topicId)
       },
     })
+  }
+
+  /**
+   * Raises the feature level for a new group that would skip the records of an added partition, unless a node runs an
+   * earlier release. An existing group does not raise it, so that an upgrade alone leaves a downgrade possible.
+   */
+  async #allowCounts(groupId: string, { starter, start }: LoadRequest): Promise<Refused | null> {
+    const { features, groupConfigs } = this.#storage
+    if (start === null || features.has(partitionCounts) || !features.isSupported(partitionCounts)) return null
+    const reset = groupConfigs.overrides(groupId).get('share.auto.offset.reset')
+    if (reset === undefined ? starter !== 'kafka' : reset === 'earliest') return null
+    const found = await this.#groups.read(shareKind, groupId, ({ queues }) => ({ exists: queues.exists }))
+    if (isRefused(found)) {
+      const { error } = await this.#groups.describe(groupId)
+      if (error !== 'GROUP_ID_NOT_FOUND') return error === 'NONE' ? null : refusal(error)
+    } else if (found.exists) return null
+    const refused = await features.requireLevel(partitionCounts)
+    return refused?.error === 'UNSUPPORTED_VERSION' ? null : refused
   }
 
   #partitionRefusal({ topicId, partition }: QueueId): Refused | null {

@@ -29,13 +29,15 @@ const entryTypes = [
   'retried',
   'skipped',
   'permits',
+  'partitions',
 ] as const
 const queueIdBytes = 20
 
 export interface Entry {
   /**
    * `snapshot` replaces the queue's state. `owner` records that a partition leader has taken over the queue. `change`
-   * is one round (a numbered write) of that leader's changes. The other types are `QueueNotes`.
+   * is one round (a numbered write) of that leader's changes. `partitions` has the number of partitions that the topic
+   * had when the group began to read it. The other types are `QueueNotes`.
    */
   readonly type: (typeof entryTypes)[number]
   readonly ownerEpoch: number
@@ -158,6 +160,14 @@ export function encodeCut(end: Offset | null): Buffer {
 export function decodeCut(payload: Buffer): Offset | null {
   return payload.length === 8 ? (Math.max(Number(payload.readBigInt64BE()), 0) as Offset) : null
 }
+
+export function encodeCount(count: number): Buffer {
+  const payload = Buffer.alloc(4)
+  payload.writeInt32BE(count)
+  return payload
+}
+
+export const decodeCount = (payload: Buffer): number | null => (payload.length === 4 ? payload.readInt32BE() : null)
 
 /**
  * Builds a snapshot's payload from the encoded parts of a queue's state (header and pages), each prefixed with its

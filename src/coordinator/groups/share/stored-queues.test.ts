@@ -130,7 +130,8 @@ class Walk {
     const parts = {
       nextEpoch: () => this.#logEnd + 1,
       pieceBytesMax: () => 14,
-      hasTopic: () => true,
+      partitionCount: () => partitions.length,
+      storesCounts: () => true,
       leaderEpochOf: () => -1,
       endOfEpoch: () => null,
     }

@@ -16,9 +16,11 @@ import { type Pending, type Refused, refusal, type Step } from '../model/members
 import { EncodedQueueState } from './encoded-state.ts'
 import {
   assemble,
+  decodeCount,
   decodeCut,
   decodePiece,
   type Entry,
+  encodeCount,
   encodeCut,
   encodeEntry,
   joinParts,
@@ -46,7 +48,10 @@ export interface ShareQueueStatesDeps {
    */
   readonly nextEpoch: () => number
   readonly pieceBytesMax: () => number
-  readonly hasTopic: (topicId: TopicId) => boolean
+  /** 0 if the topic was deleted. */
+  readonly partitionCount: (topicId: TopicId) => number
+  /** Whether the feature level allows `partitions` entries. Without them, the count is taken again at each load. */
+  readonly storesCounts: () => boolean
   /** The partition's current leader epoch; -1 if the partition was deleted. */
   readonly leaderEpochOf: (id: QueueId) => number
   /** The end offset of `leaderEpoch` in the partition; null if no later epoch has begun. */
@@ -88,8 +93,16 @@ interface Durable {
   notes?: QueueNotes
 }
 
+/** A topic of which the group has queues. */
+interface ReadTopic {
+  /** How many partitions it had when the group began to read it. As in Kafka 4.4, later ones start at offset 0. */
+  partitions: number
+  queues: number
+}
+
 interface Slot extends QueueId {
   readonly key: Buffer
+  readonly topic: ReadTopic
   /** Null while the queue's first snapshot is not known to be durable. */
   durable: Durable | null
   /** The records read so far of an entry that is split over several records. */
@@ -123,6 +136,7 @@ export class ShareQueueStates {
   readonly #groupId: string
   readonly #deps: ShareQueueStatesDeps
   readonly #slots = new Map<string, Slot>()
+  readonly #topics = new Map<TopicId, ReadTopic>()
   readonly #waiting = new Set<Pending<unknown>>()
   #writes = 0
   /**
@@ -174,9 +188,10 @@ export class ShareQueueStates {
     const owner = { ownerEpoch: this.#nextEpoch(slot), leaderEpoch: asked.leaderEpoch, round: 0 }
     const isSnapshot = slot.durable === null || slot.doubt !== false
     const former = slot.durable
+    const start = asked.partition < slot.topic.partitions ? (asked.start ?? 0) : 0
     const records = isSnapshot
-      ? this.#snapshot(slot, former ?? { ...owner, content: restarted(slot, owner.ownerEpoch, asked.start ?? 0) })
-      : []
+      ? this.#snapshot(slot, former ?? { ...owner, content: restarted(slot, owner.ownerEpoch, start) })
+      : this.#partitionCount(slot, owner)
     if (former !== null) {
       // The former leader may have delivered records that the partition has since lost. The `owner` entry truncates the
       // queue's state to drop their offsets, even from a change that is still being written ahead of it.
@@ -290,7 +305,7 @@ export class ShareQueueStates {
   /** The queues of topics that exist. The states must not be changed or kept. */
   *states(): Generator<StoredSummary & { readonly state: QueueState }> {
     for (const { topicId, partition, durable } of this.#slots.values()) {
-      if (durable === null || !this.#deps.hasTopic(topicId)) continue
+      if (durable === null || this.#deps.partitionCount(topicId) === 0) continue
       const { ownerEpoch, leaderEpoch } = durable
       const { state } = durable.content
       const offsets = { start: state.startOffset as Offset, frontier: state.frontier as Offset }
@@ -307,7 +322,7 @@ export class ShareQueueStates {
     const id = queueOfKey(key)
     if (id === null) return
     if (value === null) {
-      this.#slots.delete(nameOf(id))
+      this.#remove(id)
       return
     }
     const piece = decodePiece(value)
@@ -328,7 +343,8 @@ export class ShareQueueStates {
       slot.restoredEnd = restoredEnd ?? null
     }
     const entry = assemble(slot.pieces, piece)
-    if (entry !== null && applyEntry(slot, entry)) slot.restoredEnd = restoredEnd ?? null
+    if (entry?.type === 'partitions') slot.topic.partitions = decodeCount(entry.payload) ?? slot.topic.partitions
+    else if (entry !== null && applyEntry(slot, entry)) slot.restoredEnd = restoredEnd ?? null
   }
 
   loaded(step: Step): void {
@@ -344,9 +360,9 @@ export class ShareQueueStates {
 
   /** Deletes the queues of deleted topics. If the write fails, the next coordinator deletes them again. */
   dropDeletedTopics(step: Step): void {
-    const gone = [...this.#slots.values()].filter(({ topicId }) => !this.#deps.hasTopic(topicId))
+    const gone = [...this.#slots.values()].filter(({ topicId }) => this.#deps.partitionCount(topicId) === 0)
     if (gone.length === 0) return
-    for (const slot of gone) this.#slots.delete(nameOf(slot))
+    for (const slot of gone) this.#remove(slot)
     const tombstones = gone.map(slot => this.#record(slot, null))
     step.write(tombstones, () => {
       if (!this.exists) this.#deps.onEmptied?.()
@@ -398,9 +414,13 @@ export class ShareQueueStates {
     // Once all the group's queues were deleted, forget which kind of client fetched first. The next client decides the
     // default isolation level again.
     if (this.#slots.size === 0) this.#starter = 'nobody'
+    const topic = this.#topics.get(id.topicId) ?? { partitions: this.#deps.partitionCount(id.topicId), queues: 0 }
+    this.#topics.set(id.topicId, topic)
+    topic.queues++
     const slot: Slot = {
       topicId: id.topicId,
       partition: id.partition,
+      topic,
       key: queueKey(this.#groupId, id),
       durable: null,
       pieces: [],
@@ -413,10 +433,23 @@ export class ShareQueueStates {
     return slot
   }
 
+  #remove(id: QueueId): void {
+    const topic = this.#slots.get(nameOf(id))?.topic
+    this.#slots.delete(nameOf(id))
+    if (topic !== undefined && --topic.queues === 0) this.#topics.delete(id.topicId)
+  }
+
   #snapshot(slot: Slot, { content, notes = noNotes, ...owner }: Durable): KindRecord[] {
     const payload = joinParts(content.parts())
     const records = this.#records(slot, { type: 'snapshot', ...owner, start: content.state.startOffset, payload })
-    return records.concat(this.#notes(slot, owner, notes))
+    return records.concat(this.#notes(slot, owner, notes), this.#partitionCount(slot, owner))
+  }
+
+  /** Each queue repeats the number, so that it lasts as long as any queue of the topic. */
+  #partitionCount(slot: Slot, { ownerEpoch, round }: Pick<Entry, 'ownerEpoch' | 'round'>): KindRecord[] {
+    if (!this.#deps.storesCounts()) return []
+    const payload = encodeCount(slot.topic.partitions)
+    return this.#records(slot, { type: 'partitions', ownerEpoch, round, ...notStored, payload })
   }
 
   #notes(slot: Slot, { ownerEpoch, round }: Pick<Entry, 'ownerEpoch' | 'round'>, notes: Partial<QueueNotes>) {
