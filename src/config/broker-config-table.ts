@@ -111,7 +111,7 @@ const otherConfigs = [
     name: 'group.min.session.timeout.ms',
     type: 'int',
     default: '6000',
-    min: 1,
+    min: 0,
     doc: 'The minimum session timeout that a member may request.',
   },
   {

@@ -300,6 +300,7 @@ test('everything wrong with a command line is said at once', () => {
   assert.equal(brokerErrors({ 'num.partitions': '0', nonsense: '1', 'broker.rack': 'a' }).length, 2)
   assert.throws(() => brokerConfigs({ 'num.partitions': '0' }), /num.partitions/)
   assert.match(brokerErrors({ 'group.min.session.timeout.ms': '2000000' })[0] ?? '', /more than group.max.session/)
+  assert.deepEqual(brokerErrors({ 'group.min.session.timeout.ms': '0' }), [])
   assert.match(brokerErrors({ 'offsets.topic.replication.factor': '32768' })[0] ?? '', /fit in 16 bits/)
 })
 

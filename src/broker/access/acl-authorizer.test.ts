@@ -117,3 +117,39 @@ test('the HTTP address is the only broker config that needs no ACL', async () =>
     assert.deepEqual(await describe(keys), ['CLUSTER_AUTHORIZATION_FAILED'])
   }
 })
+
+const onCluster = { resourceType: resourceTypes.CLUSTER, resourceName: 'kafka-cluster' }
+
+test('Create on the cluster lets a producer create its topic automatically', async () => {
+  const { ask, change, from } = await world()
+  const errorOfTopic = async () => {
+    const request = { topics: [{ name: 'orders' }], allowAutoTopicCreation: true }
+    return errorIn((await ask(apis.metadata, 9, request, from)).topics[0])
+  }
+  await change({ operation: operations.WRITE })
+  assert.equal(await errorOfTopic(), 'TOPIC_AUTHORIZATION_FAILED')
+  await change({ ...onCluster, operation: operations.CREATE })
+  assert.equal(await errorOfTopic(), 'NONE')
+})
+
+test('ClusterAction allows OffsetForLeaderEpoch for every topic', async () => {
+  const { ask, storage, change, from } = await world()
+  await storage.add('orders')
+  const topics = [{ topic: 'orders', partitions: [{ partition: 0, currentLeaderEpoch: -1, leaderEpoch: 0 }] }]
+  const endOfEpoch = async () =>
+    errorIn((await ask(apis.offsetForLeaderEpoch, 4, { topics }, from)).topics[0]?.partitions[0])
+  assert.equal(await endOfEpoch(), 'TOPIC_AUTHORIZATION_FAILED')
+  await change({ ...onCluster, operation: operations.CLUSTER_ACTION })
+  assert.equal(await endOfEpoch(), 'NONE')
+})
+
+test('DeleteTopics tells a client with Describe alone that a topic is missing', async () => {
+  const { ask, storage, change, from } = await world()
+  const remove = async () =>
+    errorIn((await ask(apis.deleteTopics, 4, { topicNames: ['orders'], timeoutMs: 100 }, from)).responses[0])
+  assert.equal(await remove(), 'TOPIC_AUTHORIZATION_FAILED')
+  await change({ operation: operations.DESCRIBE })
+  assert.equal(await remove(), 'UNKNOWN_TOPIC_OR_PARTITION')
+  await storage.add('orders')
+  assert.equal(await remove(), 'TOPIC_AUTHORIZATION_FAILED')
+})

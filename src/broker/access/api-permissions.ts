@@ -149,6 +149,12 @@ export function permits(access: Access, principal: string, rule: AccessRule, res
   return (access.unaudited ?? access).check(principal, rule, resourceName)
 }
 
+/** Create on the cluster allows every topic name. */
+export function mayCreateTopic(access: Access, principal: string, name: string): boolean {
+  const onCluster = permits(access, principal, clusterRule('CREATE'), clusterResource)
+  return onCluster || access.check(principal, accessRules.createTopics, name)
+}
+
 /** A subject of the schema registry has the ACLs and the tenant of this topic. */
 export const topicOfSubject = (subject: string): string => subject.replace(/-(?:key|value)$/, '')
 

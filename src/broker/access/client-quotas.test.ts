@@ -237,3 +237,9 @@ test('a take from a queue counts for the consumer quota of its caller, and an em
   assert.deepEqual(await take(), [1, 4])
   assert.equal(broker.gateway('User:another').owedMs(['consumer_byte_rate']), 0)
 })
+
+test('a filter for an unknown type of entity is unsupported, as in Kafka', async () => {
+  const { ask } = await testBroker()
+  const components = [{ entityType: 'team', matchType: 0, match: 'shop' }]
+  assert.equal(errorIn(await ask(apis.describeClientQuotas, 1, { components, strict: false })), 'UNSUPPORTED_VERSION')
+})

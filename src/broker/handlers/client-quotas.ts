@@ -32,6 +32,8 @@ export const describeClientQuotas = handler({
   async handle(request: DescribeClientQuotasRequest, { deps, principal }): Promise<DescribeClientQuotasResponse> {
     const rule = accessRules.describeClientQuotas
     if (!deps.access.check(principal, rule, clusterResource)) return notDescribed(rule.refusal)
+    if (!request.components.every(({ entityType }) => isQuotaEntityType(entityType)))
+      return { ...notDescribed('UNSUPPORTED_VERSION'), errorMessage: 'Unknown type of entity' }
     const problem = whyNoFilter(request)
     if (problem !== null) return { ...notDescribed('INVALID_REQUEST'), errorMessage: problem }
     await deps.storage.catchUp()
@@ -48,7 +50,6 @@ export const describeClientQuotas = handler({
 
 function whyNoFilter({ components }: DescribeClientQuotasRequest): string | null {
   const types = components.map(({ entityType }) => entityType)
-  if (!types.every(isQuotaEntityType)) return 'Unknown type of entity'
   if (new Set(types).size < types.length) return 'A type of entity is named twice'
   if (types.includes('ip') && types.length > 1) return 'An IP filter cannot be combined with a user or client ID'
   for (const { matchType, match } of components) {

@@ -14,7 +14,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { CreateTopicsRequest, CreateTopicsResponse } from '../../wire/messages/create-topics.ts'
 import { outsideTenantHint } from '../access/acl-authorizer.ts'
-import { accessRules, clusterResource, permits } from '../access/api-permissions.ts'
+import { accessRules, mayCreateTopic, permits } from '../access/api-permissions.ts'
 import { describeTopicConfigs } from '../admin/described-configs.ts'
 import { refuseFeatures, usesFeatures } from '../admin/feature-configs.ts'
 import { mayChange, tooManyChanges } from '../admin/mutation-quota.ts'
@@ -114,7 +114,7 @@ export class CreateTopicsValidator {
     const { storage } = this.#context.deps
     if (this.#twice.has(name)) return refuse('INVALID_REQUEST', 'The topic is named twice in the request.')
     const rule = accessRules.createTopics
-    if (!this.#mayCreate(name)) {
+    if (!mayCreateTopic(this.#context.deps.access, this.#context.principal, name)) {
       const hint = outsideTenantHint(this.#context.deps.access, this.#context.principal, rule, name)
       return refuse(rule.refusal, `Not authorised to create the topic.${hint}`)
     }
@@ -136,13 +136,6 @@ export class CreateTopicsValidator {
     const conflict = conflictIn(this.#context.deps.configs, configs.configs)
     if (conflict !== null) return refuse('INVALID_CONFIG', conflict)
     return { error: 'NONE', value: { name, ...size.value, configs: configs.configs } }
-  }
-
-  #mayCreate(name: string): boolean {
-    const { principal, deps } = this.#context
-    const rule = accessRules.createTopics
-    const anywhere = { ...rule, resource: 'cluster' } as const
-    return permits(deps.access, principal, anywhere, clusterResource) || deps.access.check(principal, rule, name)
   }
 
   #askedSize({ numPartitions, replicationFactor: asked, configs: own }: AskedTopic): Checked<Size> {

@@ -11,7 +11,7 @@ import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { DeleteTopicsRequest, DeleteTopicsResponse } from '../../wire/messages/delete-topics.ts'
-import { accessRules } from '../access/api-permissions.ts'
+import { accessRules, permits, topicRules } from '../access/api-permissions.ts'
 import { mayChange, tooManyChanges } from '../admin/mutation-quota.ts'
 import { audited } from '../request/audit.ts'
 import { isMany } from '../request/change-queue.ts'
@@ -62,6 +62,11 @@ function remove(asked: Asked, context: RequestContext, isOneOfMany: boolean): To
   if (byId === (name !== null)) {
     return refused(asked, 'INVALID_REQUEST', 'A topic is named either by its name or by its id.')
   }
+  // As in Kafka, Describe is enough to learn that a topic is missing.
+  const { storage, access } = context.deps
+  const isMissing = name !== null && storage.topicByName(name) === undefined
+  if (isMissing && permits(access, context.principal, topicRules.describe, name))
+    return refused(asked, 'UNKNOWN_TOPIC_OR_PARTITION', null)
   const topic = findTopic(context, accessRules.deleteTopics, byId, name ?? '', topicId)
   if (typeof topic === 'string') return refused(asked, topic, null)
   if (topic.internal) return refused(asked, 'INVALID_TOPIC_EXCEPTION', `${topic.name} is an internal topic.`)

@@ -20,10 +20,10 @@ import { EncodedArray } from '../../wire/encoded-array.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type MetadataRequest, type MetadataResponse, operationsNotAsked } from '../../wire/messages/metadata.ts'
 import {
-  type AccessRule,
   accessRules,
   authorizedOperations,
   clusterOperations,
+  mayCreateTopic,
   permits,
 } from '../access/api-permissions.ts'
 import { mayChange } from '../admin/mutation-quota.ts'
@@ -47,8 +47,6 @@ type Found = Topic | TopicAnswer
 const makingMsMax = 5_000
 /** Maximum number of topics that one request creates. The rest are created when the client retries. */
 const madePerRequestMax = 1_000
-
-const mayMake: AccessRule = { resource: 'topic', operation: 'CREATE', refusal: 'TOPIC_AUTHORIZATION_FAILED' }
 
 export const metadata = handler({
   api: apis.metadata,
@@ -215,7 +213,7 @@ class TopicAutoCreation {
 
   async #make(name: string): Promise<Found> {
     const { storage, access, topicMaker, clock } = this.#context.deps
-    if (!access.check(this.#context.principal, mayMake, name)) return problem(mayMake.refusal, name)
+    if (!mayCreateTopic(access, this.#context.principal, name)) return problem(accessRules.createTopics.refusal, name)
     if (isInternalTopic(name)) return this.#makeInternal(name)
     this.#newNames ??= new TopicNameValidator(storage)
     if (this.#newNames.claim(name) !== null) return this.problem('INVALID_TOPIC_EXCEPTION', name)

@@ -15,7 +15,7 @@ import type {
   OffsetForLeaderEpochRequest,
   OffsetForLeaderEpochResponse,
 } from '../../wire/messages/offset-for-leader-epoch.ts'
-import { accessRules } from '../access/api-permissions.ts'
+import { accessRules, clusterResource, clusterRule, permits } from '../access/api-permissions.ts'
 import { confirmedFinder, findTopic, type PartitionFinder } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
 import { itemsOfTopic } from '../request/paced.ts'
@@ -31,11 +31,15 @@ export const offsetForLeaderEpoch = handler({
   async handle(request: OffsetForLeaderEpochRequest, context): Promise<OffsetForLeaderEpochResponse> {
     const named = request.topics.map(one => ({ name: one.topic, partitions: one.partitions.map(p => p.partition) }))
     const findLed = await confirmedFinder(context, named)
+    const { storage, access } = context.deps
+    const seesAll = permits(access, context.principal, clusterRule('CLUSTER_ACTION'), clusterResource)
     const topics = await mapInTurns(
       context.deps.clock,
       request.topics,
       ({ topic: name, partitions }) => {
-        const topic = findTopic(context, accessRules.offsetForLeaderEpoch, false, name, noTopicId)
+        const topic = seesAll
+          ? (storage.topicByName(name) ?? 'UNKNOWN_TOPIC_OR_PARTITION')
+          : findTopic(context, accessRules.offsetForLeaderEpoch, false, name, noTopicId)
         return { topic: name, partitions: partitions.map(asked => endOf(asked, topic, findLed)) }
       },
       itemsOfTopic,
