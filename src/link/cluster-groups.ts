@@ -1,7 +1,9 @@
 /** Reads the offsets of groups, and the start offsets of share groups, from either cluster of a link. */
 import { forEachConcurrently } from '../base/concurrently.ts'
 import { apis } from '../wire/api-keys.ts'
+import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
 import { slices } from './linked-topics.ts'
+import { nameOf, offsetsOf, topicsIn } from './partition-offsets.ts'
 import { errorText, LinkError, messageOf, type RemoteCluster } from './remote-cluster.ts'
 
 interface GroupOffset {
@@ -9,6 +11,8 @@ interface GroupOffset {
   readonly partition: number
   readonly offset: number
   readonly metadata: string
+  /** For a share group, about how many offsets from `offset` on it has finished. Absent if that is unknown. */
+  readonly finished?: number
 }
 
 /** A group with offsets for the wanted topics. */
@@ -48,7 +52,9 @@ export async function readGroups(
     for (const [isShare, ofKind] of Map.groupBy(listed, one => one.isShare)) {
       for (const some of slices(ofKind, groupsAtOnce)) {
         const ids = some.map(({ groupId }) => groupId)
-        const found = await (isShare ? startOffsets : committedOffsets)(cluster, nodeId, ids)
+        const found = isShare
+          ? await startOffsets(cluster, nodeId, ids, hasTopic, problems)
+          : await committedOffsets(cluster, nodeId, ids)
         const wanted: ClusterGroup[] = []
         for (const group of some) {
           const all = found.get(group.groupId) ?? 'it is missing in the response'
@@ -109,20 +115,43 @@ async function committedOffsets(
   return found
 }
 
+/**
+ * Kafka's start offset can trail the finished jobs for good. A lag of 0 shows that all jobs are finished up to an end
+ * offset that was read before it, so the group starts there. The last stable offset serves both isolation levels.
+ */
 async function startOffsets(
   cluster: RemoteCluster,
   nodeId: number,
   ids: readonly string[],
+  hasTopic: (name: string) => boolean,
+  problems: string[],
 ): Promise<Map<string, Found>> {
-  const groups = ids.map(groupId => ({ groupId, topics: null }))
-  const response = await cluster.ask(nodeId, apis.describeShareGroupOffsets, { groups }, 0)
-  return new Map(
-    response.groups.map(group => {
+  const describe = async () => {
+    const groups = ids.map(groupId => ({ groupId, topics: null }))
+    const response = await cluster.ask(nodeId, apis.describeShareGroupOffsets, { groups }, 1)
+    return response.groups.map(group => {
       const parts = group.topics.flatMap(({ topicName: topic, partitions }) =>
-        partitions.map(one => ({ topic, ...one })),
+        partitions.map(one => ({ topic, partition: one.partitionIndex, ...one })),
       )
-      const offsets = parts.map(({ topic, partitionIndex: partition, startOffset: offset }) => {
-        return { topic, partition, offset, metadata: '' }
+      return { group, parts: parts.filter(({ topic }) => hasTopic(topic)) }
+    })
+  }
+  const first = await describe()
+  const withLag = first.flatMap(({ parts }) => parts.filter(({ lag }) => lag >= 0))
+  const places = [...new Map(withLag.map(one => [nameOf(one), one])).values()]
+  const names = [...new Set(places.map(({ topic }) => topic))]
+  const topics = names.length === 0 ? new Map() : topicsIn(await cluster.metadata(names))
+  const ends = await offsetsOf(cluster, topics, places, listOffsetsTimes.latest, 1)
+  for (const [name, end] of ends)
+    if (typeof end === 'string') problems.push(`${cluster.name} does not return the end offset of ${name}: ${end}`)
+  return new Map(
+    (places.length === 0 ? first : await describe()).map(({ group, parts }) => {
+      const offsets = parts.map(({ topic, partition, startOffset, lag }): GroupOffset => {
+        const start = { topic, partition, offset: startOffset, metadata: '' }
+        const end = ends.get(nameOf(start))
+        if (typeof end !== 'number' || lag < 0) return start
+        if (lag === 0) return { ...start, offset: Math.max(startOffset, end), finished: 0 }
+        return { ...start, finished: Math.max(end - startOffset - lag, 0) }
       })
       return [group.groupId, firstError([group, ...parts]) ?? offsets]
     }),

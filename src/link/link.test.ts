@@ -11,6 +11,7 @@ import { type ModelSource, type SourceLog, withoutEpoch } from '../sim/full/link
 import { apis } from '../wire/api-keys.ts'
 import { buildBatch, updateBatchCrc } from '../wire/build-batch.ts'
 import { writeInt64 } from '../wire/record-batch.ts'
+import { readGroups } from './cluster-groups.ts'
 import { lateRecordsIn } from './late-records.ts'
 import { catchUp, lateRecords } from './promotion.ts'
 import { describeLinks } from './target-links.ts'
@@ -310,6 +311,37 @@ describe('the offsets of a group', () => {
     log.write(Array(40).fill('x'))
     await w.until('the next offset', async () => (await w.committed())?.committedOffset === 130)
     assert.deepEqual(w.reports, [])
+  })
+
+  for (const [what, lag, expected] of [
+    ['begin a drained share group at the end, although its start offset trails', 0, 3],
+    ['keep the start offset of a share group with an unfinished job', 1, 1],
+  ] as const) {
+    it(what, async () => {
+      await using w = await world()
+      const [log] = w.source.create('t') as [SourceLog]
+      log.write(['a', 'b', 'c'])
+      w.source.groups.set('q', { state: 'Empty', isShare: true, lag: () => lag, offsets: { t: [1] } })
+      await catchUp(w.copier(), w.waiting)
+      const asked = { groups: [{ groupId: 'q', topics: null }] }
+      const { groups } = await w.member().ask(apis.describeShareGroupOffsets, 0, asked)
+      assert.equal(groups[0]?.topics[0]?.partitions[0]?.startOffset, expected)
+    })
+  }
+
+  it('do not skip a job that arrives just after a lag of 0', async () => {
+    await using w = await world()
+    const [log] = w.source.create('t') as [SourceLog]
+    const lag = () => {
+      log.write(['new'])
+      return 0
+    }
+    w.source.groups.set('q', { state: 'Empty', isShare: true, lag, offsets: { t: [0] } })
+    const { source } = w.copier()
+    await source.metadata(null)
+    const all = () => true
+    const { groups } = await readGroups(source, all, all)
+    assert.equal(groups[0]?.offsets[0]?.offset, log.end - 1)
   })
 
   it('include the start offsets and configs of share groups', async () => {

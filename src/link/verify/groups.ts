@@ -3,8 +3,9 @@
  * is among the offsets that the source has had since the verification began.
  */
 import { readGroups } from '../cluster-groups.ts'
+import { nameOf } from '../partition-offsets.ts'
 import { type Clusters, compareConfigs } from './configs.ts'
-import { type Finding, nameOf } from './side.ts'
+import type { Finding } from './side.ts'
 
 export class GroupComparison {
   /** The groups of the source in the latest round. */
@@ -52,6 +53,11 @@ export class GroupComparison {
       })
       for (const [name, { topic, offset }] of copied)
         if (!this.#topics.get(topic)) differences.push(`${name} has no offset in the source, and is at ${offset} here`)
+      const finished = offsets.reduce((sum, one) => sum + (this.#topics.get(one.topic) ? 0 : (one.finished ?? 0)), 0)
+      if (finished > 0) {
+        const text = `group ${groupId}: about ${finished} finished jobs may run again here, unless its lag at the source falls to 0`
+        findings.push({ kind: 'note', text })
+      }
       const more = differences.length > 1 ? `; ${differences.length} partitions differ` : ''
       if (differences.length > 0)
         findings.push({ kind: 'different', text: `group ${groupId}: ${differences[0]}${more}` })

@@ -12,9 +12,10 @@ import {
 } from '../../wire/record-batch.ts'
 import { type KafkaRecord, readRecords } from '../../wire/records.ts'
 import { inFormat2, type MessageCodecs } from '../old-messages.ts'
+import type { Place } from '../partition-offsets.ts'
 import { retrying, type Waiting } from '../promotion.ts'
 import { LinkError } from '../remote-cluster.ts'
-import { type Bounds, type Place, type Side, Unreadable } from './side.ts'
+import { type Bounds, type Side, Unreadable } from './side.ts'
 
 export interface Reading extends Waiting {
   readonly codecs: MessageCodecs

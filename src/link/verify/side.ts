@@ -3,12 +3,8 @@ import { noTopicId, type TopicId } from '../../base/ids.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../wire/messages/list-offsets.ts'
-import { type ClusterMetadata, errorText, LinkError, messageOf, type RemoteCluster } from '../remote-cluster.ts'
-
-export interface Place {
-  readonly topic: string
-  readonly partition: number
-}
+import { leaderOf, nameOf, offsetsOf, type Place, type TopicsByName, topicsIn } from '../partition-offsets.ts'
+import { errorText, LinkError, type RemoteCluster } from '../remote-cluster.ts'
 
 export interface Bounds {
   readonly start: number
@@ -26,13 +22,11 @@ export interface Finding {
 /** A failure that a retry would not change. */
 export class Unreadable extends Error {}
 
-export const nameOf = ({ topic, partition }: Place): string => `${topic}-${partition}`
-
 const fetchWaitMs = 500
 
 export class Side {
   readonly cluster: RemoteCluster
-  topics: ReadonlyMap<string, ClusterMetadata['topics'][number]> = new Map()
+  topics: TopicsByName = new Map()
   /** The first id of each topic, so that one which is created again meanwhile is not read in its place. */
   readonly #ids = new Map<string, TopicId>()
   #hasRefreshed = false
@@ -43,8 +37,7 @@ export class Side {
 
   async refresh(): Promise<void> {
     if (this.#hasRefreshed) this.cluster.rotate()
-    const { topics } = await this.cluster.metadata(null)
-    this.topics = new Map(topics.map(one => [one.name ?? '', one]))
+    this.topics = topicsIn(await this.cluster.metadata(null))
     for (const [name, { topicId }] of this.topics) if (!this.#ids.has(name)) this.#ids.set(name, topicId)
     this.#hasRefreshed = true
   }
@@ -68,7 +61,7 @@ export class Side {
   /** Returns null if the offset is out of range. */
   async fetch(place: Place, fetchOffset: number, isCommitted: boolean, maxBytes: number) {
     const { topic, partition } = place
-    const { leaderId, leaderEpoch: currentLeaderEpoch } = this.#leaderOf(place)
+    const { leaderId, leaderEpoch: currentLeaderEpoch } = leaderOf(this.topics, place)
     const topicId = this.#ids.get(topic) ?? noTopicId
     const topics = [
       { topic, topicId, partitions: [{ partition, currentLeaderEpoch, fetchOffset, partitionMaxBytes: maxBytes }] },
@@ -82,41 +75,7 @@ export class Side {
     throw result?.errorCode === kafkaErrors.TOPIC_AUTHORIZATION_FAILED ? new Unreadable(why) : new LinkError(why)
   }
 
-  async #offsets(places: readonly Place[], timestamp: number, isolationLevel: number) {
-    const found = new Map<string, number | string>()
-    const askLeader = async ([leader, led]: [number, Place[]]) => {
-      if (leader < 0) return
-      const topics = [...Map.groupBy(led, ({ topic }) => topic)].map(([name, some]) => ({
-        name,
-        partitions: some.map(one => ({
-          partitionIndex: one.partition,
-          currentLeaderEpoch: this.#leaderOf(one).leaderEpoch,
-          timestamp,
-        })),
-      }))
-      const response = await this.cluster
-        .ask(leader, apis.listOffsets, { replicaId: -1, isolationLevel, topics }, 7)
-        .catch(messageOf)
-      if (typeof response === 'string') for (const one of led) found.set(nameOf(one), response)
-      else {
-        for (const { name, partitions } of response.topics)
-          for (const one of partitions)
-            found.set(
-              `${name}-${one.partitionIndex}`,
-              one.errorCode === 0 && one.offset >= 0 ? one.offset : errorText(one),
-            )
-      }
-    }
-    await Promise.all([...Map.groupBy(places, one => this.#leaderOf(one).leaderId)].map(askLeader))
-    return found
-  }
-
-  #leaderOf({ topic, partition }: Place) {
-    return (
-      this.topics.get(topic)?.partitions.find(one => one.partitionIndex === partition) ?? {
-        leaderId: -1,
-        leaderEpoch: -1,
-      }
-    )
+  #offsets(places: readonly Place[], timestamp: number, isolationLevel: number) {
+    return offsetsOf(this.cluster, this.topics, places, timestamp, isolationLevel)
   }
 }

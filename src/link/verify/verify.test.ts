@@ -311,6 +311,11 @@ describe('link verify finds', () => {
       /^different group h: .*has no offset here$/,
     )
   check(
+    'the finished jobs of a share group that may run again',
+    { before: s => s.source.groups.set('q', { state: 'Empty', isShare: true, lag: () => 1, offsets: { t: [0] } }) },
+    /^note group q: about \d+ finished jobs may run again here/,
+  )
+  check(
     'a group that only the copy has',
     { after: s => s.source.groups.clear() },
     /^note group g has offsets only here/,

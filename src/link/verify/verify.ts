@@ -6,6 +6,7 @@ import { forEachConcurrently } from '../../base/concurrently.ts'
 import { isInternalTopic } from '../../config/topic-names.ts'
 import { sleep } from '../../io/clock.ts'
 import type { LinkStatus } from '../../services/links/messages.ts'
+import { nameOf, type Place } from '../partition-offsets.ts'
 import { PromotionError, retrying } from '../promotion.ts'
 import { errorText, messageOf } from '../remote-cluster.ts'
 import { describeLinks } from '../target-links.ts'
@@ -13,7 +14,7 @@ import { type Clusters, type Configs, compareConfigs } from './configs.ts'
 import { GroupComparison } from './groups.ts'
 import { LogReader, type Reading } from './log-reader.ts'
 import { type Counts, RecordComparison } from './records.ts'
-import { type Bounds, type Finding, nameOf, type Place, Side, Unreadable } from './side.ts'
+import { type Bounds, type Finding, Side, Unreadable } from './side.ts'
 
 export interface VerifyOptions extends Clusters, Reading {
   readonly keyBytesMax?: number

@@ -71,6 +71,8 @@ export interface SourceGroup {
   readonly configs?: Record<string, string>
   /** The locked jobs of each partition, as a tidelog source counts them. */
   locked?: number
+  /** Returns the lag of each partition of a share group. Kafka's start offset may trail a lag of 0. */
+  lag?: () => number
   /** By topic, the offset of each partition. */
   readonly offsets: Record<string, number[]>
 }
@@ -248,6 +250,7 @@ export class ModelSource {
             partitionIndex,
             startOffset,
             leaderEpoch: 70,
+            lag: this.groups.get(groupId)?.lag?.() ?? -1,
             errorCode: 0,
           })),
         })),
