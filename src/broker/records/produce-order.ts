@@ -367,10 +367,9 @@ export class ProduceOrderGuard {
     const reported = () => [...this.#plain.values()].filter(fence => stands(fence) && fence.reportedMs !== null)
     for (let fences = reported(); fences.length > 0; fences = reported()) {
       const beganMs = this.#clock.monotonicMs()
-      const wasBlocked = this.#connection.input === 'blocked'
       const hasPaused = await this.#pauses()
       const nowMs = this.#clock.monotonicMs()
-      const blockedMs = wasBlocked || this.#connection.input === 'blocked' ? nowMs - beganMs : 0
+      const blockedMs = this.#connection.input === 'blocked' ? nowMs - beganMs : 0
       for (const fence of fences) {
         fence.reportedMs = (fence.reportedMs as number) + blockedMs
         if (stands(fence) && (hasPaused || fence.reportedMs <= nowMs - reportedMsMax)) fence.last = this.#count
