@@ -29,7 +29,7 @@ export interface StagedDeps {
 export class StagedReplicas {
   readonly #deps: StagedDeps
   readonly #staged = new Map<SegmentId, Staged>()
-  /** Staged replicas that the previous incarnation left. */
+  /** Staged replicas that the previous incarnation left, or whose removal has failed, as on a full disk. */
   readonly #former = new Map<SegmentId, Staged>()
 
   constructor(deps: StagedDeps) {
@@ -71,7 +71,10 @@ export class StagedReplicas {
   async discard(staged: Staged): Promise<void> {
     if (!this.#staged.has(staged.id)) return
     this.#forget(staged.id)
-    await removeStaged(this.#deps, staged)
+    await removeStaged(this.#deps, staged).catch(error => {
+      this.#former.set(staged.id, staged)
+      throw error
+    })
   }
 
   /**
