@@ -80,7 +80,7 @@ export class CheckpointJournalEntry implements JournalEntry {
  * between half and all of those.
  */
 const rowPointsMin = 64
-const pointBytesMin = 256 << 10
+const pointBytesMin = 32 << 10
 const tablePointsMax = 16_384
 
 /** The rows of a checkpoint table for the segment files that have no seal file. */
