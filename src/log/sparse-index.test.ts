@@ -107,7 +107,10 @@ describe('an open segment after a restart', () => {
     await t.flush()
     const positions = checkpointRows(new Set([t.log]))[0]?.points.map(({ position }) => position) ?? []
     const gaps = positions.slice(1).map((position, i) => position - (positions[i] as number))
-    assert.ok(positions.length <= 64 && Math.max(...gaps) < 45 * size, gaps.join())
+    assert.ok(
+      positions.length <= (positions.at(-1) as number) / (32 << 10) && Math.max(...gaps) < 20 * size,
+      gaps.join(),
+    )
   })
 
   it('is searched by time with few bytes if the batch is near an index point', async () => {

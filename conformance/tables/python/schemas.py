@@ -340,8 +340,11 @@ class Json(Format):
         return {'anyOf': [{'type': 'null'}, {'type': name, keyword: self.schema_of(inner)}]}
 
     def columns(self, type, value):
-        is_open = type == ('map', ('scalar', 'object'))
-        return super().columns(('scalar', 'object') if is_open else type, value)
+        return super().columns(('scalar', 'object') if self.is_open(type) else type, value)
+
+    def is_open(self, type):
+        """An open object is JSON text, and so is a map of such values."""
+        return type == ('scalar', 'object') or (type[0] == 'map' and self.is_open(type[1]))
 
     def encode(self, version, value):
         return json.dumps(value).encode()
