@@ -89,6 +89,7 @@ show_results() {
 # be installed fails the run here.
 declare -A packages=(
   [chromium]=chromium [kcat]=kcat [strace]=strace [gcc]=gcc [openssl]=openssl [mkfs.ext4]=e2fsprogs [ip]=iproute2 [haproxy]=haproxy [mvn]=maven
+  [javac]=default-jdk-headless
   [/usr/include/stdlib.h]=libc6-dev [/usr/include/librdkafka/rdkafka.h]=librdkafka-dev [/usr/include/jansson.h]=libjansson-dev
 )
 

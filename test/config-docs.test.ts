@@ -67,7 +67,7 @@ function groupSection(): string[] {
     ...(row.lowerBound === undefined ? {} : { min: Number(row.lowerBound.default) }),
     ...(row.upperBound === undefined ? {} : { max: Number(row.upperBound.default) }),
   })
-  for (const row of groups.filter(({ synonym }) => synonym !== undefined))
+  for (const row of groups.filter(({ synonym, unused }) => synonym !== undefined && unused === undefined))
     assert.equal(row.min, Math.min(1, withBounds(row).min ?? 1), `the page is wrong about the minimum of ${row.name}`)
   return [
     '## Group configs\n',
@@ -81,7 +81,7 @@ function groupSection(): string[] {
         code(row.default),
         valuesOf(withBounds(row)),
         [row.synonym, row.lowerBound?.name, row.upperBound?.name].flatMap(name => (name ? code(name) : [])).join(', '),
-        row.doc,
+        row.unused === undefined ? row.doc : `${row.doc} **No effect**: ${row.unused}.`,
       ]),
     ),
   ]

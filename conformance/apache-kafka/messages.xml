@@ -14,20 +14,13 @@
         <artifactId>maven-dependency-plugin</artifactId>
         <version>3.8.1</version>
         <configuration>
-          <includes>common/message/*.json,**/protocol/Errors.java</includes>
+          <includes>common/message/*.json,**/protocol/Errors.class</includes>
           <artifactItems>
             <artifactItem>
               <groupId>org.apache.kafka</groupId>
               <artifactId>kafka-clients</artifactId>
-              <version>4.3.1</version>
-              <outputDirectory>${project.build.directory}/clients-4.3.1</outputDirectory>
-            </artifactItem>
-            <artifactItem>
-              <groupId>org.apache.kafka</groupId>
-              <artifactId>kafka-clients</artifactId>
-              <version>4.3.1</version>
-              <classifier>sources</classifier>
-              <outputDirectory>${project.build.directory}/clients-4.3.1</outputDirectory>
+              <version>4.4.0</version>
+              <outputDirectory>${project.build.directory}/clients-4.4.0</outputDirectory>
             </artifactItem>
             <artifactItem>
               <groupId>org.apache.kafka</groupId>
@@ -38,8 +31,8 @@
             <artifactItem>
               <groupId>org.apache.kafka</groupId>
               <artifactId>kafka-group-coordinator</artifactId>
-              <version>4.3.1</version>
-              <outputDirectory>${project.build.directory}/group-coordinator-4.3.1</outputDirectory>
+              <version>4.4.0</version>
+              <outputDirectory>${project.build.directory}/group-coordinator-4.4.0</outputDirectory>
             </artifactItem>
           </artifactItems>
         </configuration>

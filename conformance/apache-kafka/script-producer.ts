@@ -203,7 +203,7 @@ export class ScriptProducer implements AsyncDisposable {
         transactionalId: this.transactionalId,
         ...this.#identity(options),
         groupId: this.#deps.group,
-        generationId: Number(options.get('generation') ?? -1),
+        generationIdOrMemberEpoch: Number(options.get('generation') ?? -1),
         memberId: options.get('member') ?? '',
         topics: [{ name: this.#deps.topic, partitions: [partition] }],
       },

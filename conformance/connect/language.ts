@@ -5,7 +5,7 @@ import { JAVA_TOOLS, javaStep, whyTooOld } from '../java/maven.ts'
 import { countBySource } from './distributed.ts'
 import { mirrorTopics } from './mirror.ts'
 
-const VERSION = '4.3.1'
+const VERSION = '4.4.0'
 
 export const language: Language = {
   name: 'Kafka Connect',

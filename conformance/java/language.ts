@@ -6,7 +6,7 @@ import { JAVA_TOOLS, javaStep, whyTooOld } from './maven.ts'
 
 /** A version of kafka-clients, and the pom.xml that pins it. */
 const LINES = [
-  { version: '4.3.1', pom: 'kafka-clients-4.xml', main: 'Agent4', more: ['src-4'], speaks: ['consumer', 'share'] },
+  { version: '4.4.0', pom: 'kafka-clients-4.xml', main: 'Agent4', more: ['src-4'], speaks: ['consumer', 'share'] },
   { version: '3.9.2', pom: 'kafka-clients-3.xml', main: 'Agent', more: [], speaks: [] },
 ] as const
 

@@ -12,7 +12,7 @@ import { createInterface, type Interface } from 'node:readline'
 import { Difference } from '../harness/expect.ts'
 
 /** As pom.xml pins it; the first check asks the tools themselves. */
-export const VERSION = '4.3.1'
+export const VERSION = '4.4.0'
 
 const MAIN_CLASSES = {
   'kafka-topics': 'org.apache.kafka.tools.TopicCommand',

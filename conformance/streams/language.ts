@@ -5,7 +5,7 @@ import { JAVA_TOOLS, javaStep, whyTooOld } from '../java/maven.ts'
 import { countExactly } from './count.ts'
 import { countInStreamsGroup } from './streams-group.ts'
 
-const VERSION = '4.3.1'
+const VERSION = '4.4.0'
 
 export const language: Language = {
   name: 'Kafka Streams',

@@ -95,6 +95,15 @@ export const exactCuts = 17
 export const tableColumns = 17
 /** The feature level for storing how many partitions a topic had when a share group began to read it. */
 export const addedPartitions = 17
+/** The feature level for ACLs whose host is a subnet, which earlier releases would ignore. */
+export const subnetAcls = 17
+/**
+ * The feature level for the configs of Kafka 4.4, and for static members of streams groups. A node that supports it
+ * serves the request versions of Kafka 4.4.
+ */
+export const kafka44 = 17
+/** The feature level for noting that a cluster takes its users from a JAAS file. */
+export const jaasFiles = 17
 /** The highest feature level of which this release knows every command. */
 export const newestFeatureLevel = 17
 

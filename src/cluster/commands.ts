@@ -18,9 +18,11 @@ import {
   firstFeatureLevel,
   generations,
   growingTopics,
+  jaasFiles,
   jobHistory,
   jobOptions,
   jobs,
+  kafka44,
   links,
   longestReplicas,
   longLeases,
@@ -33,6 +35,7 @@ import {
   schemaGuids,
   schemaRegistry,
   security,
+  subnetAcls,
   tables,
   tieredStorage,
   untiering,
@@ -348,12 +351,23 @@ export const commandTables = {
       removals: array(struct({ user: string, mechanism: int8 })),
       credentials: array(struct({ user: string, mechanism: int8, ...scramKeys })),
       isFirst: bool,
+      /** From now on, the nodes take users from their JAAS files. Refused if the cluster already has other users. */
+      isOfJaasFile: tagged(0, 0, bool, false),
     },
     0,
     security,
   ),
-  /** Removes and adds ACLs. The outcome is the number of ACLs that were actually removed or added. */
-  changeAcls: row(30, 'ChangeAcls', { removals: array(acl), additions: array(acl) }, 0, security),
+  /**
+   * Removes and adds ACLs. The outcome is the number of ACLs that were actually removed or added. Only with
+   * `matchesSubnets` do the subnets among the additions match clients, also those that were stored without it.
+   */
+  changeAcls: row(
+    30,
+    'ChangeAcls',
+    { removals: array(acl), additions: array(acl), matchesSubnets: tagged(0, 0, bool, false) },
+    0,
+    security,
+  ),
   changeQuotas: row(
     31,
     'ChangeQuotas',
@@ -581,6 +595,9 @@ const namesByType = new Map<number, CommandName>(
  * understand the command's content.
  */
 export function levelOf(command: Command): number {
+  if ('configs' in command && command.configs?.some(({ name }) => isNewInKafka44(name))) return kafka44
+  if (command.do === 'changeUsers' && command.isOfJaasFile) return jaasFiles
+  if (command.do === 'changeAcls' && command.matchesSubnets) return subnetAcls
   if (/true/i.test(topicConfigIn(command, 'tidelog.table') ?? '')) return tables
   if (/true/i.test(topicConfigIn(command, 'tidelog.audit.reads') ?? '')) return auditTrail
   if (command.do === 'registerSchema' && command.guid) return schemaGuids
@@ -595,6 +612,12 @@ export function levelOf(command: Command): number {
   if (hasOwnId(command) || beginsTransactions(command)) return compaction
   return isUploadedWhole(command) ? tieredStorage : commandTables[command.do].level
 }
+
+/** Whether release 0.7.0 would ignore this stored config of a topic, a group or the brokers. */
+export const isNewInKafka44 = (name: string): boolean => configsOfKafka44.test(name)
+
+const configsOfKafka44 =
+  /^(?:max\.decompressed\.|(?:log\.)?remote\.copy\.lag\.|errors\.deadletterqueue\.(?:auto\.|topic\.name\.prefix)|streams\.(?:assignor|rack|acceptable|task|num\.warmup)\.|.*\.assignor\.offload\.)/
 
 /**
  * Whether the command makes a topic both tiered and compacted. Older releases would replace uploaded segments with

@@ -216,3 +216,33 @@ test('the order of two passwords is stored only from its feature level, and surv
   apply(take('ada', 1))
   assert.equal(earlier(), undefined)
 })
+
+test('a subnet matches only if it was added at its feature level, also after a snapshot', () => {
+  const { metadata, apply } = machine()
+  const common = {
+    resourceType: 2,
+    patternType: 3,
+    resourceName: 't',
+    principal: 'User:a',
+    operation: 3,
+    permission: 3,
+  }
+  const [earlier, later] = [
+    { ...common, host: '10.1.0.0/16' },
+    { ...common, host: '10.2.0.0/16' },
+  ]
+  const add = (acl: typeof earlier, matchesSubnets: boolean) =>
+    apply({ do: 'changeAcls', removals: [], additions: [acl], matchesSubnets })
+  const verdicts = () => {
+    const restored = decodeMetadata(encodeMetadata(metadata))
+    assert.equal(restored.checksum, metadata.checksum)
+    return ['10.1.0.1', '10.2.0.1'].map(host => restored.security.acls.decide({ ...common, host }))
+  }
+  apply({ do: 'setFeatureLevel', level: 16 })
+  assert.deepEqual([add(earlier, false), add(later, true)], [1, 'FEATURE'])
+  apply({ do: 'setFeatureLevel', level: 17 })
+  assert.deepEqual([add(later, true), add(later, false)], [1, 0])
+  assert.deepEqual(verdicts(), ['denied', 'allowed'])
+  assert.equal(add(earlier, true), 1)
+  assert.deepEqual(verdicts(), ['allowed', 'allowed'])
+})

@@ -59,6 +59,8 @@ export class SecurityState {
   version = 0
   /** Increases whenever a user is removed. */
   departures = 0
+  /** Whether the cluster's first users came from a JAAS file, so that the nodes read their files at every start. */
+  readsJaasFile = false
   /** Called for every entry that is added (1) or removed (-1), to update the metadata checksum. */
   readonly #note: (entry: string, sign: 1 | -1) => void
 
@@ -129,7 +131,12 @@ export class SecurityState {
     return [...this.acls.all()].filter(acl => isAclForUserOf(tenant, acl))
   }
 
-  #changeUsers({ removals, credentials, isFirst }: CommandOf<'changeUsers'>, featureLevel: number): Outcome {
+  #changeUsers(
+    { removals, credentials, isFirst, isOfJaasFile }: CommandOf<'changeUsers'>,
+    featureLevel: number,
+  ): Outcome {
+    if (isOfJaasFile && !this.readsJaasFile && this.users.size > 0)
+      return refused('EXISTS', 'the cluster has other users')
     const [named] = credentials
     if (isFirst && (named === undefined || this.users.has(named.user))) return refused('EXISTS', 'the user is there')
     const after = new Map<string, User | null>()
@@ -175,6 +182,7 @@ export class SecurityState {
     }
     if (this.users.size + after.size > usersMax) return refused('INVALID', `there are at most ${usersMax} users`)
     for (const [name, user] of after) this.#setUser(name, user)
+    if (isOfJaasFile) this.putJaasFile()
     return done()
   }
 
@@ -182,20 +190,31 @@ export class SecurityState {
     return [...new Set(prefixes)].filter(prefix => this.tenants.byName.has(prefix))
   }
 
-  #changeAcls({ removals, additions }: Omit<CommandOf<'changeAcls'>, 'do'>): Outcome {
+  #changeAcls({ removals, additions, matchesSubnets = false }: Omit<CommandOf<'changeAcls'>, 'do'>): Outcome {
     if (this.acls.size + additions.length > aclsMax) return refused('INVALID', `there are at most ${aclsMax} rules`)
     for (const tenant of this.#tenantsOf(additions.map(({ principal }) => prefixOfPrincipal(principal)))) {
       const count = this.#aclsFor(tenant).length + additions.filter(acl => isAclForUserOf(tenant, acl)).length
       if (count > tenantAclsMax) return refused('LIMIT', `the users of a tenant have at most ${tenantAclsMax} ACLs`)
     }
     let changed = 0
-    for (const acl of removals) {
-      if (!this.acls.remove(acl)) continue
-      this.#note(textOfAcl(acl), -1)
-      changed++
+    for (const acl of removals) if (this.#removeAcl(acl)) changed++
+    for (const acl of additions) {
+      if (matchesSubnets && this.acls.ignoresSubnet(acl)) this.#removeAcl(acl)
+      if (this.putAcl(acl, matchesSubnets)) changed++
     }
-    for (const acl of additions) if (this.putAcl(acl)) changed++
     return done(changed)
+  }
+
+  #removeAcl(acl: Acl): boolean {
+    const entry = this.#entryOf(acl)
+    const isRemoved = this.acls.remove(acl)
+    if (isRemoved) this.#note(entry, -1)
+    return isRemoved
+  }
+
+  /** Unless the ACL matches a subnet, the checksum must equal that of earlier releases. */
+  #entryOf(acl: Acl): string {
+    return textOfAcl(acl) + (this.acls.matchesSubnet(acl) ? 'subnet' : '')
   }
 
   #changeQuotas({ changes }: CommandOf<'changeQuotas'>): Outcome {
@@ -212,10 +231,11 @@ export class SecurityState {
   }
 
   /** Copies in all users, ACLs, quotas and tenants of another state. */
-  putAll({ users, acls, quotas, tenants }: SecurityState): void {
+  putAll({ users, acls, quotas, tenants, readsJaasFile }: SecurityState): void {
+    if (readsJaasFile) this.putJaasFile()
     for (const { name, limits } of tenants.byName.values()) this.putTenant(name, limits)
     for (const [name, user] of users) this.putUser(name, user)
-    for (const acl of acls.all()) this.putAcl(acl)
+    for (const acl of acls.all()) this.putAcl(acl, acls.matchesSubnet(acl))
     for (const limits of quotas.values()) this.putQuotas(limits)
   }
 
@@ -225,10 +245,15 @@ export class SecurityState {
     this.#setUser(name, { isSuper, credentials: Object.fromEntries(known), earlierPassword })
   }
 
-  putAcl(acl: Acl): boolean {
-    const isNew = this.acls.add(acl)
-    if (isNew) this.#note(textOfAcl(acl), 1)
+  putAcl(acl: Acl, matchesSubnet = false): boolean {
+    const isNew = this.acls.add(acl, matchesSubnet)
+    if (isNew) this.#note(this.#entryOf(acl), 1)
     return isNew
+  }
+
+  putJaasFile(): void {
+    if (!this.readsJaasFile) this.#note('JAAS file', 1)
+    this.readsJaasFile = true
   }
 
   /** Null removes the tenant. */

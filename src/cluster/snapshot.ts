@@ -207,6 +207,9 @@ export const metadataState = message({
     registry: tagged(40, 3, array(registryTable), []),
     leaseLength: tagged(50, 3, struct({ version: int64, newMs: int32, longestMs: int32 }), defaultLeaseLength),
     tables: tagged(60, 3, array(struct({ id: uuid, name: string, bytes: int64, isRemoving: bool })), []),
+    /** The positions in `acls` of those that match a subnet. */
+    subnetAcls: tagged(70, 3, array(int32), []),
+    readsJaasFile: tagged(71, 3, bool, false),
   },
 })
 
@@ -466,7 +469,7 @@ function restore(state: Decoded): Metadata {
   return metadata
 }
 
-function draftOfSecurity({ users, acls, quotas, tenants }: SecurityState) {
+function draftOfSecurity({ users, acls, quotas, tenants, readsJaasFile }: SecurityState) {
   const credentialsOf = ({ credentials }: User) =>
     [...mechanismsByNumber].flatMap(([mechanism, name]) => {
       const credential = credentials[name]
@@ -479,7 +482,9 @@ function draftOfSecurity({ users, acls, quotas, tenants }: SecurityState) {
       credentials: credentialsOf(user),
       earlierPassword: user.earlierPassword === undefined ? 0 : mechanismNumbers[user.earlierPassword],
     })),
+    readsJaasFile,
     acls: [...acls.all()],
+    subnetAcls: [...acls.all()].flatMap((acl, at) => (acls.matchesSubnet(acl) ? at : [])),
     tenants: [...tenants.byName.values()].map(({ name, limits }) => ({ name, limits: listLimits(limits) })),
     quotas: [...quotas.values()].map(({ entity, limits }) => ({
       entity: [...entity].map(([type, name]) => ({ type, name })),
@@ -488,7 +493,11 @@ function draftOfSecurity({ users, acls, quotas, tenants }: SecurityState) {
   }
 }
 
-function restoreSecurity(security: SecurityState, { users, acls, quotas, tenants }: State): void {
+function restoreSecurity(
+  security: SecurityState,
+  { users, acls, subnetAcls, quotas, tenants, readsJaasFile }: State,
+): void {
+  if (readsJaasFile) security.putJaasFile()
   for (const { name, limits } of tenants) security.putTenant(name, withLimits({}, limits))
   for (const { name, isSuper, credentials, earlierPassword } of users) {
     const known = credentials.map(({ mechanism, ...credential }) => [mechanismsByNumber.get(mechanism), credential])
@@ -498,7 +507,8 @@ function restoreSecurity(security: SecurityState, { users, acls, quotas, tenants
       earlierPassword: mechanismsByNumber.get(earlierPassword),
     })
   }
-  for (const rule of acls) security.putAcl(rule)
+  const matching = new Set(subnetAcls)
+  for (const [at, acl] of acls.entries()) security.putAcl(acl, matching.has(at))
   for (const { entity, limits } of quotas) {
     security.putQuotas({
       entity: new Map(entity.map(({ type, name }) => [type as QuotaEntityType, name])),
@@ -534,6 +544,8 @@ function restoreOneNode(file: Body<typeof metadataFile>): Metadata {
     condemned: [],
     users: [],
     acls: [],
+    subnetAcls: [],
+    readsJaasFile: false,
     quotas: [],
     tenants: [],
   }

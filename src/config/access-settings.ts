@@ -8,6 +8,8 @@ export interface AccessSettings {
   readonly superUsers: ReadonlySet<string>
   /** `allow.everyone.if.no.acl.found` */
   readonly isOpenWithoutRules: boolean
+  /** Whether the users of the node's JAAS file imply that config, in a cluster that reads such files. */
+  readonly isOpenWithJaasFile?: boolean
 }
 
 export interface QuotaSettings {

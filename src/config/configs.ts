@@ -289,6 +289,7 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     retentionMs: number('retention.ms'),
     retentionBytes: number('retention.bytes'),
     maxMessageBytes: number('max.message.bytes'),
+    decompressedRecordBytesMax: number('max.decompressed.message.bytes'),
     indexIntervalBytes: number('index.interval.bytes'),
     timestampType: text('message.timestamp.type') === 'LogAppendTime' ? 'LogAppendTime' : 'CreateTime',
     timestampBeforeMaxMs: number('message.timestamp.before.max.ms'),

@@ -1,5 +1,5 @@
 /**
- * The broker configs that can be changed while the broker runs. They are the dynamic configs of Apache Kafka 4.3,
+ * The broker configs that can be changed while the broker runs. They are the dynamic configs of Apache Kafka 4.4,
  * except those for listeners, TLS, SASL and plug-ins.
  */
 import { invariant } from '../base/invariant.ts'
@@ -38,6 +38,11 @@ const changeable: Readonly<Record<string, Partial<DynamicDefinition>>> = {
   'remote.fetch.max.wait.ms': {},
   'remote.log.manager.copy.max.bytes.per.second': {},
   'remote.log.manager.fetch.max.bytes.per.second': {},
+  'errors.deadletterqueue.auto.create.topics.enable': {},
+  'errors.deadletterqueue.topic.name.prefix': {},
+  'group.consumer.assignor.offload.enable': {},
+  'group.share.assignor.offload.enable': {},
+  'group.streams.assignor.offload.enable': {},
   'group.consumer.assignment.interval.ms': {},
   'group.share.assignment.interval.ms': {},
   'group.streams.assignment.interval.ms': {},

@@ -73,7 +73,7 @@ export function connectionQuotas({ settings, dynamic }: BrokerConfigs): Connecti
 // ── validation
 
 export interface DynamicRefusal {
-  /** The error codes that Kafka 4.3 returns in the same cases. */
+  /** The error codes that Kafka 4.4 returns in the same cases. */
   readonly error: 'INVALID_REQUEST' | 'INVALID_CONFIG'
   readonly message: string
 }

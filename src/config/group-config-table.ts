@@ -55,6 +55,17 @@ function inherited<const Name extends `${HeartbeatProtocol}.${string}`>(name: Na
   } as const
 }
 
+/** A config of Kafka that has no effect, and whose default is the broker's `group.NAME`. */
+function withoutEffect<const Name extends `${HeartbeatProtocol}.${string}`>(
+  name: Name,
+  unused: string,
+  row: Pick<GroupConfigDefinition, 'type' | 'default' | 'min' | 'doc'>,
+) {
+  return { ...row, name, unused, synonym: `group.${name}` as BrokerName } as const
+}
+
+const noWarmUp = 'streams groups have no warm-up tasks'
+
 function membershipRows<const Protocol extends HeartbeatProtocol>(protocol: Protocol) {
   return [
     inherited(`${protocol}.assignment.interval.ms`, {
@@ -63,6 +74,11 @@ function membershipRows<const Protocol extends HeartbeatProtocol>(protocol: Prot
       lowerBound: 0,
       upperBound: 15_000,
       doc: `The minimum time between two assignments of a ${protocol} group.`,
+    }),
+    withoutEffect(`${protocol}.assignor.offload.enable`, 'the assignor runs on the event loop', {
+      type: 'boolean',
+      default: 'true',
+      doc: `Whether the assignor of a ${protocol} group runs on a background thread.`,
     }),
     inherited(`${protocol}.heartbeat.interval.ms`, {
       default: 5000,
@@ -147,6 +163,36 @@ const rows = [
     min: 0,
     upperBound: 2,
     doc: 'The number of standby replicas of each stateful task of a streams group.',
+  }),
+  {
+    name: 'streams.assignor.name',
+    type: 'string',
+    default: 'sticky',
+    oneOf: ['sticky'],
+    doc: 'The assignor of a streams group.',
+  },
+  withoutEffect('streams.rack.aware.assignment.tags', 'the assignor ignores client tags', {
+    type: 'list',
+    default: '',
+    doc: 'The client tags over whose values standby tasks are spread.',
+  }),
+  withoutEffect('streams.num.warmup.replicas', noWarmUp, {
+    type: 'int',
+    default: '2',
+    min: 0,
+    doc: 'The most warm-up tasks of a streams group.',
+  }),
+  withoutEffect('streams.acceptable.recovery.lag', noWarmUp, {
+    type: 'long',
+    default: '10000',
+    min: 0,
+    doc: 'The lag at which a warm-up task has caught up.',
+  }),
+  withoutEffect('streams.task.offset.interval.ms', noWarmUp, {
+    type: 'int',
+    default: '60000',
+    min: 1,
+    doc: 'How often members report the offsets of their tasks.',
   }),
   {
     name: 'tidelog.share.key.concurrency',

@@ -1,5 +1,5 @@
 /**
- * Broker configs of Apache Kafka 4.3 that have no counterpart in tidelog, grouped by the reason. Operators who reuse a
+ * Broker configs of Apache Kafka 4.4 that have no counterpart in tidelog, grouped by the reason. Operators who reuse a
  * Kafka broker's configuration bring some of them along. Those that only tune are accepted and shown, but have no
  * effect. Those that promise something (encryption, limits, custom code) are refused, so that an operator cannot rely
  * on a feature that is missing.
@@ -41,7 +41,9 @@ const unused: Readonly<Record<string, string>> = {
     log.cleaner.io.buffer.size log.cleaner.io.max.bytes.per.second log.cleaner.threads`,
   'metrics are served at /metrics': `kafka.metrics.polling.interval.secs metrics.num.samples metrics.recording.level
     metrics.sample.window.ms telemetry.max.bytes`,
-  'share groups have one assignor': 'group.share.assignors',
+  'share groups and streams groups have one assignor each': 'group.share.assignors group.streams.assignors',
+  'streams groups have no warm-up tasks': 'group.streams.max.warmup.replicas group.streams.min.task.offset.interval.ms',
+  'the broker stores no descriptions of topologies': 'group.streams.topology.description.plugin.class',
   'the group coordinator stores the state of share groups': `share.coordinator.append.linger.ms
     share.coordinator.cached.buffer.max.bytes share.coordinator.load.buffer.size
     share.coordinator.snapshot.update.records.per.snapshot share.coordinator.state.topic.compression.codec

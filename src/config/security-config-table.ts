@@ -91,6 +91,18 @@ export const securityConfigTable = [
     doc: 'The broker creates the users that a PlainLoginModule lists here as user_NAME="PASSWORD".',
   },
   {
+    name: 'sasl.oauthbearer.allow.unverified.audience',
+    type: 'boolean',
+    default: 'true',
+    doc: 'Whether a broker with keys for tokens starts without sasl.oauthbearer.expected.audience.',
+  },
+  {
+    name: 'sasl.oauthbearer.allow.unverified.issuer',
+    type: 'boolean',
+    default: 'true',
+    doc: 'Whether a broker with keys for tokens starts without sasl.oauthbearer.expected.issuer.',
+  },
+  {
     name: 'sasl.oauthbearer.clock.skew.seconds',
     type: 'int',
     default: '30',

@@ -59,6 +59,20 @@ const shared = (text: Text) => ({
 
 /** One sentence for each config that would have no effect, because another is missing. */
 export function tokenConfigErrors(given: ReadonlyMap<string, string>): string[] {
+  return [...unverifiedClaims(given), ...missingConfigs(given)]
+}
+
+function unverifiedClaims(given: ReadonlyMap<string, string>): string[] {
+  if (!given.get('sasl.oauthbearer.jwks.endpoint.url')) return []
+  return ['audience', 'issuer'].flatMap(claim => {
+    const [allowed, expected] = [`sasl.oauthbearer.allow.unverified.${claim}`, `sasl.oauthbearer.expected.${claim}`]
+    return given.get(allowed)?.toLowerCase() === 'false' && !given.get(expected)
+      ? `${allowed}=false needs ${expected}.`
+      : []
+  })
+}
+
+function missingConfigs(given: ReadonlyMap<string, string>): string[] {
   const urls = ['tidelog.sso.issuer', 'tidelog.sso.console.url']
   const required = [...urls, 'tidelog.sso.client.id']
   const ofSso = [...required, 'tidelog.sso.client.secret.file'].find(name => given.get(name))

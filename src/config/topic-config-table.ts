@@ -59,6 +59,9 @@ export const longMax = '9223372036854775807'
 export const mebibyte = 1024 * 1024
 
 export const withoutStore = 'tiered storage is not configured; start the broker with --store'
+/** The default of `max.decompressed.message.bytes`, which stands for no limit. */
+export const recordBytesMax = 2_147_483_639
+const uploadedAtOnce = 'uploads are not held back'
 const syncedAnyway = 'every record is synced before it is acknowledged'
 /**
  * The format of the `*.replication.throttled.replicas` configs. The length limit is as high as Kafka's, because a
@@ -236,6 +239,15 @@ export const topicConfigTable = [
     doc: 'The maximum time that a record stays uncompacted, except in the newest segments. It also caps `segment.ms`.',
   },
   {
+    name: 'max.decompressed.message.bytes',
+    type: 'int',
+    default: String(recordBytesMax),
+    min: 1,
+    max: recordBytesMax,
+    synonyms: [same('max.decompressed.message.bytes', String(recordBytesMax))],
+    doc: 'The maximum size of one record of a compressed batch that a client writes. Below the default, the broker decompresses every such batch. It does not lift the limit on a decompressed batch, and does not apply to stored or linked records.',
+  },
+  {
     name: 'max.message.bytes',
     type: 'int',
     default: '1048588',
@@ -299,6 +311,24 @@ export const topicConfigTable = [
     unused: 'segment files grow as they are written; only the journal is preallocated',
     synonyms: [same('log.preallocate', 'false')],
     doc: 'Whether segment files are preallocated.',
+  },
+  {
+    name: 'remote.copy.lag.bytes',
+    type: 'long',
+    default: '-1',
+    min: -1,
+    unused: uploadedAtOnce,
+    synonyms: [same('log.remote.copy.lag.bytes', '-1')],
+    doc: 'The bytes that follow a segment before it is uploaded.',
+  },
+  {
+    name: 'remote.copy.lag.ms',
+    type: 'long',
+    default: '0',
+    min: -1,
+    unused: uploadedAtOnce,
+    synonyms: [same('log.remote.copy.lag.ms', '0')],
+    doc: 'The age at which a segment is uploaded.',
   },
   {
     name: 'remote.log.copy.disable',

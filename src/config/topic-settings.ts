@@ -38,6 +38,8 @@ export interface TopicSettings {
   /** -1 for no limit. */
   readonly retentionBytes: number
   readonly maxMessageBytes: number
+  /** `max.decompressed.message.bytes` */
+  readonly decompressedRecordBytesMax: number
   readonly indexIntervalBytes: number
   readonly timestampType: 'CreateTime' | 'LogAppendTime'
   readonly timestampBeforeMaxMs: number

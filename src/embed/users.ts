@@ -81,7 +81,7 @@ export async function changeAcl(store: SecurityStore, rule: Rule, change: 'add' 
   const problem = change === 'add' ? specProblem(spec) : null
   if (problem !== null) throw wrongUse(`The ACL is not valid: ${problem}.`)
   const [additions, removals] = change === 'add' ? [aclsOf(spec), []] : [[], writtenAcls(spec).flatMap(storedForms)]
-  checked(await store.change({ do: 'changeAcls', additions, removals }))
+  checked(await store.changeAcls(removals, additions))
 }
 
 function checked({ error, message }: ChangeOutcome): void {

@@ -68,6 +68,7 @@ describe('a link', () => {
       'min.insync.replicas': '2',
       'segment.bytes': '100',
       'vendor.own': 'x',
+      'remote.copy.lag.ms': '5',
       'tidelog.table': 'true',
       'tidelog.table.retention.ms': '5',
       'confluent.value.schema.validation': 'true',
@@ -104,7 +105,7 @@ describe('a link', () => {
     await w.until('the report', () => w.reports.length === 2)
     assert.match(
       w.reports.join('\n'),
-      /^t: not all of its configs are copied.*segment\.bytes.*\nu is not copied: .*its copy is kept$/,
+      /^t: not all of its configs are copied.*segment\.bytes.*vendor\.own.*remote\.copy\.lag\.ms has no effect.*\nu is not copied: .*its copy is kept$/,
     )
     assert.ok(w.topic('u'))
     assert.equal(w.member().engine.node.metadata.featureLevel, 13)

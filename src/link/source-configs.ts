@@ -43,6 +43,7 @@ export function valuesInEffect(described: Described): Map<string, string> {
   // Before 4.0, Kafka accepts any timestamp by default, and has one config for both limits, which 3.6 falls back on.
   // A Redpanda that has none of the three accepts any timestamp too.
   const ofBoth = values.get('message.timestamp.difference.max.ms') ?? unlimited
+  values.delete('message.timestamp.difference.max.ms')
   for (const name of timestampLimits) if ((values.get(name) ?? unlimited) === unlimited) values.set(name, ofBoth)
   return values
 }

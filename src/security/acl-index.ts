@@ -3,6 +3,7 @@
  * both, not on the total. A deny overrides every allow. An allow for Read, Write, Delete or Alter implies Describe.
  */
 import { type Acl, everyResource, everywhere, operations, patternTypes, permissions, textOfAcl } from './acl.ts'
+import { bitsOf, subnetOf } from './addresses.ts'
 import { everyGroup, everyone, type Identity } from './principal.ts'
 
 export interface AuthorizationRequest extends Identity {
@@ -28,6 +29,8 @@ const implying: ReadonlyMap<number, ReadonlySet<number>> = new Map<number, Reado
 interface Ranked {
   readonly acl: Acl
   readonly rank: number
+  /** The ACL's subnet, from `subnetOf`. Null if it names none, or if that is ignored. */
+  readonly subnet: string | null
 }
 
 type ByPrincipal = Map<string, Map<Acl, Ranked>>
@@ -36,6 +39,7 @@ export class AclIndex {
   /** Incremented whenever an ACL is added or removed. */
   version = 0
   readonly #all = new Map<string, Acl>()
+  readonly #ignoredSubnets = new Set<string>()
   readonly #byResource = new Map<string, ByPrincipal>()
   readonly #byPrincipal: ByPrincipal = new Map()
   /** For each resource type, the number of prefixed patterns of each length. */
@@ -55,17 +59,32 @@ export class AclIndex {
     return this.#byPrincipal.get(principal)?.keys() ?? []
   }
 
-  /** Returns false if the ACL already exists. */
-  add(acl: Acl): boolean {
+  /** Whether the ACL is stored with a subnet that matches no client. */
+  ignoresSubnet(acl: Acl): boolean {
+    return this.#ignoredSubnets.size > 0 && this.#ignoredSubnets.has(textOfAcl(acl))
+  }
+
+  matchesSubnet(acl: Acl): boolean {
+    return subnetOf(acl.host) !== null && !this.ignoresSubnet(acl)
+  }
+
+  /**
+   * Returns false if the ACL already exists. Release 0.7.0 stored subnets and never matched them, and an upgrade must
+   * change no client's rights. Such an ACL is added without `matchesSubnet`.
+   */
+  add(acl: Acl, matchesSubnet = true): boolean {
     const text = textOfAcl(acl)
     if (this.#all.has(text)) return false
     this.version++
+    const subnet = subnetOf(acl.host)
+    if (subnet !== null && !matchesSubnet) this.#ignoredSubnets.add(text)
     this.#all.set(text, acl)
     const key = keyOf(acl.resourceType, acl.patternType, acl.resourceName)
     const rules = this.#byResource.get(key) ?? new Map()
     if (rules.size === 0) this.#countPrefix(acl, 1)
     this.#byResource.set(key, rules)
-    const ranked = { acl, rank: this.version - (acl.permission === permissions.DENY ? Number.MAX_SAFE_INTEGER : 0) }
+    const rank = this.version - (acl.permission === permissions.DENY ? Number.MAX_SAFE_INTEGER : 0)
+    const ranked = { acl, rank, subnet: matchesSubnet ? subnet : null }
     for (const index of [rules, this.#byPrincipal])
       index.set(acl.principal, (index.get(acl.principal) ?? new Map()).set(acl, ranked))
     return true
@@ -78,6 +97,7 @@ export class AclIndex {
     if (known === undefined) return false
     this.version++
     this.#all.delete(text)
+    this.#ignoredSubnets.delete(text)
     const key = keyOf(acl.resourceType, acl.patternType, acl.resourceName)
     const rules = this.#byResource.get(key) as ByPrincipal
     for (const index of [rules, this.#byPrincipal]) {
@@ -173,9 +193,12 @@ function over<T>(
 ): T {
   if (own === undefined) return start
   let result = start
+  let bits: string | undefined
   for (const one of own.values()) {
-    const { acl } = one
-    const isFromHost = acl.host === question.host || acl.host === everywhere
+    const { acl, subnet } = one
+    if (subnet !== null) bits ??= bitsOf(question.host)
+    const isFromHost =
+      subnet === null ? acl.host === question.host || acl.host === everywhere : bits?.startsWith(subnet)
     if (isFromHost && acl.resourceType === question.resourceType && covers(acl, question.operation))
       result = step(result, one)
   }

@@ -3,7 +3,8 @@
  * each combination of operation and resource.
  */
 import { type Acl, clusterResource, everywhere, operations, patternTypes, permissions, resourceTypes } from './acl.ts'
-import { clientAddressOf, hostProblem, nameProblem, userProblem } from './acl-warnings.ts'
+import { hostProblem, nameProblem, userProblem } from './acl-warnings.ts'
+import { clientAddressOf } from './addresses.ts'
 import { groupNameOf, principalOf, userOf } from './principal.ts'
 
 /** The resources that an ACL names. Each is optional. */

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { kafkaHost, plainHost } from '../platform/sockets/address.ts'
 import { type Acl, patternTypes, permissions, resourceTypes } from './acl.ts'
-import { aclWarning, clientAddressOf } from './acl-warnings.ts'
+import { aclWarning } from './acl-warnings.ts'
+import { clientAddressOf } from './addresses.ts'
 
 const denial: Acl = {
   principal: 'User:a',
@@ -19,6 +20,7 @@ const known = {
   takesCertificates: false,
   users: new Set(),
   isSuper: (principal: string) => principal === 'User:admin',
+  ignoresSubnet: ({ host }: Acl) => host === '10.2.0.0/16',
 }
 
 test('an ACL that cannot match has a warning', () => {
@@ -27,6 +29,8 @@ test('an ACL that cannot match has a warning', () => {
     [{ principal: 'User:CN=a\n' }, /white space/],
     [{ principal: 'User:svc-*' }, /wildcard/],
     [{ principal: 'User:admin' }, /super user/],
+    [{ host: '10.1.0.0/33' }, /nor a subnet/],
+    [{ host: '10.2.0.0/16' }, /add the ACL again/],
     [{ host: '::1' }, /as 0:0:0:0:0:0:0:1$/],
     [{ resourceName: 'orders-*' }, /wildcard/],
     [{ resourceName: '*', patternType: patternTypes.PREFIXED }, /wildcard/],
@@ -41,6 +45,7 @@ test('unusual ACLs that work have no warning', () => {
     ...principals.map(principal => ({ principal })),
     { principal: 'User:admin', permission: permissions.ALLOW },
     { host: 'fe80:0:0:0:0:0:0:1%eth0' },
+    { host: '10.1.0.0/16' },
     { resourceName: '*' },
     { resourceType: resourceTypes.GROUP, resourceName: 'a b,c' },
   ]

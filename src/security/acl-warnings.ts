@@ -3,6 +3,7 @@
  * the plain mistakes, and warn of the rest.
  */
 import { type Acl, everyResource, everywhere, patternTypes, permissions, resourceTypes } from './acl.ts'
+import { clientAddressOf, subnetOf } from './addresses.ts'
 import { anonymous, groupNameOf, userOf } from './principal.ts'
 import { hasTokenPrefix, withTokenPrefix } from './token-prefix.ts'
 
@@ -15,6 +16,8 @@ export interface KnownPrincipals {
   /** The users with a password. */
   readonly users: { has(name: string): boolean }
   isSuper(principal: string): boolean
+  /** Whether the ACL names a subnet, and was stored by a release that ignores subnets. */
+  ignoresSubnet(acl: Acl): boolean
 }
 
 /** Why the ACL has no effect, or null. Without `known`, it finds only what the ACL itself shows. */
@@ -22,9 +25,12 @@ export function aclWarning(acl: Acl, known: KnownPrincipals | null): string | nu
   const { principal, host, resourceType, patternType, resourceName, permission } = acl
   const name = userOf(principal) ?? groupNameOf(principal)
   if (name === null) return 'no client has this type of principal; a user is written User:NAME'
-  if (host !== everywhere) {
+  if (subnetOf(host) !== null) {
+    if (known?.ignoresSubnet(acl))
+      return 'an earlier release stored this subnet; add the ACL again once all nodes are upgraded'
+  } else if (host !== everywhere) {
     const address = clientAddressOf(host)
-    if (address === null) return 'no client has this host, which is not one IP address'
+    if (address === null) return 'no client has this host, which is neither an IP address nor a subnet'
     if (address !== host) return `no client has this host; the broker writes that address as ${address}`
   }
   const blank = nameProblem(name) ?? nameProblem(resourceName)
@@ -67,21 +73,12 @@ export function userProblem(user: string): string | null {
 }
 
 export const hostProblem = (host: string): string | null =>
-  host === everywhere || clientAddressOf(host) !== null
+  host === everywhere || (clientAddressOf(host) ?? subnetOf(host)) !== null
     ? null
-    : 'must be one IP address of a client, or *; subnets and host names match nothing'
+    : 'must be one IP address of a client, a subnet such as 10.1.0.0/16, or *; host names match nothing'
 
-const ipv4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/
-
-/** The form in which the authorizer gets an IP address, which is Java's. Null if no client can have that address. */
-export function clientAddressOf(text: string): string | null {
-  if (ipv4.test(text)) return text === '0.0.0.0' ? null : text
-  const [, address, zone = ''] = /^([\da-f:.]+)(%[\w.-]+)?$/i.exec(text) ?? []
-  const short = address && URL.parse(`http://[${address}]`)?.hostname.slice(1, -1)
-  if (!short || short === '::') return null
-  const [head = [], tail = []] = short.split('::').map(part => part.split(':').filter(Boolean))
-  const groups = [...head, ...Array<string>(8 - head.length - tail.length).fill('0'), ...tail]
-  if (groups.slice(0, 6).join(':') !== '0:0:0:0:0:ffff') return groups.join(':') + zone
-  const halves = groups.slice(6).map(group => Number.parseInt(group, 16))
-  return clientAddressOf(halves.flatMap(half => [half >> 8, half & 255]).join('.'))
+/** A warning for ACLs that name hosts in a cluster with shared listeners, or null. */
+export function sharedAddressWarning(acls: readonly Pick<Acl, 'host'>[], hasSharedListener: boolean): string | null {
+  if (!hasSharedListener || acls.every(({ host }) => host === everywhere)) return null
+  return "all clients behind this cluster's one address have the host of the load balancer, so an ACL's host cannot tell them apart"
 }

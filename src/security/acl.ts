@@ -43,7 +43,7 @@ export interface Acl {
   readonly resourceName: string
   /** `User:alice`, or `User:*`. */
   readonly principal: string
-  /** An address, or `*`. */
+  /** An address, a subnet, or `*`. */
   readonly host: string
   readonly operation: number
   readonly permission: number

@@ -7,6 +7,7 @@ import type { AssembledBroker } from '../assembly/broker.ts'
 import { TidelogError } from '../base/errors.ts'
 import { ResourceStack } from '../base/resource-stack.ts'
 import { troubleNotes } from '../broker/queues/trouble.ts'
+import { isInternalTopic } from '../config/topic-names.ts'
 import type { Engine } from '../engine/engine.ts'
 import { waitToStop } from '../engine/stop-wait.ts'
 import type { Disk } from '../io/disk.ts'
@@ -284,7 +285,10 @@ async function settleUsers(
   backend: EngineAndBroker,
   authenticator: Authenticator,
 ): Promise<void> {
-  await makeUsers(backend.engine.security, settings, log)
+  const { engine } = backend
+  const isEmpty = engine.security.state.isEmpty && engine.topics().every(({ name }) => isInternalTopic(name))
+  const isFirstStart = engine.identity.attempted <= 1 && settings.cluster?.join === undefined
+  await makeUsers(engine.security, settings, log, isEmpty && isFirstStart)
   mustKnowClients(settings, authenticator)
 }
 

@@ -54,8 +54,14 @@ export function walkRecords(header: BatchHeader, records: Rope, visit: RecordVis
   from.finish()
 }
 
-/** Called for each record in order, with its index in the batch. */
-export type RecordCheck = (index: number, timestampMs: number, hasKey: boolean, hasValue: boolean) => void
+/** Called for each record in order, with its index in the batch. `bytes` is the length that the record states. */
+export type RecordCheck = (
+  index: number,
+  timestampMs: number,
+  hasKey: boolean,
+  hasValue: boolean,
+  bytes: number,
+) => void
 
 /**
  * Validates every byte of every record, for cases in which the broker must verify the contents of a producer's batch.
@@ -65,6 +71,7 @@ export function checkRecords(header: BatchHeader, records: Rope, check: RecordCh
   const from = new WireReader(records)
   for (let i = 0; i < header.recordCount; i++) {
     const end = readEnd(from)
+    const bytes = end - from.position
     from.skip(attributesBytes)
     const timestampMs = timestampOf(header, from.varlong())
     if (readOffset(from, header) !== header.baseOffset + i) {
@@ -74,7 +81,7 @@ export function checkRecords(header: BatchHeader, records: Rope, check: RecordCh
     const hasValue = skipNullable(from)
     skipHeaders(from)
     if (from.position !== end) throw new ProtocolError('a record is not of the length that it states')
-    check(i, timestampMs, hasKey, hasValue)
+    check(i, timestampMs, hasKey, hasValue, bytes)
   }
   from.finish()
 }

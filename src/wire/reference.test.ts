@@ -286,7 +286,7 @@ const compared: readonly string[] = [
   'DescribeGroups 8295617677811321 fa0fc920980fe81e',
   'ListGroups e15acebcac8cebff 3c78969d893b361e',
   'SaslHandshake 9330aae734e5df49 c57b61764f2d395e',
-  'ApiVersions a2f320e70d39b891 9ad691baad6e0152',
+  'ApiVersions 10ad583a4360d336 16eb11a611fc9ea9',
   'CreateTopics 57f56eb0cb7b2f47 45b5dc3b58d469a7',
   'DeleteTopics ffddf571e03a97a2 b387b8e14389a607',
   'DeleteRecords 2bb04ff61e38f224 bdde2809ae4b7b50',
@@ -296,7 +296,7 @@ const compared: readonly string[] = [
   'AddOffsetsToTxn 58e08c49ba7c8e2c 963c82612a0a40fb',
   'EndTxn d52fb946017ecc13 cd1c1993e89a6ab2',
   'WriteTxnMarkers 83235685fdf18e5e e0ce7bfa9f8d7d8a',
-  'TxnOffsetCommit 3d96256b712aea87 38c121c6a518d16a',
+  'TxnOffsetCommit 4dbb2a97238b38c8 5d19b75ab7526040',
   'DescribeAcls c04304cd8d0b47c3 6009b91fcdd9bb53',
   'CreateAcls a5fe3bde0afa3493 87b8680ebdf8bab7',
   'DeleteAcls 2bf16558728f383c 03600a506855ea0b',
@@ -309,7 +309,7 @@ const compared: readonly string[] = [
   'RenewDelegationToken 0a6e9f1e5f13d9ed 07ed036a9127bd86',
   'ExpireDelegationToken 013f3132d7a40fff 22ef10479cec23aa',
   'DescribeDelegationToken f490e194b764f652 2704173cceb1c94e',
-  'DeleteGroups 9175c4fb476f2725 cf0e3a698adcf915',
+  'DeleteGroups 1f955d891ad3cf51 90d4957cc09b8b73',
   'ElectLeaders a29a7d2744c16be4 6ff9360b9022429d',
   'IncrementalAlterConfigs 4eeb7ce50bf7ecc4 383f8f5878d96b03',
   'AlterPartitionReassignments b549dde980f17867 4e4871706f79f6c3',
@@ -334,8 +334,8 @@ const compared: readonly string[] = [
   'ShareGroupDescribe ccb903938b3f499e f6b74cdf434c0a61',
   'ShareFetch f28dde3f8f5a1280 abb81a793373bebc',
   'ShareAcknowledge 6f764f6e86f37755 ac258ec445e15873',
-  'StreamsGroupHeartbeat 08e7da9224c047f5 226539fe140dbf9f',
-  'StreamsGroupDescribe 81f152a200bf8df8 ee960f5ef1a8b7f2',
+  'StreamsGroupHeartbeat b962992cce14377f 6133fd451bcd0fed',
+  'StreamsGroupDescribe 449afc0bd969275c d78dae82b0f16563',
   'DescribeShareGroupOffsets 6dccbe67093ce386 f82e72969cf3ad8d',
   'AlterShareGroupOffsets 4d22cde2ce4b6377 0529c5184175d43f',
   'DeleteShareGroupOffsets 8b818530fc34049c eb3046e2c9a0a275',
@@ -377,7 +377,7 @@ function kafkaIgnorable(message: KafkaMessage, fields = message.fields, path = '
 
 for (const message of apiList.flatMap(api => [api.request, api.response])) {
   describe(`${message.name} and Kafka's schema`, { skip }, () => {
-    const current = skip ? null : kafkaMessage<KafkaMessage>('clients-4.3.1', message.name)
+    const current = skip ? null : kafkaMessage<KafkaMessage>('clients-4.4.0', message.name)
     const older = skip ? null : kafkaMessage<KafkaMessage>('clients-3.9.2', message.name)
 
     test('key, versions and first flexible version are the same', () => {
@@ -393,7 +393,12 @@ for (const message of apiList.flatMap(api => [api.request, api.response])) {
       test(`version ${version} has the same fields in the same order`, () => {
         assert.deepEqual(ourRows(message.body, version), kafkaRows(current!, current!.fields, version))
         if (older !== null && inRange(version, older.validVersions)) {
-          assert.deepEqual(ourRows(message.body, version), kafkaRows(older, older.fields, version))
+          const renamed = message.name === 'TxnOffsetCommitRequest' ? { GenerationId: 'GenerationIdOrMemberEpoch' } : {}
+          const fields = older.fields.map(field => ({
+            ...field,
+            name: (renamed as Record<string, string>)[field.name] ?? field.name,
+          }))
+          assert.deepEqual(ourRows(message.body, version), kafkaRows(older, fields, version))
         }
       })
 
@@ -429,9 +434,9 @@ describe("tables of Kafka's", { skip }, () => {
     assert.deepEqual({ ...kafkaErrors }, kafkaErrorCodes())
   })
 
-  test('each API has the range of 4.3.1, without an unstable last version', () => {
+  test('each API has the range of 4.4.0, without an unstable last version', () => {
     for (const api of apiList) {
-      const { validVersions, latestVersionUnstable } = kafkaMessage<KafkaMessage>('clients-4.3.1', api.request.name)!
+      const { validVersions, latestVersionUnstable } = kafkaMessage<KafkaMessage>('clients-4.4.0', api.request.name)!
       const [from, to] = rangeOf(validVersions)
       const wanted = [from, to - (latestVersionUnstable ? 1 : 0)]
       assert.deepEqual(api.versions, wanted, api.name)

@@ -73,10 +73,10 @@ it('the earlier form can be removed alone, also twice', async () => {
   }
 })
 
-it('our tools refuse a host that is not one address, and store an address as clients have it', async () => {
+it('our tools refuse a host that is no address or subnet, and store an address as clients have it', async () => {
   await store()
   const add = (host: string) => cli.run(['acl', 'add', 'a', 'read', '--deny', '--topic', 'salaries', '--host', host])
-  const { code, stderr } = await add('10.1.0.0/16')
+  const { code, stderr } = await add('10.1.0.0/33')
   assert.deepEqual([code, /one IP address/.test(stderr)], [2, true])
   const rule = { user: 'a', operations: 'read', topic: 'salaries', isDenied: true } as const
   await assert.rejects(broker.addRule({ ...rule, host: 'localhost' }), { code: 'USAGE' })
@@ -97,11 +97,53 @@ it('acl ls, HTTP and health name the stored ACLs that have no effect', async () 
   assert.doesNotMatch(await notes(), /DENY_INEFFECTIVE/)
   await store({}, { host: '10.1.0.0/16' }, { principal: 'Group:staff' }, { principal: 'User:admin' })
   assert.match(await notes(), /DENY_INEFFECTIVE.*3 deny ACLs/)
-  const expected = /^,.*address,.*tidelog\.groups\.claim.*,.*super user/
+  const expected = /^,.*upgraded,.*tidelog\.groups\.claim.*,.*super user/
   const warningsOf = (rows: unknown) => (rows as { warning: string }[]).map(({ warning }) => warning).join()
   assert.match(warningsOf((await http('acls')).json.acls), expected)
   assert.match(warningsOf(await cli.json(['acl', 'ls', '-o', 'json'])), expected)
   assert.match(await cli.text(['acl', 'ls']), /WARNING.*\n.*everywhere\n.*10\.1\.0\.0\/16 +\w/)
+})
+
+it('a subnet that an earlier release stored takes effect when it is added again, at every listener', async () => {
+  await broker.addUser('a', 'secret')
+  const subnets = ['127.0.0.0/8', '::/127']
+  const again = [
+    () =>
+      cli.text([
+        'acl',
+        'add',
+        'a',
+        'read',
+        '--deny',
+        '--topic',
+        'salaries',
+        ...subnets.flatMap(one => ['--host', one]),
+      ]),
+    () => http('acls', { acls: subnets.map(host => ({ ...inJson, principal: 'a', host })) }),
+    async () => {
+      for (const host of subnets)
+        await broker.addRule({ user: 'a', operations: 'read', topic: 'salaries', isDenied: true, host })
+    },
+    () => {
+      const input = `acls: [{ user: a, operations: [read], topic: salaries, deny: true, host: ${JSON.stringify(subnets)} }]`
+      return cli.text(['apply', '-', '--allow', 'less-access'], input)
+    },
+  ]
+  const asUser = new Cli(broker.bootstrap, { TIDELOG_CLIENT_USER: 'a:secret' })
+  const mayRead = async () => [
+    (await http('topics/salaries/records', undefined, 'a:secret')).status === 200,
+    (await asUser.run(['consume', 'salaries', '--from-beginning', '--max-messages', '1'])).code === 0,
+  ]
+  await broker.produce('salaries', { value: 'one' })
+  for (const add of again) {
+    await store({ permission: permissions.ALLOW }, ...subnets.map(host => ({ host })))
+    if (add === again[0]) assert.deepEqual(await mayRead(), [true, true])
+    await add()
+    assert.deepEqual(await mayRead(), [false, false])
+    assert.deepEqual(await cli.json(['acl', 'ls', '--ineffective', '-o', 'json']), [])
+  }
+  await store()
+  await broker.removeUser('a')
 })
 
 it('user rm, user add and apply name the ACLs that a name already has', async () => {

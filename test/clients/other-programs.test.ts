@@ -37,6 +37,32 @@ it('users of an inline JAAS line authenticate, with the passwords of the latest 
   await second.logs(/not in the JAAS config can still authenticate: bob;/)
 })
 
+it('the users of a JAAS file count in a cluster that began with them, and in no other', async () => {
+  await using dir = await tempDir()
+  const [jaas, client] = [join(dir.path, 'jaas.conf'), join(dir.path, 'client.properties')]
+  const env = { ...image, KAFKA_OPTS: `-Xmx1g -Djava.security.auth.login.config=${jaas}` }
+  const createAsAda = async (broker: Tidelog, password: string) => {
+    const line = `${plain} username="ada" password="${password}";`
+    await writeFile(client, `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=${line}`)
+    return (await new Cli(broker.address).run(['topic', 'create', password, '--client-config', client])).code
+  }
+  const [fresh, earlier] = [join(dir.path, 'fresh'), join(dir.path, 'earlier')]
+  {
+    await using broker = await Tidelog.start({ dataDir: earlier, env })
+    await broker.logs(/the JAAS file .* has no effect: it cannot be read/)
+    await broker.stop()
+  }
+  for (const password of ['first', 'second']) {
+    await writeFile(jaas, `KafkaServer {\n  ${plain}\n  user_admin="root"\n  user_ada="${password}";\n};\n`)
+    await using broker = await Tidelog.start({ dataDir: fresh, env })
+    assert.equal(await createAsAda(broker, password), 0)
+    await broker.stop()
+  }
+  await using broker = await Tidelog.start({ dataDir: earlier, env })
+  await broker.logs(/the JAAS file .* has no effect, because .* KAFKA_SASL_JAAS_CONFIG/)
+  await broker.logs(/there are no users/)
+})
+
 it('a SASL listener without users is warned of', async () => {
   await using dir = await tempDir()
   await using broker = await Tidelog.start({ dataDir: dir.path, env: image })

@@ -17,7 +17,7 @@ import { type TempDir, tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually, soonMs, within } from '../support/waiting.ts'
 
-/** As Apache Kafka 4.3.1 has them, written out: a change of ours must not change this table by itself. */
+/** As Apache Kafka 4.4.0 has them, written out: a change of ours must not change this table by itself. */
 const advertised: Readonly<Record<number, readonly [number, number]>> = {
   0: [0, 13],
   1: [4, 18],
@@ -33,7 +33,7 @@ const advertised: Readonly<Record<number, readonly [number, number]>> = {
   15: [0, 6],
   16: [0, 5],
   17: [0, 1],
-  18: [0, 4],
+  18: [0, 5],
   19: [2, 7],
   20: [1, 6],
   21: [0, 2],
@@ -43,7 +43,7 @@ const advertised: Readonly<Record<number, readonly [number, number]>> = {
   25: [0, 4],
   26: [0, 5],
   27: [1, 2],
-  28: [0, 5],
+  28: [0, 6],
   29: [1, 3],
   30: [1, 3],
   31: [1, 3],
@@ -56,7 +56,7 @@ const advertised: Readonly<Record<number, readonly [number, number]>> = {
   39: [1, 2],
   40: [1, 2],
   41: [1, 3],
-  42: [0, 2],
+  42: [0, 3],
   43: [0, 2],
   44: [0, 1],
   45: [0, 1],
@@ -81,8 +81,8 @@ const advertised: Readonly<Record<number, readonly [number, number]>> = {
   77: [1, 1],
   78: [1, 2],
   79: [1, 2],
-  88: [0, 0],
-  89: [0, 0],
+  88: [0, 1],
+  89: [0, 1],
   90: [0, 1],
   91: [0, 0],
   92: [0, 0],
@@ -119,7 +119,7 @@ describe('requests', () => {
   const software = { clientSoftwareName: 'test', clientSoftwareVersion: '1.0' }
   const closesSoon = (broken: KafkaClient) => within(soonMs, 'the end of the connection', broken.closed)
 
-  it('Q2: exactly what is implemented is advertised, in the ranges of Kafka 4.3.1', async () => {
+  it('Q2: exactly what is implemented is advertised, in the ranges of Kafka 4.4.0', async () => {
     for (const version of [0, 1, 2, 3, 4]) {
       const { errorCode, apiKeys } = await client.call(apis.apiVersions, version, software)
       assert.equal(errorCode, 0)
@@ -147,7 +147,7 @@ describe('requests', () => {
     assert.equal(answer.body.errorCode, kafkaErrors.UNSUPPORTED_VERSION)
     assert.deepEqual(
       answer.body.apiKeys.map(({ apiKey, minVersion, maxVersion }) => [apiKey, minVersion, maxVersion]),
-      [[18, 0, 4]],
+      [[18, 0, 5]],
     )
     assert.equal((await fresh.call(apis.apiVersions, 4, software)).errorCode, 0)
   })

@@ -331,7 +331,7 @@ describe('ACLs', () => {
     await using broker = await startBroker({ http: true, users })
     const admin = apiAt(portOf(broker), asAdmin)
     const list = async (query = '') => (await admin<AclList>('GET', `/api/v1/acls${query}`)).body.acls
-    for (const wrong of [{ resourceName: '' }, { host: '10.0.0.0/8' }, { operation: 'any' }, { patternType: 'match' }])
+    for (const wrong of [{ resourceName: '' }, { host: '10.0.0.0/33' }, { operation: 'any' }, { patternType: 'match' }])
       assert.equal(await outcome(admin('POST', '/api/v1/acls', { acls: [read, { ...read, ...wrong }] })), 'BAD_REQUEST')
     assert.deepEqual(await list(), [])
     const all = { ...read, resourceName: '*' }

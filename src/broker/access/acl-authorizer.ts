@@ -45,6 +45,12 @@ export class AclAuthorizer {
     return this.#settings.hasAuthorizer || this.#store.state.users.size > 0
   }
 
+  /** Whether every client may use a resource that has no ACL. */
+  get isOpenWithoutAcls(): boolean {
+    const { isOpenWithoutRules, isOpenWithJaasFile = false } = this.#settings
+    return isOpenWithoutRules || (isOpenWithJaasFile && this.#store.state.readsJaasFile)
+  }
+
   isSuper(principal: string): boolean {
     if (this.#settings.superUsers.has(principal)) return true
     const user = userOf(principal)
@@ -141,8 +147,7 @@ export class AclAuthorizer {
     if (this.hasSuperName(question)) return { isAllowed: true, by: 'super-user' }
     const found = acls.deciding(question)
     const needsAcl = resourceType === resourceTypes.TOPIC && resourceName === auditTopicName
-    if (found === 'silent' && !needsAcl)
-      return { isAllowed: this.#settings.isOpenWithoutRules, by: 'resource-without-acls' }
+    if (found === 'silent' && !needsAcl) return { isAllowed: this.isOpenWithoutAcls, by: 'resource-without-acls' }
     if (typeof found === 'string') return { isAllowed: false, by: 'no-matching-acl' }
     return { isAllowed: found.permission === permissions.ALLOW, by: found }
   }

@@ -125,7 +125,7 @@ async function change(context: RequestContext, removals: readonly Acl[], additio
     for (const acl of removals) yield { event: 'acl deleted', acl: inWords(acl) }
     for (const acl of additions) yield { event: 'acl created', acl: inWords(acl) }
   }
-  const changing = context.deps.storage.security.change({ do: 'changeAcls', removals, additions })
+  const changing = context.deps.storage.security.changeAcls(removals, additions)
   const { error, message } = await audited(context, changing, events())
   return refused(error, message)
 }

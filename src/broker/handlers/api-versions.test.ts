@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ropeOf, sliceRope } from '../../base/rope.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { decodeResponse } from '../../wire/exchange.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
@@ -11,7 +12,7 @@ import { handlers } from './index.ts'
 const api = apis.apiVersions
 const named = { clientSoftwareName: 'a-client', clientSoftwareVersion: '1.0' }
 
-/** Those of Apache Kafka 4.3.1, of the APIs that we know. */
+/** Those of Apache Kafka 4.4.0, of the APIs that we know. */
 const rangesOfKafka: readonly (readonly [number, readonly [number, number]])[] = [
   [0, [0, 13]],
   [1, [4, 18]],
@@ -27,7 +28,7 @@ const rangesOfKafka: readonly (readonly [number, readonly [number, number]])[] =
   [15, [0, 6]],
   [16, [0, 5]],
   [17, [0, 1]],
-  [18, [0, 4]],
+  [18, [0, 5]],
   [19, [2, 7]],
   [20, [1, 6]],
   [21, [0, 2]],
@@ -37,7 +38,7 @@ const rangesOfKafka: readonly (readonly [number, readonly [number, number]])[] =
   [25, [0, 4]],
   [26, [0, 5]],
   [27, [1, 2]],
-  [28, [0, 5]],
+  [28, [0, 6]],
   [29, [1, 3]],
   [30, [1, 3]],
   [31, [1, 3]],
@@ -50,7 +51,7 @@ const rangesOfKafka: readonly (readonly [number, readonly [number, number]])[] =
   [39, [1, 2]],
   [40, [1, 2]],
   [41, [1, 3]],
-  [42, [0, 2]],
+  [42, [0, 3]],
   [43, [0, 2]],
   [44, [0, 1]],
   [45, [0, 1]],
@@ -75,8 +76,8 @@ const rangesOfKafka: readonly (readonly [number, readonly [number, number]])[] =
   [77, [1, 1]],
   [78, [1, 2]],
   [79, [1, 2]],
-  [88, [0, 0]],
-  [89, [0, 0]],
+  [88, [0, 1]],
+  [89, [0, 1]],
   [90, [0, 1]],
   [91, [0, 0]],
   [92, [0, 0]],
@@ -126,7 +127,7 @@ test('Q2 every exact version by which old librdkafka knows a feature is in its r
   }
 })
 
-for (const version of [5, 6, 32767, -1]) {
+for (const version of [6, 7, 32767, -1]) {
   test(`Q3, pitfall 33: ApiVersions ${version} is answered as version 0 with error 35 and the one range to ask again`, async () => {
     // Header of version 0 only; what follows is rubbish, which must not be read.
     const frame = Buffer.from([0, 18, 0, 0, 0, 0, 0, 9, 0xff, 0xff, 0xff, 0xff, 0xff])
@@ -136,7 +137,7 @@ for (const version of [5, 6, 32767, -1]) {
     const { body, correlationId } = decodeResponse(api, 0, sliceRope(answer, 4, answer.length))
     assert.equal(correlationId, 9)
     assert.equal(errorIn(body), 'UNSUPPORTED_VERSION')
-    assert.deepEqual(body.apiKeys, [{ apiKey: 18, minVersion: 0, maxVersion: 4 }])
+    assert.deepEqual(body.apiKeys, [{ apiKey: 18, minVersion: 0, maxVersion: 5 }])
   })
 }
 
@@ -164,4 +165,15 @@ test('Q4 from version 3 on a client must give its software a proper name and ver
     assert.equal(await error('a', bad, 4), 'INVALID_REQUEST', bad)
   }
   assert.equal(errorIn(await ask(api, 2, {})), 'NONE', 'older versions have no such field')
+})
+
+test('a client that expects another cluster or node is told to bootstrap again', async () => {
+  const { ask, storage } = await testBroker()
+  const error = async (clusterId: string | null, nodeId: number) =>
+    errorIn(await ask(api, 5, { ...named, clusterId, nodeId }))
+  const { clusterId, nodeId } = storage
+  for (const id of [nodeId, sharedBrokerId]) assert.equal(await error(clusterId, id), 'NONE')
+  assert.equal(await error(clusterId, nodeId + 1), 'REBOOTSTRAP_REQUIRED')
+  assert.equal(await error('another', nodeId), 'REBOOTSTRAP_REQUIRED')
+  assert.deepEqual([await error(clusterId, -1), await error(null, nodeId)], ['INVALID_REQUEST', 'INVALID_REQUEST'])
 })

@@ -4,9 +4,12 @@
  *
  * In version 3+ the client states its software name and version, which must be well-formed, and the response lists the
  * broker's features. Below version 4, features with a minimum level of 0 are omitted, because some clients cannot parse
- * them.
+ * them. In version 5 the client may name the cluster and the node that it expects, and is told to bootstrap again if its
+ * address now leads elsewhere (KIP-1242).
  */
-import { type Api, apis } from '../../wire/api-keys.ts'
+import { sharedBrokerId } from '../../cluster/shared-address.ts'
+import { newVersions } from '../../engine/api/features.ts'
+import { type Api, apis, commonVersionOf } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ApiVersionsRequest, ApiVersionsResponse } from '../../wire/messages/api-versions.ts'
 import { featuresOf } from '../request/features.ts'
@@ -28,13 +31,20 @@ export const apiVersions = handler({
     const { version, deps, connection } = context
     const named = softwareForm.test(request.clientSoftwareName) && softwareForm.test(request.clientSoftwareVersion)
     if (version >= 3 && !named) return { errorCode: kafkaErrors.INVALID_REQUEST, apiKeys: [] }
+    const { clusterId, nodeId } = request
+    const { storage } = deps
+    if ((clusterId === null) !== (nodeId === -1)) return { errorCode: kafkaErrors.INVALID_REQUEST, apiKeys: [] }
+    const isExpected = clusterId === storage.clusterId && (nodeId === storage.nodeId || nodeId === sharedBrokerId)
+    if (clusterId !== null && !isExpected) return { errorCode: kafkaErrors.REBOOTSTRAP_REQUIRED, apiKeys: [] }
     if (version >= 3) deps.relaying?.noteSoftware(connection, request.clientSoftwareName)
     const isShared = sharedListenerOf(context) !== null
     const served = isShared ? deps.served.filter(api => !needLeaders.includes(api)) : deps.served
     const features = featuresOf(served)
+    // A request may be passed on to any node, and a client keeps what it has learned when its coordinator moves.
+    const isUpgraded = storage.features.isSupported(newVersions)
     return {
       errorCode: kafkaErrors.NONE,
-      apiKeys: served.map(advertisement),
+      apiKeys: served.map(api => advertisement(api, isUpgraded)),
       supportedFeatures: features
         .filter(({ levelMin }) => version >= 4 || levelMin > 0)
         .map(({ name, levelMin, levelMax }) => ({ name, minVersion: levelMin, maxVersion: levelMax })),
@@ -52,9 +62,13 @@ export const apiVersions = handler({
  */
 export const unknownApiVersionsVersion: ApiVersionsResponse = {
   errorCode: kafkaErrors.UNSUPPORTED_VERSION,
-  apiKeys: [advertisement(apis.apiVersions)],
+  apiKeys: [advertisement(apis.apiVersions, true)],
 }
 
-function advertisement(api: Api) {
-  return { apiKey: api.key, minVersion: api.advertised[0], maxVersion: api.advertised[1] }
+function advertisement(api: Api, isUpgraded: boolean) {
+  return {
+    apiKey: api.key,
+    minVersion: api.advertised[0],
+    maxVersion: isUpgraded ? api.advertised[1] : commonVersionOf(api),
+  }
 }

@@ -154,6 +154,7 @@ function factsOf({ deps, connection }: RequestContext): ReadonlyMap<string, stri
     ...deps.configs.facts(),
     // Unless it is set, the default replication factor depends on the number of nodes.
     ...(isAlone ? [] : [['default.replication.factor', String(replicationFactorDefault(deps))] as const]),
+    ...(deps.acls.isOpenWithoutAcls ? [['allow.everyone.if.no.acl.found', 'true'] as const] : []),
     ['advertised.listeners', `PLAINTEXT://${host.includes(':') ? `[${host}]` : host}:${port}`],
     ['node.id', String(deps.storage.nodeId)],
     ['process.roles', 'broker,controller'],

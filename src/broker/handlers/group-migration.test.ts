@@ -88,7 +88,7 @@ test('a classic member hands over partitions, commits throughout, and has the gr
     groupId: 'g',
     ...producer,
     memberId,
-    generationId: second.generationId,
+    generationIdOrMemberEpoch: second.generationId,
     topics,
   }
   const staged = await answerTo(broker, broker.ask(apis.txnOffsetCommit, 5, staging), 1000)

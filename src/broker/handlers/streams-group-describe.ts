@@ -8,9 +8,10 @@ import { streamsKind } from '../../coordinator/groups/streams/kind.ts'
 import { topicsOf } from '../../coordinator/groups/streams/topology.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import type {
-  StreamsGroupDescribeRequest,
-  StreamsGroupDescribeResponse,
+import {
+  type StreamsGroupDescribeRequest,
+  type StreamsGroupDescribeResponse,
+  topologyDescriptionStatuses,
 } from '../../wire/messages/streams-group-describe.ts'
 import { accessRules, authorizedOperations, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
@@ -44,8 +45,11 @@ async function describeOne(
     const message = 'The group uses topics that the client is not authorized to describe.'
     return refused(groupId, refusal(topicRules.describe.refusal, message))
   }
-  if (!request.includeAuthorizedOperations) return group
-  return { ...group, authorizedOperations: authorizedOperations(deps.access, principal, 'group', groupId) }
+  // As Kafka without a plug-in, the broker stores no description.
+  const status = request.includeTopologyDescription ? 'NOT_STORED' : 'NOT_REQUESTED'
+  const described = { ...group, topologyDescriptionStatus: topologyDescriptionStatuses[status] }
+  if (!request.includeAuthorizedOperations) return described
+  return { ...described, authorizedOperations: authorizedOperations(deps.access, principal, 'group', groupId) }
 }
 
 function refused(groupId: string, { error, message }: Refused): DescribedStreamsGroup {

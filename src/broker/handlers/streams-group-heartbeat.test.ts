@@ -196,21 +196,8 @@ test('what Kafka 4.3 refuses is refused, and changes nothing', async () => {
     }
   }
   const invalid: Fields[] = [
-    ...[
-      { groupId: '' },
-      { memberId: '' },
-      { rackId: '' },
-      { instanceId: 'i' },
-      { memberEpoch: -2 },
-      { memberEpoch: 1 },
-    ],
-    ...[
-      { rebalanceTimeoutMs: -1 },
-      { topology: null },
-      { standbyTasks: null },
-      { activeTasks: task(0) },
-      { taskOffsets: [] },
-    ],
+    ...[{ groupId: '' }, { memberId: '' }, { rackId: '' }, { instanceId: '' }, { memberEpoch: -2 }, { memberEpoch: 1 }],
+    ...[{ rebalanceTimeoutMs: -1 }, { topology: null }, { standbyTasks: null }, { activeTasks: task(0) }],
     { memberEpoch: 1, topology: null, warmupTasks: task(0) },
     { memberEpoch: 1, topology: null, activeTasks: null },
     { topology: topology(subtopology('0', { sourceTopicRegex: ['t.*'] })) },
@@ -307,7 +294,7 @@ test('commits are judged by the epoch in which each task was assigned, also afte
       groupId: 'g',
       ...producer,
       memberId: 'a',
-      generationId: old.generationIdOrMemberEpoch,
+      generationIdOrMemberEpoch: old.generationIdOrMemberEpoch,
       topics,
     }
     return errorIn(
@@ -344,4 +331,53 @@ test('an empty group changes its kind and keeps its offsets; only an empty group
   await b.beat({ memberEpoch: -1 })
   assert.deepEqual([await committed(broker), await remove()], [[7], 'NONE'])
   assert.deepEqual(await listed(restarted(broker)), [])
+})
+
+test('a static member keeps its tasks through a restart of itself and of the broker', async () => {
+  const broker = await scene()
+  const [a, b] = [new Member(broker, 'a'), new Member(broker, 'b')]
+  await a.beat({ instanceId: 'i' })
+  assert.equal(broker.storage.metadata.current?.featureLevel, 17)
+  await settled(a, b)
+  const [tasks, { groupEpoch }] = [a.active, await describe(broker)]
+  assert.equal(errorIn(await send(broker, { ...joining, instanceId: 'i' })), 'UNRELEASED_INSTANCE_ID')
+  await a.beat({ memberEpoch: -2, instanceId: 'i' })
+  const again = await restarted(broker)
+  const next = new Member(again, 'next')
+  await next.beat({ instanceId: 'i', processId: 'a', taskOffsets: [], taskEndOffsets: [] })
+  const described = await describe(again)
+  assert.deepEqual([next.active, described.groupEpoch], [tasks, groupEpoch])
+  assert.equal(described.members.find(({ instanceId }) => instanceId === 'i')?.memberId, 'next')
+})
+
+test('a static member that returns in another process gets no task that the process has on another thread', async () => {
+  const broker = await scene({ 'group.streams.num.standby.replicas': '1' })
+  const [a, b, next] = [new Member(broker, 'a'), new Member(broker, 'b'), new Member(broker, 'next')]
+  await a.beat({ instanceId: 'i' })
+  await settled(a, b)
+  const ofB = [...b.active, ...named(b.tasks.standbyTasks)]
+  assert.ok(a.active.some(task => ofB.includes(task)))
+  await a.beat({ memberEpoch: -2, instanceId: 'i' })
+  await next.beat({ instanceId: 'i', processId: 'b' })
+  assert.deepEqual(
+    [...next.active, ...named(next.tasks.standbyTasks)].filter(task => ofB.includes(task)),
+    [],
+  )
+})
+
+test('static members that have shut down on request are not told to again when they return', async () => {
+  const broker = await scene()
+  const a = new Member(broker, 'a')
+  await a.beat({ instanceId: 'i' })
+  assert.ok(statusesIn(await a.beat({ shutdownApplication: true }))?.includes('SHUTDOWN_APPLICATION'))
+  await a.beat({ memberEpoch: -2, instanceId: 'i', shutdownApplication: true })
+  assert.deepEqual(statusesIn(await new Member(broker, 'next').beat({ instanceId: 'i', processId: 'a' })), [])
+})
+
+test('version 1 of StreamsGroupDescribe names the assignor, and says that no description is stored', async () => {
+  const broker = await scene()
+  await new Member(broker, 'a').beat()
+  const asked = broker.ask(apis.streamsGroupDescribe, 1, { groupIds: ['g'], includeTopologyDescription: true })
+  const [group] = (await answerTo(broker, asked)).groups
+  assert.deepEqual([group?.assignorName, group?.topologyDescriptionStatus], ['sticky', 1])
 })

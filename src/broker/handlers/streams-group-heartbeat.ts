@@ -3,6 +3,8 @@
  * group, and a join also needs DESCRIBE on the topology's topics. Missing internal topics are created as if the member
  * had sent CreateTopics.
  */
+
+import { kafka44 } from '../../base/feature-levels.ts'
 import { isInternalTopic, topicNameProblem } from '../../config/topic-names.ts'
 import { waitingIntervalMs } from '../../coordinator/groups/heartbeat/group.ts'
 import { joinEpoch } from '../../coordinator/groups/heartbeat/protocol.ts'
@@ -15,7 +17,7 @@ import { topologyBytes } from '../../coordinator/groups/streams/records.ts'
 import { heartbeatRefusal } from '../../coordinator/groups/streams/request-checks.ts'
 import { type InternalTopic, topicsOf } from '../../coordinator/groups/streams/topology.ts'
 import { listed } from '../../coordinator/groups/streams/topology-layout.ts'
-import { newGroups } from '../../engine/api/features.ts'
+import { type Feature, newGroups } from '../../engine/api/features.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
@@ -27,6 +29,8 @@ import { accessRules, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 import { createRequestedTopics } from './create-topics.ts'
+
+const staticMembers: Feature = { level: kafka44, name: 'Static members of streams groups' }
 
 export const streamsGroupHeartbeat = handler({
   api: apis.streamsGroupHeartbeat,
@@ -82,6 +86,10 @@ async function ask(
     const withoutLevel = await features.requireLevel(newGroups)
     if (withoutLevel !== null) return withoutLevel
   }
+  if (joins && request.instanceId !== null) {
+    const withoutLevel = await features.requireLevel(staticMembers)
+    if (withoutLevel !== null) return withoutLevel
+  }
   const sender = { clientId: clientId ?? '', clientHost: connection.clientHost }
   return deps.groups.ask<StreamsGroup, HeartbeatResult>(streamsKind, {
     groupId,
@@ -95,8 +103,16 @@ async function ask(
  * Returns the coordinator memory that the heartbeat adds. It is 0 for a routine heartbeat, so that members stay in the
  * group when memory is full.
  */
-function addedBytes({ topology, processId, rackId, userEndpoint, clientTags }: StreamsGroupHeartbeatRequest): number {
-  const texts = [processId, rackId, userEndpoint?.host, ...(clientTags ?? []).flatMap(({ key, value }) => [key, value])]
+function addedBytes(request: StreamsGroupHeartbeatRequest): number {
+  const { topology, processId, rackId, userEndpoint, clientTags } = request
+  const instanceId = request.memberEpoch === joinEpoch ? request.instanceId : null
+  const texts = [
+    instanceId,
+    processId,
+    rackId,
+    userEndpoint?.host,
+    ...(clientTags ?? []).flatMap(({ key, value }) => [key, value]),
+  ]
   return texts.reduce((sum, text) => sum + (text?.length ?? 0), topology === null ? 0 : topologyBytes(topology))
 }
 

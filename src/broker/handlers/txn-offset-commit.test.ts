@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { TopicId } from '../../base/ids.ts'
 import type { ProducerIdentity } from '../../coordinator/transactions/requests.ts'
 import { apis, transactionApis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -10,6 +11,8 @@ import { TransactionClient } from '../testing/transaction-client.ts'
 
 const api = transactionApis.txnOffsetCommit
 type Request = Draft<typeof api.request>
+
+const unknownId = 'f'.repeat(32) as TopicId
 
 const at = (partitionIndex: number, committedOffset = 5) => ({
   partitionIndex,
@@ -28,7 +31,11 @@ async function stage(broker: TestBroker, version: number, producer: ProducerIden
   const { producerId, producerEpoch } = producer
   const topics = [{ name: 't', partitions: [at(0)] }]
   const request = { transactionalId: 'tx', groupId: 'g', producerId, producerEpoch, topics, ...more }
-  const answer = await answerTo(broker, broker.ask(api, version, request), 1000)
+  const withIds = request.topics.map(one => ({
+    ...one,
+    topicId: broker.storage.topicByName(one.name ?? '')?.id ?? unknownId,
+  }))
+  const answer = await answerTo(broker, broker.ask(api, version, { ...request, topics: withIds }), 1000)
   return answer.topics.map(topic => topic.partitions.map(({ errorCode }) => kafkaErrorName(errorCode)))
 }
 
@@ -50,7 +57,7 @@ for (const version of versionsOf(api.request)) {
     ]
     assert.deepEqual(await stage(broker, version, producer, { topics }), [
       ['NONE', 'UNKNOWN_TOPIC_OR_PARTITION', 'OFFSET_METADATA_TOO_LARGE'],
-      ['UNKNOWN_TOPIC_OR_PARTITION'],
+      [version < 6 ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'UNKNOWN_TOPIC_ID'],
       ['NONE'],
     ])
     assert.deepEqual(await committed(broker), [])
@@ -67,14 +74,15 @@ for (const version of versionsOf(api.request)) {
 
 test('TxnOffsetCommit of a member of the past is refused from version 3 on', async () => {
   const { broker, producer } = await scene()
-  const [member] = await stableGroup(broker)
+  const [placed] = await stableGroup(broker)
+  const member = { memberId: placed!.memberId, generationIdOrMemberEpoch: placed!.generationId }
   await add(broker, producer)
   assert.deepEqual(await stage(broker, 2, producer), [['NONE']])
   for (const [more, error] of [
-    [member!, 'NONE'],
-    [{ ...member!, generationId: member!.generationId + 1 }, 'ILLEGAL_GENERATION'],
-    [{ ...member!, memberId: 'another' }, 'UNKNOWN_MEMBER_ID'],
-    [{ ...member!, groupInstanceId: 'nobody' }, 'UNKNOWN_MEMBER_ID'],
+    [member, 'NONE'],
+    [{ ...member, generationIdOrMemberEpoch: placed!.generationId + 1 }, 'ILLEGAL_GENERATION'],
+    [{ ...member, memberId: 'another' }, 'UNKNOWN_MEMBER_ID'],
+    [{ ...member, groupInstanceId: 'nobody' }, 'UNKNOWN_MEMBER_ID'],
   ] as const) {
     assert.deepEqual(await stage(broker, 3, producer, more), [[error]])
   }
@@ -105,4 +113,11 @@ test('TxnOffsetCommit of a producer that was replaced is told so', async () => {
   await client.init()
   assert.deepEqual(await stage(broker, 5, producer), [['INVALID_PRODUCER_EPOCH']])
   assert.deepEqual(await committed(broker), [])
+})
+
+test('TxnOffsetCommit of a member of a missing group says so from version 6 on', async () => {
+  const { broker, producer } = await scene()
+  const member = { memberId: 'm', generationIdOrMemberEpoch: 1 }
+  assert.deepEqual(await stage(broker, 5, producer, member), [['ILLEGAL_GENERATION']])
+  assert.deepEqual(await stage(broker, 6, producer, member), [['GROUP_ID_NOT_FOUND']])
 })

@@ -3,9 +3,8 @@
  * staged, and take effect only if the transaction commits.
  *
  * Version 3+ identifies the group member, so that a stale member is fenced (KIP-447). Version 5+ adds the group's
- * offsets partition to the transaction without a prior AddOffsetsToTxn (KIP-890).
+ * offsets partition to the transaction without a prior AddOffsetsToTxn (KIP-890). Version 6+ names topics by their ids.
  */
-import { noTopicId } from '../../base/ids.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { OffsetToCommit } from '../../coordinator/groups/model/requests.ts'
 import { ofFailure } from '../../coordinator/transactions/errors-by-version.ts'
@@ -22,7 +21,11 @@ export const txnOffsetCommit = handler({
   api: transactionApis.txnOffsetCommit,
 
   topicsOf: ({ topics }: TxnOffsetCommitRequest) =>
-    topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(one => one.partitionIndex) })),
+    topics.map(({ name, topicId, partitions }) => ({
+      name,
+      topicId,
+      partitions: partitions.map(one => one.partitionIndex),
+    })),
 
   async handle(request: TxnOffsetCommitRequest, context): Promise<TxnOffsetCommitResponse> {
     const { principal, deps } = context
@@ -30,8 +33,8 @@ export const txnOffsetCommit = handler({
     if (!deps.access.check(principal, own, request.transactionalId)) return answered(request, () => own.refusal)
     const rule = accessRules.offsetCommit
     if (!deps.access.check(principal, rule, request.groupId)) return answered(request, () => rule.refusal)
-    const items = request.topics.flatMap(({ name, partitions }) =>
-      commitItems(findTopic(context, topicRules.read, false, name, noTopicId), partitions),
+    const items = request.topics.flatMap(({ name, topicId, partitions }) =>
+      commitItems(findTopic(context, topicRules.read, context.version >= 6, name, topicId), partitions),
     )
     return answered(request, await outcomesOf(items, offsets => stage(request, offsets, context)))
   },
@@ -50,7 +53,7 @@ async function stage(
   const { errors } = await deps.groups.stage(
     {
       groupId: request.groupId,
-      generation: request.generationId,
+      generation: request.generationIdOrMemberEpoch,
       memberId: request.memberId,
       instanceId: request.groupInstanceId,
       offsets,
@@ -59,7 +62,7 @@ async function stage(
     },
     partition => deps.verifier.verify({ ...question, partition }),
   )
-  if (request.generationId < 0) auditOutsideCommit(context, request.groupId, offsets, errors)
+  if (request.generationIdOrMemberEpoch < 0) auditOutsideCommit(context, request.groupId, offsets, errors)
   return errors.map(error => inTermsOf(version, error))
 }
 
@@ -77,6 +80,11 @@ function inTermsOf(version: number, error: KafkaErrorName): KafkaErrorName {
       return version < 2 ? 'COORDINATOR_NOT_AVAILABLE' : 'COORDINATOR_LOAD_IN_PROGRESS'
     case 'TRANSACTION_ABORTABLE':
       return version < 3 ? 'INVALID_TXN_STATE' : error
+    case 'GROUP_ID_NOT_FOUND':
+    case 'STALE_MEMBER_EPOCH':
+      return version < 6 ? 'ILLEGAL_GENERATION' : error
+    case 'UNKNOWN_TOPIC_OR_PARTITION':
+      return version < 6 ? error : 'UNKNOWN_TOPIC_ID'
     default:
       return error
   }
@@ -85,8 +93,9 @@ function inTermsOf(version: number, error: KafkaErrorName): KafkaErrorName {
 /** Builds the response. `outcome` is called once for each partition, in request order. */
 function answered(request: TxnOffsetCommitRequest, outcome: () => KafkaErrorName): TxnOffsetCommitResponse {
   return {
-    topics: request.topics.map(({ name, partitions }) => ({
+    topics: request.topics.map(({ name, topicId, partitions }) => ({
       name,
+      topicId,
       partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: kafkaErrors[outcome()] })),
     })),
   }

@@ -215,6 +215,18 @@ describe('behind one address', () => {
     )
   })
 
+  it('beside a node of release 0.7.0, no version is advertised or passed on that it lacks', async t => {
+    const newest = async () => {
+      const { apiKeys } = await ask(apis.apiVersions, 0, {})
+      return [18, 28, 42, 88, 89].map(key => apiKeys.find(({ apiKey }) => apiKey === key)?.maxVersion)
+    }
+    assert.deepEqual(await newest(), [5, 6, 3, 1, 1])
+    for (const at of all)
+      t.mock.method(cluster.node(at + 1).engine.features, 'isSupported', ({ level }: { level: number }) => level <= 16)
+    assert.deepEqual(await newest(), [5, 5, 2, 0, 0])
+    await assert.rejects(ask(apis.deleteGroups, 3, { groupsNames: ['none'] }), ProtocolError)
+  })
+
   it('a node serves the records and offsets of all leaders, also to a consumer with a rack', async () => {
     const seen = new Set<number>()
     while (seen.size < 3) {

@@ -12,7 +12,7 @@ const clientIdBytesMax = 200
 
 const tooOld =
   "set the client's Kafka version to 2.1.0 or later (kafka_version in Telegraf, Config.Version in Sarama), or upgrade the client"
-const tooNew = "set the client's Kafka version to 4.3.0 or earlier, or let it negotiate versions"
+const tooNew = "set the client's Kafka version to 4.4.0 or earlier, or let it negotiate versions"
 
 export function unservedApi(frame: Rope): UnsupportedRequest {
   const { apiKey } = peekRequest(frame)

@@ -27,8 +27,9 @@ import {
   writtenOperations,
   writtenPrincipal,
 } from '../../security/acl-spec.ts'
-import { aclWarning, type KnownPrincipals } from '../../security/acl-warnings.ts'
+import { aclWarning, type KnownPrincipals, sharedAddressWarning } from '../../security/acl-warnings.ts'
 import { userOf } from '../../security/principal.ts'
+import { ignoredSubnetsIn } from '../../services/principals/messages.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { describePrincipals } from '../client/principals.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
@@ -92,16 +93,28 @@ async function showMatches(cluster: ClusterConnection, doing: string, flags: Fil
   return found
 }
 
-/** Fetches what the broker knows about principals. Null if no warning for these ACLs needs it, or it is unavailable. */
+/**
+ * Fetches what the broker knows about principals. Null if no warning for these ACLs needs it, or it is unavailable.
+ * Warns if the ACLs name hosts that a shared listener hides.
+ */
 export async function principalsFor(cluster: ClusterConnection, acls: readonly Acl[]): Promise<KnownPrincipals | null> {
-  if (acls.every(acl => acl.permission === permissions.ALLOW && userOf(acl.principal) !== null)) return null
+  const isPlain = ({ permission, principal, host }: Acl) =>
+    permission === permissions.ALLOW && userOf(principal) !== null && host === everywhere
+  if (acls.every(isPlain)) return null
   const told = await describePrincipals(cluster)
   if (told === null) {
     note('the broker does not name its super users, or say whether it reads groups, so warnings may be missing')
     return null
   }
+  const warning = sharedAddressWarning(acls, told.hasSharedListener)
+  if (warning !== null) note(`warning: ${warning}`)
   const supers = new Set(told.superPrincipals)
-  return { ...told, users: new Set(told.users), isSuper: principal => supers.has(principal) }
+  return {
+    ...told,
+    users: new Set(told.users),
+    isSuper: principal => supers.has(principal),
+    ignoresSubnet: ignoredSubnetsIn(told),
+  }
 }
 
 const distinct = (acls: readonly Acl[]) => [...new Map(acls.map(acl => [textOfAcl(acl), acl])).values()]

@@ -20,7 +20,7 @@ export function define(program: Command): void {
   )
     .option('--prefix', 'treat the resource name as a prefix')
     .option('--deny', 'deny the operations instead; a deny overrides any allow')
-    .option('--host <ADDRESS>', 'only from this IP address; may be repeated', collect(String))
+    .option('--host <ADDRESS>', 'only from this IP address or subnet; may be repeated', collect(String))
     .addOption(brokersOption())
     .action(async (user, words, flags) => (await import('./change.ts')).addAcls(user, words, flags))
   resources(verb(acl, 'rm', 'Remove the ACLs that ls lists with the same options.'))

@@ -114,7 +114,7 @@ test('a name with white space at an end, and a host that is not one address, are
     [`${acl}  user: a\n  group: ${long}`, /^5 group .*white space/],
     [`${acl}  user: a\n  transactionalId:\n  - a\n  - " b"`, /^7 .*white space/],
     [`${acl}  topic: a\n  user: "User: a"`, /^5 .*white space/],
-    [`${acl}  topic: a\n  user: a\n  host: 10.1.0.0/16`, /^6 .*one IP address/],
+    [`${acl}  topic: a\n  user: a\n  host: 10.1.0.0/33`, /^6 .*one IP address/],
     [`users:\n- passwordEnv: SET\n  name: ${long}`, /^3 name .*white space/],
     [`quotas:\n- configs: { producer_byte_rate: 1 }\n  clientId: ${long}`, /^3 clientId .*white space/],
   ]

@@ -1,7 +1,7 @@
 /** Sends requests for which the client library has no codec, and turns their failures into CLI errors. */
 import { exitCodes } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
-import type { Api } from '../../wire/api-keys.ts'
+import { type Api, commonVersionOf } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { CliError, refusalOf } from '../terminal/failure.ts'
@@ -16,7 +16,7 @@ export interface DirectRequest<A extends Api> {
   readonly waitMs?: number
 }
 
-/** Tries the addresses in order until one responds. Uses the newest version of the API that tidelog knows. */
+/** Tries the addresses in order until one responds. Uses the newest version of the API that release 0.7.0 serves too. */
 export async function sendDirectRequest<A extends Api>(
   addresses: readonly Address[],
   { doing, api, body, waitMs = 30_000 }: DirectRequest<A>,
@@ -25,7 +25,7 @@ export async function sendDirectRequest<A extends Api>(
   let refusal: string | null = null
   for (const address of addresses) {
     try {
-      return await withBroker(address, broker => broker.ask(api, api.versions[1], body), waitMs)
+      return await withBroker(address, broker => broker.ask(api, commonVersionOf(api), body), waitMs)
     } catch (error) {
       refusal ??= loginRefusal(error)
       why = (error as Error).message

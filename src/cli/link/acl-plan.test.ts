@@ -39,3 +39,19 @@ it('the allows of all users are named if the chosen principals leave them out', 
   assert.deepEqual(await leftOut(principal => principal === 'User:a'), forAll)
   assert.deepEqual(await leftOut(() => true), [])
 })
+
+it('a subnet is copied only if the source matches it, and then replaces one that the target ignores', async () => {
+  await using there = await world(secured)
+  await using here = await world(secured)
+  const additions = aclsOf({ user: 'a', operations: [operations.READ], topic: 't', host: '10.1.0.0/16' })
+  const counts = async () => {
+    const { unsupported, missing, present } = await planAcls(there.target, here.target, () => true)
+    return [unsupported.length, missing.length, present]
+  }
+  for (const w of [there, here]) await w.member().engine.security.change({ do: 'changeAcls', removals: [], additions })
+  assert.deepEqual(await counts(), [1, 0, 0])
+  await createAcls(there.target, additions)
+  assert.deepEqual(await counts(), [0, 1, 0])
+  await createAcls(here.target, additions)
+  assert.deepEqual(await counts(), [0, 0, 1])
+})

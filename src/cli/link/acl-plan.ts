@@ -4,8 +4,11 @@
  */
 import { aclProblem } from '../../broker/handlers/acls.ts'
 import { slices } from '../../link/linked-topics.ts'
-import { errorText, type RemoteCluster } from '../../link/remote-cluster.ts'
-import { type Acl, any, permissions, textOfAcl } from '../../security/acl.ts'
+import { errorText, messageOf, type RemoteCluster } from '../../link/remote-cluster.ts'
+import { type Acl, any, everywhere, permissions, textOfAcl } from '../../security/acl.ts'
+import { sharedAddressWarning } from '../../security/acl-warnings.ts'
+import { subnetOf } from '../../security/addresses.ts'
+import { describePrincipalsApi, ignoredSubnetsIn } from '../../services/principals/messages.ts'
 import { apis } from '../../wire/api-keys.ts'
 
 export class AclRefusal extends Error {
@@ -19,15 +22,18 @@ export class AclRefusal extends Error {
 
 export interface AclPlan {
   readonly missing: readonly Acl[]
-  /** Those of other authorizers, such as for a group of users or a range of addresses. They would never match here. */
+  /** Those that would never match here, such as for a group of users, and subnets that the source ignores. */
   readonly unsupported: readonly Acl[]
   readonly onlyHere: readonly Acl[]
   /** The allows of `User:*` that are not chosen. The chosen principals may depend on them. */
   readonly forAll: readonly Acl[]
   readonly present: number
+  readonly warning: string | null
 }
 
 const aclsAtOnce = 500
+/** Kafka's `metadata.version` 4.4-IV1, from which its ACLs can name subnets. */
+const kafkaSubnetsLevel = 32
 
 export const isDeny = ({ permission }: Acl): boolean => permission === permissions.DENY
 
@@ -39,17 +45,39 @@ export async function planAcls(
   const [all, here] = [await aclsAt(source), await aclsAt(target)]
   const hasAny = all.some(({ principal }) => hasPrincipal(principal))
   const isChosen = (acl: Acl) => hasPrincipal(acl.principal) || (hasAny && isDeny(acl) && acl.principal === 'User:*')
-  const isSupported = (acl: Acl) =>
-    aclProblem(acl) === null && acl.principal.startsWith('User:') && !acl.host.includes('/')
+  const hasHosts = all.some(acl => isChosen(acl) && acl.host !== everywhere)
+  const [there, ours] = hasHosts ? [await hostsAt(source), await hostsAt(target)] : []
+  const hasHost = (acl: Acl) =>
+    !acl.host.includes('/') ||
+    (subnetOf(acl.host) !== null && there?.ignores(acl) === false && ours?.matchesSubnets === true)
+  const isSupported = (acl: Acl) => aclProblem(acl) === null && acl.principal.startsWith('User:') && hasHost(acl)
   const supported = all.filter(acl => isChosen(acl) && isSupported(acl))
-  const missing = without(supported, here)
+  const missing = without(
+    supported,
+    here.filter(acl => subnetOf(acl.host) === null || !ours?.ignores(acl)),
+  )
   return {
     missing,
     unsupported: all.filter(acl => isChosen(acl) && !isSupported(acl)),
     onlyHere: without(here.filter(isChosen), all),
     forAll: all.filter(acl => acl.principal === 'User:*' && !isChosen(acl)),
     present: supported.length - missing.length,
+    warning: sharedAddressWarning(supported, ours?.hasSharedListener === true),
   }
+}
+
+/** How a cluster treats the hosts of ACLs. One that does not say is taken to ignore subnets. */
+async function hostsAt(cluster: RemoteCluster) {
+  const software = { clientSoftwareName: 'tidelog', clientSoftwareVersion: 'link' }
+  const { finalizedFeatures } = await cluster.ask(null, apis.apiVersions, software, 3)
+  const level = finalizedFeatures.find(({ name }) => name === 'metadata.version')?.maxVersionLevel
+  const told =
+    level === undefined
+      ? await cluster.ask(null, describePrincipalsApi, {}).catch(error => void messageOf(error))
+      : null
+  const matchesSubnets = told?.matchesSubnets ?? (level ?? 0) >= kafkaSubnetsLevel
+  const ignores = ignoredSubnetsIn({ matchesSubnets, ignoredSubnets: told?.ignoredSubnets ?? [] })
+  return { matchesSubnets, ignores, hasSharedListener: told?.hasSharedListener === true }
 }
 
 /** Stops at the first refusal. The denies come first, so that an interruption allows nothing that the source denies. */

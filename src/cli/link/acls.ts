@@ -20,9 +20,11 @@ const namesMax = 10
 export async function copyAcls(flags: AclFlags): Promise<void> {
   const [source, target] = [sourceOf(flags), targetOf(flags)]
   const hasPrincipal = matcherOf('--principals', flags.principals)
-  const { missing, unsupported, onlyHere, forAll, present } = await planAcls(source, target, hasPrincipal).catch(
-    fail('no ACL was copied'),
-  )
+  const { missing, unsupported, onlyHere, forAll, present, warning } = await planAcls(
+    source,
+    target,
+    hasPrincipal,
+  ).catch(fail('no ACL was copied'))
   if (source.clusterId === target.clusterId) throw new CliError(exitCodes.runtime, 'the source is this cluster')
   if (onlyHere.length > 0) note(`this cluster keeps ${summaryOf(onlyHere)} that the source does not have`)
   if (missing.length + unsupported.length + present === 0)
@@ -37,9 +39,10 @@ export async function copyAcls(flags: AclFlags): Promise<void> {
     const advice = "add equivalents with 'tidelog acl add', and leave these principals out of --principals"
     throw new CliError(
       exitCodes.runtime,
-      `${summaryOf(unsupported)} would have no effect here, ${risk}; ${advice}; no ACL was copied`,
+      `${summaryOf(unsupported)} would have no effect here, or name a subnet that the source may ignore, ${risk}; ${advice}; no ACL was copied`,
     )
   }
+  if (warning !== null) note(`warning: ${warning}`)
   if (forAll.length > 0)
     note(`the source also has ${summaryOf(forAll)}, which these users may need; --principals 'User:\\*' selects them`)
   // With a closed pipe the command would end here, as a success.

@@ -284,6 +284,7 @@ export function commandFor(metadata: Metadata, step: Step): Command {
         removals: isRemoved ? [named] : [],
         credentials: isRemoved ? [] : [{ ...named, ...keys }],
         isFirst: pick % 3 === 0,
+        isOfJaasFile: amount % 5 === 0,
       }
     }
     case 'changeAcls': {
@@ -292,11 +293,16 @@ export function commandFor(metadata: Metadata, step: Step): Command {
       const rule = {
         ...common,
         principal: 'User:a',
-        host: '*',
+        host: amount % 4 === 0 ? '10.1.0.0/16' : '*',
         operation: 2 + (amount % 9),
         permission: 2 + (pick % 2),
       }
-      return { do: what, removals: known.slice(0, amount % 3), additions: off < 0 ? [] : [rule] }
+      return {
+        do: what,
+        removals: known.slice(0, amount % 3),
+        additions: off < 0 ? [] : [rule],
+        matchesSubnets: pick % 3 === 0,
+      }
     }
     case 'changeQuotas': {
       const entity = [{ type: 'user', name: pick % 3 === 0 ? null : `user-${pick % 3}` }]

@@ -42,7 +42,7 @@ export function Acls() {
   )
   return (
     <Loaded from={list}>
-      {({ enforced, openWithoutAcls, acls, total }) => {
+      {({ enforced, openWithoutAcls, warning, acls, total }) => {
         if (!enforced && total === 0) {
           return (
             <Card>
@@ -59,6 +59,7 @@ export function Acls() {
               <span class="push">{create}</span>
             </div>
             {!enforced && <Notice tone="warning">These ACLs are not enforced, because the cluster has no user.</Notice>}
+            {warning !== null && <Notice tone="warning">Note that {warning}.</Notice>}
             {openWithoutAcls && (
               <Notice>
                 A resource without any ACL is open to every user (<code>allow.everyone.if.no.acl.found</code>). Its
@@ -265,7 +266,7 @@ function CreateAcl({ onClose }: { readonly onClose: () => void }) {
           required
           help="* for every user, Group:NAME for a group"
         />
-        <Input label="From address" value={host} onChange={setHost} placeholder="Any" mono />
+        <Input label="From address" value={host} onChange={setHost} placeholder="Any; or 10.1.0.0/16" mono />
       </div>
       <div class="fields">
         <Select label="Resource" options={resourceOptions} value={resourceType} onChange={setResourceType} />

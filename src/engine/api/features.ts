@@ -1,5 +1,5 @@
 /** Tells whether the cluster can use a feature, and raises the feature level when a feature is first used. */
-import { queues } from '../../base/feature-levels.ts'
+import { kafka44, queues } from '../../base/feature-levels.ts'
 import type { MetadataStore } from './metadata-store.ts'
 import { outdatedNodes } from './propose-at-level.ts'
 
@@ -22,6 +22,8 @@ export const newGroups: Feature = {
   level: queues,
   name: 'Queues, group configs and the consumer, share and streams group protocols',
 }
+
+export const newVersions: Feature = { level: kafka44, name: 'The request versions of Kafka 4.4' }
 
 export class Features {
   readonly #metadata: MetadataStore

@@ -10,7 +10,7 @@ import type { NodeId, TopicId } from '../../base/ids.ts'
 import { type Rope, sliceRope } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Calls } from '../../io/network.ts'
-import { type Api, apis } from '../../wire/api-keys.ts'
+import { type Api, apis, commonVersionOf } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -190,7 +190,7 @@ export class RequestForwarder {
     api: A,
     body: Draft<A['request']>,
     waitMs: number,
-    version = newestOf(api),
+    version = commonVersionOf(api),
   ): Answer<A> {
     return this.#call(nodeId, api, version, body, waitMs)
   }
@@ -203,7 +203,7 @@ export class RequestForwarder {
     waitMs: number,
   ): Promise<DeliveryStatus> {
     if (this.#deps.calls === null) return 'unsent'
-    const frame = frameOf(api, newestOf(api), body)
+    const frame = frameOf(api, commonVersionOf(api), body)
     try {
       await this.#deps.calls.call(nodeId, frame, waitMs)
       return 'arrived'
@@ -237,7 +237,7 @@ export class RequestForwarder {
     let timer = clock.setTimer(checkMs, check)
     try {
       return await Promise.race([
-        this.#call(leader, request.api, newestOf(request.api), request.body(leader), leftMs),
+        this.#call(leader, request.api, commonVersionOf(request.api), request.body(leader), leftMs),
         over,
       ])
     } finally {
@@ -281,8 +281,4 @@ export class RequestForwarder {
 function frameOf<A extends Api>(api: A, version: number, body: Draft<A['request']>): Rope {
   const whole = encodeRequest(api, version, { correlationId: 0, clientId }, body)
   return sliceRope(whole, frameLengthBytes, whole.length)
-}
-
-function newestOf({ request }: Api): number {
-  return request.versions[1]
 }

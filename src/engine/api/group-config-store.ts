@@ -2,7 +2,9 @@
  * Reads and changes group configs for handlers, coordinators and partition leaders. The configs are part of the cluster
  * metadata, so every node has the configs of all groups.
  */
-import { jobs, keyConcurrency } from '../../base/feature-levels.ts'
+
+import { jobs, kafka44, keyConcurrency } from '../../base/feature-levels.ts'
+import { isNewInKafka44 } from '../../cluster/commands.ts'
 import { type GroupConfigRecord, StoredGroupConfigs } from '../../cluster/group-configs.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { Feature, LevelRefusal } from './features.ts'
@@ -38,10 +40,12 @@ export interface GroupConfigChange<Refusal> {
 }
 
 const deliveryLimits: Feature = { level: jobs, name: 'Pauses and rate limits of queues' }
+const newConfigs: Feature = { level: kafka44, name: 'The group configs of Kafka 4.4' }
 const keyLimits: Feature = { level: keyConcurrency, name: 'Queues with keyConcurrency' }
 
 /** The feature that the configs require, because a leader of an earlier release would ignore a pause or a limit. */
 function featureOf(configs: Configs): Feature {
+  if (configs.keys().some(isNewInKafka44)) return newConfigs
   if (Number(configs.get('tidelog.share.key.concurrency')) > 0) return keyLimits
   const isPaused = configs.get('tidelog.share.paused')?.toLowerCase() === 'true'
   return isPaused || Number(configs.get('tidelog.share.rate.max')) > 0 ? deliveryLimits : newGroups

@@ -4,7 +4,7 @@
  */
 
 import type { SecurityState } from '../../cluster/security-state.ts'
-import { permissions } from '../../security/acl.ts'
+import { type Acl, permissions } from '../../security/acl.ts'
 import { aclWarning, type KnownPrincipals } from '../../security/acl-warnings.ts'
 import { userOf } from '../../security/principal.ts'
 import { hasTokenPrefix } from '../../security/token-prefix.ts'
@@ -21,7 +21,8 @@ export function ineffectiveDenyNotes(
   let counted = counts.get(state)
   if (counted?.key !== key) {
     const isSuper = (name: string) => superUsers.has(name) || state.users.get(userOf(name) ?? '')?.isSuper === true
-    const known = { readsGroups, userPrefix, takesCertificates, users: state.users, isSuper }
+    const ignoresSubnet = (acl: Acl) => state.acls.ignoresSubnet(acl)
+    const known = { readsGroups, userPrefix, takesCertificates, users: state.users, isSuper, ignoresSubnet }
     let count = 0
     for (const acl of state.acls.all())
       if (acl.permission === permissions.DENY && aclWarning(acl, known) !== null) count++

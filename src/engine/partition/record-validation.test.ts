@@ -189,3 +189,15 @@ test('what goes wrong here is no fault of the producer, who tries again', async 
   }
   await assert.rejects(validateRecords(batch, zstd, now, failing(new Error('a fault of the program'))))
 })
+
+test('max.decompressed.message.bytes limits each record of a compressed batch, and lifts no other limit', async () => {
+  const limited = settings({ 'max.decompressed.message.bytes': '1000' })
+  const records = [...three, ...three, { value: 'x'.repeat(1000) }]
+  assert.equal(needsValidation(limited, batchOf(records).header, now), false)
+  const packed = batchOf(records, packedAs('gzip'))
+  assert.equal(needsValidation(limited, packed.header, now), true)
+  assert.deepEqual(errorsOf(await validateRecords(packed, limited, now, compute)), ['INVALID_RECORD', 6])
+  const generous = settings({ 'max.decompressed.message.bytes': String(1 << 30) })
+  const huge = batchOf([{ value: Buffer.alloc(65 << 20) }], packedAs('zstd'))
+  assert.deepEqual(errorsOf(await validateRecords(huge, generous, now, compute)), ['MESSAGE_TOO_LARGE'])
+})

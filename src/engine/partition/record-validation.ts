@@ -1,7 +1,7 @@
 /**
- * Inspects the records inside a batch before it gets its offsets. That is needed in four cases: a compacted topic
- * requires keys, the topic validates schema ids, `compression.type` requires another codec, or a compressed batch's
- * header may not state its highest timestamp. All other batches are stored as received.
+ * Inspects the records inside a batch before it gets its offsets. That is needed in five cases: a compacted topic
+ * requires keys, the topic validates schema ids or limits decompressed records, `compression.type` requires another
+ * codec, or a compressed batch's header may not state its highest timestamp. All other batches are stored as received.
  *
  * An inspected batch is also fully validated: it is refused if its records do not decode, or if its offsets or
  * timestamps are invalid. Batches that need neither decompression nor compression are checked on the event loop; the
@@ -9,6 +9,7 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import { crc32cOfRope, peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
+import { recordBytesMax } from '../../config/topic-config-table.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { type Codec, type Compute, codecs, decompressedBytesMax } from '../../io/compute.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
@@ -50,15 +51,19 @@ export function needsValidation(settings: TopicSettings, header: BatchHeader, no
   return needsFullValidation(settings, header) || areTimesDoubtful(settings, header, nowMs)
 }
 
-/** Whether the topic requires more than a timestamp check: keys for compaction, schema ids, or another codec. */
+/** Whether the topic requires more than a timestamp check: keys, schema ids, record sizes, or another codec. */
 export function needsFullValidation(settings: TopicSettings, header: BatchHeader): boolean {
   const { compacts, schemaValidation, compressionType } = settings
   return (
     compacts ||
     schemaValidation !== null ||
+    recordLimitOf(settings, header) < recordBytesMax ||
     (compressionType !== 'producer' && codecNamed(compressionType) !== codecOfBatch(header))
   )
 }
+
+const recordLimitOf = (settings: TopicSettings, header: BatchHeader): number =>
+  codecOfBatch(header) === 'none' ? recordBytesMax : settings.decompressedRecordBytesMax
 
 /**
  * Whether a compressed batch's header timestamps need checking. Written so that NaN, which stands for a timestamp
@@ -209,7 +214,7 @@ async function decompressRecords(batch: Batch, settings: TopicSettings, compute:
   return ropeOf(await compute.decompress(codec, recordsOf(batch), decompressedMaxOf(settings)))
 }
 
-/** Validates each record's key and timestamp. Throws a `ProtocolError` if the records are malformed. */
+/** Validates each record's key, size and timestamp. Throws a `ProtocolError` if the records are malformed. */
 function judge(
   { header, whyNoValues }: Batch,
   records: Rope,
@@ -219,6 +224,7 @@ function judge(
   const { compacts, timestampType } = settings
   const isTimed = timestampType === 'CreateTime'
   const rules = timestampRules(settings, nowMs)
+  const bytesMax = recordLimitOf(settings, header)
   const errors: RecordError[] = []
   let isMistimed = false
   let hasValues = false
@@ -226,10 +232,12 @@ function judge(
   const note = (batchIndex: number, batchIndexErrorMessage: string) => {
     if (errors.length < recordErrorsMax) errors.push({ batchIndex, batchIndexErrorMessage })
   }
-  checkRecords(header, records, (index, timestampMs, hasKey, hasValue) => {
+  checkRecords(header, records, (index, timestampMs, hasKey, hasValue, bytes) => {
     hasValues ||= hasValue
     maxTimestamp = Math.max(maxTimestamp, timestampMs)
     if (compacts && !hasKey) note(index, 'A compacted topic takes no record without a key.')
+    else if (bytes > bytesMax)
+      note(index, `The record has ${bytes} bytes; max.decompressed.message.bytes allows ${bytesMax}.`)
     else if (isTimed && timestampMs !== noTimestamp && !isTimestampInRange(timestampMs, rules)) {
       isMistimed = true
       note(index, timestampRangeError(timestampMs, rules))

@@ -19,8 +19,7 @@ function whyUnusable(listener: KafkaListener, { settings }: Settings['broker'], 
   if (enabled.includes('OAUTHBEARER') && settings.tokens !== null) return null
   const byPassword = enabled.filter(mechanism => mechanism !== 'OAUTHBEARER')
   if (byPassword.length === 0) return ': OAUTHBEARER needs sasl.oauthbearer.jwks.endpoint.url'
-  if (!hasUsers)
-    return ': there are no users; add --first-user-file, or list users in sasl.jaas.config (JAAS files are not read)'
+  if (!hasUsers) return ': there are no users; add --first-user-file, or list users in sasl.jaas.config'
   if (byPassword.some(mechanism => mechanism !== 'PLAIN') || listener.tls !== null || isLoopback(listener.host))
     return null
   return ' from another host: PLAIN needs TLS; use SASL_SSL, or add SCRAM-SHA-512 to sasl.enabled.mechanisms (the same users work)'

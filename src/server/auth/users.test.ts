@@ -15,6 +15,7 @@ async function startWith(error: Error): Promise<string[]> {
   const store = new SecurityStore(
     () => security,
     () => Promise.reject(error),
+    () => assert.fail('no feature level is needed'),
   )
   const { settings } = checkOptions({ users: { admin: 'a long password' } })
   const warnings: string[] = []

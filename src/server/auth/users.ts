@@ -119,15 +119,37 @@ export async function credentialsOf(user: string, password: string) {
   return keys.map(({ mechanism, ...rest }) => ({ user, mechanism: mechanismNumbers[mechanism], ...rest }))
 }
 
-export const namesUsers = ({ firstUser, jaasUsers = [] }: Settings): boolean =>
-  firstUser !== null || jaasUsers.length > 0
+export const namesUsers = ({ firstUser, jaasUsers = [], jaasFile }: Settings): boolean =>
+  firstUser !== null || jaasUsers.length > 0 || jaasFile !== undefined
 
 /** Creates the users that the settings name, and warns of listeners at which still no client can authenticate. */
-export async function makeUsers(store: SecurityStore, settings: Settings, log: Logger): Promise<void> {
+export async function makeUsers(
+  store: SecurityStore,
+  settings: Settings,
+  log: Logger,
+  isNewCluster = false,
+): Promise<void> {
   await makeFirstUser(store, settings, log)
-  await putJaasUsers(store, settings, log)
+  const { jaasFile } = settings
+  const isOfJaasFile =
+    jaasFile !== undefined && (store.state.readsJaasFile || (isNewCluster && !hasOtherLogin(settings)))
+  const isFileRead = isOfJaasFile && (await putJaasUsers(store, { ...settings, jaasUsers: jaasFile.users }, log, true))
+  if (!isFileRead) await putJaasUsers(store, settings, log, false)
+  const optIn =
+    'to create its users, copy its PlainLoginModule into KAFKA_SASL_JAAS_CONFIG, which turns on ACLs for all listeners'
+  const ignored = `the JAAS file ${jaasFile?.path} has no effect, because the cluster did not begin with it as its only login; ${optIn}`
+  for (const warning of isFileRead ? jaasFile.warnings : jaasFile ? [ignored] : [])
+    log.warn({ component: 'security' }, warning)
   for (const warning of unusableListeners(settings, store.state.users.size > 0))
     log.warn({ component: 'security' }, warning)
+}
+
+function hasOtherLogin({ firstUser, jaasUsers, tls, listeners, broker }: Settings): boolean {
+  const { tokens, singleSignOn } = broker.settings
+  const takesCertificates = [tls, ...(listeners ?? []).map(one => one.tls)].some(
+    one => one && one.clientAuth !== 'none',
+  )
+  return Boolean(firstUser ?? jaasUsers ?? tokens ?? singleSignOn) || takesCertificates
 }
 
 /**
@@ -137,11 +159,11 @@ export async function makeUsers(store: SecurityStore, settings: Settings, log: L
 async function putAtStart(
   store: SecurityStore,
   credentials: Awaited<ReturnType<typeof credentialsOf>>,
-  isFirst: boolean,
+  how: { readonly isFirst: boolean; readonly isOfJaasFile?: boolean },
   log: Logger,
 ): Promise<ChangeOutcome> {
   try {
-    return await store.change({ do: 'changeUsers', removals: [], credentials, isFirst })
+    return await store.change({ do: 'changeUsers', removals: [], credentials, ...how })
   } catch (error) {
     if (!(error instanceof MetadataNotUploaded)) throw error
     log.warn({ component: 'security' }, 'the object store has not confirmed the users of this start yet')
@@ -167,7 +189,7 @@ async function makeFirstUser(store: SecurityStore, { firstUser }: Settings, log:
   }
   if (store.state.users.has(user)) return warnIfIgnored()
   const credentials = await credentialsOf(user, password)
-  const { error, message } = await putAtStart(store, credentials, true, log)
+  const { error, message } = await putAtStart(store, credentials, { isFirst: true }, log)
   // Another node of the cluster created the user first.
   if (error === 'DUPLICATE_RESOURCE') return warnIfIgnored()
   if (error !== 'NONE') throw new TidelogError('REFUSED', `the first user cannot be created: ${message}`)
@@ -176,21 +198,24 @@ async function makeFirstUser(store: SecurityStore, { firstUser }: Settings, log:
 
 /**
  * Creates or updates the users of the JAAS config. As in Kafka, a password changed there takes effect at the next
- * start.
+ * start. Returns false if the cluster does not take users from a JAAS file after all.
  */
 async function putJaasUsers(
   store: SecurityStore,
   { jaasUsers, firstUser, broker }: Settings,
   log: Logger,
-): Promise<void> {
-  if (jaasUsers === undefined) return
+  isOfJaasFile: boolean,
+): Promise<boolean> {
+  if (jaasUsers === undefined) return true
   const credentials = []
   for (const { name, password } of jaasUsers) {
     if (!(await hasPassword(store.state.users.get(name), password)))
       credentials.push(...(await credentialsOf(name, password)))
   }
   if (credentials.length > 0) {
-    const { error, message } = await putAtStart(store, credentials, false, log)
+    const { error, message } = await putAtStart(store, credentials, { isFirst: false, isOfJaasFile }, log)
+    // Another node has created other users, or runs an earlier release.
+    if (isOfJaasFile && (error === 'DUPLICATE_RESOURCE' || error === 'UNSUPPORTED_VERSION')) return false
     if (error !== 'NONE')
       throw new TidelogError('REFUSED', `the users of sasl.jaas.config cannot be created: ${message}`)
   }
@@ -206,12 +231,13 @@ async function putJaasUsers(
   )
   const unlisted = stored.map(([name]) => name).filter(name => !listed.has(name))
   warn('users that are not in the JAAS config can still authenticate', unlisted, "'tidelog user rm' removes a user")
-  if (!broker.given.get('authorizer.class.name')) return
+  if (!broker.given.get('authorizer.class.name')) return true
   const named = (broker.given.get('super.users') ?? '').split(';').map(each => each.trim())
   const unnamed = stored
     .filter(([name, { isSuper }]) => isSuper && !named.includes(`User:${name}`))
     .map(([name]) => name)
   warn('super users that are not in super.users', unnamed, 'the first user of a cluster stays a super user')
+  return true
 }
 
 const namesShownMax = 10

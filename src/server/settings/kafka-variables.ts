@@ -3,8 +3,10 @@
  * starts tidelog. In Apache's and Confluent's images, KAFKA_LOG_RETENTION_MS is `log.retention.ms`. Two underscores
  * stand for one underscore, and three for a hyphen. Bitnami's image uses the prefix KAFKA_CFG_.
  */
+
 import { nearestName } from '../../config/nearest-name.ts'
 import { type Findings, type GivenSetting, unknownName, withoutQuotes } from './given-setting.ts'
+import { jaasPathIn } from './jaas-file.ts'
 import { isOfListener, listenerSettingIn } from './listener-settings.ts'
 
 const prefix = 'KAFKA_'
@@ -37,6 +39,7 @@ export function kafkaVariables(
   )
   const settings = [...given].flatMap(([place, text]): GivenSetting[] => {
     if (place === usersVariable || place === passwordsVariable) return []
+    if (place === 'KAFKA_OPTS' && jaasPathIn(text) !== undefined) return []
     if (ofItsScripts.test(place)) {
       foreign.push(place)
       return []

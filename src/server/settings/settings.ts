@@ -17,9 +17,10 @@ import { type Address, isLoopback, parseAddress } from '../../platform/sockets/a
 import { InvalidStoreLocation, parseStoreLocation, type StoreLocation } from '../../platform/store/location.ts'
 import { isEveryAddress, parseNodeId, readCluster, secretBytesMin, secretIn } from './cluster-settings.ts'
 import { parseConfigFile } from './config-file.ts'
-import { readEnvironment } from './environment.ts'
+import { isInImage, readEnvironment } from './environment.ts'
 import { readFirstUser } from './first-user.ts'
 import { type Findings, type GivenSetting, unknownName } from './given-setting.ts'
+import { jaasPathIn, readJaasFile } from './jaas-file.ts'
 import { jaasConfig, readJaasUsers } from './jaas-users.ts'
 import { fromKafka } from './kafka-file.ts'
 import { type ListenerConfig, listenerConfigs, readKafkaListeners } from './kafka-listeners.ts'
@@ -83,7 +84,8 @@ export function readSettings(sources: SettingSources): { readonly settings: Sett
     knownInFile,
     withinMemory(sources.memoryLimitBytes ?? 0, sources.shards),
   ].map(given => given.map(asOption))
-  const settings = interpret(places, findings, path => sources.readFile(path))
+  const jaasPath = isInImage(sources.environment) ? jaasPathIn(sources.environment['KAFKA_OPTS']) : undefined
+  const settings = interpret(places, findings, path => sources.readFile(path), jaasPath)
   const texts = places.flat().map(({ text }) => text)
   const masked = (message: string) => maskedMessage(message, texts)
   if (settings === null) throw new TidelogError('CONFIG', findings.errors.map(masked).join(' '))
@@ -137,6 +139,7 @@ function interpret(
   places: readonly (readonly GivenSetting[])[],
   findings: Findings,
   readFile: SettingSources['readFile'],
+  jaasPath: string | undefined,
 ): Settings | null {
   const { errors } = findings
   const findAny = (name: string) =>
@@ -267,18 +270,23 @@ function interpret(
   if (settings.isStateless === true && errors.length === 0) errors.push(...statelessProblems(settings, configs))
   if (configs.topicDefaults.get('tidelog.flush')?.value === 'store' && !hasStore && errors.length === 0)
     errors.push('tidelog.flush=store needs an object store: add --store URL.')
-  const jaas = readJaasUsers(
-    {
-      settings: places.toReversed().flat(),
-      listeners: kafka.listeners ?? [],
-      hasFirstUser: settings.firstUser !== null,
-      configs: configs.given,
-    },
-    findings,
-  )
+  const givenJaas = {
+    settings: places.toReversed().flat(),
+    listeners: kafka.listeners ?? [],
+    hasFirstUser: settings.firstUser !== null,
+    configs: configs.given,
+  }
+  const jaas = readJaasUsers(givenJaas, findings)
+  const jaasFile = jaasPath === undefined ? null : readJaasFile(jaasPath, readFile, givenJaas, findings)
   const broker = jaas.configs.length === 0 ? configs : readBrokerConfigs([...withDefaults, jaas.configs], errors)
   if (errors.length > 0 || broker === null) return null
-  return { ...(settings as Omit<Settings, 'broker'>), broker, ...(jaas.users.length > 0 && { jaasUsers: jaas.users }) }
+  const access = { ...broker.settings.access, isOpenWithJaasFile: true }
+  return {
+    ...(settings as Omit<Settings, 'broker'>),
+    broker: jaasFile?.isOpen ? { ...broker, settings: { ...broker.settings, access } } : broker,
+    ...(jaas.users.length > 0 && { jaasUsers: jaas.users }),
+    ...(jaasFile && { jaasFile }),
+  }
 }
 
 /** The error for a node that would be open to any client, with the ways to secure it. */

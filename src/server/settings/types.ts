@@ -1,4 +1,5 @@
 /** A broker's settings, after its flags and config files have been read and checked. */
+
 import type { NodeId } from '../../base/ids.ts'
 import type { NodeRole } from '../../cluster/record-tables.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
@@ -6,6 +7,7 @@ import type { Address } from '../../platform/sockets/address.ts'
 import type { StoreLocation } from '../../platform/store/location.ts'
 import type { ClusterSettings } from './cluster-settings.ts'
 import type { FirstUser } from './first-user.ts'
+import type { JaasFile } from './jaas-file.ts'
 import type { KafkaListener } from './kafka-listeners.ts'
 import type { logLevels } from './option-table.ts'
 import type { TlsSettings } from './tls-settings.ts'
@@ -56,6 +58,7 @@ export interface Settings {
   readonly firstUser: FirstUser | null
   /** Users that are created or updated at startup. Undefined if `sasl.jaas.config` lists none. */
   readonly jaasUsers?: readonly FirstUser[]
+  readonly jaasFile?: JaasFile
   readonly insecureListen: boolean
   readonly acceptDataLoss: boolean
   /** Null if no object store is configured. */

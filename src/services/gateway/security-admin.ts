@@ -11,6 +11,7 @@ import { alterUserScramCredentials } from '../../broker/handlers/scram-credentia
 import { auditDenial } from '../../broker/request/audit.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { mechanismNumbers } from '../../cluster/security-state.ts'
+import { sharedListeners } from '../../cluster/shared-address.ts'
 import { readsGroups, userPrefixOf } from '../../config/token-settings.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Random } from '../../io/random.ts'
@@ -38,6 +39,7 @@ interface ListedAcls {
   readonly acls: readonly Acl[]
   readonly isOn: boolean
   readonly isOpenWithoutAcls: boolean
+  readonly hasSharedListener: boolean
   readonly known: KnownPrincipals
 }
 
@@ -136,13 +138,15 @@ export function listAcls(gateway: Gateway): Promise<Done<ListedAcls>> {
     error: 'NONE',
     acls: [...storage.security.state.acls.all()].filter(acl => managed.whyNotAcl(acl) === null),
     isOn: acls.isOn,
-    isOpenWithoutAcls: configs.settings.access.isOpenWithoutRules,
+    hasSharedListener: sharedListeners(storage.nodes()).length > 0,
+    isOpenWithoutAcls: acls.isOpenWithoutAcls,
     known: {
       readsGroups: readsGroups(configs.settings),
       userPrefix: userPrefixOf(configs.settings),
       takesCertificates: configs.takesCertificates === true,
       users: storage.security.state.users,
       isSuper: principal => acls.isSuper(principal),
+      ignoresSubnet: acl => storage.security.state.acls.ignoresSubnet(acl),
     },
   }))
 }
@@ -210,8 +214,11 @@ export function lostByChange(
 ): Promise<Done<{ readonly lost: readonly ('DESCRIBE' | 'ALTER')[] }>> {
   return asAdmin(gateway, accessRules.describeAcls, ({ deps: { storage, acls } }) => {
     const after = new AclIndex()
-    for (const acl of storage.security.state.acls.all()) if (acl.resourceType === resourceTypes.CLUSTER) after.add(acl)
-    for (const acl of removals) after.remove(acl)
+    const before = storage.security.state.acls
+    for (const acl of before.all())
+      if (acl.resourceType === resourceTypes.CLUSTER) after.add(acl, before.matchesSubnet(acl))
+    // An ACL with an ignored subnet takes effect when it is added again.
+    for (const acl of [...removals, ...additions]) after.remove(acl)
     for (const acl of additions) after.add(acl)
     const lost = (['DESCRIBE', 'ALTER'] as const).filter(name => {
       const resource = { resourceType: resourceTypes.CLUSTER, resourceName: clusterResource }

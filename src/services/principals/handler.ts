@@ -2,7 +2,9 @@
 import { managedBy } from '../../broker/access/acl-authorizer.ts'
 import { accessRules } from '../../broker/access/api-permissions.ts'
 import { internalHandler } from '../../broker/request/handler.ts'
+import { sharedListeners } from '../../cluster/shared-address.ts'
 import { readsGroups, userPrefixOf } from '../../config/token-settings.ts'
+import { textOfAcl } from '../../security/acl.ts'
 import { principalOf, userOf } from '../../security/principal.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { describePrincipalsApi } from './messages.ts'
@@ -32,6 +34,8 @@ export const describePrincipals = internalHandler(describePrincipalsApi, async (
     if (isSuper) superPrincipals.push(principalOf(user))
     if (mechanism !== undefined) earlierPasswords.push({ user, mechanism })
   }
+  const { acls } = deps.storage.security.state
+  const ignored = [...acls.all()].filter(acl => acls.ignoresSubnet(acl) && managed.whyNotAcl(acl) === null)
   return {
     errorCode: kafkaErrors.NONE,
     readsGroups: readsGroups(settings),
@@ -40,5 +44,8 @@ export const describePrincipals = internalHandler(describePrincipalsApi, async (
     users,
     superPrincipals,
     earlierPasswords,
+    matchesSubnets: true,
+    ignoredSubnets: ignored.map(textOfAcl),
+    hasSharedListener: sharedListeners(deps.storage.nodes()).length > 0,
   }
 })

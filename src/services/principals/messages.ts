@@ -1,6 +1,8 @@
 /** The request by which `tidelog acl` and `tidelog user` learn what Kafka's responses have no field for. */
+
 import { toolApi } from '../../engine/api/peer-api.ts'
-import { array, bool, int16, string, struct } from '../../wire/messages/schema.ts'
+import { type Acl, textOfAcl } from '../../security/acl.ts'
+import { array, bool, int16, string, struct, tagged } from '../../wire/messages/schema.ts'
 
 export const describePrincipalsApi = toolApi(
   20_232,
@@ -15,5 +17,19 @@ export const describePrincipalsApi = toolApi(
     users: array(string),
     superPrincipals: array(string),
     earlierPasswords: array(struct({ user: string, mechanism: string })),
+    /** False at release 0.7.0, which ignores every subnet. */
+    matchesSubnets: tagged(0, 0, bool, false),
+    /** The ACLs whose subnets an earlier release stored, as `textOfAcl` writes them. */
+    ignoredSubnets: tagged(1, 0, array(string), []),
+    hasSharedListener: tagged(2, 0, bool, false),
   },
 )
+
+/** Tells from a response whether the broker ignores the subnet that an ACL names. */
+export function ignoredSubnetsIn(response: {
+  matchesSubnets: boolean
+  ignoredSubnets: readonly string[]
+}): (acl: Acl) => boolean {
+  const ignored = new Set(response.ignoredSubnets)
+  return acl => !response.matchesSubnets || ignored.has(textOfAcl(acl))
+}

@@ -182,7 +182,7 @@ export class KafkaServer implements Server {
       transactionalId,
       groupId,
       ...self,
-      generationId: member.generation,
+      generationIdOrMemberEpoch: member.generation,
       memberId: member.memberId,
       topics: [{ name: inputTopic, partitions }],
     })

@@ -5,6 +5,7 @@
  * - v3: flexible; the client's software name and version; features. The response header stays at version 0, because a
  *   client must be able to read the response before it knows what the broker supports.
  * - v4: a feature's lowest version may be 0.
+ * - v5: the cluster and the node that the client expects.
  */
 import {
   array,
@@ -15,6 +16,7 @@ import {
   int32,
   int64,
   message,
+  nullableString,
   since,
   string,
   struct,
@@ -24,18 +26,20 @@ import {
 export const apiVersionsRequest = message({
   name: 'ApiVersionsRequest',
   apiKey: 18,
-  versions: [0, 4],
+  versions: [0, 5],
   flexibleSince: 3,
   body: {
     clientSoftwareName: since(3, string, ''),
     clientSoftwareVersion: since(3, string, ''),
+    clusterId: since(5, nullableString, null),
+    nodeId: since(5, int32, -1),
   },
 })
 
 export const apiVersionsResponse = message({
   name: 'ApiVersionsResponse',
   apiKey: 18,
-  versions: [0, 4],
+  versions: [0, 5],
   flexibleSince: 3,
   body: {
     errorCode: int16,

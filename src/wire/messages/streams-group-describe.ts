@@ -1,16 +1,23 @@
-/** StreamsGroupDescribe (89): the state, topology, members and tasks of streams groups. */
+/**
+ * StreamsGroupDescribe (89): the state, topology, members and tasks of streams groups.
+ *
+ * - v1: the assignor's name, and the description of the topology that a plug-in of the broker has stored.
+ */
 import { operationsNotAsked } from './metadata.ts'
 import {
   array,
   type Body,
   bool,
   type Draft,
+  essential,
+  int8,
   int16,
   int32,
   message,
   nullableArray,
   nullableSince,
   nullableString,
+  since,
   string,
   struct,
   withDefault,
@@ -20,9 +27,13 @@ import { endpoint, keyValue, taskIds, taskOffset, topicInfo } from './streams-gr
 export const streamsGroupDescribeRequest = message({
   name: 'StreamsGroupDescribeRequest',
   apiKey: 89,
-  versions: [0, 0],
+  versions: [0, 1],
   flexibleSince: 0,
-  body: { groupIds: array(string), includeAuthorizedOperations: withDefault(bool, false) },
+  body: {
+    groupIds: array(string),
+    includeAuthorizedOperations: withDefault(bool, false),
+    includeTopologyDescription: essential(since(1, bool, false)),
+  },
 })
 
 const subtopology = struct({
@@ -36,10 +47,25 @@ const subtopology = struct({
 const topology = struct({ epoch: int32, subtopologies: withDefault(nullableArray(subtopology), null) })
 const assignment = struct({ activeTasks: array(taskIds), standbyTasks: array(taskIds), warmupTasks: array(taskIds) })
 
+const processorNode = struct({
+  name: string,
+  nodeType: int8,
+  sourceTopics: array(string),
+  sinkTopic: withDefault(nullableString, null),
+  stores: array(string),
+  successors: array(string),
+})
+const topologyDescription = struct({
+  subtopologies: array(struct({ subtopologyId: string, nodes: array(processorNode) })),
+  globalStores: array(struct({ source: processorNode, processor: processorNode })),
+})
+
+export const topologyDescriptionStatuses = { NOT_REQUESTED: 0, NOT_STORED: 1 } as const
+
 export const streamsGroupDescribeResponse = message({
   name: 'StreamsGroupDescribeResponse',
   apiKey: 89,
-  versions: [0, 0],
+  versions: [0, 1],
   flexibleSince: 0,
   body: {
     throttleTimeMs: withDefault(int32, 0),
@@ -72,6 +98,9 @@ export const streamsGroupDescribeResponse = message({
           }),
         ),
         authorizedOperations: withDefault(int32, operationsNotAsked),
+        topologyDescription: essential(since(1, nullableSince(1, topologyDescription), null)),
+        topologyDescriptionStatus: essential(since(1, int8, 0)),
+        assignorName: since(1, nullableString, null),
       }),
     ),
   },

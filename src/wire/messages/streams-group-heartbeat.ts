@@ -1,23 +1,29 @@
 /**
  * StreamsGroupHeartbeat (88): a thread of a Kafka Streams application joins its group, stays in it or leaves, and receives its tasks.
  * A null field has not changed since the last heartbeat.
+ *
+ * - v1: a 64-bit recovery lag; the broker may ask for a description of the topology.
  */
 import {
   array,
   type Body,
   bool,
   type Draft,
+  essential,
   int8,
   int16,
   int32,
+  int64,
   int64Saturating,
   message,
   nullableArray,
   nullableSince,
   nullableString,
+  since,
   string,
   struct,
   uint16,
+  until,
   withDefault,
 } from './schema.ts'
 
@@ -62,7 +68,7 @@ const topicPartitions = array(struct({ topic: string, partitions: array(int32) }
 export const streamsGroupHeartbeatRequest = message({
   name: 'StreamsGroupHeartbeatRequest',
   apiKey: 88,
-  versions: [0, 0],
+  versions: [0, 1],
   flexibleSince: 0,
   body: {
     groupId: string,
@@ -88,7 +94,7 @@ export const streamsGroupHeartbeatRequest = message({
 export const streamsGroupHeartbeatResponse = message({
   name: 'StreamsGroupHeartbeatResponse',
   apiKey: 88,
-  versions: [0, 0],
+  versions: [0, 1],
   flexibleSince: 0,
   body: {
     throttleTimeMs: withDefault(int32, 0),
@@ -97,12 +103,14 @@ export const streamsGroupHeartbeatResponse = message({
     memberId: withDefault(string, ''),
     memberEpoch: withDefault(int32, 0),
     heartbeatIntervalMs: withDefault(int32, 0),
-    acceptableRecoveryLag: withDefault(int32, 0),
+    acceptableRecoveryLagLegacy: essential(until(0, int32, 0)),
     taskOffsetIntervalMs: withDefault(int32, 0),
+    acceptableRecoveryLag: since(1, int64, -1),
     status: withDefault(nullableArray(struct({ statusCode: int8, statusDetail: string })), []),
     activeTasks: tasks,
     standbyTasks: tasks,
     warmupTasks: tasks,
+    topologyDescriptionRequired: essential(since(1, bool, false)),
     endpointInformationEpoch: withDefault(int32, 0),
     partitionsByUserEndpoint: withDefault(
       nullableArray(

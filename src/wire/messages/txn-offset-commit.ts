@@ -4,7 +4,9 @@
  * - v1: throttling begins after the response is sent. v2: leader epochs.
  * - v3: flexible; the member's id and generation, so that zombie members are fenced.
  * - v4: may return TRANSACTION_ABORTABLE. v5: also adds the group to the transaction.
+ * - v6: topic ids in place of names; may return GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH.
  */
+import { noTopicId } from '../../base/ids.ts'
 import {
   array,
   type Body,
@@ -19,25 +21,29 @@ import {
   since,
   string,
   struct,
+  until,
+  uuid,
   withDefault,
 } from './schema.ts'
+
+const topic = { name: until(5, string, ''), topicId: since(6, uuid, noTopicId) }
 
 export const txnOffsetCommitRequest = message({
   name: 'TxnOffsetCommitRequest',
   apiKey: 28,
-  versions: [0, 5],
+  versions: [0, 6],
   flexibleSince: 3,
   body: {
     transactionalId: string,
     groupId: string,
     producerId: int64,
     producerEpoch: int16,
-    generationId: essential(since(3, int32, -1)),
+    generationIdOrMemberEpoch: essential(since(3, int32, -1)),
     memberId: essential(since(3, string, '')),
     groupInstanceId: essential(since(3, nullableString, null)),
     topics: array(
       struct({
-        name: string,
+        ...topic,
         partitions: array(
           struct({
             partitionIndex: int32,
@@ -54,11 +60,11 @@ export const txnOffsetCommitRequest = message({
 export const txnOffsetCommitResponse = message({
   name: 'TxnOffsetCommitResponse',
   apiKey: 28,
-  versions: [0, 5],
+  versions: [0, 6],
   flexibleSince: 3,
   body: {
     throttleTimeMs: withDefault(int32, 0),
-    topics: array(struct({ name: string, partitions: array(struct({ partitionIndex: int32, errorCode: int16 })) })),
+    topics: array(struct({ ...topic, partitions: array(struct({ partitionIndex: int32, errorCode: int16 })) })),
   },
 })
 

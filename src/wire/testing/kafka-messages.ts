@@ -1,5 +1,7 @@
 /** Kafka's own message schemas and error codes, which `npm run kafka-messages` unpacks from its released jars. */
+import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 
 const folder = new URL('../../../conformance/.cache/kafka-messages/', import.meta.url)
 const { TEST_KAFKA_MESSAGES } = process.env
@@ -8,7 +10,7 @@ const { TEST_KAFKA_MESSAGES } = process.env
 export const withoutKafkaMessages =
   TEST_KAFKA_MESSAGES === 'required' || existsSync(folder) ? false : "needs Kafka's schemas: npm run kafka-messages"
 
-type Jar = 'clients-4.3.1' | 'clients-3.9.2' | 'group-coordinator-4.3.1'
+type Jar = 'clients-4.4.0' | 'clients-3.9.2' | 'group-coordinator-4.4.0'
 
 /** Returns null if that release has no such message. */
 export function kafkaMessage<Schema>(jar: Jar, name: string): Schema | null {
@@ -19,16 +21,17 @@ export function kafkaMessage<Schema>(jar: Jar, name: string): Schema | null {
 
 /** The APIs that a Kafka broker serves, with their keys. */
 export function kafkaBrokerApis(): { readonly name: string; readonly key: number }[] {
-  return readdirSync(new URL('clients-4.3.1/common/message', folder)).flatMap(file => {
+  return readdirSync(new URL('clients-4.4.0/common/message', folder)).flatMap(file => {
     const [, name = ''] = /^(\w+)Request\.json$/.exec(file) ?? []
-    const request = kafkaMessage<{ apiKey: number; listeners?: string[] }>('clients-4.3.1', `${name}Request`)
+    const request = kafkaMessage<{ apiKey: number; listeners?: string[] }>('clients-4.4.0', `${name}Request`)
     return request?.listeners?.includes('broker') ? { name, key: request.apiKey } : []
   })
 }
 
+/** Read from the compiled enum, whose initializer pushes each constant's name, ordinal and code. */
 export function kafkaErrorCodes(): Record<string, number> {
-  const source = readFileSync(new URL('clients-4.3.1/org/apache/kafka/common/protocol/Errors.java', folder), 'utf8')
-  return Object.fromEntries(
-    [...source.matchAll(/^ +([A-Z_]+)\(\s*(-?\d+),/gm)].map(([, name, code]) => [name, Number(code)]),
-  )
+  const file = fileURLToPath(new URL('clients-4.4.0/org/apache/kafka/common/protocol/Errors.class', folder))
+  const code = execFileSync('javap', ['-c', file], { encoding: 'utf8' })
+  const constants = code.matchAll(/String ([A-Z_]+)\n.*\n +\d+: (?:iconst_|[bs]ipush +)(m?\d+)/g)
+  return Object.fromEntries([...constants].map(([, name, number = '']) => [name, Number(number.replace('m', '-'))]))
 }

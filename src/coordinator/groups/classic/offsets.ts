@@ -57,7 +57,7 @@ function commitError(group: Group, asked: CommitRequest): KafkaErrorName {
  */
 function stagingError(group: Group, asked: CommitRequest): KafkaErrorName {
   const { generation, memberId, instanceId } = asked
-  if (!exists(group) && generation >= 0) return 'ILLEGAL_GENERATION'
+  if (!exists(group) && generation >= 0) return 'GROUP_ID_NOT_FOUND'
   if (generation < 0 && (group.state === 'Empty' || (memberId === '' && instanceId === null))) return 'NONE'
   const error = memberError(group, asked)
   if (error !== 'NONE') return error

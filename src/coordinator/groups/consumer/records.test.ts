@@ -73,7 +73,7 @@ function kafkaRows(fields: readonly KafkaField[], structs: readonly KafkaField[]
 
 test("the tables are Kafka's schemas", { skip }, () => {
   for (const table of Object.values(consumerTables).flatMap(({ key, value }) => [key, value])) {
-    const schema = kafkaMessage<KafkaSchema>('group-coordinator-4.3.1', table.name)!
+    const schema = kafkaMessage<KafkaSchema>('group-coordinator-4.4.0', table.name)!
     const { apiKey, flexibleVersions, fields, commonStructs = [] } = schema
     assert.deepEqual([table.apiKey, table.flexibleSince === 0], [apiKey, flexibleVersions === '0+'], table.name)
     assert.deepEqual(ourRows(table.body), kafkaRows(fields, commonStructs), table.name)

@@ -77,8 +77,8 @@ export function commitError<D extends MemberDetails>(
     return since !== undefined && since <= epoch
   })
   if (epoch < current.epoch && isHeldSince) return 'NONE'
-  // Producers and classic members do not know STALE_MEMBER_EPOCH.
-  return isTransactional || details.classic ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH'
+  // Classic members do not know STALE_MEMBER_EPOCH.
+  return details.classic ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH'
 }
 
 /**

@@ -348,7 +348,8 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
       roster.remove(former)
       step.tell({ of: 'gone', member: nameOf(former), why: 'replaced', reason: null })
     }
-    const current = { ...unassigned, assigned: former?.current.assigned ?? nothing }
+    const inherits = former !== undefined && this.protocol.mayInherit?.(former.details, details) !== false
+    const current = { ...unassigned, assigned: inherits ? former.current.assigned : nothing }
     const member = roster.add({ memberId, instanceId, details, target: former?.target ?? nothing, current })
     if (former === undefined || this.protocol.needsAssignment(former.details, details)) this.#raiseEpochFor(member)
     step.tell({ of: 'joined', member: nameOf(member) })

@@ -80,6 +80,11 @@ export interface Protocol<D extends MemberDetails> {
    * epoch.
    */
   needsAssignment(former: D, next: D): boolean
+  /**
+   * Whether a static member that returns holds its former partitions at once, which is the default. Otherwise it gets
+   * each when `isFree` allows.
+   */
+  mayInherit?(former: D, next: D): boolean
   /** Called when a member is added (`former` is null), changed or removed (`next` is null), also during a load. */
   onMember?(former: D | null, next: D | null): void
   /**

@@ -336,7 +336,7 @@ function structsIn(type: TypeNode): StructNode[] {
 const tables: readonly Message[] = [offsetCommitKey, offsetCommitValue, groupMetadataKey, groupMetadataValue]
 for (const table of tables) {
   test(`${table.name} has the fields of Kafka's schema`, { skip }, () => {
-    const schema = kafkaMessage<KafkaSchema>('group-coordinator-4.3.1', table.name)!
+    const schema = kafkaMessage<KafkaSchema>('group-coordinator-4.4.0', table.name)!
     assert.equal(table.apiKey, schema.apiKey)
     assert.deepEqual(table.versions, rangeOf(schema.validVersions))
     assert.equal(table.flexibleSince, rangeOf(schema.flexibleVersions)[0])

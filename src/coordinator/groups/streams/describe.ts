@@ -1,6 +1,6 @@
 /** A streams group as StreamsGroupDescribe reports it. */
 import type { StreamsGroupDescribeResponse } from '../../../wire/messages/streams-group-describe.ts'
-import type { StreamsGroup } from './protocol.ts'
+import { assignor, type StreamsGroup } from './protocol.ts'
 import { taskLists } from './tasks.ts'
 import { compareIds, type InternalTopic } from './topology.ts'
 
@@ -13,9 +13,11 @@ export function describe(group: StreamsGroup): DescribedStreamsGroup {
     groupState: group.state,
     groupEpoch: group.epoch,
     assignmentEpoch: group.targetEpoch,
+    assignorName: assignor,
     topology: describeTopology(group),
-    members: Array.from(group.members.values(), ({ memberId, details, current, target }) => ({
+    members: Array.from(group.members.values(), ({ memberId, instanceId, details, current, target }) => ({
       memberId,
+      instanceId,
       memberEpoch: current.epoch,
       ...details,
       assignment: taskLists(current.assigned),

@@ -7,7 +7,7 @@ import type {
 } from '../../../wire/messages/streams-group-heartbeat.ts'
 import { type Assignment, eachPartition, has } from '../heartbeat/assignment.ts'
 import { waitingIntervalMs } from '../heartbeat/group.ts'
-import { leaveEpoch, type Member, type Outcome } from '../heartbeat/protocol.ts'
+import { joinEpoch, type Member, type Outcome, staticLeaveEpoch } from '../heartbeat/protocol.ts'
 import { type Pending, type Refused, refusal, type Step } from '../model/membership.ts'
 import type { StreamsGroup } from './protocol.ts'
 import type { StreamsDetails } from './records.ts'
@@ -41,17 +41,20 @@ export function heartbeat(
   const { memberId, memberEpoch, topology, activeTasks, standbyTasks } = request
   const owned = activeTasks && assignmentFrom(activeTasks, standbyTasks ?? [])
   const refused =
-    memberEpoch === leaveEpoch ? null : (topologyRefusal(group, request) ?? taskRefusal(group, memberId, owned))
+    memberEpoch < joinEpoch ? null : (topologyRefusal(group, request) ?? taskRefusal(group, memberId, owned))
   if (refused !== null) {
     step.respond(pending, refused)
     return
   }
   const wasEmpty = !group.hasMembers
+  // Static members stay in the group when they stop, and must not be told to shut down again when they return.
+  const hasShutDown =
+    protocol.shutdownBy !== null && group.members.values().every(({ current }) => current.epoch === staticLeaveEpoch)
   const nowMs = step.at.monotonicMs
   group.heartbeat(step, pending, {
     memberId,
     epoch: memberEpoch,
-    instanceId: null,
+    instanceId: request.instanceId,
     owned,
     // After an error or a lost response, a client resends only its task lists, so their presence marks a full request.
     isFull: owned !== null,
@@ -61,10 +64,8 @@ export function heartbeat(
         protocol.setTopology(topology)
         group.store(protocol.encode({ of: 'topology', value: topology }))
       }
-      if (wasEmpty) {
-        protocol.shutdownBy = null
-        protocol.delayedUntilMs = nowMs + protocol.settings().initialRebalanceDelayMs
-      }
+      if (hasShutDown) protocol.shutdownBy = null
+      if (wasEmpty) protocol.delayedUntilMs = nowMs + protocol.settings().initialRebalanceDelayMs
       if (request.shutdownApplication) protocol.shutdownBy ??= memberId
     },
     response: outcome => resultOf(group, request, outcome, nowMs),

@@ -42,7 +42,7 @@ export function newStreamsGroup(groupId: string, deps: StreamsDeps): StreamsGrou
 }
 
 const noLayout: Layout = { problem: null, tasks: new Map(), missing: [] }
-const assignor = 'sticky'
+export const assignor = 'sticky'
 /**
  * Estimated bytes of memory per byte of the encoded topology. It is kept encoded, as objects, and as computed task and
  * partition counts.
@@ -108,6 +108,11 @@ export class StreamsProtocol implements Protocol<StreamsDetails> {
 
   needsAssignment(former: StreamsDetails, next: StreamsDetails): boolean {
     return former.processId !== next.processId
+  }
+
+  /** Another process may already have one of the tasks on another thread. */
+  mayInherit(former: StreamsDetails, next: StreamsDetails): boolean {
+    return former.processId === next.processId
   }
 
   inputHash(): number {

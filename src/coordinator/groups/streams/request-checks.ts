@@ -1,8 +1,9 @@
 /**
- * Validation of a StreamsGroupHeartbeat that does not depend on the group's state. Features that Kafka 4.3 refuses are
- * refused here too.
+ * Validation of a StreamsGroupHeartbeat that does not depend on the group's state. Task offsets are accepted and
+ * ignored, because only an assignor of warm-up tasks would need them.
  */
 import type { StreamsGroupHeartbeatRequest } from '../../../wire/messages/streams-group-heartbeat.ts'
+import { staticLeaveEpoch } from '../heartbeat/protocol.ts'
 import { type Refused, refusal } from '../model/membership.ts'
 import { topologyBytes } from './records.ts'
 import { type Topology, topologyProblem } from './topology.ts'
@@ -28,8 +29,6 @@ function sizeProblem(topology: Topology): string | null {
 }
 
 function unsupportedFeature(request: StreamsGroupHeartbeatRequest): string | null {
-  if (request.instanceId !== null) return 'Streams groups do not support static members; unset group.instance.id.'
-  if (request.taskOffsets !== null || request.taskEndOffsets !== null) return 'Task offsets are not supported.'
   if ((request.warmupTasks?.length ?? 0) > 0) return 'Warm-up tasks are not supported.'
   if (request.topology?.subtopologies.some(({ sourceTopicRegex }) => sourceTopicRegex.length > 0)) {
     return 'Streams groups do not support patterns for source topics; use group.protocol=classic.'
@@ -45,13 +44,14 @@ function malformation(request: StreamsGroupHeartbeatRequest): string | null {
   for (const [name, id] of [
     ['GroupId', groupId],
     ['MemberId', memberId],
+    ['InstanceId', request.instanceId],
     ['RackId', request.rackId],
   ] as const) {
     if (id?.trim() === '') return `${name} must not be empty.`
     if (Buffer.byteLength(id ?? '') > idBytesMax) return `${name} is longer than ${idBytesMax} bytes.`
   }
-  // Epoch -2 (a static member leaves) is invalid, because static members are not supported.
-  if (memberEpoch < -1) return `MemberEpoch is ${memberEpoch}, but must be -1 or more.`
+  if (memberEpoch < staticLeaveEpoch) return `MemberEpoch is ${memberEpoch}, but must be -2 or more.`
+  if (memberEpoch === staticLeaveEpoch && request.instanceId === null) return 'MemberEpoch -2 needs an InstanceId.'
   const owned = [request.activeTasks, request.standbyTasks, request.warmupTasks]
   if (memberEpoch === 0) {
     if (request.rebalanceTimeoutMs < 0) return 'A joining member must send RebalanceTimeoutMs.'

@@ -1,7 +1,8 @@
 /** ACLs in JSON: the names that `tidelog acl` uses, in place of Kafka's numbers. */
 import { type Acl, everywhere, operations, patternTypes, permissions, resourceTypes } from '../../../security/acl.ts'
 import { storedForm, storedForms, written, writtenPrincipal } from '../../../security/acl-spec.ts'
-import { clientAddressOf, hostProblem, nameProblem, userProblem } from '../../../security/acl-warnings.ts'
+import { hostProblem, nameProblem, userProblem } from '../../../security/acl-warnings.ts'
+import { clientAddressOf } from '../../../security/addresses.ts'
 import { objectIn, textIn, wrongField } from '../writes/fields.ts'
 import type { AclRow } from './types.ts'
 

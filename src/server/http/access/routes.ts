@@ -6,7 +6,7 @@ import type { Done, Refused } from '../../../engine/api/refusals.ts'
 import { nodeRandom } from '../../../platform/random.ts'
 import { type Acl, operations, resourceTypes } from '../../../security/acl.ts'
 import { storedPrincipals } from '../../../security/acl-spec.ts'
-import { aclWarning } from '../../../security/acl-warnings.ts'
+import { aclWarning, sharedAddressWarning } from '../../../security/acl-warnings.ts'
 import { anonymous, everyone, groupNameOf, groupPrincipalOf, principalOf } from '../../../security/principal.ts'
 import * as admin from '../../../services/gateway/security-admin.ts'
 import * as sessionAdmin from '../../../services/sessions/admin.ts'
@@ -291,14 +291,15 @@ function passwordIn({ caller }: WriteCall, value: unknown): string {
 async function listAcls({ gateway }: CallerView, { query }: ReadCall): Promise<AclList> {
   const { q, principal, ...page } = query
   const [text, ask] = [filterIn(q), parsePageParams(page)]
-  const { acls, isOn, isOpenWithoutAcls, known } = orThrow(await admin.listAcls(gateway()))
+  const { acls, isOn, isOpenWithoutAcls, hasSharedListener, known } = orThrow(await admin.listAcls(gateway()))
   const has = (name: string) => name.toLowerCase().includes(text)
   const wanted = principal === undefined ? null : storedPrincipals(textIn(principal, 'principal'))
   const own = wanted === null ? acls : acls.filter(acl => wanted.includes(acl.principal))
   const found = text === '' ? own : own.filter(acl => has(acl.principal) || has(acl.resourceName))
   const { items, next } = pageByNumber(found, ask)
   const rows = items.map(acl => ({ ...aclRow(acl), warning: aclWarning(acl, known) }))
-  return { enforced: isOn, openWithoutAcls: isOpenWithoutAcls, acls: rows, total: found.length, next }
+  const warning = sharedAddressWarning(found, hasSharedListener)
+  return { enforced: isOn, openWithoutAcls: isOpenWithoutAcls, warning, acls: rows, total: found.length, next }
 }
 
 const filterIn = (value: unknown) => textIn(value ?? '', 'q').toLowerCase()

@@ -117,7 +117,7 @@ export const aclHead = {
 export const aclRest = {
   permission: oneOf(['allow', 'deny']),
   patternType: oneOf(['literal', 'prefixed']),
-  host: string('An IP address, or `*`.'),
+  host: string('An IP address, a subnet such as `10.1.0.0/16`, or `*`.'),
 }
 export type AclRow = TypeOf<typeof acl>
 export const acl = named('Acl', object({ ...aclHead, ...aclRest }))
@@ -127,6 +127,7 @@ export type ListedAcl = AclList['acls'][number]
 export const aclList = object({
   enforced: boolean('False while there is no user and no authorizer.'),
   openWithoutAcls: boolean('The value of `allow.everyone.if.no.acl.found`.'),
+  warning: nullable(string('Says if ACLs name hosts, but a shared listener hides the hosts of its clients.')),
   acls: array(object({ ...aclHead, ...aclRest, warning: nullable(string('Why the ACL has no effect.')) })),
   total: integer('The number on all pages.'),
   next: nextPage,

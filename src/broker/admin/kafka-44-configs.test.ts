@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { parseBrokerConfigs } from '../../config/configs.ts'
+import { groupConfigOf, setGroupConfigs } from '../../engine/api/group-configs.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { errorIn, testBroker } from '../testing/test-broker.ts'
+
+const offloads = ['consumer', 'share', 'streams'].map(kind => `${kind}.assignor.offload.enable`)
+const scopes = [
+  [2, 't', 'max.decompressed.message.bytes=9 remote.copy.lag.ms=0 remote.copy.lag.bytes=-1'],
+  [4, '', 'max.decompressed.message.bytes=9 log.remote.copy.lag.ms=0 log.remote.copy.lag.bytes=-1'],
+  [4, '', 'errors.deadletterqueue.auto.create.topics.enable=true errors.deadletterqueue.topic.name.prefix=dead.'],
+  [4, '', offloads.map(name => `group.${name}=false`).join(' ')],
+  [32, 'g', offloads.map(name => `${name}=false`).join(' ')],
+  [32, 'g', 'streams.assignor.name=sticky streams.rack.aware.assignment.tags=zone streams.num.warmup.replicas=1'],
+  [32, 'g', 'streams.acceptable.recovery.lag=5 streams.task.offset.interval.ms=20000'],
+] as const
+
+async function brokerWith(resourceType: number, resourceName: string, line: string, set = {}) {
+  const broker = await testBroker(set)
+  await broker.storage.add('t', 1)
+  const [name = '', value = ''] = line.split('=')
+  const resources = [{ resourceType, resourceName, configs: [{ name, value, configOperation: 0 }] }]
+  const { responses } = await broker.ask(apis.incrementalAlterConfigs, 1, { resources, validateOnly: false })
+  assert.equal(errorIn(responses[0]), 'NONE', `${line}: ${responses[0]?.errorMessage}`)
+  return broker
+}
+
+test('each config of Kafka 4.4 is accepted, and raises the feature level', async () => {
+  for (const [type, name, lines] of scopes) {
+    for (const line of lines.split(' ')) {
+      const { storage } = await brokerWith(type, name, line)
+      assert.equal(storage.metadata.current?.featureLevel, 17, line)
+    }
+  }
+})
+
+test('the prefix of dead letter topics changes while the broker runs', async () => {
+  const { storage } = await brokerWith(4, '', 'errors.deadletterqueue.topic.name.prefix=dead.')
+  const deps = { storage, configs: { given: new Map<string, string>() } }
+  assert.equal(await setGroupConfigs(deps, 'g', { 'errors.deadletterqueue.topic.name': 'dead.g' }), null)
+  assert.equal(groupConfigOf(deps, 'g').share.deadLetters?.requiredPrefix, 'dead.')
+})
+
+test('a broker that may not skip the audience of tokens does not start without one', () => {
+  const keys = ['sasl.oauthbearer.jwks.endpoint.url', 'file:///keys'] as const
+  const strict = ['sasl.oauthbearer.allow.unverified.audience', 'false'] as const
+  const given = [[keys], [keys, strict], [keys, strict, ['sasl.oauthbearer.expected.audience', 'a']]] as const
+  assert.deepEqual(
+    given.map(configs => parseBrokerConfigs(configs).ok),
+    [true, false, true],
+  )
+})
