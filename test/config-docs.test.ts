@@ -81,7 +81,7 @@ function groupSection(): string[] {
         code(row.default),
         valuesOf(withBounds(row)),
         [row.synonym, row.lowerBound?.name, row.upperBound?.name].flatMap(name => (name ? code(name) : [])).join(', '),
-        row.unused === undefined ? row.doc : `${row.doc} **No effect**: ${row.unused}.`,
+        effectOf(row),
       ]),
     ),
   ]

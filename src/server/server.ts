@@ -14,6 +14,7 @@ import type { Disk } from '../io/disk.ts'
 import { nodeClock, whileAlive } from '../platform/clock.ts'
 import { addressText, isLoopback } from '../platform/sockets/address.ts'
 import type { Authenticator } from '../security/authentication.ts'
+import { isFirstStart } from './data-dir/own-identity.ts'
 import { makeUsers, mustHaveTokenKeys, namesUsers, openUsers } from './auth/users.ts'
 import type { BackendOptions, EngineAndBroker } from './backend.ts'
 import { journalBytesOf } from './data-dir/journal-size.ts'
@@ -88,7 +89,8 @@ export class Server implements AsyncDisposable {
     const health = new NodeReadiness()
     const authenticationLog = new AuthenticationLog(log.child({ component: 'security' }), nodeClock)
     const startedAtMs = nodeClock.nowMs()
-    const startup: Startup = { settings, host, log, authenticationLog, health, startedAtMs, onFatal, signal, opened }
+    const mayFoundWithJaasFile = settings.jaasFile !== undefined && (await isFirstStart(settings))
+    const startup: Startup = { settings, host, log, authenticationLog, health, startedAtMs, onFatal, signal, opened, mayFoundWithJaasFile }
 
     const addOns = await lockDataDir(startup)
     const tls = await openTls(startup)
@@ -281,14 +283,13 @@ async function register(startup: Startup, cluster: ClusterSettings, deps: Server
  * waits until it is in the object store, and nothing is written to a new store before that check.
  */
 async function settleUsers(
-  { settings, log }: Startup,
+  { settings, log, mayFoundWithJaasFile }: Startup,
   backend: EngineAndBroker,
   authenticator: Authenticator,
 ): Promise<void> {
   const { engine } = backend
   const isEmpty = engine.security.state.isEmpty && engine.topics().every(({ name }) => isInternalTopic(name))
-  const isFirstStart = engine.identity.attempted <= 1 && settings.cluster?.join === undefined
-  await makeUsers(engine.security, settings, log, isEmpty && isFirstStart)
+  await makeUsers(engine.security, settings, log, isEmpty && mayFoundWithJaasFile)
   mustKnowClients(settings, authenticator)
 }
 

@@ -104,6 +104,45 @@ it('acl ls, HTTP and health name the stored ACLs that have no effect', async () 
   assert.match(await cli.text(['acl', 'ls']), /WARNING.*\n.*everywhere\n.*10\.1\.0\.0\/16 +\w/)
 })
 
+it('user rm, user add and apply name the ACLs that a name already has', async () => {
+  await broker.addUser('bob', 'first')
+  await store({ principal: 'User:bob', permission: permissions.ALLOW })
+  const named = /1 ACL.*\nallow User:bob read topic salaries\n/
+  assert.match((await cli.run(['user', 'rm', 'bob', '--yes'])).stderr, named)
+  const applying = new Cli(broker.bootstrap, { TIDELOG_CLIENT_USER: 'admin:secret', BOB: 'second' })
+  const plan = await applying.text(['apply', '-', '--dry-run'], 'users: [{ name: bob, passwordEnv: BOB }]')
+  assert.match(plan, /user bob: .*1 ACL/)
+  const { stderr } = await cli.run(['user', 'add', 'bob'], 'second')
+  assert.match(stderr, named)
+  assert.doesNotMatch(stderr, /without permissions/)
+})
+
+it('HTTP goes by the password that was set last, and user ls names the mechanism that has the earlier one', async () => {
+  await broker.addUser('ada', 'leaked')
+  const levelBefore = broker.engine.node.metadata.featureLevel
+  await using client = await KafkaClient.connect(portOf(broker.bootstrap))
+  await client.call(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
+  await client.call(apis.saslAuthenticate, 1, { authBytes: Buffer.from('\0admin\0secret') })
+  const how = { salt: Buffer.from('salt'), iterations: 4096 }
+  const upsertions = [
+    { name: 'ada', mechanism: 2, ...how, saltedPassword: await saltPassword('SCRAM-SHA-512', 'new', how) },
+  ]
+  const logins = async () => [
+    (await http('topics', undefined, 'ada:leaked')).status,
+    (await http('topics', undefined, 'ada:new')).status,
+  ]
+  assert.deepEqual(await logins(), [200, 401])
+  await client.call(apis.alterUserScramCredentials, 0, { deletions: [], upsertions })
+  assert.deepEqual(await logins(), [401, 200])
+  assert.deepEqual([levelBefore, broker.engine.node.metadata.featureLevel], [7, 16])
+  assert.match(await cli.text(['user', 'ls']), /ada +SCRAM-SHA-256 \(earlier password\), SCRAM-SHA-512\n/)
+  assert.equal((await http('users?q=ada')).json.users[0].earlierPassword, 'SCRAM-SHA-256')
+
+  const applying = new Cli(broker.bootstrap, { TIDELOG_CLIENT_USER: 'admin:secret', ADA: 'new' })
+  await applying.text(['apply', '-', '--allow', 'password-change'], 'users: [{ name: ada, passwordEnv: ADA }]')
+  assert.equal((await http('users?q=ada')).json.users[0].earlierPassword, null)
+})
+
 it('a subnet that an earlier release stored takes effect when it is added again, at every listener', async () => {
   await broker.addUser('a', 'secret')
   const subnets = ['127.0.0.0/8', '::/127']
@@ -144,43 +183,4 @@ it('a subnet that an earlier release stored takes effect when it is added again,
   }
   await store()
   await broker.removeUser('a')
-})
-
-it('user rm, user add and apply name the ACLs that a name already has', async () => {
-  await broker.addUser('bob', 'first')
-  await store({ principal: 'User:bob', permission: permissions.ALLOW })
-  const named = /1 ACL.*\nallow User:bob read topic salaries\n/
-  assert.match((await cli.run(['user', 'rm', 'bob', '--yes'])).stderr, named)
-  const applying = new Cli(broker.bootstrap, { TIDELOG_CLIENT_USER: 'admin:secret', BOB: 'second' })
-  const plan = await applying.text(['apply', '-', '--dry-run'], 'users: [{ name: bob, passwordEnv: BOB }]')
-  assert.match(plan, /user bob: .*1 ACL/)
-  const { stderr } = await cli.run(['user', 'add', 'bob'], 'second')
-  assert.match(stderr, named)
-  assert.doesNotMatch(stderr, /without permissions/)
-})
-
-it('HTTP goes by the password that was set last, and user ls names the mechanism that has the earlier one', async () => {
-  await broker.addUser('ada', 'leaked')
-  const levelBefore = broker.engine.node.metadata.featureLevel
-  await using client = await KafkaClient.connect(portOf(broker.bootstrap))
-  await client.call(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
-  await client.call(apis.saslAuthenticate, 1, { authBytes: Buffer.from('\0admin\0secret') })
-  const how = { salt: Buffer.from('salt'), iterations: 4096 }
-  const upsertions = [
-    { name: 'ada', mechanism: 2, ...how, saltedPassword: await saltPassword('SCRAM-SHA-512', 'new', how) },
-  ]
-  const logins = async () => [
-    (await http('topics', undefined, 'ada:leaked')).status,
-    (await http('topics', undefined, 'ada:new')).status,
-  ]
-  assert.deepEqual(await logins(), [200, 401])
-  await client.call(apis.alterUserScramCredentials, 0, { deletions: [], upsertions })
-  assert.deepEqual(await logins(), [401, 200])
-  assert.deepEqual([levelBefore, broker.engine.node.metadata.featureLevel], [7, 16])
-  assert.match(await cli.text(['user', 'ls']), /ada +SCRAM-SHA-256 \(earlier password\), SCRAM-SHA-512\n/)
-  assert.equal((await http('users?q=ada')).json.users[0].earlierPassword, 'SCRAM-SHA-256')
-
-  const applying = new Cli(broker.bootstrap, { TIDELOG_CLIENT_USER: 'admin:secret', ADA: 'new' })
-  await applying.text(['apply', '-', '--allow', 'password-change'], 'users: [{ name: ada, passwordEnv: ADA }]')
-  assert.equal((await http('users?q=ada')).json.users[0].earlierPassword, null)
 })

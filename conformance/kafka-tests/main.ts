@@ -1,0 +1,80 @@
+/**
+ * Runs Apache Kafka's own integration tests, unchanged from its released jars, against tidelog processes.
+ *
+ *     node conformance/kafka-tests/main.ts [--readme] [CLASS[.METHOD]...]
+ *
+ * Names are regular expressions. It exits with 1 if a test fails that `expected.txt` does not list, or if a listed one
+ * passes. `--readme` writes the counts into RESULTS.md.
+ */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { delimiter, join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { parseArgs } from 'node:util'
+import { brokerConfigNames, brokerDefinition } from '../../src/config/configs.ts'
+import { tempDir } from '../../test/support/temp-dir.ts'
+import { classPath, QUICK_START } from '../java/maven.ts'
+import { judge, parseExpected, type Result } from './judge.ts'
+
+/** The tests mostly wait, so more of them than cores run at once. */
+const runners = 3
+const folder = import.meta.dirname
+const { values, positionals } = parseArgs({ options: { readme: { type: 'boolean' } }, allowPositionals: true })
+const linesOf = async (name: string) =>
+  (await readFile(join(folder, name), 'utf8')).split('\n').filter(line => !/^(#|$)/.test(line))
+
+const wanted = (positionals.length === 0 ? ['.*'] : positionals).map(name => /^(.+?)(?:\.(test.*))?$/.exec(name)!)
+const work = (await linesOf('classes.txt')).flatMap(line => {
+  const [name = '', part = '.*'] = line.split(' ')
+  const matching = wanted.filter(([, pattern]) => new RegExp(`\\.(?:${pattern})$`).test(name))
+  return matching.length === 0 ? [] : `${name} (?=${part})(?:${matching.map(([, , method = '.*']) => method).join('|')})`
+})
+
+await using dir = await tempDir()
+const libraries = await classPath(join(folder, 'pom.xml'), join(folder, 'src'), join(folder, '../.cache/kafka-tests'))
+await mkdir(join(dir.path, 'META-INF/services'), { recursive: true })
+await writeFile(join(dir.path, 'META-INF/services/org.junit.jupiter.api.extension.Extension'), 'Main\n')
+/** A test's other configs are left out, and so are those that `Node.java` decides. */
+const configs = [...brokerConfigNames()].filter(name => {
+  const { fixed, unused } = brokerDefinition(name) ?? {}
+  return (fixed ?? unused) === undefined && !/^(node\.id|process\.roles|log\.dirs|ssl\..*|sasl\..*)$/.test(name)
+})
+
+const results: Result[] = []
+async function run(index: number): Promise<void> {
+  const properties = {
+    'tidelog.command': join(folder, '../../bin/tidelog'),
+    'tidelog.configs': configs.join(),
+    'tidelog.ports': 10_000 + 1000 * index,
+    'java.io.tmpdir': dir.path,
+    'org.slf4j.simpleLogger.defaultLogLevel': 'off',
+  }
+  const flags = [...QUICK_START, '-Xmx1g', ...Object.entries(properties).map(([name, value]) => `-D${name}=${value}`)]
+  const java = spawn('java', [...flags, '-cp', libraries + delimiter + dir.path, 'Main'], {
+    stdio: ['pipe', 'pipe', process.env['AGENT_STDERR'] ? 'inherit' : 'ignore'],
+  })
+  const exited = once(java, 'exit')
+  const next = () => (work.length === 0 ? java.stdin.end() : java.stdin.write(`${work.shift()}\n`))
+  next()
+  for await (const line of createInterface({ input: java.stdout })) {
+    const [name = '', seconds, failure = ''] = line.split('\t')
+    if (line === '') next()
+    else {
+      results.push({ name, failure })
+      console.log(`${failure === '' ? 'passed' : 'failed'} ${name} (${seconds} s) ${failure.slice(0, 700)}`)
+    }
+  }
+  const [code] = await exited
+  if (code !== 0 || !java.stdin.writableEnded) results.push({ name: 'java', failure: `it ended early, with code ${code}` })
+}
+await Promise.all(Array.from({ length: runners }, (_, index) => run(index)))
+
+const { problems, table } = judge(results, parseExpected(await linesOf('expected.txt')), positionals.length === 0)
+console.log(`\n${table}\n${problems.join('\n')}`)
+if (problems.length > 0) process.exitCode = 1
+else if (values.readme) {
+  const page = join(folder, '../RESULTS.md')
+  const text = await readFile(page, 'utf8')
+  await writeFile(page, text.replace(/(<!-- kafka-tests: .*-->\n)[^]*(<!-- kafka-tests: end)/, `$1\n${table}\n$2`))
+}
