@@ -70,8 +70,9 @@ async function eraseMarks(simulation: Simulation): Promise<void> {
     await world.run(prng.pick([0, 500]))
     await oracle.delete()
     for (let ends = isDisturbed ? prng.between(1, 4) : 0; ends > 0; ends--) {
-      endWhileZeroing(simulation)
-      await world.run(withinMs * prng.float(), () => world.process === null)
+      if (ends === 2) stallZeroing(simulation)
+      else endWhileZeroing(simulation)
+      await world.run(withinMs * (ends === 2 ? 1 : prng.float()), () => world.process === null)
       world.losePower()
       await start()
     }
@@ -94,8 +95,7 @@ function endWhileZeroing(simulation: Simulation): void {
     if (kind === 'open') opened.add(path)
     if (kind === 'close') opened.delete(path)
     if (kind !== 'writeSynced' || !opened.has(path)) return null
-    const [topic] = (world.process?.node.storage.topics() ?? []) as readonly OpenTopic[]
-    const finished = topic?.partitions[0]?.log.store.files.live.slice(0, -1) ?? []
+    const finished = journalFilesOf(simulation)?.live.slice(0, -1) ?? []
     if (--left !== 0 && !finished.some(({ name }) => name === path)) return null
     simulation.later(2 * prng.float(), () => {
       world.count('power losses while zeroing')
@@ -103,4 +103,24 @@ function endWhileZeroing(simulation: Simulation): void {
     })
     return null
   })
+}
+
+/** Holds up each write to a spare, so that the journal needs a file meanwhile, and cuts the power if it has taken that one. */
+function stallZeroing(simulation: Simulation): void {
+  const { world } = simulation
+  const stallMs = 500
+  world.faults.push(({ kind, path, position }) => {
+    const files = journalFilesOf(simulation)
+    if (kind !== 'writeSynced' || position === 0 || files?.isSpare(path) !== true) return null
+    world.count('stalls while zeroing')
+    simulation.later(stallMs + 5, () => {
+      if (files.live.some(({ name }) => name === path)) world.losePower()
+    })
+    return { stallMs }
+  })
+}
+
+function journalFilesOf({ world }: Simulation) {
+  const [topic] = (world.process?.node.storage.topics() ?? []) as readonly OpenTopic[]
+  return topic?.partitions[0]?.log.store.files
 }
