@@ -9,6 +9,7 @@
 import { TidelogError } from '../base/errors.ts'
 import { invariant } from '../base/invariant.ts'
 import { maskedValue } from '../base/secrets.ts'
+import { isNewInKafka44 } from '../cluster/commands.ts'
 import type { SaslMechanism } from '../security/authentication.ts'
 import type { AccessSettings, QuotaSettings } from './access-settings.ts'
 import { type BrokerConfigName, brokerConfigTable } from './broker-config-table.ts'
@@ -319,6 +320,7 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     allowsPriorities: text('tidelog.share.priority.enable').toLowerCase() === 'true',
     acceptsDeadLetters: text('errors.deadletterqueue.group.enable').toLowerCase() === 'true',
     auditsReads: text('tidelog.audit.reads').toLowerCase() === 'true',
+    ...(overrides.keys().some(isNewInKafka44) && { hasNewConfigs: true }),
     schemaValidation: key === null && value === null ? null : { key, value },
     table:
       text('tidelog.table').toLowerCase() === 'true'

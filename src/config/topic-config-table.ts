@@ -245,7 +245,7 @@ export const topicConfigTable = [
     min: 1,
     max: recordBytesMax,
     synonyms: [same('max.decompressed.message.bytes', String(recordBytesMax))],
-    doc: 'The maximum size of one record of a compressed batch that a client writes. Below the default, the broker decompresses every such batch. It does not lift the limit on a decompressed batch, and does not apply to stored or linked records.',
+    doc: 'The maximum size of one record of a compressed batch that a client writes. Below the default, the broker decompresses every such batch. It does not lift the limit on a decompressed batch, and does not apply to uncompressed batches, or to stored or linked records.',
   },
   {
     name: 'max.message.bytes',

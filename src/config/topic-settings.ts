@@ -38,6 +38,8 @@ export interface TopicSettings {
   /** -1 for no limit. */
   readonly retentionBytes: number
   readonly maxMessageBytes: number
+  /** Set if the topic overrides a config that is new in Kafka 4.4. */
+  readonly hasNewConfigs?: boolean
   /** `max.decompressed.message.bytes` */
   readonly decompressedRecordBytesMax: number
   readonly indexIntervalBytes: number

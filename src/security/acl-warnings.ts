@@ -3,7 +3,7 @@
  * the plain mistakes, and warn of the rest.
  */
 import { type Acl, everyResource, everywhere, patternTypes, permissions, resourceTypes } from './acl.ts'
-import { clientAddressOf, subnetOf } from './addresses.ts'
+import { clientAddressOf, hasHostBits, subnetOf } from './addresses.ts'
 import { anonymous, groupNameOf, userOf } from './principal.ts'
 import { hasTokenPrefix, withTokenPrefix } from './token-prefix.ts'
 
@@ -72,10 +72,12 @@ export function userProblem(user: string): string | null {
   return `begins with ${type}:; write User: or Group:, or User:${type}: if that is part of the user's name`
 }
 
-export const hostProblem = (host: string): string | null =>
-  host === everywhere || (clientAddressOf(host) ?? subnetOf(host)) !== null
-    ? null
-    : 'must be one IP address of a client, a subnet such as 10.1.0.0/16, or *; host names match nothing'
+export function hostProblem(host: string): string | null {
+  if (hasHostBits(host))
+    return 'has bits beyond its prefix length; give the first address of the subnet, as in 10.1.0.0/16'
+  if (host === everywhere || (clientAddressOf(host) ?? subnetOf(host)) !== null) return null
+  return 'must be one IP address of a client, a subnet such as 10.1.0.0/16, or *; host names match nothing'
+}
 
 /** A warning for ACLs that name hosts in a cluster with shared listeners, or null. */
 export function sharedAddressWarning(acls: readonly Pick<Acl, 'host'>[], hasSharedListener: boolean): string | null {

@@ -19,6 +19,12 @@ export function subnetOf(host: string): string | null {
   return count >= 0 && count < bits.length ? bits.slice(0, 1 + count) : null
 }
 
+/** Whether the address of a subnet has a bit set beyond the prefix, as after a typing mistake in either. */
+export function hasHostBits(host: string): boolean {
+  const subnet = subnetOf(host)
+  return subnet !== null && bitsOf(javaFormOf(host.replace(/\/.*/, '')) ?? '').includes('1', subnet.length)
+}
+
 /** One character for the family of an address in Java's form, and then one for each bit. Empty for any other text. */
 export function bitsOf(address: string): string {
   const binary = (parts: string[], radix: number, width: number) =>

@@ -14,9 +14,9 @@ import type { Disk } from '../io/disk.ts'
 import { nodeClock, whileAlive } from '../platform/clock.ts'
 import { addressText, isLoopback } from '../platform/sockets/address.ts'
 import type { Authenticator } from '../security/authentication.ts'
-import { isFirstStart } from './data-dir/own-identity.ts'
 import { makeUsers, mustHaveTokenKeys, namesUsers, openUsers } from './auth/users.ts'
 import type { BackendOptions, EngineAndBroker } from './backend.ts'
+import { beganWithJaasFile, noteJaasFile } from './data-dir/jaas-mark.ts'
 import { journalBytesOf } from './data-dir/journal-size.ts'
 import { type Host, processHost } from './host.ts'
 import { watchCluster } from './http/cluster-watch.ts'
@@ -89,10 +89,10 @@ export class Server implements AsyncDisposable {
     const health = new NodeReadiness()
     const authenticationLog = new AuthenticationLog(log.child({ component: 'security' }), nodeClock)
     const startedAtMs = nodeClock.nowMs()
-    const mayFoundWithJaasFile = settings.jaasFile !== undefined && (await isFirstStart(settings))
-    const startup: Startup = { settings, host, log, authenticationLog, health, startedAtMs, onFatal, signal, opened, mayFoundWithJaasFile }
+    const startup: Startup = { settings, host, log, authenticationLog, health, startedAtMs, onFatal, signal, opened }
 
     const addOns = await lockDataDir(startup)
+    await noteJaasFile(settings)
     const tls = await openTls(startup)
     await mustHaveTokenKeys(settings)
     const store = await openObjectStore(startup)
@@ -283,13 +283,13 @@ async function register(startup: Startup, cluster: ClusterSettings, deps: Server
  * waits until it is in the object store, and nothing is written to a new store before that check.
  */
 async function settleUsers(
-  { settings, log, mayFoundWithJaasFile }: Startup,
+  { settings, log }: Startup,
   backend: EngineAndBroker,
   authenticator: Authenticator,
 ): Promise<void> {
   const { engine } = backend
   const isEmpty = engine.security.state.isEmpty && engine.topics().every(({ name }) => isInternalTopic(name))
-  await makeUsers(engine.security, settings, log, isEmpty && mayFoundWithJaasFile)
+  await makeUsers(engine.security, settings, log, isEmpty && beganWithJaasFile(settings))
   mustKnowClients(settings, authenticator)
 }
 

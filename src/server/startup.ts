@@ -13,8 +13,6 @@ export interface Startup {
   readonly authenticationLog: AuthenticationLog
   readonly health: NodeReadiness
   readonly startedAtMs: number
-  /** Whether the node has a JAAS file, and starts for the first time without joining a cluster. */
-  readonly mayFoundWithJaasFile: boolean
   readonly onFatal: (error: Error) => void
   /** Ends every wait for other nodes or for the object store. */
   readonly signal: AbortSignal

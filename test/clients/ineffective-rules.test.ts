@@ -80,7 +80,7 @@ it('our tools refuse a host that is no address or subnet, and store an address a
   assert.deepEqual([code, /one IP address/.test(stderr)], [2, true])
   const rule = { user: 'a', operations: 'read', topic: 'salaries', isDenied: true } as const
   await assert.rejects(broker.addRule({ ...rule, host: 'localhost' }), { code: 'USAGE' })
-  for (const wrong of [{ host: '0.0.0.0' }, { principal: 'user:a' }, { principal: 'User: a' }])
+  for (const wrong of [{ host: '0.0.0.0' }, { host: '10.1.2.3/16' }, { principal: 'user:a' }, { principal: 'User: a' }])
     assert.equal((await http('acls', { acls: [{ ...inJson, principal: 'a', ...wrong }] })).status, 400)
   await add('::1')
   await broker.addRule({ ...rule, host: '2001:DB8::0A' })
@@ -181,6 +181,8 @@ it('a subnet that an earlier release stored takes effect when it is added again,
     assert.deepEqual(await mayRead(), [false, false])
     assert.deepEqual(await cli.json(['acl', 'ls', '--ineffective', '-o', 'json']), [])
   }
+  await cli.text(['acl', 'rm', '--host', '::/127', '--yes'])
+  assert.deepEqual(stored('host'), ['*', '127.0.0.0/8'])
   await store()
   await broker.removeUser('a')
 })

@@ -1,7 +1,7 @@
 /** A broker that is started with the variables of Kafka's images, and what it logs of clients that ask for what it does not serve. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { writeFile } from 'node:fs/promises'
+import { rm, writeFile } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { it } from 'node:test'
@@ -41,15 +41,18 @@ it('the users of a JAAS file count in a cluster that began with them, and in no 
   await using dir = await tempDir()
   const [jaas, client] = [join(dir.path, 'jaas.conf'), join(dir.path, 'client.properties')]
   const env = { ...image, KAFKA_OPTS: `-Xmx1g -Djava.security.auth.login.config=${jaas}` }
-  const createAsAda = async (broker: Tidelog, password: string) => {
+  const createAsAda = async (broker: Tidelog, password: string, topic = password) => {
     const line = `${plain} username="ada" password="${password}";`
     await writeFile(client, `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=${line}`)
-    return (await new Cli(broker.address).run(['topic', 'create', password, '--client-config', client])).code
+    return (await new Cli(broker.address).run(['topic', 'create', topic, '--client-config', client])).code
   }
   const [fresh, earlier] = [join(dir.path, 'fresh'), join(dir.path, 'earlier')]
-  {
-    await using broker = await Tidelog.start({ dataDir: earlier, env })
-    await broker.logs(/the JAAS file .* has no effect: it cannot be read/)
+  for (const options of [
+    { dataDir: earlier, env: image },
+    { dataDir: fresh, env },
+  ]) {
+    await using broker = await Tidelog.start(options)
+    if (options.env === env) await broker.logs(/no users are read from the JAAS file .*: it cannot be read/)
     await broker.stop()
   }
   for (const password of ['first', 'second']) {
@@ -58,9 +61,14 @@ it('the users of a JAAS file count in a cluster that began with them, and in no 
     assert.equal(await createAsAda(broker, password), 0)
     await broker.stop()
   }
-  await using broker = await Tidelog.start({ dataDir: earlier, env })
-  await broker.logs(/the JAAS file .* has no effect, because .* KAFKA_SASL_JAAS_CONFIG/)
-  await broker.logs(/there are no users/)
+  {
+    await using broker = await Tidelog.start({ dataDir: earlier, env })
+    await broker.logs(/the JAAS file .* has no effect, because .* KAFKA_SASL_JAAS_CONFIG/)
+    await broker.logs(/there are no users/)
+  }
+  await rm(jaas)
+  await using broker = await Tidelog.start({ dataDir: fresh, env })
+  assert.equal(await createAsAda(broker, 'second', 'third'), 0, 'the users keep their rights without the file')
 })
 
 it('a SASL listener without users is warned of', async () => {

@@ -19,6 +19,7 @@ import org.junit.platform.launcher.TestExecutionListener;
 import org.junit.platform.launcher.TestIdentifier;
 import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
 import org.junit.platform.launcher.core.LauncherFactory;
+import org.opentest4j.AssertionFailedError;
 
 /**
  * Reads lines "CLASS PATTERN", and runs the test methods of the class whose names match. For each test it prints a line with
@@ -102,6 +103,11 @@ public final class Main implements ExecutionCondition, BeforeEachCallback, After
       List<String> places = Arrays.stream(error.getStackTrace()).filter(frame -> frame.getClassName().matches(".*kafka.*Test(\\$.*)?"))
           .limit(2).map(frame -> frame.getMethodName() + ":" + frame.getLineNumber()).toList();
       String text = root instanceof StandIns.NeedsInternals || root == error ? root.toString() : error + " from " + root;
+      if (error instanceof AssertionFailedError failed && failed.isExpectedDefined() && text.length() > 400) {
+        String expected = failed.getExpected().getStringRepresentation(), actual = failed.getActual().getStringRepresentation();
+        int from = Math.max(Arrays.mismatch(expected.toCharArray(), actual.toCharArray()) - 60, 0);
+        text = "expected ...%.250s but was ...%.250s".formatted(expected.substring(from), actual.substring(from));
+      }
       return (places + " " + text).replaceAll("\\s+", " ").replaceAll("\\borg\\.[a-z0-9.]+", "");
     }
   }

@@ -14,6 +14,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import kafka.server.KafkaConfig;
 import org.apache.kafka.common.Endpoint;
+import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.requests.AbstractRequest;
 import org.apache.kafka.common.requests.AbstractResponse;
 import org.apache.kafka.common.security.auth.KafkaPrincipalBuilder;
@@ -77,6 +78,10 @@ final class Node {
     synchronized (Node.class) {
       return ports.computeIfAbsent(listener, name -> freePort());
     }
+  }
+
+  org.apache.kafka.common.Node endpoint(ListenerName listener) {
+    return new org.apache.kafka.common.Node(id, "localhost", port(listener.value()));
   }
 
   /** From a range of this run's own, below the ports of outgoing connections. */

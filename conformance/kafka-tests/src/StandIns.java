@@ -26,6 +26,7 @@ import org.apache.kafka.common.message.CreateAclsRequestData;
 import org.apache.kafka.common.message.DeleteAclsRequestData;
 import org.apache.kafka.common.message.FindCoordinatorRequestData;
 import org.apache.kafka.common.message.MetadataResponseData;
+import org.apache.kafka.common.message.MetadataResponseData.MetadataResponsePartition;
 import org.apache.kafka.common.message.MetadataResponseData.MetadataResponseTopic;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.protocol.Errors;
@@ -117,7 +118,10 @@ final class StandIns {
   }
 
   private static Methods broker(SharedServer shared) {
-    KafkaConfig config = shared.brokerConfig();
+    // Tests ask the config which request versions to send, and tidelog serves only the stable ones.
+    Map<String, Object> stable = new HashMap<>(shared.brokerConfig().originals());
+    stable.put("unstable.api.versions.enable", "false");
+    KafkaConfig config = new KafkaConfig(stable, false);
     Node node = Node.of(shared.metaPropsEnsemble().clusterId().orElseThrow(), config);
     Answer<?> port = call -> node.port(call.<ListenerName>getArgument(0).value());
     return new Methods()
@@ -192,16 +196,18 @@ final class StandIns {
         .on("getAllTopics", call -> topicIds(node).keySet())
         .on("topicNamesToIds", call -> topicIds(node))
         .on("hasAliveBroker", call -> metadata(node).brokers().find(call.<Integer>getArgument(0)) != null)
-        .on("getAliveBrokerNodes", call -> metadata(node).brokers().stream().map(one -> {
-          int port = node.peer(one.nodeId()).port(call.<ListenerName>getArgument(0).value());
-          return new org.apache.kafka.common.Node(one.nodeId(), one.host(), port, one.rack());
-        }).toList())
+        .on("getAliveBrokerNodes", call -> metadata(node).brokers().stream().map(one -> node.peer(one.nodeId()).endpoint(call.getArgument(0))).toList())
+        .on("getPartitionLeaderEndpoint", call -> partition(node, call).map(one -> node.peer(one.leaderId())).map(leader -> leader.endpoint(call.getArgument(2))))
         .on("contains", call -> call.getArgument(0) instanceof TopicPartition one
             ? topic(node, one.topic()).filter(topic -> one.partition() < topic.partitions().size()).isPresent()
             : topic(node, call.getArgument(0)).isPresent())
-        .on("getLeaderAndIsr", call -> topic(node, call.getArgument(0)).stream().flatMap(topic -> topic.partitions().stream())
-            .filter(one -> one.partitionIndex() == call.<Integer>getArgument(1)).findAny()
-            .map(one -> new LeaderAndIsr(one.leaderId(), one.leaderEpoch(), one.isrNodes(), LeaderRecoveryState.RECOVERED, 0)));
+        .on("getLeaderAndIsr", call -> partition(node, call).map(one -> new LeaderAndIsr(one.leaderId(), one.leaderEpoch(), one.isrNodes(), LeaderRecoveryState.RECOVERED, 0)));
+  }
+
+  /** The partition that the first two arguments name. */
+  private static Optional<MetadataResponsePartition> partition(Node node, InvocationOnMock call) throws Exception {
+    int index = call.getArgument(1);
+    return topic(node, call.getArgument(0)).stream().flatMap(topic -> topic.partitions().stream()).filter(one -> one.partitionIndex() == index).findAny();
   }
 
   private static Option<Plugin<Authorizer>> authorizer(KafkaConfig config, Supplier<Node> node) {

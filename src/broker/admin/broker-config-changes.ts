@@ -2,11 +2,14 @@
  * Changes dynamic broker configs: those of this node, or the cluster-wide defaults if the resource name is empty. A
  * change is conditional on the version of the stored configs, and is retried if a concurrent change came first.
  */
+
 import { clusterWide, type StoredBrokerConfigs, withScope } from '../../cluster/broker-configs.ts'
+import { isNewInKafka44 } from '../../cluster/commands.ts'
 import { brokerDefinition, conflictIn } from '../../config/configs.ts'
 import { dynamicConfigTable } from '../../config/dynamic-config-table.ts'
 import { whyNotDynamic, withDynamic } from '../../config/dynamic-configs.ts'
 import { dynamicConfigsOf } from '../../engine/api/broker-config-store.ts'
+import { newConfigs } from '../../engine/api/features.ts'
 import type { RequestContext } from '../request/context.ts'
 import { areEqual, type ConfigRefusal, type ConfigRules, type Configs, invalid } from './config-resources.ts'
 
@@ -41,6 +44,8 @@ export async function changeBrokerConfigs(
     // Store nothing if nothing changes, because storing broker configs raises the feature level.
     // `kafka-reassign-partitions --verify` removes throttles whether or not they were set.
     if (areEqual(before, after)) return null
+    const tooNew = after.keys().some(isNewInKafka44) ? storage.features.whyOutdated(newConfigs) : null
+    if (tooNew !== null) return invalid(tooNew.message)
     const refusal = whyNotYet(store.outdatedNodes) ?? newConflict(stored, withScope(stored, scope, after), context)
     if (refusal !== null || change.validateOnly) return refusal
     const outcome = await store.change(scope, stored.version, after)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { parseBrokerConfigs } from '../../config/configs.ts'
 import { groupConfigOf, setGroupConfigs } from '../../engine/api/group-configs.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { errorIn, testBroker } from '../testing/test-broker.ts'
+import { errorIn, type TestBroker, testBroker } from '../testing/test-broker.ts'
 
 const offloads = ['consumer', 'share', 'streams'].map(kind => `${kind}.assignor.offload.enable`)
 const scopes = [
@@ -16,15 +16,31 @@ const scopes = [
   [32, 'g', 'streams.acceptable.recovery.lag=5 streams.task.offset.interval.ms=20000'],
 ] as const
 
-async function brokerWith(resourceType: number, resourceName: string, line: string, set = {}) {
-  const broker = await testBroker(set)
-  await broker.storage.add('t', 1)
+async function alter({ ask }: TestBroker, resourceType: number, resourceName: string, line: string) {
   const [name = '', value = ''] = line.split('=')
   const resources = [{ resourceType, resourceName, configs: [{ name, value, configOperation: 0 }] }]
-  const { responses } = await broker.ask(apis.incrementalAlterConfigs, 1, { resources, validateOnly: false })
-  assert.equal(errorIn(responses[0]), 'NONE', `${line}: ${responses[0]?.errorMessage}`)
+  return (await ask(apis.incrementalAlterConfigs, 1, { resources, validateOnly: false })).responses[0]
+}
+
+async function brokerWith(resourceType: number, resourceName: string, line: string) {
+  const broker = await testBroker()
+  await broker.storage.add('t', 1)
+  const result = await alter(broker, resourceType, resourceName, line)
+  assert.equal(errorIn(result), 'NONE', `${line}: ${result?.errorMessage}`)
   return broker
 }
+
+test('beside a node of release 0.7.0, each is refused with the reason', async t => {
+  const broker = await testBroker()
+  await broker.storage.add('t', 1)
+  const outdated = { error: 'UNSUPPORTED_VERSION', message: 'node 3 runs an earlier release' }
+  t.mock.method(broker.storage.features, 'whyOutdated', ({ level }: { level: number }) =>
+    level > 16 ? outdated : null,
+  )
+  for (const [type, name, lines] of scopes)
+    for (const line of lines.split(' '))
+      assert.equal((await alter(broker, type, name, line))?.errorMessage, outdated.message, line)
+})
 
 test('each config of Kafka 4.4 is accepted, and raises the feature level', async () => {
   for (const [type, name, lines] of scopes) {

@@ -88,6 +88,8 @@ async function ask(
   }
   if (joins && request.instanceId !== null) {
     const withoutLevel = await features.requireLevel(staticMembers)
+    // For UNSUPPORTED_VERSION, Kafka Streams reports that the cluster has no streams groups at all.
+    if (withoutLevel?.error === 'UNSUPPORTED_VERSION') return refusal('INVALID_REQUEST', withoutLevel.message)
     if (withoutLevel !== null) return withoutLevel
   }
   const sender = { clientId: clientId ?? '', clientHost: connection.clientHost }

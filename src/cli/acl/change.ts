@@ -28,6 +28,7 @@ import {
   writtenPrincipal,
 } from '../../security/acl-spec.ts'
 import { aclWarning, type KnownPrincipals, sharedAddressWarning } from '../../security/acl-warnings.ts'
+import { clientAddressOf } from '../../security/addresses.ts'
 import { userOf } from '../../security/principal.ts'
 import { ignoredSubnetsIn } from '../../services/principals/messages.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
@@ -40,6 +41,7 @@ interface ResourceFlags extends BrokerFlags, ResourceLists {}
 
 interface FilterFlags extends ResourceFlags, OutputFlags {
   readonly user?: readonly string[]
+  readonly host?: readonly string[]
   readonly ineffective?: boolean
 }
 
@@ -72,7 +74,7 @@ export async function addAcls(user: string, words: string, flags: AddFlags): Pro
 }
 
 export async function removeAcls(flags: FilterFlags & { readonly yes?: boolean }): Promise<void> {
-  if (namedIn(flags).length === 0 && flags.user === undefined && flags.ineffective !== true) {
+  if (namedIn(flags).length === 0 && (flags.user ?? flags.host) === undefined && flags.ineffective !== true) {
     throw new CliError(exitCodes.usage, 'specify which ACLs: --user, --topic, --group, --transactional-id or --cluster')
   }
   await withCluster(flags.brokers, async cluster => {
@@ -148,7 +150,8 @@ export async function findAcls(cluster: ClusterConnection, flags: Partial<Filter
       }),
     ),
   )
-  return distinct(found)
+  const hosts = flags.host?.flatMap(host => [host, clientAddressOf(host)])
+  return distinct(found).filter(({ host }) => hosts?.includes(host) ?? true)
 }
 
 export async function showAcls(

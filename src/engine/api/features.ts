@@ -23,6 +23,7 @@ export const newGroups: Feature = {
   name: 'Queues, group configs and the consumer, share and streams group protocols',
 }
 
+export const newConfigs: Feature = { level: kafka44, name: 'The configs that are new in Kafka 4.4' }
 export const newVersions: Feature = { level: kafka44, name: 'The request versions of Kafka 4.4' }
 
 export class Features {

@@ -3,12 +3,11 @@
  * metadata, so every node has the configs of all groups.
  */
 
-import { jobs, kafka44, keyConcurrency } from '../../base/feature-levels.ts'
+import { jobs, keyConcurrency } from '../../base/feature-levels.ts'
 import { isNewInKafka44 } from '../../cluster/commands.ts'
 import { type GroupConfigRecord, StoredGroupConfigs } from '../../cluster/group-configs.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
-import type { Feature, LevelRefusal } from './features.ts'
-import { type Features, newGroups } from './features.ts'
+import { type Feature, type Features, type LevelRefusal, newConfigs, newGroups } from './features.ts'
 import type { MetadataStore } from './metadata-store.ts'
 
 type Configs = ReadonlyMap<string, string>
@@ -40,7 +39,6 @@ export interface GroupConfigChange<Refusal> {
 }
 
 const deliveryLimits: Feature = { level: jobs, name: 'Pauses and rate limits of queues' }
-const newConfigs: Feature = { level: kafka44, name: 'The group configs of Kafka 4.4' }
 const keyLimits: Feature = { level: keyConcurrency, name: 'Queues with keyConcurrency' }
 
 /** The feature that the configs require, because a leader of an earlier release would ignore a pause or a limit. */

@@ -120,7 +120,7 @@ export async function credentialsOf(user: string, password: string) {
 }
 
 export const namesUsers = ({ firstUser, jaasUsers = [], jaasFile }: Settings): boolean =>
-  firstUser !== null || jaasUsers.length > 0 || jaasFile !== undefined
+  firstUser !== null || jaasUsers.length > 0 || (jaasFile?.users.length ?? 0) > 0
 
 /** Creates the users that the settings name, and warns of listeners at which still no client can authenticate. */
 export async function makeUsers(
@@ -130,18 +130,31 @@ export async function makeUsers(
   isNewCluster = false,
 ): Promise<void> {
   await makeFirstUser(store, settings, log)
-  const { jaasFile } = settings
-  const isOfJaasFile =
-    jaasFile !== undefined && (store.state.readsJaasFile || (isNewCluster && !hasOtherLogin(settings)))
-  const isFileRead = isOfJaasFile && (await putJaasUsers(store, { ...settings, jaasUsers: jaasFile.users }, log, true))
-  if (!isFileRead) await putJaasUsers(store, settings, log, false)
-  const optIn =
-    'to create its users, copy its PlainLoginModule into KAFKA_SASL_JAAS_CONFIG, which turns on ACLs for all listeners'
-  const ignored = `the JAAS file ${jaasFile?.path} has no effect, because the cluster did not begin with it as its only login; ${optIn}`
-  for (const warning of isFileRead ? jaasFile.warnings : jaasFile ? [ignored] : [])
-    log.warn({ component: 'security' }, warning)
+  if (!(await putFileUsers(store, settings, log, isNewCluster))) await putJaasUsers(store, settings, log, false)
   for (const warning of unusableListeners(settings, store.state.users.size > 0))
     log.warn({ component: 'security' }, warning)
+}
+
+/** Returns whether the users of the JAAS file count. Warns if it has users that do not. */
+async function putFileUsers(
+  store: SecurityStore,
+  settings: Settings,
+  log: Logger,
+  isNewCluster: boolean,
+): Promise<boolean> {
+  const { jaasFile, jaasUsers = [] } = settings
+  if (jaasFile === undefined || jaasFile.users.length === 0) return false
+  const isAllowed = store.state.readsJaasFile || (isNewCluster && !hasOtherLogin(settings))
+  const counts = isAllowed && (await putJaasUsers(store, { ...settings, jaasUsers: jaasFile.users }, log, true))
+  const warn = (warning: string) => log.warn({ component: 'security' }, warning)
+  if (counts) jaasFile.warnings.forEach(warn)
+  else if (jaasFile.users.length > jaasUsers.length) {
+    const fact = `the JAAS file ${jaasFile.path} has no effect, because the cluster is not new or has another login`
+    warn(
+      `${fact}; to create its users, copy its PlainLoginModule into KAFKA_SASL_JAAS_CONFIG. Once a user exists, HTTP and text clients must log in too`,
+    )
+  }
+  return counts
 }
 
 function hasOtherLogin({ firstUser, jaasUsers, tls, listeners, broker }: Settings): boolean {

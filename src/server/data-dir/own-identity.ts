@@ -27,8 +27,3 @@ export async function settleNodeId(
   if (!isRequired) return warn(`${what}, and keeps that id: the id ${nodeId} is ignored`)
   throw new TidelogError('CONFIG', `${what}, not to node ${nodeId}; correct --node-id, or choose another --data-dir`)
 }
-
-/** Whether the node has never started on its data directory, and joins no cluster. */
-export async function isFirstStart({ dataDir, cluster }: Settings): Promise<boolean> {
-  return cluster?.join === undefined && (await loadIdentity(nodeDisk(dataDir))) === null
-}

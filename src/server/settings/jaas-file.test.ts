@@ -35,13 +35,14 @@ it('an unusable file only warns, and shows no password', () => {
   const authorizer = { KAFKA_AUTHORIZER_CLASS_NAME: 'org.apache.kafka.metadata.authorizer.StandardAuthorizer' }
   const cases = [
     [`KafkaServer { ${plain} user_a="secret";`, {}, /no section/],
+    [`KafkaServer { ${plain} user_a="secret";\nKafkaClient {\n};`, {}, /does not end/],
     ['KafkaServer { Krb5LoginModule required password="secret"; };', {}, /only PlainLoginModule/],
     ['KafkaServer { ScramLoginModule required password="secret"; };', {}, /lists no users/],
     [`KafkaServer { ${plain} user_a="secret"; };`, authorizer, /need a super user/],
   ] as const
   for (const [file, more, expected] of cases) {
     const { users, warnings } = read(file, more)
-    assert.equal(users, undefined)
+    assert.deepEqual(users, [])
     assert.match(warnings.join(), expected)
     assert.doesNotMatch(warnings.join(), /secret/)
   }

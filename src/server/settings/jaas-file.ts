@@ -10,10 +10,8 @@ import { type GivenJaas, jaasConfig, readJaasUsers } from './jaas-users.ts'
 
 export interface JaasFile {
   readonly path: string
-  /** The users of the file, and those of `sasl.jaas.config`. */
+  /** The users of the file, and those of `sasl.jaas.config`. Empty if the file is unusable. */
   readonly users: readonly FirstUser[]
-  /** Whether they imply `allow.everyone.if.no.acl.found`. */
-  readonly isOpen: boolean
   /** To be logged if the users count. */
   readonly warnings: readonly string[]
 }
@@ -24,16 +22,18 @@ export function jaasPathIn(options = ''): string | undefined {
   return found.at(-1)?.[1]
 }
 
-/** Returns null, with a warning, if the file gives no users. */
+/** Adds a warning if the file gives no users. */
 export function readJaasFile(
   path: string,
   readFile: (path: string) => Uint8Array,
   given: GivenJaas,
   { warnings }: Findings,
-): JaasFile | null {
+): JaasFile {
   const unusable = (why: string) => {
-    warnings.push(`the JAAS file ${path} has no effect: ${why}`)
-    return null
+    warnings.push(
+      `no users are read from the JAAS file ${path}: ${why}; a new cluster takes them only while it has no topics`,
+    )
+    return { path, users: [], warnings: [] }
   }
   let text: string
   try {
@@ -44,11 +44,12 @@ export function readJaasFile(
   const sections = serverSections(text, path)
   if (sections.length === 0) return unusable('it has no section KafkaServer { … };')
   if (sections.some(section => section.text.includes(unreadable))) return unusable('it is not saved as UTF-8')
+  if (sections.some(section => /\{\s*$/m.test(section.text))) return unusable('a section does not end with };')
   const own: Findings = { errors: [], warnings: [] }
-  const { users, configs } = readJaasUsers({ ...given, settings: [...sections, ...given.settings] }, own)
+  const { users } = readJaasUsers({ ...given, settings: [...sections, ...given.settings] }, own)
   if (own.errors.length > 0) return unusable(own.errors.join(' '))
   if (users.length === 0) return unusable('it lists no users for a listener with SASL')
-  return { path, users, isOpen: configs.length > 0, warnings: own.warnings }
+  return { path, users, warnings: own.warnings }
 }
 
 const comment = String.raw`/\*[^]*?\*/|//.*(?![^\r\n])`

@@ -63,7 +63,7 @@ export function readJaasUsers(
   const superUsers = (configs.get('super.users') ?? '').split(';').map(each => each.trim())
   const isSuper = ({ name }: FirstUser) => superUsers.includes(`User:${name}`)
   const ordered = [...users.filter(isSuper), ...users.filter(user => !isSuper(user))]
-  if (!configs.get('authorizer.class.name') && configs.get(allowEveryone)?.toLowerCase() !== 'false') {
+  if (needsNoAcls(configs)) {
     warnings.push(`there is no authorizer.class.name, so ${allowEveryone} is true: as in Kafka, clients need no ACLs`)
     return { users: ordered, configs: [{ name: allowEveryone, text: 'true', place: jaasConfig }] }
   }
@@ -73,6 +73,10 @@ export function readJaasUsers(
     )
   return { users: ordered, configs: [] }
 }
+
+/** Whether JAAS users imply `allow.everyone.if.no.acl.found`, if no first user is configured. */
+export const needsNoAcls = (configs: GivenJaas['configs']): boolean =>
+  !configs.get('authorizer.class.name') && configs.get(allowEveryone)?.toLowerCase() !== 'false'
 
 /** Returns the users of one JAAS config. The broker's own user (`username`) comes first if it is listed. */
 function usersIn({ text, place }: GivenSetting, errors: string[]): readonly FirstUser[] {

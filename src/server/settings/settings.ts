@@ -21,7 +21,7 @@ import { isInImage, readEnvironment } from './environment.ts'
 import { readFirstUser } from './first-user.ts'
 import { type Findings, type GivenSetting, unknownName } from './given-setting.ts'
 import { jaasPathIn, readJaasFile } from './jaas-file.ts'
-import { jaasConfig, readJaasUsers } from './jaas-users.ts'
+import { jaasConfig, needsNoAcls, readJaasUsers } from './jaas-users.ts'
 import { fromKafka } from './kafka-file.ts'
 import { type ListenerConfig, listenerConfigs, readKafkaListeners } from './kafka-listeners.ts'
 import { derivedListeners, withoutUnknownVariables } from './kafka-variables.ts'
@@ -280,10 +280,12 @@ function interpret(
   const jaasFile = jaasPath === undefined ? null : readJaasFile(jaasPath, readFile, givenJaas, findings)
   const broker = jaas.configs.length === 0 ? configs : readBrokerConfigs([...withDefaults, jaas.configs], errors)
   if (errors.length > 0 || broker === null) return null
-  const access = { ...broker.settings.access, isOpenWithJaasFile: true }
+  // Also if the file is unusable now, because its users are stored and must keep their rights.
+  const isOpenWithJaasFile = jaasFile !== null && !givenJaas.hasFirstUser && needsNoAcls(configs.given)
+  const access = { ...broker.settings.access, isOpenWithJaasFile }
   return {
     ...(settings as Omit<Settings, 'broker'>),
-    broker: jaasFile?.isOpen ? { ...broker, settings: { ...broker.settings, access } } : broker,
+    broker: isOpenWithJaasFile ? { ...broker, settings: { ...broker.settings, access } } : broker,
     ...(jaas.users.length > 0 && { jaasUsers: jaas.users }),
     ...(jaasFile && { jaasFile }),
   }
