@@ -102,6 +102,9 @@ final class Node {
     Map<String, String> settings = settings();
     settings.putAll(Map.of("node-id", "" + id, "data-dir", home + "/data", "cluster-secret-file", home + "/secret"));
     settings.putAll(Map.of("peer-port", "" + port("peers"), "text-port", "off", "http-port", "off", "peer-host", "127.0.0.1"));
+    // A node lives for seconds, in which preparing a large journal and the native add-ons would take much of the CPU time.
+    settings.putAll(Map.of("tidelog.journal.bytes", "16777216", "tidelog.io.uring", "off", "tidelog.checksums.add.on", "false"));
+    settings.putAll(Map.of("tidelog.time.slices", "false", "tidelog.huge.pages", "false"));
     if (founder != this) settings.put("join", "127.0.0.1:" + founder.port("peers"));
     Files.write(home.resolve("config"), settings.entrySet().stream().map(Object::toString).toList());
     Path log = home.resolve("log");

@@ -123,7 +123,10 @@ async function fetchAsked(
   askedTopics: readonly AskedTopic[],
   context: RequestContext,
 ): Promise<GroupAnswer> {
-  const topics = askedTopics.map(topic => ({ ...topic, found: nameOf(topic, context) }))
+  // As in Kafka, refused topics come last.
+  const topics = askedTopics
+    .map(topic => ({ ...topic, found: nameOf(topic, context) }))
+    .sort((a, b) => Number('error' in a.found) - Number('error' in b.found))
   const partitions = topics.flatMap(({ found, partitionIndexes }): TopicPartition[] =>
     'error' in found ? [] : partitionIndexes.map(partition => ({ topic: found.name, partition })),
   )

@@ -9,7 +9,7 @@ import type {
   ConsumerGroupHeartbeatResponse,
 } from '../../../wire/messages/consumer-group-heartbeat.ts'
 import { topicPattern } from '../assignors/topic-patterns.ts'
-import { assignmentOf } from '../heartbeat/assignment.ts'
+import { assignmentOf , unionOf } from '../heartbeat/assignment.ts'
 import { joinEpoch, staticLeaveEpoch } from '../heartbeat/protocol.ts'
 import { type Pending, type Refused, refusal, type Step } from '../model/membership.ts'
 import { type ConsumerDetails, isSameList } from './member.ts'
@@ -127,7 +127,8 @@ export function describe(group: ConsumerGroup): DescribedConsumerGroup {
       clientHost: details.clientHost,
       subscribedTopicNames: details.topicNames,
       subscribedTopicRegex: details.pattern ?? '',
-      assignment: { topicPartitions: protocol.named(current.assigned) },
+      // A member still has the partitions that it is giving up.
+      assignment: { topicPartitions: protocol.named(unionOf(current.assigned, current.revoking)) },
       targetAssignment: { topicPartitions: protocol.named(target) },
       memberType: details.classic === null ? memberTypes.consumer : memberTypes.classic,
     })),

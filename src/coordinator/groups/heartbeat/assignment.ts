@@ -35,6 +35,9 @@ export function assignmentOf(lists: Iterable<readonly [key: string, indexes: Ite
   return assignment
 }
 
+export const unionOf = (a: Either, b: Either): Assignment =>
+  assignmentOf([...a, ...b].map(([key, indexes]) => [key, indexes.keys()]))
+
 export function hold(held: Map<string, Map<number, number>>, key: string, index: number, epoch: number): void {
   held.set(key, (held.get(key) ?? new Map<number, number>()).set(index, epoch))
 }
