@@ -166,7 +166,9 @@ function requestOf(name: ApiName, version: number, { storage }: TestBroker): unk
     endTxn: { transactionalId: 'x', ...producer, committed: true },
     txnOffsetCommit: {
       ...{ transactionalId: 'x', groupId: 'g', ...producer },
-      topics: [{ name: 't', partitions: [{ partitionIndex: 0, committedOffset: 0, committedMetadata: null }] }],
+      topics: [
+        { name: 't', topicId, partitions: [{ partitionIndex: 0, committedOffset: 0, committedMetadata: null }] },
+      ],
     },
     writeTxnMarkers: {
       markers: [

@@ -64,6 +64,7 @@ test("a topic without overrides has Kafka's defaults", () => {
     retentionMs: 604_800_000,
     retentionBytes: -1,
     maxMessageBytes: 1_048_588,
+    decompressedRecordBytesMax: 2_147_483_639,
     indexIntervalBytes: 4096,
     timestampType: 'CreateTime',
     timestampBeforeMaxMs: Number.MAX_SAFE_INTEGER,
@@ -157,7 +158,7 @@ test('a config that would promise what does not hold takes its default and nothi
     assert.deepEqual(brokerErrors({ 'authorizer.class.name': name }), [])
 })
 
-test('topic configs are taken and refused as Apache Kafka 4.3.1 takes and refuses them', () => {
+test('topic configs are taken and refused as Apache Kafka takes and refuses them', () => {
   const max = '9223372036854775807'
   const answers: Readonly<Record<string, readonly [taken: readonly string[], refused: readonly string[]]>> = {
     'cleanup.policy': [
@@ -196,6 +197,10 @@ test('topic configs are taken and refused as Apache Kafka 4.3.1 takes and refuse
     'local.retention.bytes': [['-2', '-1', '1000'], ['-3']],
     'local.retention.ms': [['-2', '-1', '1000'], ['-3']],
     'max.compaction.lag.ms': [['1', max], ['0']],
+    'max.decompressed.message.bytes': [
+      ['1', '2147483639'],
+      ['0', '2147483640'],
+    ],
     'max.message.bytes': [['0'], ['-1']],
     'message.downconversion.enable': [[], ['true', 'false']],
     'message.timestamp.after.max.ms': [['0'], ['-1']],
@@ -208,6 +213,8 @@ test('topic configs are taken and refused as Apache Kafka 4.3.1 takes and refuse
     'min.compaction.lag.ms': [['0', '9', max], ['-1']],
     'min.insync.replicas': [['1', '2', '5'], ['0']],
     preallocate: [['true', 'True'], ['yes']],
+    'remote.copy.lag.bytes': [['-1', '0'], ['-2']],
+    'remote.copy.lag.ms': [['-1', '0'], ['-2']],
     'remote.log.copy.disable': [['true', 'false'], ['']],
     'remote.log.delete.on.disable': [['true', 'false'], ['']],
     'remote.storage.enable': [['false'], ['true']],

@@ -286,7 +286,7 @@ describe('headers', () => {
     const frame = unframed(framed("0012 0003 00000007 0003 'cli' 01 63 02 abcd", "04 'lib' 04 '1.0' 01 05 00"))
     const { header, body } = decodeRequest(apis.apiVersions, 3, frame)
     assert.equal(header.clientId, 'cli')
-    assert.deepEqual(body, { clientSoftwareName: 'lib', clientSoftwareVersion: '1.0' })
+    assert.deepEqual(body, { clientSoftwareName: 'lib', clientSoftwareVersion: '1.0', clusterId: null, nodeId: -1 })
   })
 })
 

@@ -95,7 +95,7 @@ describe('any records', () => {
         }))
         assert.deepEqual(readRecords(header, records), wanted)
         const checked: unknown[] = []
-        checkRecords(header, records, (...record) => checked.push(record))
+        checkRecords(header, records, (...record) => checked.push(record.slice(0, 4)))
         assert.deepEqual(
           checked,
           given.map(({ key, value, timestampMs }, i) => [i, timestampMs, key !== null, value !== null]),

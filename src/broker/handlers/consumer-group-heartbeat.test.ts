@@ -275,8 +275,8 @@ describe('offsets', () => {
     assert.deepEqual(await committed(broker), [1, 1])
 
     const producer = await new TransactionClient(broker).init()
-    const stage = async (memberId: string, generationId: number) => {
-      const request = { transactionalId: 'tx', groupId: 'g', ...producer, memberId, generationId, topics }
+    const stage = async (memberId: string, generationIdOrMemberEpoch: number) => {
+      const request = { transactionalId: 'tx', groupId: 'g', ...producer, memberId, generationIdOrMemberEpoch, topics }
       return errorIn(
         (await answerTo(broker, broker.ask(apis.txnOffsetCommit, 5, request), 1000)).topics[0]?.partitions[0],
       )

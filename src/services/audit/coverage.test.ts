@@ -99,7 +99,7 @@ test('every API has an event with the user and the address, or an exemption', as
     one(cancelJobApi, at(3)),
     one(changeJobApi, { ...at(4), change: 'cancel' }),
     one(removeScheduleApi, { topic: 'jobs', name: 'tick' }),
-    one(apis.txnOffsetCommit, { ...producer, transactionalId: 'x', groupId: 'c', topics: commits }),
+    { ...one(apis.txnOffsetCommit, { ...producer, transactionalId: 'x', groupId: 'c', topics: commits }), version: 5 },
     one(apis.writeTxnMarkers, { markers: [{ ...marker, topics: [{ name: 'jobs', partitionIndexes: [0] }] }] }),
     one(apis.joinGroup, {
       groupId: 'd',
