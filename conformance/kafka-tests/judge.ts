@@ -32,7 +32,8 @@ export function judge(results: readonly Result[], expected: ReadonlyMap<string, 
     }),
     ...[...expected.keys()].flatMap(name => (isWhole && !names.has(name) ? `${name} is listed, and has not run` : [])),
   ]
-  const count = (kind: Kind) => results.filter(({ name, failure }) => failure !== '' && expected.get(name) === kind).length
+  const count = (kind: Kind) =>
+    results.filter(({ name, failure }) => failure !== '' && expected.get(name) === kind).length
   const passed = results.filter(({ failure }) => failure === '').length
   const share = ((100 * passed) / (results.length - count('internals'))).toFixed(1)
   const table = [

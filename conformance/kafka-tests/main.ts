@@ -28,7 +28,9 @@ const wanted = (positionals.length === 0 ? ['.*'] : positionals).map(name => /^(
 const work = (await linesOf('classes.txt')).flatMap(line => {
   const [name = '', part = '.*'] = line.split(' ')
   const matching = wanted.filter(([, pattern]) => new RegExp(`\\.(?:${pattern})$`).test(name))
-  return matching.length === 0 ? [] : `${name} (?=${part})(?:${matching.map(([, , method = '.*']) => method).join('|')})`
+  return matching.length === 0
+    ? []
+    : `${name} (?=${part})(?:${matching.map(([, , method = '.*']) => method).join('|')})`
 })
 
 await using dir = await tempDir()
@@ -66,7 +68,8 @@ async function run(index: number): Promise<void> {
     }
   }
   const [code] = await exited
-  if (code !== 0 || !java.stdin.writableEnded) results.push({ name: 'java', failure: `it ended early, with code ${code}` })
+  if (code !== 0 || !java.stdin.writableEnded)
+    results.push({ name: 'java', failure: `it ended early, with code ${code}` })
 }
 await Promise.all(Array.from({ length: runners }, (_, index) => run(index)))
 
@@ -76,5 +79,5 @@ if (problems.length > 0) process.exitCode = 1
 else if (values.readme) {
   const page = join(folder, '../RESULTS.md')
   const text = await readFile(page, 'utf8')
-  await writeFile(page, text.replace(/(<!-- kafka-tests: .*-->\n)[^]*(<!-- kafka-tests: end)/, `$1\n${table}\n$2`))
+  await writeFile(page, text.replace(/(<!-- kafka-tests: .*-->\n)[\s\S]*(<!-- kafka-tests: end)/, `$1\n${table}\n$2`))
 }

@@ -9,7 +9,7 @@ import type {
   ConsumerGroupHeartbeatResponse,
 } from '../../../wire/messages/consumer-group-heartbeat.ts'
 import { topicPattern } from '../assignors/topic-patterns.ts'
-import { assignmentOf , unionOf } from '../heartbeat/assignment.ts'
+import { assignmentOf, unionOf } from '../heartbeat/assignment.ts'
 import { joinEpoch, staticLeaveEpoch } from '../heartbeat/protocol.ts'
 import { type Pending, type Refused, refusal, type Step } from '../model/membership.ts'
 import { type ConsumerDetails, isSameList } from './member.ts'
