@@ -245,7 +245,7 @@ export class SecurityState {
     this.#setUser(name, { isSuper, credentials: Object.fromEntries(known), earlierPassword })
   }
 
-  putAcl(acl: Acl, matchesSubnet = false): boolean {
+  putAcl(acl: Acl, matchesSubnet?: boolean): boolean {
     const isNew = this.acls.add(acl, matchesSubnet)
     if (isNew) this.#note(this.#entryOf(acl), 1)
     return isNew

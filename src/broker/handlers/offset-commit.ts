@@ -8,10 +8,10 @@
 
 import type { OffsetToCommit } from '../../coordinator/groups/model/requests.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { OffsetCommitRequest, OffsetCommitResponse } from '../../wire/messages/offset-commit.ts'
 import { accessRules, topicRules } from '../access/api-permissions.ts'
-import { auditOutsideCommit, commitItems, outcomesOf } from '../request/commit-results.ts'
+import { answered, auditOutsideCommit, commitItems, outcomesOf, topicsOf } from '../request/commit-results.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
@@ -19,12 +19,7 @@ import { handler } from '../request/handler.ts'
 export const offsetCommit = handler({
   api: apis.offsetCommit,
 
-  topicsOf: ({ topics }: OffsetCommitRequest) =>
-    topics.map(({ name, topicId, partitions }) => ({
-      name,
-      topicId,
-      partitions: partitions.map(one => one.partitionIndex),
-    })),
+  topicsOf,
 
   async handle(request: OffsetCommitRequest, context): Promise<OffsetCommitResponse> {
     const { principal, deps, version } = context
@@ -64,15 +59,4 @@ function inTermsOf(version: number, error: KafkaErrorName): KafkaErrorName {
   if (error === 'GROUP_ID_NOT_FOUND' && version < 9) return 'ILLEGAL_GENERATION'
   if (error === 'UNKNOWN_TOPIC_OR_PARTITION' && version >= 10) return 'UNKNOWN_TOPIC_ID'
   return error
-}
-
-/** Builds the response. `outcome` is called once for each partition, in request order. */
-function answered(request: OffsetCommitRequest, outcome: () => KafkaErrorName): OffsetCommitResponse {
-  return {
-    topics: request.topics.map(({ name, topicId, partitions }) => ({
-      name,
-      topicId,
-      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: kafkaErrors[outcome()] })),
-    })),
-  }
 }

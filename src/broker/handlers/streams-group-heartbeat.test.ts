@@ -333,6 +333,14 @@ test('an empty group changes its kind and keeps its offsets; only an empty group
   assert.deepEqual(await listed(restarted(broker)), [])
 })
 
+test('a static member that is refused because the group is of another kind does not raise the feature level', async () => {
+  const broker = await scene()
+  await stableGroup(broker)
+  const level = broker.storage.metadata.current?.featureLevel
+  assert.equal(errorIn(await send(broker, { ...joining, instanceId: 'i' })), 'GROUP_ID_NOT_FOUND')
+  assert.equal(broker.storage.metadata.current?.featureLevel, level)
+})
+
 test('a static member keeps its tasks through a restart of itself and of the broker', async () => {
   const broker = await scene()
   const [a, b] = [new Member(broker, 'a'), new Member(broker, 'b')]

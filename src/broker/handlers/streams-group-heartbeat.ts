@@ -81,21 +81,23 @@ async function ask(
   const { groupId, memberEpoch } = request
   const joins = memberEpoch === joinEpoch
   const { features } = deps.storage
-  // A join that would be refused anyway must not raise the feature level, because that rules out a downgrade.
-  if (joins && !features.has(newGroups) && (await deps.groups.describe(groupId)).members.length === 0) {
-    const withoutLevel = await features.requireLevel(newGroups)
-    if (withoutLevel !== null) return withoutLevel
-  }
-  if (joins && request.instanceId !== null) {
-    const withoutLevel = await features.requireLevel(staticMembers)
+  const needed = request.instanceId === null ? newGroups : staticMembers
+  if (joins && !features.has(needed)) {
+    // A join that would be refused anyway must not raise the feature level, because that rules out a downgrade.
+    const { error, type, members } = await deps.groups.view(groupId)
+    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return refusal(error)
+    if (type !== 'streams' && members.length > 0)
+      return refusal('GROUP_ID_NOT_FOUND', `Group ${groupId} is not a streams group.`)
+    const withoutLevel = await features.requireLevel(needed)
     // For UNSUPPORTED_VERSION, Kafka Streams reports that the cluster has no streams groups at all.
-    if (withoutLevel?.error === 'UNSUPPORTED_VERSION') return refusal('INVALID_REQUEST', withoutLevel.message)
+    if (withoutLevel?.error === 'UNSUPPORTED_VERSION' && needed === staticMembers)
+      return refusal('INVALID_REQUEST', withoutLevel.message)
     if (withoutLevel !== null) return withoutLevel
   }
   const sender = { clientId: clientId ?? '', clientHost: connection.clientHost }
   return deps.groups.ask<StreamsGroup, HeartbeatResult>(streamsKind, {
     groupId,
-    creates: joins && features.has(newGroups),
+    creates: joins,
     bytes: addedBytes(request),
     run: (group, step, pending) => heartbeat(group, step, pending, request, sender),
   })

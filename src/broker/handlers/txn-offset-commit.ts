@@ -9,10 +9,10 @@ import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { OffsetToCommit } from '../../coordinator/groups/model/requests.ts'
 import { ofFailure } from '../../coordinator/transactions/errors-by-version.ts'
 import { transactionApis } from '../../wire/api-keys.ts'
-import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { TxnOffsetCommitRequest, TxnOffsetCommitResponse } from '../../wire/messages/txn-offset-commit.ts'
 import { accessRules, topicRules } from '../access/api-permissions.ts'
-import { auditOutsideCommit, commitItems, outcomesOf } from '../request/commit-results.ts'
+import { answered, auditOutsideCommit, commitItems, outcomesOf, topicsOf } from '../request/commit-results.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
@@ -20,12 +20,7 @@ import { handler } from '../request/handler.ts'
 export const txnOffsetCommit = handler({
   api: transactionApis.txnOffsetCommit,
 
-  topicsOf: ({ topics }: TxnOffsetCommitRequest) =>
-    topics.map(({ name, topicId, partitions }) => ({
-      name,
-      topicId,
-      partitions: partitions.map(one => one.partitionIndex),
-    })),
+  topicsOf,
 
   async handle(request: TxnOffsetCommitRequest, context): Promise<TxnOffsetCommitResponse> {
     const { principal, deps } = context
@@ -87,16 +82,5 @@ function inTermsOf(version: number, error: KafkaErrorName): KafkaErrorName {
       return version < 6 ? error : 'UNKNOWN_TOPIC_ID'
     default:
       return error
-  }
-}
-
-/** Builds the response. `outcome` is called once for each partition, in request order. */
-function answered(request: TxnOffsetCommitRequest, outcome: () => KafkaErrorName): TxnOffsetCommitResponse {
-  return {
-    topics: request.topics.map(({ name, topicId, partitions }) => ({
-      name,
-      topicId,
-      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: kafkaErrors[outcome()] })),
-    })),
   }
 }

@@ -3,16 +3,29 @@
 import { invariant } from '../../base/invariant.ts'
 import type { OffsetToCommit } from '../../coordinator/groups/model/requests.ts'
 import type { Topic } from '../../engine/api/storage.ts'
-import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import type { OffsetCommitRequest } from '../../wire/messages/offset-commit.ts'
 import { audit } from './audit.ts'
 import type { RequestContext } from './context.ts'
 
-interface AskedOffset {
-  readonly partitionIndex: number
-  readonly committedOffset: number
-  readonly committedLeaderEpoch: number
-  readonly committedMetadata: string | null
-}
+type Request = Pick<OffsetCommitRequest, 'topics'>
+type AskedOffset = Request['topics'][number]['partitions'][number]
+
+export const topicsOf = ({ topics }: Request) =>
+  topics.map(({ name, topicId, partitions }) => ({
+    name,
+    topicId,
+    partitions: partitions.map(one => one.partitionIndex),
+  }))
+
+/** Builds the response. `outcome` is called once for each partition, in request order. */
+export const answered = ({ topics }: Request, outcome: () => KafkaErrorName) => ({
+  topics: topics.map(({ name, topicId, partitions }) => ({
+    name,
+    topicId,
+    partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: kafkaErrors[outcome()] })),
+  })),
+})
 
 /** An offset to commit, or the error that prevents it. */
 export type CommitItem = OffsetToCommit | KafkaErrorName

@@ -68,7 +68,7 @@ export async function addAcls(user: string, words: string, flags: AddFlags): Pro
   await withCluster(flags.brokers, async cluster => {
     await attempt('add ACLs', () => cluster.call('CreateAcls', null, acls.map(asSent)))
     note(`${counted(acls.length, 'ACL')} added for ${writtenPrincipal(user)}`)
-    const known = await principalsFor(cluster, acls)
+    const known = await checkPrincipals(cluster, acls)
     for (const warning of new Set(acls.flatMap(acl => aclWarning(acl, known) ?? []))) note(`warning: ${warning}`)
   })
 }
@@ -89,17 +89,17 @@ export async function removeAcls(flags: FilterFlags & { readonly yes?: boolean }
 
 async function showMatches(cluster: ClusterConnection, doing: string, flags: FilterFlags): Promise<Acl[]> {
   const all = await attempt(doing, () => findAcls(cluster, flags))
-  const known = await principalsFor(cluster, all)
+  const known = await checkPrincipals(cluster, all)
   const found = flags.ineffective === true ? all.filter(acl => aclWarning(acl, known) !== null) : all
   await showAcls(found, flags, known)
   return found
 }
 
 /**
- * Fetches what the broker knows about principals. Null if no warning for these ACLs needs it, or it is unavailable.
- * Warns if the ACLs name hosts that a shared listener hides.
+ * Fetches what the broker knows about principals, and prints the warnings that concern these ACLs as a whole. Null if
+ * no warning for them needs it, or it is unavailable.
  */
-export async function principalsFor(cluster: ClusterConnection, acls: readonly Acl[]): Promise<KnownPrincipals | null> {
+export async function checkPrincipals(cluster: ClusterConnection, acls: readonly Acl[]) {
   const isPlain = ({ permission, principal, host }: Acl) =>
     permission === permissions.ALLOW && userOf(principal) !== null && host === everywhere
   if (acls.every(isPlain)) return null
@@ -114,7 +114,7 @@ export async function principalsFor(cluster: ClusterConnection, acls: readonly A
   return {
     ...told,
     users: new Set(told.users),
-    isSuper: principal => supers.has(principal),
+    isSuper: (principal: string) => supers.has(principal),
     ignoresSubnet: ignoredSubnetsIn(told),
   }
 }

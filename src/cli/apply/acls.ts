@@ -12,10 +12,9 @@ import {
 } from '../../security/acl.ts'
 import { aclWarning } from '../../security/acl-warnings.ts'
 import { subnetOf } from '../../security/addresses.ts'
-import { asSent, findAcls, principalsFor, resourceText, rowOf } from '../acl/change.ts'
+import { asSent, checkPrincipals, findAcls, resourceText, rowOf } from '../acl/change.ts'
 import { brokerConfigAt } from '../client/broker-connection.ts'
 import type { ClusterConnection } from '../client/connection.ts'
-import { describePrincipals } from '../client/principals.ts'
 import { CliError, kafkaErrorName } from '../terminal/failure.ts'
 import type { WantedAcl } from './file.ts'
 import type { Change, Plan } from './plan.ts'
@@ -35,21 +34,18 @@ export async function planAcls(
     throw new CliError(exitCodes.runtime, 'ACLs need a user in the cluster or in the file, or authorizer.class.name')
   })
   const missing = new Map(wanted.map(one => [textOfAcl(one.acl), one]))
-  const hasSubnets = wanted.some(({ acl }) => subnetOf(acl.host) !== null)
-  const told = hasSubnets ? await describePrincipals(cluster) : null
+  const stored = new Set(existing.map(textOfAcl))
+  const unsure = wanted.flatMap(({ acl }) => (!stored.has(textOfAcl(acl)) || subnetOf(acl.host) !== null ? acl : []))
+  const known = await checkPrincipals(cluster, unsure)
   // An ACL whose subnet an earlier release stored takes effect when it is added again.
-  const ignored = new Set(told?.ignoredSubnets)
-  for (const key of existing.map(textOfAcl)) if (!ignored.has(key)) missing.delete(key)
+  for (const key of known?.ignoredSubnets ?? []) stored.delete(key)
+  for (const key of stored) missing.delete(key)
   const isOpen = missing.size > 0 && (await mayBeOpenWithoutAcls(cluster))
-  const known = await principalsFor(
-    cluster,
-    Array.from(missing.values(), ({ acl }) => acl),
-  )
   const changeOf = ({ line, acl }: WantedAcl): Change => {
     const row = rowOf(acl)
     const closes = isOpen && !existing.some(other => covers(other, acl))
     const from = acl.host === everywhere ? '' : ` from ${acl.host}`
-    const warning = aclWarning(acl, known && { ...known, ignoresSubnet: () => told?.matchesSubnets === false })
+    const warning = aclWarning(acl, known && { ...known, ignoresSubnet: () => !known.matchesSubnets })
     const detail = `${row.permission} ${row.operation} on ${resourceText(row)}${from}${closes ? ', which may be open to all so far' : ''}${warning === null ? '' : ` (warning: ${warning})`}`
     const needs = closes || acl.permission === permissions.DENY ? 'less-access' : null
     return { line, action: 'create', kind: 'acl', name: acl.principal, detail, needs }
