@@ -318,7 +318,9 @@ async function meet(
 ): Promise<HandlerResponse<Api>> {
   const met = verdict instanceof Promise ? await verdict : verdict
   if (met === null) return handler.handle(body, context)
-  if (met.do === 'drop') throw new ProtocolError(`${handler.api.name} is dropped by an injected fault`)
+  if (met.do === 'wrap') return (await met.run(async () => handler.handle(body, context))) as HandlerResponse<Api>
+  if (met.do === 'lose') await handler.handle(body, context)
+  if (met.do !== 'answer') throw new ProtocolError(`${handler.api.name} is dropped by an injected fault`)
   const answer = handler.refused?.(body, met.error, context) ?? handler.failed(body, met.error, context)
   if (answer === null)
     throw new ProtocolError(`the response to ${handler.api.name} cannot carry the error ${met.error}`)

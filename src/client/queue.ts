@@ -157,6 +157,8 @@ export interface OpenQueue {
 type Generating = AddOptions & { readonly generateId: true }
 
 interface Adding<New> {
+  add(job: New & Generating, options?: AddOptions): Promise<AddedJob & { readonly id: string }>
+  add(jobs: readonly (New & Generating)[], options?: AddOptions): Promise<(AddedJob & { readonly id: string })[]>
   add(job: New, options: Generating): Promise<AddedJob & { readonly id: string }>
   add(jobs: readonly New[], options: Generating): Promise<(AddedJob & { readonly id: string })[]>
   /**

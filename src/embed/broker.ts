@@ -28,7 +28,7 @@ import { ProcessKeepAlive } from './keep-alive.ts'
 import { lagOf } from './lag.ts'
 import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions, wholeOption } from './options.ts'
 import { type BrokerParts, type Member, openParts, principal } from './parts.ts'
-import { embeddedTransport, lastJobs, throwIfFaulty } from './queue-transport.ts'
+import { embeddedTransport, faultError, lastJobs } from './queue-transport.ts'
 import { type ReadOptions, type ReadSource, readingEnded, readTopic } from './reading.ts'
 import { type ConsumedRecord, newRecord, type ProducerRecord } from './records.ts'
 import { Resets } from './resets.ts'
@@ -56,7 +56,7 @@ export interface ProduceOptions {
 }
 
 export interface LagOptions {
-  /** Counts only these topics. Defaults to all topics for which the group has committed offsets. */
+  /** Counts only these topics. Defaults to the group's assigned partitions and the topics for which it has offsets. */
   readonly topics?: readonly string[]
   /** How long to wait before throwing `TIMED_OUT`. Defaults to 10 s. */
   readonly timeoutMs?: number
@@ -122,7 +122,7 @@ export class EmbeddedBroker implements AsyncDisposable {
   readonly #faults: Faults
   readonly #fate: FatalErrorState
   readonly #resets: Resets
-  readonly #keptQueues: BrokerParts['keptQueues']
+  readonly #member: Member | undefined
   readonly #removeStore: () => Promise<void>
   readonly #tls: EmbeddedTls | null
   /**
@@ -151,7 +151,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     this.#recorder = parts.recorder
     this.#faults = parts.faults
     this.#fate = parts.fate
-    this.#keptQueues = parts.keptQueues
+    this.#member = member
     this.#tls = options.tls
     this.#resets = new Resets({
       ...parts,
@@ -162,6 +162,7 @@ export class EmbeddedBroker implements AsyncDisposable {
       gateway: () => this.#currentGateway(),
       assertOpen: () => this.#assertOpen(),
     })
+    parts.observers.add({ meet: call => this.#resets.topics.meet(call) })
   }
 
   /** @internal */
@@ -250,7 +251,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     if (/^true$/i.test(texts['tidelog.table'] ?? '') && this.engine.tiering === null)
       throw new TidelogError('REFUSED', 'tidelog.table cannot be true: startBroker needs the option tables: true.')
     const spec = { ...(partitions === undefined ? {} : { partitions }), configs: texts }
-    await this.#pass(() => this.#resets.createTopic(textOf(name, 'A topic'), spec))
+    await this.#pass(() => this.#resets.topics.create(textOf(name, 'A topic'), spec))
   }
 
   /** Deletes a topic with all its records and its committed offsets. Throws `NOT_FOUND`. */
@@ -294,6 +295,7 @@ export class EmbeddedBroker implements AsyncDisposable {
   /**
    * Appends records. Resolves once they are durable, with each record's partition and offset in input order. Records of
    * one partition keep their order. If this throws, some partitions may still have received their records.
+   * After `TIMED_OUT` or `CLOSED`, any of the records may be stored.
    *
    * Throws `NOT_FOUND` if the topic or partition does not exist, `TOO_LARGE`, `REFUSED` for records that the topic
    * rejects, `OVERLOADED` or `TIMED_OUT` for retriable failures, and `USAGE` for a value that is not a record.
@@ -311,7 +313,8 @@ export class EmbeddedBroker implements AsyncDisposable {
     const all = (Array.isArray(records) ? records : [records]).map(newRecord)
     // As a queue's own add does, this sets up an open queue that a reset has removed.
     const call = { action: 'records', group: null, body: { topic }, resultOf: () => null }
-    return this.#pass(() => append(this.#currentGateway(), textOf(topic, 'A topic'), all, partition), call)
+    const write = { topic: textOf(topic, 'A topic'), records: all, partition, majority: this.#member?.majority }
+    return this.#pass(() => append(this.#currentGateway(), write), call)
   }
 
   /**
@@ -337,12 +340,12 @@ export class EmbeddedBroker implements AsyncDisposable {
     wholeOption('lag', lag, 0)
     const untilMs = nodeClock.monotonicMs() + wholeOption('timeoutMs', timeoutMs, 0)
     for (;;) {
-      const behind = await this.#pass(() => lagOf(this.#currentGateway(), textOf(group, 'A group'), topics)).catch(
-        notYet,
-      )
-      if (behind !== null && behind <= lag) return
+      const behind = await this.#pass(() =>
+        lagOf(this.#currentGateway(), this.parts.starts, textOf(group, 'A group'), topics),
+      ).catch(notYet)
+      if (typeof behind === 'number' && behind <= lag) return
       if (nodeClock.monotonicMs() >= untilMs) {
-        const state = behind === null ? 'has not committed anything' : `is ${behind} records behind`
+        const state = typeof behind === 'string' ? behind : `is ${behind} records behind`
         throw new TidelogError('TIMED_OUT', `After ${timeoutMs} ms the group ${group} ${state}; ${lag} were asked for.`)
       }
       await sleep(nodeClock, lagPollMs)
@@ -428,9 +431,12 @@ export class EmbeddedBroker implements AsyncDisposable {
 
   /** @internal */
   async queueCall<T>(work: (gateway: Gateway) => Promise<T>, call: QueueCall<T>): Promise<T> {
-    const verdict = this.#faults.meetQueueCall(call.action, call.signal)
-    if (verdict !== null) throwIfFaulty(await verdict)
-    return this.#pass(() => work(this.#currentGateway()), call)
+    const fault = this.#faults.meetQueueCall(call.action, call.signal)
+    const verdict = fault && (await fault)
+    const run = () => this.#pass(() => work(this.#currentGateway()), call)
+    if (verdict === null) return run()
+    if (verdict.do === 'lose') await run()
+    throw faultError(verdict)
   }
 
   /** @internal */
@@ -465,7 +471,9 @@ export class EmbeddedBroker implements AsyncDisposable {
   /** Runs a call of the embedding program. Like a client request, it waits for a reset in progress. */
   #pass<T>(work: () => Promise<T>, call?: QueueCall<T>): Promise<T> {
     this.#assertOpen()
-    return this.#fate.unlessMet(() => (call === undefined ? this.#gate.pass(work) : this.#keptQueues.pass(work, call)))
+    return this.#fate.unlessMet(() =>
+      call === undefined ? this.#gate.pass(work) : this.parts.passQueueCall(work, call),
+    )
   }
 
   #currentGateway(): Gateway {
@@ -499,8 +507,8 @@ export class EmbeddedBroker implements AsyncDisposable {
 }
 
 /** Ignores the error of a coordinator that is still loading, so that the caller polls again. */
-function notYet(error: unknown): null {
-  if (error instanceof TidelogError && error.code === 'OVERLOADED') return null
+function notYet(error: unknown): string {
+  if (error instanceof TidelogError && error.code === 'OVERLOADED') return 'has no coordinator'
   throw error
 }
 

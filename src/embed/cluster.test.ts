@@ -64,6 +64,34 @@ describe('a cluster in a program', () => {
     assert.deepEqual(await valuesOf(cluster, writer, 'killed'), ['before', 'after'])
   })
 
+  it('produce() waits for a failover that takes seconds, and stores its record once', async () => {
+    await cluster.createTopic('slow')
+    const writer = await cluster.writerOf('slow', 0)
+    const other = cluster.broker(others(writer)[0] as number)
+    await other.produce('slow', { value: 'first' })
+    // The leader stores the first attempt, and no response arrives for longer than a gateway waits.
+    const lost = cluster.broker(writer).faults.always('Produce', { loseResponse: true })
+
+    const beganMs = performance.now()
+    const writing = other.produce('slow', { value: 'second' })
+    await eventually(20_000, 'many attempts', () => lost.met > 1 && performance.now() > beganMs + 2500)
+    lost.remove()
+    assert.deepEqual(await writing, [{ partition: 0, offset: 1 }])
+    assert.deepEqual(await valuesOf(cluster, writer, 'slow'), ['first', 'second'])
+  })
+
+  it('produce() without a majority says that the record may be stored', async () => {
+    await cluster.createTopic('unknown')
+    const writer = await cluster.writerOf('unknown', 0)
+    const alone = others(writer)[0] as number
+    await cluster.broker(alone).produce('unknown', { value: 'first' })
+    cluster.partition([alone])
+    const writing = cluster.broker(alone).produce('unknown', { value: 'second' })
+    await assert
+      .rejects(writing, { code: 'TIMED_OUT', message: /may or may not be stored/ })
+      .finally(() => cluster.heal())
+  })
+
   it('a broker that comes back takes no client before it can answer, as Kafka', async () => {
     const address = cluster.brokers[1] as string
     await cluster.kill(2)

@@ -36,10 +36,11 @@ import {
   checkAddOptions,
   checkClusterOptions,
 } from './cluster-options.ts'
+import { ConsumerStarts } from './consumer-starts.ts'
 import { shown, wrongUse } from './failure.ts'
 import { withWorkingSockets } from './fake-ticks.ts'
 import { ProcessKeepAlive } from './keep-alive.ts'
-import { ClusterMember } from './member.ts'
+import { ClusterMember, type MemberDeps } from './member.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import { embeddedTransport, lastJobs } from './queue-transport.ts'
 import { type WithStore, withStore } from './store.ts'
@@ -104,6 +105,7 @@ export class TestCluster implements AsyncDisposable {
   #voters: readonly number[]
   readonly #links: InProcessLinks
   readonly #balancer: TcpBalancer | null
+  readonly #shared: Pick<MemberDeps, 'testClock' | 'starts' | 'majority'>
   readonly #awake = new ProcessKeepAlive()
   #closing: Promise<void> | null = null
 
@@ -126,6 +128,8 @@ export class TestCluster implements AsyncDisposable {
       if (this.#serving.length === 0) throw noMajority()
       return this.#serving.map(({ parts }) => parts)
     })
+    const majority = () => this.#together.map(({ nodeId }) => nodeId)
+    this.#shared = { testClock: this.clock, starts: new ConsumerStarts(), majority }
     if (balancer !== null) balancer.targets = () => this.#balanced.map(({ kafka }) => kafka)
   }
 
@@ -148,10 +152,7 @@ export class TestCluster implements AsyncDisposable {
       const isGuest = nodeId !== nodeIds[0]
       if (options.settings.isStateless !== true)
         await saveIdentity(disk, { ...newIdentity(nodeRandom, nodeId), clusterId, isGuest })
-      members.set(
-        nodeId,
-        new ClusterMember({ nodeId, disk, links, options, nodeIds, testClock: cluster.clock, onFatal }),
-      )
+      members.set(nodeId, new ClusterMember({ nodeId, disk, links, options, nodeIds, onFatal, ...cluster.#shared }))
     }
     try {
       await cluster.#awake.during(async () => {
@@ -259,7 +260,7 @@ export class TestCluster implements AsyncDisposable {
     // stay the cluster's.
     const own = { ...this.#options, settings: { ...this.#options.settings, broker: settings.broker }, racks }
     const deps = { nodeId, disk, links: this.#links, options: own, nodeIds: [nodeId], onFatal: this.#given.onFatal }
-    const member = new ClusterMember({ ...deps, testClock: this.clock })
+    const member = new ClusterMember({ ...deps, ...this.#shared })
     this.#members.set(nodeId, member)
     await withWorkingSockets(() => this.#awake.during(() => this.#begin([member])))
     await this.#until(`all brokers know broker ${nodeId}`, () => {

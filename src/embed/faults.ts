@@ -6,14 +6,14 @@
  */
 
 import type { ConnectionContext } from '../broker/request/context.ts'
-import type { Intercept, Verdict } from '../broker/request/intercept.ts'
+import type { FaultVerdict, Intercept } from '../broker/request/intercept.ts'
 import { nearestName } from '../config/nearest-name.ts'
 import type { Clock } from '../io/clock.ts'
 import { apiList } from '../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../wire/kafka-errors.ts'
 import { shown, wrongUse } from './failure.ts'
 
-/** What happens to a request: at least one of `error`, `delayMs` and `drop`. */
+/** What happens to a request: at least one of `error`, `delayMs`, `drop` and `loseResponse`. */
 export interface Fault {
   /**
    * The request is not handled. It fails with this Kafka error, for each topic and partition if the API has such error
@@ -27,6 +27,8 @@ export interface Fault {
   readonly delayMs?: number
   /** Closes the connection without handling the request or responding. */
   readonly drop?: boolean
+  /** Handles the request, and then closes the connection without responding. */
+  readonly loseResponse?: boolean
   /** Restricts the fault to clients with this `client.id`. */
   readonly clientId?: string
 }
@@ -122,7 +124,7 @@ export class Faults {
   }
 
   /** @internal Null if no fault applies. */
-  meetQueueCall(action: string, signal?: AbortSignal): Promise<Verdict | null> | null {
+  meetQueueCall(action: string, signal?: AbortSignal): Promise<FaultVerdict | null> | null {
     const fault = this.#use(apiOfAction[action], null)?.fault
     return fault === undefined ? null : this.#wait(fault.delayMs ?? 0, signal).then(() => verdictOf(fault))
   }
@@ -167,7 +169,8 @@ export class Faults {
   }
 }
 
-function verdictOf({ error, drop }: Fault): Verdict | null {
+function verdictOf({ error, drop, loseResponse }: Fault): FaultVerdict | null {
+  if (loseResponse === true) return { do: 'lose' }
   if (drop === true) return { do: 'drop' }
   return error === undefined ? null : { do: 'answer', error }
 }
@@ -181,10 +184,13 @@ function checkApi(api: string): void {
 
 function checkFault(fault: Fault): void {
   const isObject = typeof fault === 'object' && fault !== null
-  const { error, delayMs, drop, clientId } = isObject ? fault : ({} as Fault)
-  if (error === undefined && delayMs === undefined && drop !== true) {
-    throw wrongUse("A fault needs an error, a delayMs or drop: true, as in { error: 'NOT_LEADER_OR_FOLLOWER' }.")
+  const { error, delayMs, drop, loseResponse, clientId } = isObject ? fault : ({} as Fault)
+  if (error === undefined && delayMs === undefined && drop !== true && loseResponse !== true) {
+    const example = "{ error: 'NOT_LEADER_OR_FOLLOWER' }"
+    throw wrongUse(`A fault needs an error, a delayMs, drop: true or loseResponse: true, as in ${example}.`)
   }
+  if (loseResponse === true && (error !== undefined || drop === true))
+    throw wrongUse('A fault with loseResponse handles the request, so it cannot have an error or drop.')
   if (error !== undefined && (!Object.hasOwn(kafkaErrors, error) || (error as string) === 'NONE')) {
     const nearest = typeof error === 'string' ? nearestName(error, Object.keys(kafkaErrors)) : null
     throw wrongUse(`There is no error ${shown(error)}${nearest === null ? '' : `; did you mean ${nearest}?`}`)

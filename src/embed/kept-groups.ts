@@ -67,7 +67,7 @@ export class KeptGroups {
    */
   async started(groups: Groups): Promise<void> {
     for (const untilMs = nodeClock.monotonicMs() + startMsMax; nodeClock.monotonicMs() < untilMs; ) {
-      const members = (await this.#running(groups)).flatMap(({ type, members }) => (type === 'share' ? [] : members))
+      const members = (await this.running(groups)).flatMap(({ type, members }) => (type === 'share' ? [] : members))
       const readers = members.filter(member => this.#isAlive(member) && topicsOf(member).length > 0)
       const byClient = Map.groupBy(readers, ({ clientId }) => clientId)
       if (this.#starting.entries().every(([id, { size }]) => size >= (byClient.get(id)?.length ?? 0))) break
@@ -77,7 +77,7 @@ export class KeptGroups {
   }
 
   async save(groups: Groups): Promise<KeptGroup[]> {
-    const saving = (await this.#running(groups)).map(async ({ groupId, type, members }) => ({
+    const saving = (await this.running(groups)).map(async ({ groupId, type, members }) => ({
       groupId,
       topics: [...new Set(members.flatMap(topicsOf))],
       records: type === 'share' ? null : await groups.memberRecords(groupId),
@@ -105,7 +105,8 @@ export class KeptGroups {
     if (members.length > 0) await groups.leave({ groupId, members })
   }
 
-  async #running(groups: Groups): Promise<DescribedGroup[]> {
+  /** The consumer groups and share groups that have a live member. */
+  async running(groups: Groups): Promise<DescribedGroup[]> {
     const { groups: listed } = await groups.list()
     const joined = listed.filter(
       ({ protocolType, state }) => ['consumer', 'share'].includes(protocolType) && state !== 'Empty',

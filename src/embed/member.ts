@@ -11,7 +11,6 @@ import { nodeClock } from '../platform/clock.ts'
 import { type Address, addressText } from '../platform/sockets/address.ts'
 import type { EnterCluster } from '../server/cluster.ts'
 import { EmbeddedBroker } from './broker.ts'
-import type { TestClock } from './clock.ts'
 import {
   type CheckedClusterOptions,
   clusterNodeSettings,
@@ -21,13 +20,15 @@ import {
 } from './cluster-options.ts'
 import { KillableClockAndDisk } from './incarnation.ts'
 import { MemoryDisk } from './memory-disk.ts'
+import type { Member } from './parts.ts'
 
-export interface MemberDeps {
+export interface MemberDeps extends Pick<Member, 'testClock' | 'starts'> {
   readonly nodeId: NodeId
   readonly nodeIds: readonly NodeId[]
   /** The disk already holds a node identity, unless the broker is stateless. */
   readonly disk: Disk
-  readonly testClock: TestClock
+  /** The running brokers that reach each other and have a majority. */
+  readonly majority: () => readonly NodeId[]
   readonly links: InProcessLinks
   readonly options: CheckedClusterOptions
   readonly onFatal: ((error: Error) => void) | undefined
@@ -140,7 +141,7 @@ export class ClusterMember {
     signal: AbortSignal,
     discard: Discard | null,
   ): Promise<EmbeddedBroker> {
-    const { nodeId, nodeIds, options, links, testClock, onFatal } = this.#deps
+    const { nodeId, nodeIds, options, links, testClock, starts, majority, onFatal } = this.#deps
     await this.#ended
     const disk = incarnation.diskOf(this.#disk)
     const settings = settingsOf(inRack(options, nodeId), nodeId, nodeIds, this.#ports)
@@ -160,6 +161,8 @@ export class ClusterMember {
       disk,
       clock: incarnation.clock,
       testClock,
+      starts,
+      majority: () => (majority().includes(nodeId) ? majority() : []),
       signal,
       enterCluster,
       reopening: { discard, onDiscard },

@@ -1,5 +1,7 @@
 /** Opens the server of an embedded broker, and connects it to the features for tests. */
 import { TidelogError } from '../base/errors.ts'
+import type { NodeId } from '../base/ids.ts'
+import type { Call, Verdict } from '../broker/request/intercept.ts'
 import type { CalendarFollower } from '../io/calendar.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
@@ -8,10 +10,12 @@ import { nodeRandom } from '../platform/random.ts'
 import { type EnterCluster, enterCluster } from '../server/cluster.ts'
 import { makeDataDir } from '../server/data-dir/data-dir.ts'
 import { openLog as openServerLog } from '../server/logging/log.ts'
+import type { QueueCall } from '../server/net/queue-call.ts'
 import { Server } from '../server/server.ts'
 import type { Reopening } from '../server/stateless.ts'
 import { RequestRecorder } from './calls.ts'
 import type { TestClock } from './clock.ts'
+import { ConsumerStarts } from './consumer-starts.ts'
 import { FatalErrorState } from './fatal-error.ts'
 import { Faults } from './faults.ts'
 import { PausableRequestGate } from './gate.ts'
@@ -27,10 +31,20 @@ export interface Member {
   readonly disk: Disk
   readonly clock: Clock
   readonly testClock: TestClock
+  readonly starts: ConsumerStarts
+  /** The running brokers that reach this one, if they have a majority. Otherwise empty. */
+  readonly majority: () => readonly NodeId[]
   readonly enterCluster: EnterCluster
   /** Aborts the broker's start before it has begun to serve. */
   readonly signal: AbortSignal
   readonly reopening: Reopening
+}
+
+/** Sees the requests that no injected fault has taken, and may change how they are handled. */
+export interface Observer {
+  meet(call: Call): Verdict | null
+  /** Must call `work`. */
+  passQueueCall?<T>(work: () => Promise<T>, call: QueueCall<T>): Promise<T>
 }
 
 export interface BrokerParts {
@@ -43,6 +57,9 @@ export interface BrokerParts {
   readonly keptGroups: KeptGroups
   readonly keptProducers: KeptProducers
   readonly keptQueues: KeptQueues
+  readonly starts: ConsumerStarts
+  readonly observers: Set<Observer>
+  readonly passQueueCall: NonNullable<Observer['passQueueCall']>
   readonly time: MovableTime | null
   readonly followers: ReadonlySet<CalendarFollower>
 }
@@ -77,6 +94,18 @@ export async function openParts(
     forgetConnections()
     opened.server?.dropConnections()
   })
+  const starts = member?.starts ?? new ConsumerStarts()
+  const observers = new Set<Observer>()
+  const passQueueCall: BrokerParts['passQueueCall'] = (work, call) => {
+    const observer = observers.values().find(one => one.passQueueCall !== undefined)
+    return keptQueues.pass(() => observer?.passQueueCall?.(work, call) ?? work(), call)
+  }
+  const decide = (call: Call, fault: Verdict | null) => {
+    let verdict = fault
+    for (const observer of observers) verdict ??= observer.meet(call)
+    if (verdict?.do === 'drop' || verdict?.do === 'lose') forgetConnections()
+    return verdict
+  }
   const failed = new AbortController()
   const fate = new FatalErrorState(error => {
     // Rejects a start that is still waiting for other brokers.
@@ -106,7 +135,7 @@ export async function openParts(
       },
       pass: (work, describe) => {
         const call = opened.server === null ? null : describe?.()
-        return call == null ? gate().pass(work) : keptQueues.pass(work, call)
+        return call == null ? gate().pass(work) : passQueueCall(work, call)
       },
     },
     signal: member === undefined ? failed.signal : AbortSignal.any([failed.signal, member.signal]),
@@ -118,11 +147,25 @@ export async function openParts(
       recorder.note(call)
       keptGroups.note(call)
       keptProducers.note(call)
-      const verdict = faults.meet(call)
-      if (verdict !== null) void Promise.resolve(verdict).then(met => met?.do === 'drop' && forgetConnections())
-      return verdict
+      starts.note(call)
+      const fault = faults.meet(call)
+      return fault instanceof Promise ? fault.then(met => decide(call, met)) : decide(call, fault)
     },
   })
   opened.server = server
-  return { server, place, gate: gate(), recorder, faults, fate, keptGroups, keptProducers, keptQueues, time, followers }
+  const kept = { keptGroups, keptProducers, keptQueues }
+  return {
+    server,
+    place,
+    gate: gate(),
+    recorder,
+    faults,
+    fate,
+    ...kept,
+    starts,
+    observers,
+    passQueueCall,
+    time,
+    followers,
+  }
 }

@@ -1,7 +1,7 @@
 /** A queue transport that calls a broker in this process directly. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import type { Taken, TakenRecord } from '../broker/queues/api.ts'
-import { injected, type Verdict } from '../broker/request/intercept.ts'
+import { type FaultVerdict, injected } from '../broker/request/intercept.ts'
 import {
   bufferOf,
   confirmationOf,
@@ -61,8 +61,9 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
       return taken.records.map(record => deliveryOf(record, taken))
     },
     async acknowledge({ topic, group }, acknowledgements) {
-      const { results } = await ask(callOf('acknowledge', group, { topic }), gateway =>
-        queuesOf(gateway).acknowledge(group, topic, acknowledgements),
+      const body = { topic, acknowledgements }
+      const { results } = await ask(callOf('acknowledge', group, body), gateway =>
+        queuesOf(gateway).acknowledge(group, topic, body.acknowledgements),
       )
       return results.map(result => (result.error === 'NONE' ? confirmationOf(result) : errorOf(result)))
     },
@@ -92,9 +93,8 @@ function callOf<T extends object>(action: string, group: string | null, body: ob
   return { action, group, body, resultOf: done => ('error' in done && done.error !== 'NONE' ? null : done) }
 }
 
-export function throwIfFaulty(verdict: Verdict | null): void {
-  if (verdict !== null) throw errorOf(injected(verdict.do === 'drop' ? 'NETWORK_EXCEPTION' : verdict.error))
-}
+export const faultError = (verdict: FaultVerdict): TidelogError =>
+  errorOf(injected(verdict.do === 'answer' ? verdict.error : 'NETWORK_EXCEPTION'))
 
 function errorOf({ error, message }: Refused): TidelogError {
   return new TidelogError(codes[kindOfRefusal(error)], `${message} (${error})`)

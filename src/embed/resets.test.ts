@@ -10,6 +10,7 @@ import { connect } from '../client/connection.ts'
 import { encodeConsumerAssignment } from '../coordinator/groups/model/assignment.ts'
 import { queuesOf } from '../services/queues/service.ts'
 import { apis } from '../wire/api-keys.ts'
+import { kafkaErrorName } from '../wire/kafka-errors.ts'
 import { type EmbeddedBroker, startBroker } from './broker.ts'
 
 async function withKafkajs({ bootstrap }: EmbeddedBroker, fromBeginning = false, groupId = 'app') {
@@ -312,3 +313,71 @@ for (const way of ['in the process', 'over frames', 'over plain HTTP']) {
     })
   })
 }
+
+describe('a topic after a reset', () => {
+  const clientOf = ({ bootstrap }: EmbeddedBroker) => KafkaClient.connect(Number(bootstrap.split(':')[1]))
+  const idOf = (broker: EmbeddedBroker, name = 't') => broker.engine.topicByName(name)?.id
+
+  it('is gone, and returns with its former id at offset 0, unless the test deletes it', async () => {
+    await using broker = await startBroker()
+    await using client = await clientOf(broker)
+    await broker.createTopic('t')
+    const id = idOf(broker)
+    const creations = [
+      () => broker.createTopic('t'),
+      () => client.createTopic('t'),
+      () => client.call(apis.metadata, 9, { topics: [{ name: 't' }], allowAutoTopicCreation: true }),
+    ]
+    for (const create of creations) {
+      await broker.reset()
+      await broker.reset()
+      assert.equal(idOf(broker), undefined)
+      await create()
+      assert.deepEqual([idOf(broker), await broker.produce('t', { value: 'x' })], [id, [{ partition: 0, offset: 0 }]])
+    }
+    await broker.deleteTopic('t')
+    await broker.createTopic('t')
+    assert.notEqual(idOf(broker), id)
+  })
+
+  for (const mayCreate of [true, false]) {
+    it(`is ${mayCreate ? '' : 'not '}created for a transaction if auto.create.topics.enable is ${mayCreate}`, async () => {
+      const configs = { 'transaction.state.log.num.partitions': 1, 'auto.create.topics.enable': mayCreate }
+      await using broker = await startBroker({ configs })
+      await using client = await clientOf(broker)
+      await broker.createTopic('t', { partitions: 2 })
+      await client.call(apis.findCoordinator, 2, { key: 'app', keyType: 1 })
+      const init = { transactionalId: 'app', transactionTimeoutMs: 60_000 }
+      let producer = { errorCode: -1, producerId: -1, producerEpoch: -1 }
+      while (producer.errorCode !== 0) producer = await client.call(apis.initProducerId, 2, init)
+      await broker.reset()
+      const { resultsByTopicV3AndBelow: results } = await client.call(apis.addPartitionsToTxn, 2, {
+        v3AndBelowTransactionalId: 'app',
+        v3AndBelowProducerId: producer.producerId,
+        v3AndBelowProducerEpoch: producer.producerEpoch,
+        v3AndBelowTopics: [{ name: 't', partitions: [1] }],
+      })
+      assert.equal(results[0]?.resultsByPartition[0]?.partitionErrorCode, mayCreate ? 0 : 3)
+      await broker.createTopic('t', { partitions: 2 })
+    })
+  }
+
+  it('is accepted once by CreateTopics if it was kept for a consumer', async () => {
+    await using broker = await startBroker()
+    await using client = await clientOf(broker)
+    const create = async (numPartitions: number, configs: Record<string, string> = {}, validateOnly = false) => {
+      const given = Object.entries(configs).map(([name, value]) => ({ name, value }))
+      const topics = [{ name: 't', numPartitions, replicationFactor: -1, configs: given, assignments: [] }]
+      const response = await client.call(apis.createTopics, 7, { topics, timeoutMs: 10_000, validateOnly })
+      return kafkaErrorName(response.topics[0]?.errorCode ?? -1)
+    }
+    await create(2, { 'max.message.bytes': '200' })
+    await using _ = await withKafkajs(broker)
+    await broker.reset()
+    assert.deepEqual(
+      [await create(1), await create(2, { wrong: '1' }), await create(2, {}, true), await create(3), await create(3)],
+      ['TOPIC_ALREADY_EXISTS', 'INVALID_CONFIG', 'NONE', 'NONE', 'TOPIC_ALREADY_EXISTS'],
+    )
+    await broker.produce('t', { value: 'x'.repeat(300) }, { partition: 2 })
+  })
+})

@@ -1,21 +1,20 @@
 /** Saves and replaces the data of an embedded broker, while its ports and connections stay open. */
 
-import { BoundedMap } from '../base/bounded-map.ts'
 import { TidelogError } from '../base/errors.ts'
 import type { TopicId } from '../base/ids.ts'
 import { loadIdentity } from '../cluster/identity.ts'
 import { proposeAtLevel } from '../engine/api/propose-at-level.ts'
 import type { Server } from '../server/server.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
-import type { NewTopic } from '../services/gateway/topics.ts'
 import { orThrow, wrongUse } from './failure.ts'
 import type { KeptGroup } from './kept-groups.ts'
-import { describeTopics, type KeptTopic, redefineTopic, restoreTopic } from './kept-topics.ts'
+import { describeTopics, type KeptTopic, restoreTopic } from './kept-topics.ts'
 import type { BrokerParts } from './parts.ts'
 import { Snapshot } from './snapshot.ts'
 import type { StorageSnapshot } from './storage.ts'
 import { copyStore, resetStore } from './store.ts'
 import type { SavedTime } from './time/movable-time.ts'
+import { TopicsAfterReset } from './topics-after-reset.ts'
 import { createMissingUsers, type GivenUsers } from './users.ts'
 
 interface Deps extends BrokerParts {
@@ -29,21 +28,16 @@ interface Deps extends BrokerParts {
   assertOpen(): void
 }
 
-/** A kept topic whose given configs were evicted keeps them when it is created again without them. */
-const givenConfigsMax = 10_000
-
 export class Resets {
+  readonly topics: TopicsAfterReset
   readonly #deps: Deps
   readonly #snapshots = new WeakMap<Snapshot, { time: SavedTime | undefined; store: string | undefined }>()
-  /** The topics that exist only because the last reset has kept them. */
-  #keptTopics = new Set<TopicId>()
-  /** By topic name, the configs of the latest `createTopic`. They outlive the topic, which a snapshot may bring back. */
-  readonly #givenConfigs = new BoundedMap<string, NewTopic['configs']>(givenConfigsMax)
   /** Serializes the operations that replace the broker: snapshot, reset and wipe. */
   #exchanging: Promise<unknown> = Promise.resolve()
 
   constructor(deps: Deps) {
     this.#deps = deps
+    this.topics = new TopicsAfterReset(deps.server, deps.gateway)
   }
 
   async snapshot(): Promise<Snapshot> {
@@ -81,17 +75,6 @@ export class Resets {
       gate.shut()
       await this.#reset(snapshot).finally(() => gate.open())
     })
-  }
-
-  /** A test may create its topics after each reset, whether or not the reset has kept them for a running client. */
-  async createTopic(name: string, wanted: NewTopic): Promise<void> {
-    const { server, gateway } = this.#deps
-    const id = server.engine.topicByName(name)?.id
-    if (id !== undefined && this.#keptTopics.has(id)) {
-      await redefineTopic(server.engine, gateway(), name, wanted, this.#givenConfigs.get(name))
-      this.#keptTopics.delete(id)
-    } else orThrow(await gateway().createTopic(name, wanted))
-    this.#givenConfigs.set(name, wanted.configs)
   }
 
   async wipe(): Promise<void> {
@@ -160,13 +143,12 @@ export class Resets {
 
   async #keepClients(groups: readonly KeptGroup[], topics: ReadonlyMap<string, KeptTopic>): Promise<void> {
     const { server, gateway, keptGroups, keptQueues } = this.#deps
-    const topicIds = () => new Set(server.engine.topics().flatMap(({ id, internal }) => (internal ? [] : id)))
-    const restored = topicIds()
+    const restored = this.topics.noteRemoved(topics)
     const consumed = new Set(groups.flatMap(group => group.topics))
     for (const topic of topics.values()) if (consumed.has(topic.name)) await restoreTopic(server.engine, topic)
     for (const group of groups) await keptGroups.restore(server.broker.groups, gateway(), group)
     await keptQueues.restore(topics)
-    this.#keptTopics = new Set([...topicIds()].filter(id => !restored.has(id)))
+    this.topics.noteKept(restored)
   }
 
   /** The gate must be empty. */
@@ -180,6 +162,7 @@ export class Resets {
       return change()
     })
     server.broker.fetchSessions.inherit(fetchSessions)
+    server.engine.reuseTopicIds(name => this.topics.takeFormerId(name))
   }
 
   async #emptyGate(): Promise<void> {

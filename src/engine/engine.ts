@@ -410,6 +410,11 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     if (chain !== null) forgetProducers(chain, null, Number.POSITIVE_INFINITY)
   }
 
+  /** Lets an embedded broker give a new topic the id that its name had before a reset. */
+  reuseTopicIds(formerId: TopicAdmin['formerId']): void {
+    this.admin.formerId = formerId
+  }
+
   /** Shuts down gracefully: hands work over to other nodes, makes writes in flight durable and closes the files. */
   close(): Promise<void> {
     this.#closing ??= this.#close()

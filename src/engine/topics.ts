@@ -30,6 +30,7 @@ export interface TopicAdminDeps extends ReplicaMovesDeps {
 const placementsMax = 5
 
 export class TopicAdmin {
+  formerId: ((name: string) => TopicId | undefined) | null = null
   readonly #deps: TopicAdminDeps
 
   constructor(deps: TopicAdminDeps) {
@@ -38,7 +39,7 @@ export class TopicAdmin {
 
   async createTopic(spec: TopicSpec): Promise<CreateOutcome> {
     if (this.#deps.isClosing()) return { error: 'KAFKA_STORAGE_ERROR', message: 'the broker is stopping' }
-    const topicId = spec.id ?? randomId(this.#deps.random)
+    const topicId = spec.id ?? this.formerId?.(spec.name) ?? randomId(this.#deps.random)
     const { partitions, assignments = [] } = spec
     const replication = this.#replication(spec.replicationFactor, spec)
     const unfit = replication.flush === 'store' ? await this.#deps.whyNotStored() : null

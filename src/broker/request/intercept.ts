@@ -3,6 +3,7 @@
 import { failure } from '../../engine/api/refusals.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../wire/messages/schema.ts'
 import type { ConnectionContext } from './context.ts'
 
 export interface Call {
@@ -14,10 +15,24 @@ export interface Call {
   readonly connection: ConnectionContext
 }
 
-export type Verdict =
+export type FaultVerdict =
   | { readonly do: 'answer'; readonly error: Exclude<KafkaErrorName, 'NONE'> }
   /** Closes the connection without a response. */
   | { readonly do: 'drop' }
+  /** Handles the request, and then closes the connection without a response. */
+  | { readonly do: 'lose' }
+
+export type Verdict = FaultVerdict | { readonly do: 'wrap'; run(handle: () => Promise<unknown>): Promise<unknown> }
+
+/** The verdict by which `run` calls the handler itself, and may act before it or change its response. */
+export const wrap = <A extends Api>(
+  _api: A,
+  run: (handle: () => Promise<Draft<A['response']>>) => Promise<Draft<A['response']>>,
+): Verdict => ({ do: 'wrap', run })
+
+/** The request if it is one of `api`. */
+export const bodyOf = <A extends Api>(call: Call, api: A) =>
+  call.api === api ? (call.body as Body<A['request']>) : null
 
 /**
  * Returning null lets the request through immediately and in order. Returning a promise delays it; later requests on
@@ -26,7 +41,7 @@ export type Verdict =
 export type Intercept = (call: Call) => Verdict | null | Promise<Verdict | null>
 
 /** The same for a queue's call over HTTP. Returns null at once if no fault applies. */
-export type InterceptQueueCall = (action: string) => Promise<Verdict | null> | null
+export type InterceptQueueCall = (action: string) => Promise<FaultVerdict | null> | null
 
 /** An injected error for a client that does not use the Kafka protocol. */
 export const injected = (error: KafkaErrorName) => failure(error, 'The test has injected a fault.')

@@ -5,8 +5,8 @@ export interface QueueCall<T> {
   readonly action: string
   /** Null for a call on a topic. */
   readonly group: string | null
-  /** Not validated yet. A take reads `waitMs` each time that it runs. A call on a topic has only `topic`. */
-  readonly body: { readonly topic?: unknown; waitMs?: unknown }
+  /** Not validated yet. The call reads the writable fields each time that it runs. A call on a topic has only `topic`. */
+  readonly body: { readonly topic?: unknown; waitMs?: unknown; acknowledgements?: unknown }
   /** Ends the wait of a take from the same process. */
   readonly signal?: AbortSignal
   /** Null if the call was refused. */

@@ -100,8 +100,9 @@ export class ClusterRouting implements Routing {
     records: readonly RecordDraft[],
     _nowMs?: number,
     isExempt = false,
+    keepsTrying?: () => boolean,
   ): Promise<AppendOutcome> {
-    return this.#appends.append(topic, index, records, isExempt)
+    return this.#appends.append(topic, index, records, isExempt, keepsTrying)
   }
 
   async read(topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<ReadResult> {

@@ -289,9 +289,15 @@ export class Gateway {
 
   /**
    * Appends the records atomically in one batch. They are durable when the promise resolves. They go to `partition`, or
-   * if that is null, to the partition for the first record's key. Offsets follow the order of the calls.
+   * if that is null, to the partition for the first record's key. Offsets follow the order of the calls. See `Routing.append`
+   * for `keepsTrying`.
    */
-  produce(topic: string, partition: number | null, records: readonly NewRecord[]): Promise<Done<Produced>> {
+  produce(
+    topic: string,
+    partition: number | null,
+    records: readonly NewRecord[],
+    keepsTrying?: () => boolean,
+  ): Promise<Done<Produced>> {
     return this.#attempt('produce', async () => {
       const refusal = this.#isKnown(topic) ? null : await this.#refuseUnsure(topic)
       if (refusal !== null) return refusal
@@ -301,7 +307,7 @@ export class Gateway {
       const store = this.#partition(found.topic, index)
       if ('error' in store) return store
       if (records.length === 0) return { error: 'INVALID_RECORD', message: 'There is no record to append.' }
-      const outcome = await this.#append(found.topic, store, records)
+      const outcome = await this.#append(found.topic, store, records, keepsTrying)
       if (outcome.error !== 'NONE') return { error: outcome.error, message: outcome.message }
       const { baseOffset, logAppendTimeMs } = outcome
       return { error: 'NONE', partition: index, baseOffset, logAppendTimeMs }
@@ -540,10 +546,10 @@ export class Gateway {
     })
   }
 
-  #append(topic: Topic, partition: PartitionStore, records: readonly NewRecord[]) {
+  #append(topic: Topic, partition: PartitionStore, records: readonly NewRecord[], keepsTrying?: () => boolean) {
     const nowMs = this.#deps.clock.nowMs()
     const dated = records.map(record => ({ ...record, timestampMs: record.timestampMs ?? nowMs }))
-    return this.#deps.routing.append(topic, partition, dated, nowMs)
+    return this.#deps.routing.append(topic, partition, dated, nowMs, false, keepsTrying)
   }
 
   async #read(topic: Topic, partition: PartitionStore, ask: ReadRequest): Promise<ReadDone> {

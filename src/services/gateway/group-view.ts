@@ -51,7 +51,7 @@ export interface GroupSummary {
   readonly error: KafkaErrorName
   /** The group type; classic if omitted. */
   readonly type?: string
-  readonly members: readonly unknown[]
+  readonly members: DescribedGroup['members']
   readonly state: string
 }
 

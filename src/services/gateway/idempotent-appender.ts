@@ -16,7 +16,7 @@ import { isUndecided } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { AppendOutcome, Storage, Topic } from '../../engine/api/storage.ts'
 import type { ProducerIdAllocator } from '../../engine/producer-ids.ts'
-import type { Clock } from '../../io/clock.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -31,6 +31,7 @@ export interface IdempotentAppenderDeps {
 interface PendingAppend {
   readonly records: readonly RecordDraft[]
   readonly bytes: number
+  readonly keepsTrying: (() => boolean) | undefined
   readonly resolve: (outcome: AppendOutcome) => void
   readonly reject: (error: unknown) => void
 }
@@ -56,6 +57,7 @@ const recordOverheadBytes = 40
 const waitMs = 30_000
 /** Timeout for obtaining a producer id. It equals the time allowed for finding a leader. */
 const idMsMax = 1_900
+const retryMs = 20
 const sequenceCount = 2 ** 31
 
 /**
@@ -96,14 +98,20 @@ export class IdempotentAppender {
   }
 
   /** Appends the records atomically in one batch. Offsets follow the order of the calls. */
-  append(topic: Topic, index: number, records: readonly RecordDraft[], isExempt = false): Promise<AppendOutcome> {
+  append(
+    topic: Topic,
+    index: number,
+    records: readonly RecordDraft[],
+    isExempt = false,
+    keepsTrying?: () => boolean,
+  ): Promise<AppendOutcome> {
     const lane = this.#lane(topic.id, index, isExempt)
     const bytes = records.reduce((sum, record) => sum + bytesOf(record), 0)
     const isFull = lane.asks.length >= asksMax || this.#waitingBytes + bytes > withinBudget('ceiling', waitingBytesMax)
     if (isFull && lane.asks.length > 0) return Promise.resolve(crowded)
     this.#waitingBytes += bytes
     return new Promise((resolve, reject) => {
-      lane.asks.push({ records, bytes, resolve, reject })
+      lane.asks.push({ records, bytes, keepsTrying, resolve, reject })
       if (!lane.isRunning) void this.#run(lane)
     })
   }
@@ -158,7 +166,7 @@ export class IdempotentAppender {
 
   async #appendTogether(lane: Lane, asks: readonly PendingAppend[]): Promise<void> {
     const records = asks.flatMap(ask => ask.records)
-    const outcome = await this.#send(lane, records)
+    const outcome = await this.#send(lane, records, () => asks.some(ask => ask.keepsTrying?.()))
     if (outcome.error !== 'NONE' && asks.length > 1 && faultsOfOne.has(outcome.error)) {
       for (const ask of asks) await this.#appendTogether(lane, [ask])
       return
@@ -171,18 +179,34 @@ export class IdempotentAppender {
     }
   }
 
-  async #send(lane: Lane, records: readonly RecordDraft[]): Promise<AppendOutcome> {
+  async #send(lane: Lane, records: readonly RecordDraft[], keepsTrying: () => boolean): Promise<AppendOutcome> {
     const isFresh = lane.producer === null
-    lane.producer ??= await this.#newProducer()
+    do lane.producer ??= await this.#newProducer()
+    while (lane.producer === null && (await this.#isRetried(keepsTrying)))
     if (lane.producer === null) return noMajority
-    const { outcome, attempts } = await this.#ask(lane, records, lane.producer)
+    let outcome: AppendOutcome
+    let attempts = 0
+    do {
+      const asked = await this.#ask(lane, records, lane.producer)
+      outcome = asked.outcome
+      attempts += asked.attempts
+    } while (outcome === leaderless && (await this.#isRetried(keepsTrying)))
     const { error } = outcome
     if (error === 'NONE') lane.producer.sequence = (lane.producer.sequence + records.length) % sequenceCount
     else if (!faultsOfOne.has(error)) lane.producer = null
+    // An earlier attempt may have been written.
+    if (error === 'NOT_ENOUGH_REPLICAS' && attempts > 1)
+      return { ...outcome, error: 'NOT_ENOUGH_REPLICAS_AFTER_APPEND' }
     if (!lostProducer.has(error)) return outcome
     // A batch that was sent once and refused is not in the log, so it can be resent under a new producer id. After
     // several attempts the outcome is unknown: the leader may have written the batch and then lost the producer state.
-    return attempts === 1 && !isFresh ? this.#send(lane, records) : timedOutAppend
+    return attempts === 1 && !isFresh ? this.#send(lane, records, keepsTrying) : timedOutAppend
+  }
+
+  async #isRetried(keepsTrying: () => boolean): Promise<boolean> {
+    if (!keepsTrying()) return false
+    await sleep(this.#deps.clock, retryMs)
+    return true
   }
 
   /** Returns null if the cluster cannot allocate a producer id, in which case it could not accept records either. */

@@ -19,13 +19,17 @@ export interface Routing {
    * within a time limit.
    */
   isSureOf(topicName: string): Promise<boolean>
-  /** Appends the records in one batch. Offsets follow the order of the calls. See `AppendRules` for `isExempt`. */
+  /**
+   * Appends the records in one batch. Offsets follow the order of the calls. See `AppendRules` for `isExempt`. Without a
+   * leader, the append fails after two seconds, unless `keepsTrying` returns true then.
+   */
   append(
     topic: Topic,
     partition: PartitionStore,
     records: readonly RecordDraft[],
     nowMs: number,
     isExempt?: boolean,
+    keepsTrying?: () => boolean,
   ): Promise<AppendOutcome>
   read(topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<ReadResult>
   /**

@@ -176,6 +176,7 @@ export class HttpWriteService implements Writes {
       const reply = await pass(run, () => queueCallOf(found.key, params.name, body))
       if (wait !== null || reply.onUnsent !== undefined) this.#confirmAfterWait(caller, reply)
       changes.note(change, reply)
+      if (verdict?.do === 'lose') return void request.socket.destroy()
       exchange.respond(reply)
     } catch (error) {
       changes.note(change, { status: problemStatus[error instanceof HttpProblem ? error.problem.code : 'FAILED'] })
