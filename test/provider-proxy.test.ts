@@ -29,11 +29,11 @@ async function listen(t: TestContext, server: Server): Promise<number> {
 type OnTunnel = (socket: Socket, pass: () => void, clock: ManualClock) => void
 
 /** Checks a token and finishes a login. Returns the number of tunnels, the provider's requests and the warnings. */
-async function logIn(t: TestContext, onTunnel: OnTunnel, environment: Record<string, string> = {}) {
+async function logIn(t: TestContext, onTunnel: OnTunnel, environment: Record<string, string> = {}, isTrusted = true) {
   await using dir = await tempDir()
   const authority = await TestAuthority.make(dir.path)
   const known = getCACertificates('default')
-  setDefaultCACertificates([authority.certificate])
+  if (isTrusted) setDefaultCACertificates([authority.certificate])
   t.after(() => setDefaultCACertificates(known))
   const [clock, signer] = [new ManualClock(), new TokenIssuer('key')]
   const tokenOf = (claims: object) =>
@@ -80,6 +80,10 @@ async function logIn(t: TestContext, onTunnel: OnTunnel, environment: Record<str
     'tidelog.sso.console.url': 'http://localhost/',
   }).settings
   assert.ok(tokens !== null && singleSignOn !== null)
+  if (!isTrusted) {
+    await assert.rejects(new OpenIdLogin(singleSignOn, clock, log).begin())
+    return { tunnels, warnings }
+  }
   assert.equal((await new OAuthTokenValidator(tokens, clock, log).check(tokenOf({}))).principal, 'User:ada')
   const login = new OpenIdLogin(singleSignOn, clock, log)
   const { url, secret } = await login.begin()
@@ -93,6 +97,11 @@ async function logIn(t: TestContext, onTunnel: OnTunnel, environment: Record<str
 
 it('the keys for tokens and every request of a login go through the proxy', async t => {
   assert.deepEqual(await logIn(t, (_, pass) => pass()), { tunnels: 4, warnings: [] })
+})
+
+it("a provider's unknown CA is named, and a working proxy is not blamed for it", async t => {
+  const { warnings } = await logIn(t, (_, pass) => pass(), {}, false)
+  assert.match(warnings.join('\n'), /^[^\n]*NODE_EXTRA_CA_CERTS[^\n]*$/)
 })
 
 it('a provider in NO_PROXY is reached directly', async t => {

@@ -6,6 +6,7 @@ import { parseBrokers } from '../src/cli/client/brokers.ts'
 import { securityIn } from '../src/cli/client/client-config.ts'
 import { readPassword } from '../src/cli/terminal/password.ts'
 import { checkOptions } from '../src/embed/options.ts'
+import { openStore } from '../src/platform/store/open.ts'
 import { optionTable, readSettings } from '../src/server/settings/settings.ts'
 import { Cli } from './support/cli.ts'
 
@@ -81,6 +82,15 @@ test('a secret in the place of its file is not quoted', async () => {
   for (const name of ['first-user-file', 'cluster-secret-file', 'old-cluster-secret-file'])
     assert.match(said({ [name]: 'hunter2' }), /^(?!.*hunter2).*cannot be read \(ENOENT\)/)
   await assert.rejects(readPassword('ada', 'hunter2'), { message: /^(?!.*hunter2).*cannot be read/ })
+})
+
+test('a key or token of the store that was pasted with a line break is named, and not quoted', async () => {
+  for (const name of ['AWS_SESSION_TOKEN', 'AWS_ACCESS_KEY_ID']) {
+    const environment = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'key', [name]: 'hunter2\nhunter2' }
+    const store = await openStore('s3://bucket?endpoint=http://127.0.0.1:1&region=a', environment)
+    const refusal = { code: 'STORE_DENIED', message: /^(?!.*hunter2).*has a line break/s }
+    await assert.rejects(async () => store?.get('a', { last: 1 }), refusal).finally(() => store?.close())
+  }
 })
 
 test('a damaged file of apply is not quoted', async () => {

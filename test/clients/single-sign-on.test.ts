@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { writeFile } from 'node:fs/promises'
+import { rm, writeFile } from 'node:fs/promises'
+import type { ServerResponse } from 'node:http'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { promisify } from 'node:util'
@@ -156,6 +157,14 @@ it('the groups may be in the access token alone, and the client may have no secr
   assert.deepEqual((await w.logIn('ada')).groups, ['r'])
 })
 
+function replaceAccessToken(response: ServerResponse, access_token: string): void {
+  const end = response.end.bind(response)
+  response.end = (body: unknown) => {
+    response.removeHeader('content-length')
+    return end(JSON.stringify({ ...JSON.parse(String(body)), access_token }))
+  }
+}
+
 it("the groups of an access token count only for the ID token's user, and are never dropped", async () => {
   await using w = await world({ users: { ...users, eve: {} } })
   // Okta's access tokens have the login name in `sub`, and the ID token's `sub` in `uid`.
@@ -164,12 +173,7 @@ it("the groups of an access token count only for the ID token's user, and are ne
     w.provider.intercept = ({ url }, response) => {
       response.setHeader('content-type', 'application/json')
       if (url === '/me') return Boolean(response.end(JSON.stringify({ sub: 'eve', ...userInfo })))
-      const end = response.end.bind(response)
-      if (url === '/token')
-        response.end = (body: unknown) => {
-          response.removeHeader('content-length')
-          return end(JSON.stringify({ ...JSON.parse(String(body)), access_token }))
-        }
+      if (url === '/token') replaceAccessToken(response, access_token)
       return false
     }
     return w.logIn('eve')
@@ -233,6 +237,35 @@ it('a wrong client secret is named but not shown, and the right one needs no res
   assert.match(message, /invalid_client: check .*secret\.file$/)
   await writeFile(w.secretFile, clientSecret)
   assert.equal((await w.logIn('ada')).user, 'ada')
+})
+
+it('health names a secret file that is empty or missing, until it has a secret again', async () => {
+  await using w = await world()
+  const notes = () => w.broker.engine.health.ownNotes().flatMap(one => (one.code === 'SSO_FAILING' ? one.message : []))
+  const begun = await w.visit('ada')
+  for (const [spoil, cause] of [
+    [() => writeFile(w.secretFile, '\n'), /is empty/],
+    [() => rm(w.secretFile), /ENOENT/],
+  ] as const) {
+    await spoil()
+    assert.match((await w.finish(begun)).message, cause)
+    assert.match(notes().join(), cause)
+    await writeFile(w.secretFile, clientSecret)
+    await eventually(30_000, 'the end of the note', () => notes().length === 0)
+  }
+})
+
+it('an empty list of groups in the ID token does not hide those of the access token', async () => {
+  await using w = await world({
+    users: { ...users, eve: { groups: [] } },
+    configuration: { conformIdTokenClaims: false },
+  })
+  const access_token = new TokenIssuer('key').token({ iss: w.provider.issuer, sub: 'eve', groups: ['contractors'] })
+  w.provider.intercept = ({ url }, response) => {
+    if (url === '/token') replaceAccessToken(response, access_token)
+    return false
+  }
+  assert.deepEqual((await w.logIn('eve')).groups, ['contractors'])
 })
 
 it('a provider that fails gives no session without groups, and open sessions go on', async () => {

@@ -44,6 +44,11 @@ it('a SAS token near its end and an archived object are notes, and the object is
     return (topics[0]?.partitions[0]?.offset ?? 0) > 0
   })
   const key = [...azure.blobs].find(([, bytes]) => bytes.includes('tide-0'))?.[0] ?? assert.fail('no object')
+  let refusals = 0
+  azure.change = (reply, { url }) =>
+    url?.includes(key) && ++refusals ? azureError(403, 'AuthenticationFailed') : reply
+  await eventually(30_000, 'two refusals', async () => (await client.fetch('tides', 0, 0)) && refusals > 1)
+  assert.doesNotMatch(tidelog.stderr, /if it is archived/)
   azure.change = (reply, { url }) => (url?.includes(key) ? azureError(409, 'BlobArchived') : reply)
   const note = await eventually(30_000, 'the note', async () => {
     assert.match((await client.fetch('tides', 0, 0)).error, /^(NONE|KAFKA_STORAGE_ERROR)$/)

@@ -82,7 +82,7 @@ test('the fields of a value with a schema are those of its decoded form, and bad
     [['2', null]],
   )
   for (const query of [
-    { where: 'height' },
+    ...['height', 'height>=1', 'height!=1', 'height = 1', 'height==1'].map(where => ({ where })),
     { where: '=1' },
     { columns: 'a,'.repeat(33) },
     { columns: 'a'.repeat(1_001) },

@@ -12,6 +12,10 @@ const logAgainMs = { STORE_CREDENTIALS_EXPIRING: 3_600_000, OBJECT_UNREADABLE: 6
 /** The note about an object ends this long after the last attempt. Readers that wait retry far more often. */
 export const refusalMs = 5 * 60_000
 
+/** Refusals that concern all objects. New credentials may cure them, and health reports those that last as a problem. */
+const ofCredentials =
+  /: (?:ExpiredToken|Invalid(?:Token|AccessKeyId|AuthenticationInfo)|TokenRefreshRequired|SignatureDoesNotMatch|RequestTimeTooSkewed|AuthenticationFailed)\b|\(HTTP 401\)|^there are no credentials|^the store's (?:session|access)/
+
 type Note = ClusterNote & { readonly code: keyof typeof logAgainMs }
 
 interface StoreNotesDeps extends Pick<TieringDeps, 'nodeId' | 'report' | 'topics'> {
@@ -40,9 +44,10 @@ export class StoreNotes {
 
   /** Called when the store has returned the object or said that it is missing (`why` is null), or has refused it. */
   noteRead(key: string, why: string | null): void {
-    if (why !== null) this.#refusal = { key, why, atMs: this.#deps.clock.monotonicMs() }
-    else if (this.#refusal?.key === key) this.#refusal = null
-    if (why !== null) this.#log(this.#ofObject())
+    if (why === null && this.#refusal?.key === key) this.#refusal = null
+    if (why === null || ofCredentials.test(why)) return
+    this.#refusal = { key, why, atMs: this.#deps.clock.monotonicMs() }
+    this.#log(this.#ofObject())
   }
 
   /** Called after every request. */

@@ -42,11 +42,13 @@ test('numbers compare as numbers with all their digits, and strings as text', ()
     ['"n/a"', '>10', false],
     ['null', '>a', false],
     ['"2027-01-02T00:00:00Z"', '>2027-01-01', true],
+    ['"2027-01-05"', '>2026', true],
     ['["Tromsø"]', '~TROMSØ', true],
     ['"abc"', '~.*', false],
   ] as const) {
     const asked = { field: ['a'], operator: condition[0], operand: condition.slice(1) } as FieldCondition
     assert.equal(meets(Buffer.from(`{"a":${value}}`), asked), isMet, value + condition)
+    assert.equal(meets(Buffer.from(`\ufeff{"a":${value}}`), asked), isMet)
     assert.equal(meets(Buffer.from(`{"b":${value}}`), asked), false)
   }
 })

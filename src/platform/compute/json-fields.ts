@@ -10,8 +10,9 @@ const space = 0x20
 
 /** The JSON text of a field, or null if the value lacks it or is no JSON object or array. */
 export function fieldIn(json: Buffer, paths: FieldPaths): Buffer | null {
+  const hasByteOrderMark = json[0] === 0xef && json[1] === 0xbb && json[2] === 0xbf
   for (const path of paths) {
-    const found = find(json, afterSpace(json, 0), path)
+    const found = find(json, afterSpace(json, hasByteOrderMark ? 3 : 0), path)
     if (found !== null) return found
   }
   return null
@@ -36,7 +37,8 @@ export function meets(json: Buffer, { field: paths, operator, operand }: FieldCo
   // A string may hold a number, as Protobuf's 64-bit integers do. But the id "007" does not equal 7.
   if (operator === '=')
     return text === operand || (!isString && found !== null && wanted !== null && found >= wanted && found <= wanted)
-  const [left, right] = wanted === null ? [isString ? text : null, operand] : [found, wanted]
+  const isYear = isString && /^\d{4}$/.test(operand) && /^\d{4}-\d\d/.test(text)
+  const [left, right] = wanted === null || isYear ? [isString ? text : null, operand] : [found, wanted]
   return left !== null && (operator === '>' ? left > right : left < right)
 }
 

@@ -1,5 +1,6 @@
 /** Signs requests to an S3 server with Amazon's Signature Version 4, through `aws4fetch`. */
 import { AwsV4Signer } from 'aws4fetch'
+import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { RequestSigner, SignedRequest, StoreRequest } from './connection.ts'
 import type { CredentialSource, Credentials } from './credentials.ts'
@@ -26,6 +27,11 @@ export class S3Signer implements RequestSigner {
 
   async sign({ method, url, headers = {} }: StoreRequest): Promise<SignedRequest> {
     this.#last = await this.source.current()
+    // The library's error for an invalid header would quote it.
+    if (/[^ -~]/.test(this.#last.accessKeyId + (this.#last.sessionToken ?? ''))) {
+      const what = /[^ -~]/.test(this.#last.accessKeyId) ? 'access key id' : 'session token'
+      throw new TidelogError('STORE_DENIED', `the store's ${what} has a line break or another stray character`)
+    }
     const datetime = new Date(this.#clock.nowMs()).toISOString().replace(/[:-]|\.\d{3}/g, '')
     // Google refuses its own headers together with those of Amazon's signature.
     if (Object.keys(headers).some(name => name.startsWith('x-goog-')))

@@ -9,6 +9,7 @@ import type { ClientRequest, IncomingMessage } from 'node:http'
 import * as https from 'node:https'
 import type { Clock } from '../../io/clock.ts'
 import type { Environment } from '../../platform/store/credentials.ts'
+import { untrustedCode } from '../../platform/store/failures.ts'
 import { agentFor, proxyFailure, proxyFor } from '../../platform/store/proxy.ts'
 import type { Logger } from '../logging/log.ts'
 
@@ -66,6 +67,7 @@ export class ProviderClient {
     const late = Promise.withResolvers<void>()
     const timer = this.#clock.setTimer(headStartMs, late.resolve)
     let why = `the proxy ${proxy.host} opened no tunnel within ${headStartMs} ms`
+    let isProxyAtFault = true
     let winner: ClientRequest | null = null
     tunnel.ready.catch(error => {
       why = proxyFailure(error, proxy).message
@@ -82,12 +84,15 @@ export class ProviderClient {
       winner = await Promise.any([tunnel.ready, direct])
       return winner
     } catch (error) {
-      throw (error as AggregateError).errors[1]
+      const [throughProxy, directly] = (error as AggregateError).errors
+      // The proxy has worked if it has brought the provider's certificate.
+      isProxyAtFault = !untrustedCode.test(String(throughProxy.code))
+      throw isProxyAtFault ? directly : throughProxy
     } finally {
       timer.cancel()
       for (const { sent } of attempts) if (sent !== winner) sent.destroy()
       if (winner === tunnel.sent) this.#hasWarned = false
-      else this.#warn(url, why)
+      else if (isProxyAtFault) this.#warn(url, why)
     }
   }
 

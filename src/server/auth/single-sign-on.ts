@@ -13,7 +13,7 @@ import type { SingleSignOnSettings } from '../../config/token-settings.ts'
 import type { Clock } from '../../io/clock.ts'
 import { readText } from '../../platform/read-text.ts'
 import { reasonInJson } from '../../platform/store/credentials-endpoint.ts'
-import { printable } from '../../platform/store/failures.ts'
+import { printable, untrustedCode } from '../../platform/store/failures.ts'
 import { AuthenticationBusy, AuthenticationFailed, type SingleSignOn } from '../../security/authentication.ts'
 import { type Claims, claimAt, hasGroups, identityIn, personIn } from '../../security/token-claims.ts'
 import type { Logger } from '../logging/log.ts'
@@ -36,6 +36,8 @@ export class OpenIdLogin implements SingleSignOn {
   #outage: { readonly why: string; readonly atMs: number } | null = null
   /** The provider's last refusal of this node's client credentials, and the secret that it refused. */
   #refusal: { readonly why: string; readonly secret: string | null } | null = null
+  /** Why the file of the client secret was unusable when it was last read. */
+  #fileProblem: string | null = null
   #finishing = 0
 
   constructor(settings: SingleSignOnSettings, clock: Clock, log: Logger) {
@@ -91,10 +93,10 @@ export class OpenIdLogin implements SingleSignOn {
    * login may not come to this node for a long time.
    */
   problem(): string | null {
-    if (this.#refusal !== null) this.#clientSecret().catch(() => {})
+    if (this.#refusal !== null || this.#fileProblem !== null) this.#clientSecret().catch(() => {})
     if (this.#outage !== null && this.#clock.monotonicMs() - this.#outage.atMs >= pauseMs)
       this.#metadata().catch(() => {})
-    return (this.#outage ?? this.#refusal)?.why ?? null
+    return this.#fileProblem ?? (this.#outage ?? this.#refusal)?.why ?? null
   }
 
   /** Exchanges the code in `query` for the tokens, and verifies the ID token. */
@@ -159,9 +161,18 @@ export class OpenIdLogin implements SingleSignOn {
   async #clientSecret(): Promise<string | null> {
     const { clientSecretFile } = this.#settings
     if (clientSecretFile === null) return null
+    let fault = 'is empty'
     const text = await readText(clientSecretFile).catch(({ code }: NodeJS.ErrnoException) => {
-      throw new AuthenticationBusy(`The node cannot read tidelog.sso.client.secret.file (${code})`)
+      fault = `cannot be read (${code})`
+      return ''
     })
+    if (text.trim() === '') {
+      const problem = `tidelog.sso.client.secret.file ${fault}, so single sign-on fails`
+      if (this.#fileProblem === null) this.#log.warn(problem)
+      this.#fileProblem = problem
+      throw new AuthenticationBusy(`The node's tidelog.sso.client.secret.file ${fault}`)
+    }
+    this.#fileProblem = null
     if (this.#refusal?.secret !== text.trim()) this.#refusal = null
     return text.trim()
   }
@@ -225,9 +236,10 @@ async function clientRefusalIn(error: unknown): Promise<string | null> {
 /** Derives the state or the nonce. They appear in URLs, so they must not reveal the secret. */
 const derived = (purpose: string, secret: string) => hash('sha256', `${purpose} ${secret}`, 'base64url')
 
-/** Adds the value at a path from `other`, unless `claims` has one. */
+/** Adds the groups at a path from `other`, unless `claims` lists some. */
 function withMissing(claims: Claims, other: Claims, path: string): Claims {
-  const value = claimAt(claims, path) ?? claimAt(other, path)
+  const [first, second] = hasGroups(claims, path) ? [claims, other] : [other, claims]
+  const value = claimAt(first, path) ?? claimAt(second, path)
   return value === undefined ? claims : { ...claims, [path]: value }
 }
 
@@ -281,5 +293,6 @@ function causeOf(error: unknown): string {
   if (cause instanceof Response) return `HTTP status ${cause.status}`
   const { code, message: detail } = (cause ?? {}) as NodeJS.ErrnoException
   if (typeof code !== 'string') return message
+  if (untrustedCode.test(code)) return `${code}; to trust a private CA, name its PEM file in NODE_EXTRA_CA_CERTS`
   return code.startsWith('OAUTH_') ? (detail as string) : `${message}: ${code}`
 }

@@ -83,10 +83,12 @@ export function columnsIn(text = ''): FieldPaths[] {
 function conditionsIn(text = ''): FieldCondition[] {
   const parts = (text.match(/[^\r\n]+/g) ?? []).map(line => {
     const at = line.search(/[=~><]/)
-    if (at > 0) return { name: line.slice(0, at), operator: line[at], operand: line.slice(at + 1) }
+    // Forms such as `a>=1` and `a = 1` would otherwise be read as comparisons with another text or field.
+    const isOtherOperator = /^[^=~><]*(?:[! ][=~><]|[=><]=|<>)/.test(line)
+    if (at > 0 && !isOtherOperator) return { name: line.slice(0, at), operator: line[at], operand: line.slice(at + 1) }
     throw wrongQuery(
       'where has a line that is no condition',
-      'give a field, one of = ~ > <, and a text, as in total>100',
+      'give a field, one of = ~ > <, and a text, without spaces between them, as in total>100',
     )
   })
   const fields = fieldsIn(
