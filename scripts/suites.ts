@@ -30,12 +30,12 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/engine/{health/clock-skew,health/survival,integrity/integrity,partition/transactions}.test.ts',
     'src/engine/compaction/{catching-up,compaction,lag,tenant-pressure}.test.ts',
     'src/engine/tiering/{cleaner,local-retention,scrub,uploader}.test.ts',
-    'src/embed/{broker,clock,failed-start,queue,resets,stateless,users}.test.ts',
-    'src/embed/tables/table.test.ts',
+    'src/embed/{broker,clock,failed-start,lag,queue,resets,stateless,users}.test.ts',
+    'src/embed/{tables/table,reruns/under-faults}.test.ts',
   ],
   // They start programs, or wait in real time.
   processes: [
-    'test/{audit,cli,downgrade,must-end,oauth-tokens,provider-proxy,table-writer,produce-order,registry*,released*,repeated-options}.test.ts',
+    'test/{audit,cli,downgrade,must-end,oauth-tokens,provider-proxy,table-writer,produce-order,registry*,released*,repeated-options,test-server}.test.ts',
     'src/server/data-dir/{last-writes,lock,take-data-dir}.test.ts',
     'src/platform/native/*.test.ts',
     'src/embed/queue-crashes.test.ts',
@@ -59,6 +59,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
   'power-cuts': ['test/power-cuts/*.test.ts'],
   schemas: ['conformance/schemas/*.test.ts'],
   tables: ['conformance/tables/*.test.ts'],
+  'any-language': ['conformance/any-language/*.test.ts'],
   producers: ['conformance/producers/*.test.ts'],
   applications: ['conformance/applications/*.test.ts'],
 }

@@ -38,7 +38,7 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   sim: pure,
   client: ['base', 'io', 'wire', 'platform'],
   embed: [...pure, 'platform', 'server', 'client'],
-  cli: [...pure, 'platform', 'server', 'sim'],
+  cli: [...pure, 'platform', 'server', 'sim', 'embed'],
   // It runs in the browser, and shares only the types of responses with the broker.
   console: [],
 }

@@ -70,6 +70,11 @@ export const verbs: readonly Verb[] = [
     summary: 'Dump and verify a file of a data directory.',
     load: () => import('./inspect/command.ts'),
   },
+  {
+    name: 'test-server',
+    summary: 'Run a broker for the tests of another program.',
+    load: () => import('./embedded-server/command.ts'),
+  },
   { name: 'bench', summary: 'Measure a broker.', load: () => import('./bench/command.ts') },
   {
     name: 'cluster',

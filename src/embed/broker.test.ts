@@ -251,6 +251,7 @@ describe('faults and calls', () => {
 
   it('are refused when there is no such API or error', () => {
     const { faults } = broker
+    assert.throws(() => faults.once('Produce', { loseResponse: true, drop: true }), { code: 'USAGE' })
     assert.throws(() => faults.once('Prodcue', { drop: true }), { code: 'USAGE', message: /did you mean Produce\?/ })
     assert.throws(() => faults.once('Produce', { error: 'NOT_LEADER' as 'NOT_CONTROLLER' }), { code: 'USAGE' })
     assert.throws(() => faults.once('Produce', {}), { code: 'USAGE' })

@@ -11,7 +11,7 @@ import type { Queue } from '../client/queue.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { processHost } from '../server/host.ts'
 import { startBroker } from './broker.ts'
-import { type ClusterBroker, startCluster } from './cluster.ts'
+import { type ClusterBroker, startCluster } from './cluster/cluster.ts'
 import { checkOptions } from './options.ts'
 
 const [minute, hour, day] = [60_000, 3_600_000, 86_400_000]
@@ -332,6 +332,7 @@ for (const way of ['in the program', 'over HTTP']) {
       const passing = [{ drop: true }, { error: 'NOT_LEADER_OR_FOLLOWER' }, { delayMs: 5 }] as const
       const apis = ['Produce', 'ShareFetch', 'ShareAcknowledge']
       const rules = apis.flatMap(api => passing.map(fault => broker.faults.once(api, fault)))
+      rules.push(broker.faults.once('Produce', { loseResponse: true }))
       await queue.add({ value: 1 })
       const runs = runsOf(queue)
       await queue.idle({ timeoutMs: minute })

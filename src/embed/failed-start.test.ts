@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { threadCalls } from '../platform/disk/file-calls.ts'
 import { startBroker } from './broker.ts'
-import { startCluster } from './cluster.ts'
+import { startCluster } from './cluster/cluster.ts'
 import { openLog } from './log.ts'
 import { MemoryDisk } from './memory-disk.ts'
 

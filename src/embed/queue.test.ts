@@ -6,7 +6,7 @@ import type { OpenQueue, Queue } from '../client/queue.ts'
 import { pause } from '../platform/real-time.ts'
 import { queuesOf } from '../services/queues/service.ts'
 import { type EmbeddedBroker, startBroker } from './broker.ts'
-import { startCluster } from './cluster.ts'
+import { startCluster } from './cluster/cluster.ts'
 
 const waitMs = 20_000
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { startCluster } from './cluster.ts'
+import { startCluster } from './cluster/cluster.ts'
 
 it('remove() drains a running broker, removes a killed one, and refuses to leave too few', async () => {
   await using cluster = await startCluster({ brokers: 5, onFatal: assert.ifError })

@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises'
 import { test } from 'node:test'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { type EmbeddedBroker, startBroker } from './broker.ts'
-import { startCluster } from './cluster.ts'
+import { startCluster } from './cluster/cluster.ts'
 
 async function valuesOf(broker: Pick<EmbeddedBroker, 'read'>, topic: string): Promise<string[]> {
   const values: string[] = []

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { connect } from 'node:tls'
 import kafkajs from 'kafkajs'
 import { startBroker } from './broker.ts'
-import { startCluster } from './cluster.ts'
+import { startCluster } from './cluster/cluster.ts'
 import type { BrokerStartOptions } from './options.ts'
 import type { ClientTls } from './tls.ts'
 

@@ -1,7 +1,7 @@
 /** `tidelog produce` while brokers refuse its records or go away, and with files that have blank lines. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { startBroker } from '../../src/index.ts'
+import { type EmbeddedBroker, startBroker } from '../../src/index.ts'
 import { startCluster } from '../../src/testing.ts'
 import { Cli } from '../support/cli.ts'
 import { eventually } from '../support/waiting.ts'
@@ -73,4 +73,91 @@ describe('tidelog produce', { concurrency: true }, () => {
     const { stderr } = await cli.run(['produce', 't', '-K', ':'], '\n\nno key\n')
     assert.match(stderr, /line 3 of standard input has no ':'/)
   })
+})
+
+async function recordsOf(broker: EmbeddedBroker, topic: string) {
+  const records = []
+  for await (const record of broker.read(topic)) records.push(record)
+  return records
+}
+
+describe('tidelog produce --input json', () => {
+  it('restores what consume prints, and keeps partitions and timestamps only if asked', async () => {
+    await using broker = await startBroker()
+    const cli = new Cli(broker.bootstrap)
+    for (const topic of ['from', 'copy', 'exact']) await broker.createTopic(topic, { partitions: 3 })
+    const headers = [
+      ['a', '1'],
+      ['a', null],
+      ['b', Buffer.of(255)],
+      ['', ''],
+    ] as const
+    const records = [
+      { key: 'k', value: Buffer.of(0, 255), headers, timestampMs: Date.now() - 1000 },
+      { key: 'k', value: null, timestampMs: Date.now() - 2000 },
+      { key: 'k', value: '\ufeffline\r\n' },
+      { key: '', value: '' },
+      { key: null, value: 'x' },
+    ]
+    await broker.produce('from', records, { partition: 1 })
+    const lines = await cli.text(['consume', 'from', '--isolation', 'committed', '--output', 'json'])
+    const stored = async (topic: string) => (await recordsOf(broker, topic)).map(({ topic: _, ...record }) => record)
+    const contents = async (topic: string) =>
+      (await stored(topic)).map(({ key, value, headers }) => JSON.stringify([key, value, headers])).sort()
+
+    await cli.text(
+      ['produce', 'copy', '--input', 'json'],
+      Buffer.from(`\ufeff${lines.replaceAll('\n', '\r\n')}\r\n`, 'utf16le'),
+    )
+    assert.deepEqual(await contents('copy'), await contents('from'))
+    assert.ok((await stored('copy')).every(({ timestampMs }) => timestampMs > Number(records[0]?.timestampMs) + 1000))
+    const { stderr } = await cli.run(['produce', 'exact', '--input', 'json', '--keep-partitions-and-timestamps'], lines)
+    assert.match(stderr, /warning: retention/)
+    assert.deepEqual(await stored('exact'), await stored('from'))
+  })
+
+  it('names a bad line, and how many records were stored before it', async () => {
+    await using broker = await startBroker()
+    await broker.createTopic('t')
+    const good = '{"value":"1","partition":0}\n\n'
+    for (const [bad, cause] of [
+      ['{"amount":3}', /needs the field value/],
+      ['{"value":{"amount":3}}', /must be a string/],
+      ['{"value":"1","partition":1}', /from 0 to 0/],
+    ] as const) {
+      const words = ['produce', 't', '--input', 'json', '--keep-partitions-and-timestamps']
+      const { code, stderr } = await new Cli(broker.bootstrap).run(words, `${good}${bad}\n${good}`)
+      assert.match(`${code} ${stderr}`, /^1 .*line 3 of standard input is not a record.*; 1 record acknowledged/s)
+      assert.match(stderr, cause)
+    }
+    assert.equal((await recordsOf(broker, 't')).length, 3)
+  })
+})
+
+it('tidelog produce --schema encodes JSON up to the first line that does not fit', async () => {
+  await using broker = await startBroker()
+  const cli = new Cli(broker.bootstrap)
+  const schema = '{"type":"record","name":"Order","fields":[{"name":"id","type":"long"}]}'
+  await cli.text(['schema', 'add', 't-value', '-', '--type', 'avro'], schema)
+  assert.equal((await cli.run(['produce', 't', '--create', '--schema', 'missing'], '{}')).code, 5)
+  const lines = 'a={"id":9007199254740993}\nb=\nc={"id":"x"}\nd={"id":1}\n'
+  const { stderr } = await cli.run(['produce', 't', '--create', '-K=', '-Z', '--schema', 't-value'], lines)
+  assert.match(
+    stderr,
+    /line 3 of standard input does not fit the schema: the field id must be .*; 2 records acknowledged/,
+  )
+  assert.equal(await cli.text(['consume', 't', '--decode', '-f', '%k=%s\\n']), 'a={"id":9007199254740993}\nb=\n')
+})
+
+it("a deletion in the spelling of Kafka's tools fails without --yes, and a preview in our own does not", async () => {
+  await using broker = await startBroker()
+  const cli = new Cli(broker.bootstrap)
+  await broker.createTopic('t')
+  await cli.text(['group', 'seek', 'g', '--topic', 't', '--to-latest', '--yes'])
+  const codeOf = async (line: string) => (await cli.run(line.split(' '))).code
+  const lines = ['topic --delete --topic t', 'group --delete --group g', 'topic rm t', 'group delete g']
+  lines.push('group --reset-offsets --group g --topic t --to-latest', 'topic --delete --topic missing --if-exists')
+  assert.deepEqual(await Promise.all(lines.map(codeOf)), [2, 2, 0, 0, 0, 0])
+  assert.equal(await codeOf('topic --delete --topic t --yes'), 0)
+  assert.equal(broker.engine.topicByName('t'), undefined)
 })

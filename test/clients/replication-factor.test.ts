@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { NodeId } from '../../src/base/ids.ts'
-import { startCluster, type TestCluster } from '../../src/embed/cluster.ts'
+import { startCluster, type TestCluster } from '../../src/embed/cluster/cluster.ts'
 import { viewCluster } from '../../src/engine/health/cluster-view.ts'
 import { Cli } from '../support/cli.ts'
 import { eventually } from '../support/waiting.ts'

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type EachBatchPayload, Kafka, logLevel, type Producer } from 'kafkajs'
-import { startCluster, type TestCluster } from '../../src/embed/cluster.ts'
+import { startCluster, type TestCluster } from '../../src/embed/cluster/cluster.ts'
 import { atLeader } from '../support/at-leader.ts'
 import { Cli } from '../support/cli.ts'
 import { kcat, withoutKcat } from '../support/kcat.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startBroker } from '../../src/embed/broker.ts'
-import { startCluster } from '../../src/embed/cluster.ts'
+import { startCluster } from '../../src/embed/cluster/cluster.ts'
 import { type ConsoleTab, openConsole } from './browser.ts'
 
 const records = (count: number, bytes: number) => Array.from({ length: count }, () => ({ value: 'x'.repeat(bytes) }))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ClusterBroker, startCluster } from '../../src/embed/cluster.ts'
+import { type ClusterBroker, startCluster } from '../../src/embed/cluster/cluster.ts'
 import type { Chain, Health, History, Nodes, StoreCost, Timeline } from '../../src/server/http/cluster/types.ts'
 import { apiAt, basic } from '../support/openapi.ts'
 import { eventually } from '../support/waiting.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startBroker } from '../../src/embed/broker.ts'
-import { startCluster } from '../../src/embed/cluster.ts'
+import { startCluster } from '../../src/embed/cluster/cluster.ts'
 import { type ConsoleTab, openConsole } from './browser.ts'
 import { portOf } from './groups.ts'
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { topicIdText } from '../../src/base/ids.ts'
-import type { ClusterBroker } from '../../src/embed/cluster.ts'
+import type { ClusterBroker } from '../../src/embed/cluster/cluster.ts'
 import { startBroker } from '../../src/index.ts'
 import { eventsOfRoutes, spyOnTrail } from '../../src/services/audit/testing/coverage.ts'
 import { serveRegistry } from '../../src/services/registry/operations.ts'

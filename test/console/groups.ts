@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Offset } from '../../src/base/ids.ts'
 import { encodeConsumerAssignment } from '../../src/coordinator/groups/model/assignment.ts'
-import type { ClusterBroker } from '../../src/embed/cluster.ts'
+import type { ClusterBroker } from '../../src/embed/cluster/cluster.ts'
 import { queuesOf } from '../../src/services/queues/service.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { GroupMember } from '../support/group-member.ts'

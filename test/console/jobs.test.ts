@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Page } from 'playwright-core'
-import type { ClusterBroker } from '../../src/embed/cluster.ts'
+import type { ClusterBroker } from '../../src/embed/cluster/cluster.ts'
 import { startBroker } from '../../src/index.ts'
 import { queuesOf } from '../../src/services/queues/service.ts'
 import { startCluster } from '../../src/testing.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startBroker } from '../../src/embed/broker.ts'
-import { startCluster } from '../../src/embed/cluster.ts'
+import { startCluster } from '../../src/embed/cluster/cluster.ts'
 import { openConsole } from './browser.ts'
 import { commit, fill } from './groups.ts'
 import { logIn } from './login.ts'

@@ -1,7 +1,7 @@
 /** The list of schedules, in Chromium and over HTTP. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ClusterBroker } from '../../src/embed/cluster.ts'
+import type { ClusterBroker } from '../../src/embed/cluster/cluster.ts'
 import { startBroker } from '../../src/index.ts'
 import { changeConfigs } from '../../src/services/gateway/admin/topic-configs.ts'
 import type { Timing } from '../../src/services/schedules/api.ts'

@@ -1,7 +1,7 @@
 /** The routes for topics, groups and queues. Every response is checked against the OpenAPI description. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
-import { startCluster, type TestCluster } from '../../src/embed/cluster.ts'
+import { startCluster, type TestCluster } from '../../src/embed/cluster/cluster.ts'
 import { startBroker } from '../../src/index.ts'
 import type * as T from '../../src/services/gateway/admin/types.ts'
 import { queuesOf } from '../../src/services/queues/service.ts'

@@ -1,5 +1,5 @@
 /** Requests to a partition's leader in a cluster, where the balancer may move it at any time after a restart. */
-import type { TestCluster } from '../../src/embed/cluster.ts'
+import type { TestCluster } from '../../src/embed/cluster/cluster.ts'
 import { KafkaClient } from './kafka-client.ts'
 import { eventually } from './waiting.ts'
 

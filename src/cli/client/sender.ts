@@ -22,8 +22,10 @@ export interface SendSettings {
 export interface OutgoingRecord {
   readonly key: Buffer | null
   readonly value: Buffer | null
-  readonly headers: readonly (readonly [string, string])[]
+  readonly headers: readonly (readonly [string, string | Buffer | null])[]
   readonly partition: number
+  /** Defaults to the time of sending. */
+  readonly timestampMs?: number | undefined
 }
 
 type Retries = Omit<RetryPolicy, 'leftMs'>
@@ -150,15 +152,23 @@ function rangeText(first: number, last: number): string {
   return first === last ? ` offset ${first}` : ` offsets ${first} to ${last}`
 }
 
-function messageOf(topic: string, { key, value, headers, partition }: OutgoingRecord): MessageToProduce {
+function messageOf(topic: string, { key, value, headers, partition, timestampMs }: OutgoingRecord): MessageToProduce {
   return {
     topic,
     partition,
     ...(key === null ? {} : { key }),
     ...(value === null ? {} : { value }),
-    // Each Buffer is a distinct Map key, so a header name may occur twice.
+    ...(timestampMs === undefined ? {} : { timestamp: BigInt(timestampMs) }),
+    // Each Buffer is a distinct Map key, so a header name may occur twice. The library writes null as a null value.
     ...(headers.length === 0
       ? {}
-      : { headers: new Map(headers.map(([name, each]) => [Buffer.from(name), Buffer.from(each)])) }),
+      : {
+          headers: new Map(
+            headers.map(([name, each]) => [
+              Buffer.from(name),
+              (typeof each === 'string' ? Buffer.from(each) : each) as Buffer,
+            ]),
+          ),
+        }),
   }
 }

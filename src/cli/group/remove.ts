@@ -3,7 +3,7 @@ import { ConfigResourceTypes } from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
-import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
+import { type BrokerFlags, endPreview, type OutputFlags } from '../terminal/options.ts'
 import { note, printable, show, tableOf } from '../terminal/output.ts'
 import { type Committed, committedOf, membersSentence, requireGroup, requireQueue } from './describe.ts'
 
@@ -51,7 +51,8 @@ export async function removeGroups(
         'a worker that still runs starts its queue anew, and gets finished records again; the group configs stay until they expire',
       )
     await noteLeftovers(cluster, queues, lost)
-    if (flags.yes !== true) return note(`nothing was deleted; add --yes to delete ${what} and the offsets above`)
+    if (flags.yes !== true)
+      return endPreview(flags, `nothing was deleted; add --yes to delete ${what} and the offsets above`)
     await attempt(`delete ${what}`, () => cluster.admin.deleteGroups({ groups }))
     note(`deleted ${what}`)
   })

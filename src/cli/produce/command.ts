@@ -13,6 +13,12 @@ export function define(program: Command): void {
     .addOption(brokersOption())
     .option('-K, --key-separator <TEXT>', 'split each line into key and value at this separator; \\t is a tab')
     .option('--raw', 'send the bytes between newlines as they are, carriage returns included')
+    .addOption(
+      new Option('--input <FORMAT>', 'each line is a record as consume --output json prints it').choices(['json']),
+    )
+    .option('--keep-partitions-and-timestamps', 'with --input json: keep those of the records too')
+    .option('--schema <SUBJECT>', 'each value is JSON; encode it with the latest schema of this subject')
+    .option('--message <NAME>', 'with a Protobuf schema: the top-level message (default: the first)')
     .option('-k, --key <TEXT>', 'the key of all records')
     .option('-H, --header <NAME=VALUE>', 'a header for all records; may be repeated', collect(parsePair))
     .option('-v, --value <TEXT>', 'send this value instead of lines')

@@ -7,36 +7,31 @@
  * the next batch. After a failure or Ctrl-C, the command sends nothing more and reports how many records were
  * acknowledged.
  */
-import { isUtf8 } from 'node:buffer'
 import { exitCodes } from '../../base/errors.ts'
 import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
 import { Partitioner } from '../client/partitioner.ts'
-import { BatchSender, type OutgoingRecord, type SendSettings } from '../client/sender.ts'
-import { unescaped } from '../consume/format.ts'
+import { BatchSender, type SendSettings } from '../client/sender.ts'
 import { CliError, failureOf, interruptedExitCode, kafkaErrorName } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
-import { type Line, linesOf } from '../terminal/lines.ts'
+import { linesOf } from '../terminal/lines.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 import { note } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
+import {
+  type InputFlags,
+  type RecordChunks,
+  recordsOfLines,
+  repeated,
+  type Unplaced,
+  withEncodedValues,
+} from './records.ts'
 import { ProducerStallWarning } from './stall-notice.ts'
-import { compileTemplate } from './template.ts'
 
-interface ProduceFlags extends BrokerFlags, SendSettings {
-  readonly keySeparator?: string
-  readonly raw?: boolean
-  readonly key?: string
-  readonly header?: readonly (readonly [string, string])[]
-  readonly value?: string
-  readonly count?: number
-  readonly tombstones?: boolean
+interface ProduceFlags extends BrokerFlags, SendSettings, InputFlags {
+  readonly message?: string
   readonly partition?: number
   readonly create?: boolean
-  readonly quiet?: boolean
 }
-
-type RecordChunks = AsyncIterable<readonly Unplaced[]> | Iterable<readonly Unplaced[]>
-type Unplaced = Omit<OutgoingRecord, 'partition'>
 
 /**
  * The size limit of a batch. It is below the brokers' default maximum, because all of its records may go to one
@@ -48,9 +43,12 @@ const batchRecordsMax = 10_000
 export async function produce(name: string, files: readonly string[], flags: ProduceFlags): Promise<void> {
   refuseContradictions(files, flags)
   const signal = interrupted()
-  const { raw = false } = flags
-  const records = flags.value === undefined ? recordsOfLines(linesOf(files, { signal, raw }), flags) : repeated(flags)
+  const { raw = false, schema, keepPartitionsAndTimestamps } = flags
   await withCluster(flags.brokers, async cluster => {
+    await using encoder =
+      schema === undefined
+        ? null
+        : await (await import('./encoder.ts')).ValueEncoder.open(cluster.addresses, schema, flags.message)
     const topic = await topicFor(cluster, name, flags.create === true)
     // The client library does not see internal topics, and would not report that as the cause.
     if (topic.isInternal) throw new CliError(exitCodes.denied, `only brokers write to ${name}; choose another topic`)
@@ -59,6 +57,13 @@ export async function produce(name: string, files: readonly string[], flags: Pro
       const which = partitions === 1 ? 'it has only partition 0' : `it has 0 to ${partitions - 1}`
       throw new CliError(exitCodes.notFound, `topic ${name} has no partition ${flags.partition}; ${which}`)
     }
+    const read =
+      flags.value === undefined ? recordsOfLines(linesOf(files, { signal, raw }), flags, partitions) : repeated(flags)
+    const records = encoder === null ? read : withEncodedValues(read, encoder)
+    if (keepPartitionsAndTimestamps === true)
+      note(
+        `warning: retention counts from the records' timestamps, so ${name} may delete those older than its retention.ms at once`,
+      )
     const heldUp = new ProducerStallWarning(flags)
     await using sender = await BatchSender.open(cluster, name, flags, {
       signal,
@@ -90,6 +95,14 @@ function refuseContradictions(files: readonly string[], flags: ProduceFlags): vo
   if (flags.value !== undefined && flags.raw === true) refuse('--raw is for lines; --value is sent as it is')
   if (flags.key !== undefined && flags.keySeparator !== undefined)
     refuse('--key and --key-separator cannot be combined')
+  const shaping = [flags.value, flags.key, flags.keySeparator, flags.raw, flags.tombstones, flags.schema]
+  if (flags.input !== undefined && shaping.some(flag => flag !== undefined))
+    refuse(
+      '--input json sends keys and values as they are; omit --value, --key, --key-separator, --raw, --tombstones and --schema',
+    )
+  if (flags.keepPartitionsAndTimestamps === true && (flags.input === undefined || flags.partition !== undefined))
+    refuse('--keep-partitions-and-timestamps needs --input json, and excludes --partition')
+  if (flags.message !== undefined && flags.schema === undefined) refuse('--message needs --schema')
   if (flags.keySeparator === '') refuse('--key-separator must not be empty')
 }
 
@@ -137,7 +150,10 @@ async function sendAll(
   for await (const handful of handfuls) {
     for (const batch of cut(handful)) {
       if (signal.aborted) return
-      const placed = batch.map(record => ({ ...record, partition: flags.partition ?? partitioner.of(record.key) }))
+      const placed = batch.map(record => ({
+        ...record,
+        partition: record.partition ?? flags.partition ?? partitioner.of(record.key),
+      }))
       await heldUp.during(sender.send(placed), tell)
       partitioner.nextBatch()
       progress.tell(() => `${sender.acknowledged} records acknowledged`)
@@ -150,7 +166,8 @@ function* cut(records: readonly Unplaced[]): Generator<readonly Unplaced[]> {
   let from = 0
   let bytes = 0
   for (const [i, record] of records.entries()) {
-    const size = (record.key?.length ?? 0) + (record.value?.length ?? 0)
+    const ofHeaders = record.headers.reduce((sum, [name, value]) => sum + name.length + (value?.length ?? 0), 0)
+    const size = (record.key?.length ?? 0) + (record.value?.length ?? 0) + ofHeaders
     if (i > from && (bytes + size > batchBytesMax || i - from >= batchRecordsMax)) {
       yield records.slice(from, i)
       from = i
@@ -159,71 +176,4 @@ function* cut(records: readonly Unplaced[]): Generator<readonly Unplaced[]> {
     bytes += size
   }
   if (from < records.length) yield records.slice(from)
-}
-
-async function* recordsOfLines(lines: AsyncIterable<readonly Line[]>, flags: ProduceFlags): AsyncGenerator<Unplaced[]> {
-  let isTold = flags.raw === true || flags.quiet === true
-  const separator = flags.keySeparator === undefined ? null : unescaped(flags.keySeparator)
-  const key = flags.key === undefined ? null : Buffer.from(flags.key)
-  const { header: headers = [], tombstones = false } = flags
-  for await (const handful of lines) {
-    const odd = isTold ? undefined : handful.find(({ bytes }) => !isUtf8(bytes))
-    if (odd !== undefined) {
-      isTold = true
-      note(
-        `line ${odd.number} of ${odd.source} is not UTF-8; such lines are sent byte for byte (--raw if that is meant)`,
-      )
-    }
-    const filled = separator === null ? handful : handful.filter(line => !isBlank(line, separator))
-    yield filled.map(line => {
-      const parts = separator === null ? { key, value: line.bytes } : split(line, separator)
-      return tombstones ? { ...withNulls(parts), headers } : { ...parts, headers }
-    })
-  }
-}
-
-/**
- * A blank line without the separator is not a record. Editors and spreadsheets leave such lines between records and at
- * the end.
- */
-function isBlank({ bytes }: Line, separator: Buffer): boolean {
-  return bytes.every(byte => byte === 0x20 || byte === 0x09 || byte === 0x0d) && !bytes.includes(separator)
-}
-
-function split({ bytes, source, number }: Line, separator: Buffer): { key: Buffer; value: Buffer } {
-  const at = bytes.indexOf(separator)
-  if (at < 0) {
-    throw new CliError(exitCodes.runtime, `line ${number} of ${source} has no '${separator}' between key and value`)
-  }
-  return { key: bytes.subarray(0, at), value: bytes.subarray(at + separator.length) }
-}
-
-function withNulls({ key, value }: { key: Buffer | null; value: Buffer | null }) {
-  return { key: key?.length === 0 ? null : key, value: value?.length === 0 ? null : value }
-}
-
-const repeatedAtOnce = 1_000
-
-/** Generates `--count` records from `--value`. Templates are expanded even without `--count`. */
-function* repeated({
-  value = '',
-  key,
-  header = [],
-  count = 1,
-  tombstones = false,
-}: ProduceFlags): Generator<Unplaced[]> {
-  const fillValue = compileTemplate(value)
-  const fillKey = key === undefined ? null : compileTemplate(key)
-  const fillHeaders = header.map(([name, text]) => [name, compileTemplate(text)] as const)
-  const recordOf = (number: number): Unplaced => {
-    const parts = {
-      key: fillKey === null ? null : Buffer.from(fillKey(number)),
-      value: Buffer.from(fillValue(number)),
-    }
-    const headers = fillHeaders.map(([name, fill]) => [name, fill(number)] as const)
-    return { ...(tombstones ? withNulls(parts) : parts), headers }
-  }
-  for (let from = 1; from <= count; from += repeatedAtOnce) {
-    yield Array.from({ length: Math.min(repeatedAtOnce, count - from + 1) }, (_, i) => recordOf(from + i))
-  }
 }

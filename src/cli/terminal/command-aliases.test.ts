@@ -23,7 +23,7 @@ const same: Readonly<Record<string, string>> = {
   topics: 'topic ls',
   groups: 'group ls',
   version: '--version',
-  'topic --delete --topic=tides': 'topic rm tides',
+  'topic --delete --topic=tides': 'topic rm tides --fail-without-yes',
   'topic --config retention.ms=1 --topic tides --create': 'topic create tides --config retention.ms=1',
   'help topics': 'help topic',
 }

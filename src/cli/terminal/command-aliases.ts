@@ -80,6 +80,9 @@ const actions: Readonly<Record<string, string>> = {
   '--reset-offsets': 'seek',
 }
 
+/** A hidden option. Kafka's tool would have made the change, so a script must not take a preview for a success. */
+const asKafkaDoes = '--fail-without-yes'
+
 /** Turns `--bootstrap-server H --delete --topic tides` into `rm tides --bootstrap-server H`. */
 function withActionFirst(verb: 'topic' | 'group', words: readonly string[]): readonly string[] {
   const at = words.findIndex(word => Object.hasOwn(actions, word))
@@ -87,7 +90,7 @@ function withActionFirst(verb: 'topic' | 'group', words: readonly string[]): rea
   const action = actions[words[at] as string] as string
   const rest = withNameFirst(verb, words.toSpliced(at, 1))
   const isNamed = rest[0]?.startsWith('--') === false
-  return [action === 'info' && !isNamed ? 'ls' : action, ...rest]
+  return [action === 'info' && !isNamed ? 'ls' : action, ...rest, ...(action === 'rm' ? [asKafkaDoes] : [])]
 }
 
 /** Turns Kafka's `--topic NAME` or `--group NAME` into the first positional argument. */
@@ -116,6 +119,7 @@ const options: Readonly<Record<string, string>> = {
 /** Adds the other tools' options as hidden aliases to a command and its subcommands. */
 export function addOptionAliases(command: Command): void {
   for (const each of command.commands) addOptionAliases(each)
+  if (command.name() === 'rm') command.addOption(new Option(asKafkaDoes).hideHelp())
   const offset = command.options.find(({ long }) => long === '--offset')
   if (offset !== undefined) command.addOption(fromBeginning(offset))
   for (const [other, name] of Object.entries(options)) {

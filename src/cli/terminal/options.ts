@@ -1,7 +1,9 @@
 /** Options that many commands share, each with one name and one meaning. */
 import { type Command, Option } from 'commander'
+import { exitCodes } from '../../base/errors.ts'
 import { shownAlias } from './command-aliases.ts'
-import { type OutputFormat, outputFormats } from './output.ts'
+import { CliError } from './failure.ts'
+import { note, type OutputFormat, outputFormats } from './output.ts'
 
 export interface BrokerFlags {
   readonly brokers: string
@@ -55,4 +57,13 @@ function withPairHint({ options, args, registeredArguments }: Command, error: st
   const hasPair = args.slice(registeredArguments.length).some(word => word.includes('='))
   if (option === undefined || !hasPair || !error.includes('too many arguments')) return error
   return `${error.trimEnd()} Did you mean ${option.long} NAME=VALUE?\n`
+}
+
+/** Ends a command that has only shown its change. That is a failure if it was spelled as for Kafka's tool. */
+export function endPreview(
+  { failWithoutYes }: { readonly yes?: boolean; readonly failWithoutYes?: boolean },
+  sentence: string,
+): void {
+  if (failWithoutYes === true) throw new CliError(exitCodes.usage, sentence)
+  note(sentence)
 }

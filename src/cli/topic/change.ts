@@ -4,7 +4,7 @@ import { brokerConfigAt } from '../client/broker-connection.ts'
 import { type ClusterConnection, refuseInternal, type TopicFacts, withCluster } from '../client/connection.ts'
 import { offsetsOf } from '../client/places.ts'
 import { attempt, CliError, failureOf, kafkaErrorName } from '../terminal/failure.ts'
-import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
+import { type BrokerFlags, endPreview, type OutputFlags } from '../terminal/options.ts'
 import { counted, note, show, tableOf } from '../terminal/output.ts'
 import type { OffsetSpec } from '../terminal/values.ts'
 
@@ -174,7 +174,7 @@ export async function removeTopics(
     })
     if (rows.length === 0) return note('there is nothing to delete')
     const what = rows.map(({ name }) => name).join(', ')
-    if (flags.yes !== true) return note(`nothing was deleted; add --yes to delete ${what}`)
+    if (flags.yes !== true) return endPreview(flags, `nothing was deleted; add --yes to delete ${what}`)
     const found = rows.map(({ name }) => name)
     await attempt(`delete ${what}`, () =>
       cluster.admin.deleteTopics({ topics: found }).catch(async error => {

@@ -1,4 +1,5 @@
-/** Parses, compares and converts schemas, and decodes records. Only `schema-worker.ts` loads this. */
+/** Parses, compares and converts schemas, and decodes and encodes records. Only `schema-worker.ts` loads this. */
+import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { asError, TidelogError } from '../../base/errors.ts'
 import type { Framed } from '../../io/schema-framing.ts'
@@ -15,9 +16,12 @@ import {
   type SchemasById,
   type SchemaType,
 } from '../../io/schemas.ts'
-import { avro } from '../schemas/avro/format.ts'
+import { encodeAvro } from '../schemas/avro/encode.ts'
+import { type AvroSchema, avro } from '../schemas/avro/format.ts'
 import type { Format } from '../schemas/format.ts'
+import { jsonEncoder } from '../schemas/json/encode.ts'
 import { jsonSchema } from '../schemas/json/format.ts'
+import { protobufEncoder } from '../schemas/protobuf/encode.ts'
 import {
   type ProtobufSchema,
   protobuf,
@@ -144,5 +148,29 @@ export function decoderOf(schemas: SchemasById): (framed: Framed) => Decoded {
     } catch (error) {
       return { ...names, problem: `the bytes do not fit the schema: ${messageOf(error)}` }
     }
+  }
+}
+
+/** Encodes JSON values, up to the first that does not fit the schema. A body is what follows a record's schema id. */
+export function encodeValues(job: {
+  source: SchemaSource
+  message: string | undefined
+  values: readonly (Uint8Array | null)[]
+}) {
+  const { source, message, values } = job
+  const encode = {
+    AVRO: () => encodeAvro.bind(null, (parse(source) as AvroSchema).root),
+    JSON: () => jsonEncoder(source),
+    PROTOBUF: () => protobufEncoder(parse(source) as ProtobufSchema, message),
+  }[source.type]()
+  const bodies: (Uint8Array | null)[] = []
+  try {
+    for (const value of values) {
+      if (value !== null && !isUtf8(value)) throw new Error('the value is not UTF-8')
+      bodies.push(value && encode(Buffer.from(value).toString()))
+    }
+    return { bodies, problem: null }
+  } catch (error) {
+    return { bodies, problem: messageOf(error) }
   }
 }

@@ -32,8 +32,16 @@ const forSchemas: ProcessKind<SchemaWorkerJobs> = {
   worker: 'schema-worker',
   does: 'parses schemas',
   subject: 'the schema',
-  /** For one schema or a pair, and for decoding a batch of records. */
-  cpuMsMax: { identify: 2_000, conflicts: 2_000, convert: 2_000, recordsAmong: 2_000, scan: 5_000, decode: 5_000 },
+  /** For one schema or a pair, and for decoding or encoding a batch of records. */
+  cpuMsMax: {
+    identify: 2_000,
+    conflicts: 2_000,
+    convert: 2_000,
+    recordsAmong: 2_000,
+    scan: 5_000,
+    decode: 5_000,
+    encode: 10_000,
+  },
   waitMsMax: 20_000,
   idleMsMax: 30_000,
 }

@@ -6,10 +6,11 @@ import type { Framed } from '../../io/schema-framing.ts'
 import type { Decoded, SchemasById } from '../../io/schemas.ts'
 import { limitChild } from './child-limits.ts'
 import { scanRecords } from './record-scan.ts'
-import { decoderOf, schemaJobs } from './schema-jobs.ts'
+import { decoderOf, encodeValues, schemaJobs } from './schema-jobs.ts'
 
 const jobs = {
   ...schemaJobs,
+  encode: encodeValues,
   scan: (job: ScanJob) => scanRecords({ ...job, decode: decoderOf(job.schemas ?? new Map()) }),
   /** Each of `fields` has the id of a source in `schemas`. */
   decode({ schemas, fields }: { schemas: SchemasById; fields: readonly Framed[] }): Decoded[] {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import * as net from 'node:net'
 import { after, before, describe, it } from 'node:test'
-import { eventually } from '../../test/support/waiting.ts'
+import { eventually } from '../../../test/support/waiting.ts'
 import { startCluster, type TestCluster } from './cluster.ts'
 
 async function valuesOf(cluster: TestCluster, id: number, topic: string): Promise<string[]> {

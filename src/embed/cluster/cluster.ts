@@ -5,29 +5,38 @@
  *     startCluster ── add, kill, restart, partition, heal … ── close
  */
 
-import { TidelogError } from '../base/errors.ts'
-import type { NodeId } from '../base/ids.ts'
-import { OpenQueues } from '../client/open-queues.ts'
-import { type OpenQueue, queueOpener } from '../client/queue.ts'
-import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../cluster/identity.ts'
-import type { DepartureRequest } from '../engine/api/departures.ts'
-import type { PartitionStore } from '../engine/api/storage.ts'
-import type { Engine } from '../engine/engine.ts'
-import { admit } from '../engine/joining/admission.ts'
-import { joiningDiskId, saveAdmission } from '../engine/joining/join.ts'
-import { isQuorumComplete } from '../engine/quorum.ts'
-import { sleep } from '../io/clock.ts'
-import { InProcessLinks } from '../node/links.ts'
-import { nodeClock } from '../platform/clock.ts'
-import { nodeRandom } from '../platform/random.ts'
-import { setImmediate } from '../platform/real-time.ts'
-import { addressText } from '../platform/sockets/address.ts'
-import { TcpBalancer } from '../platform/sockets/tcp-balancer.ts'
-import type { QueueCall } from '../server/net/queue-call.ts'
-import type { Gateway } from '../services/gateway/gateway.ts'
-import { anyNode } from '../wire/peer-join.ts'
-import type { EmbeddedBroker, TopicOptions } from './broker.ts'
-import { type TestClock, testClock } from './clock.ts'
+import { TidelogError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/ids.ts'
+import { OpenQueues } from '../../client/open-queues.ts'
+import { type OpenQueue, queueOpener } from '../../client/queue.ts'
+import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../../cluster/identity.ts'
+import type { DepartureRequest } from '../../engine/api/departures.ts'
+import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { Engine } from '../../engine/engine.ts'
+import { admit } from '../../engine/joining/admission.ts'
+import { joiningDiskId, saveAdmission } from '../../engine/joining/join.ts'
+import { isQuorumComplete } from '../../engine/quorum.ts'
+import { sleep } from '../../io/clock.ts'
+import { InProcessLinks } from '../../node/links.ts'
+import { nodeClock } from '../../platform/clock.ts'
+import { nodeRandom } from '../../platform/random.ts'
+import { setImmediate } from '../../platform/real-time.ts'
+import { addressText } from '../../platform/sockets/address.ts'
+import { TcpBalancer } from '../../platform/sockets/tcp-balancer.ts'
+import type { QueueCall } from '../../server/net/queue-call.ts'
+import type { Gateway } from '../../services/gateway/gateway.ts'
+import { anyNode } from '../../wire/peer-join.ts'
+import type { EmbeddedBroker, TopicOptions } from '../broker.ts'
+import { type TestClock, testClock } from '../clock.ts'
+import { ConsumerStarts } from '../consumer-starts.ts'
+import { shown, wrongUse } from '../failure.ts'
+import { withWorkingSockets } from '../fake-ticks.ts'
+import { ProcessKeepAlive } from '../keep-alive.ts'
+import { MemoryDisk } from '../memory-disk.ts'
+import { embeddedTransport, lastJobs } from '../queue-transport.ts'
+import { type WithStore, withStore } from '../store.ts'
+import { type ClientTls, clientTls } from '../tls.ts'
+import { createMissingUsers } from '../users.ts'
 import {
   type AddBrokerOptions,
   brokersMax,
@@ -36,16 +45,7 @@ import {
   checkAddOptions,
   checkClusterOptions,
 } from './cluster-options.ts'
-import { ConsumerStarts } from './consumer-starts.ts'
-import { shown, wrongUse } from './failure.ts'
-import { withWorkingSockets } from './fake-ticks.ts'
-import { ProcessKeepAlive } from './keep-alive.ts'
 import { ClusterMember, type MemberDeps } from './member.ts'
-import { MemoryDisk } from './memory-disk.ts'
-import { embeddedTransport, lastJobs } from './queue-transport.ts'
-import { type WithStore, withStore } from './store.ts'
-import { type ClientTls, clientTls } from './tls.ts'
-import { createMissingUsers } from './users.ts'
 
 /**
  * One broker of a cluster: the object that `startBroker` returns, without the methods that replace its state or close
@@ -213,10 +213,16 @@ export class TestCluster implements AsyncDisposable {
    * replicas.
    */
   async createTopic(name: string, options: TopicOptions = {}): Promise<void> {
+    const broker = this.anyBroker()
+    await this.#awake.during(() => broker.createTopic(name, options))
+  }
+
+  /** @internal The first broker that serves on the side of the majority. */
+  anyBroker(): EmbeddedBroker {
     this.#assertOpen()
     const [broker] = this.#serving
     if (broker === undefined) throw noMajority()
-    await this.#awake.during(() => broker.createTopic(name, options))
+    return broker
   }
 
   /**
@@ -407,9 +413,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   async #withGateway<T>(work: (gateway: Gateway) => Promise<T>, call: QueueCall<T>): Promise<T> {
-    this.#assertOpen()
-    const [broker] = this.#serving
-    if (broker === undefined) throw noMajority()
+    const broker = this.anyBroker()
     try {
       return await this.#awake.during(() => broker.queueCall(work, call))
     } catch (error) {

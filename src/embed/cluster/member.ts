@@ -1,16 +1,18 @@
 /**
  * One broker of an embedded cluster, across all its incarnations. It keeps its disk and its ports when it is killed.
  */
-import { TidelogError } from '../base/errors.ts'
-import type { NodeId } from '../base/ids.ts'
-import { loadIdentity, type NodeIdentity } from '../cluster/identity.ts'
-import { type Discard, identityOf } from '../engine/stateless/entry.ts'
-import type { Disk } from '../io/disk.ts'
-import type { InProcessLinks } from '../node/links.ts'
-import { nodeClock } from '../platform/clock.ts'
-import { type Address, addressText } from '../platform/sockets/address.ts'
-import type { EnterCluster } from '../server/cluster.ts'
-import { EmbeddedBroker } from './broker.ts'
+import { TidelogError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/ids.ts'
+import { loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
+import { type Discard, identityOf } from '../../engine/stateless/entry.ts'
+import type { Disk } from '../../io/disk.ts'
+import type { InProcessLinks } from '../../node/links.ts'
+import { nodeClock } from '../../platform/clock.ts'
+import { type Address, addressText } from '../../platform/sockets/address.ts'
+import type { EnterCluster } from '../../server/cluster.ts'
+import { EmbeddedBroker } from '../broker.ts'
+import { MemoryDisk } from '../memory-disk.ts'
+import type { Member } from '../parts.ts'
 import {
   type CheckedClusterOptions,
   clusterNodeSettings,
@@ -19,8 +21,6 @@ import {
   settingsOf,
 } from './cluster-options.ts'
 import { KillableClockAndDisk } from './incarnation.ts'
-import { MemoryDisk } from './memory-disk.ts'
-import type { Member } from './parts.ts'
 
 export interface MemberDeps extends Pick<Member, 'testClock' | 'starts'> {
   readonly nodeId: NodeId

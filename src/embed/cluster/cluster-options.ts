@@ -1,13 +1,13 @@
 /** Validates the options of an embedded cluster and derives each broker's settings from them. */
-import { TidelogError } from '../base/errors.ts'
-import type { NodeId } from '../base/ids.ts'
-import { invariant } from '../base/invariant.ts'
-import { defaultControllerSettings } from '../cluster/control/controller.ts'
-import { defaultLivenessSettings } from '../cluster/control/liveness.ts'
-import { parseBrokerConfigs } from '../config/configs.ts'
-import type { NodeSettings } from '../node/ports.ts'
-import { nodeSettings } from '../node/settings.ts'
-import type { ListenerPort, Settings } from '../server/settings/types.ts'
+import { TidelogError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/ids.ts'
+import { invariant } from '../../base/invariant.ts'
+import { defaultControllerSettings } from '../../cluster/control/controller.ts'
+import { defaultLivenessSettings } from '../../cluster/control/liveness.ts'
+import { parseBrokerConfigs } from '../../config/configs.ts'
+import type { NodeSettings } from '../../node/ports.ts'
+import { nodeSettings } from '../../node/settings.ts'
+import type { ListenerPort, Settings } from '../../server/settings/types.ts'
 import {
   type BrokerStartOptions,
   type CheckedOptions,
@@ -15,7 +15,7 @@ import {
   checkOptions,
   listenerOption,
   wholeOption,
-} from './options.ts'
+} from '../options.ts'
 
 /** Options of `startCluster`. All are optional. */
 export interface ClusterStartOptions

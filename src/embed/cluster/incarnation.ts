@@ -2,8 +2,8 @@
  * The clock and disk of one incarnation of an embedded broker that can be killed. After the incarnation ends, no timer
  * fires and nothing more is written. Pending operations never settle, as in a dead process.
  */
-import type { Clock, Timer } from '../io/clock.ts'
-import type { Disk, DiskFile } from '../io/disk.ts'
+import type { Clock, Timer } from '../../io/clock.ts'
+import type { Disk, DiskFile } from '../../io/disk.ts'
 
 const noTimer: Timer = { cancel: () => {} }
 

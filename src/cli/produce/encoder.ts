@@ -1,0 +1,60 @@
+/** Encodes JSON values with the latest schema of a subject, in a process with limits, as Confluent's serializers would. */
+import { exitCodes } from '../../base/errors.ts'
+import type { KnownSchema } from '../../io/schemas.ts'
+import { nodeClock } from '../../platform/clock.ts'
+import { SchemaProcess } from '../../platform/compute/schema-process.ts'
+import type { Address } from '../../platform/sockets/address.ts'
+import { askRegistry } from '../client/registry.ts'
+import { CliError } from '../terminal/failure.ts'
+import { printable } from '../terminal/output.ts'
+
+const valuesPerJob = 500
+
+export class ValueEncoder implements AsyncDisposable {
+  readonly #parsers = new SchemaProcess(nodeClock)
+  readonly #source: KnownSchema
+  readonly #message: string | undefined
+
+  private constructor(source: KnownSchema, message: string | undefined) {
+    this.#source = source
+    this.#message = message
+  }
+
+  static async open(
+    addresses: readonly Address[],
+    subject: string,
+    message: string | undefined,
+  ): Promise<ValueEncoder> {
+    const latest = { subject, version: 'latest' }
+    const { id } = await askRegistry<{ id: number }>(addresses, 'GET /subjects/:subject/versions/:version', latest)
+    const source = await askRegistry<KnownSchema>(addresses, 'source', { id })
+    if (message !== undefined && source.type !== 'PROTOBUF')
+      throw new CliError(
+        exitCodes.usage,
+        `--message is for Protobuf, and the schema of ${printable(subject)} is ${source.type}`,
+      )
+    return new ValueEncoder({ ...source, id }, message)
+  }
+
+  /** Encodes the values up to the first that does not fit, and says why that does not. A tombstone stays one. */
+  async encode(all: readonly (Buffer | null)[]): Promise<{ encoded: (Buffer | null)[]; problem: string | null }> {
+    const head = Buffer.alloc(5)
+    head.writeInt32BE(this.#source.id, 1)
+    const encoded: (Buffer | null)[] = []
+    while (encoded.length < all.length) {
+      const values = all.slice(encoded.length, encoded.length + valuesPerJob)
+      const { bodies, problem } = await this.#parsers.do('', 'encode', {
+        source: this.#source,
+        message: this.#message,
+        values,
+      })
+      encoded.push(...bodies.map(body => body && Buffer.concat([head, body])))
+      if (problem !== null) return { encoded, problem: printable(problem) }
+    }
+    return { encoded, problem: null }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#parsers.close()
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * The faults that one run of a test could meet, and the one that it is to meet. A fault is named by a record, and not by a
+ * request, because clients batch differently each time. Topics are numbered by creation, because tests make up their names.
+ */
+import type { Storage } from '../../engine/api/storage.ts'
+
+export const faultKinds = [
+  'lost-response',
+  'refusal',
+  'redelivery',
+  'rebalance',
+  'late-partition',
+  'repeated-job',
+] as const
+export type FaultKind = (typeof faultKinds)[number]
+
+/** `record` counts the records that clients have sent to the topic, from 1. */
+export interface Place {
+  readonly topic: string
+  readonly partition?: number
+  readonly offset?: number
+  readonly record?: number
+}
+
+export const faultNamePattern = new RegExp(
+  `^(?:${faultKinds.join('|')})/topic\\d+(?:/record\\d+|/partition\\d+(?:/offset\\d+)?)$`,
+)
+
+export class FaultPlan {
+  /** What has happened, once the run has met its fault. */
+  sentence: string | null = null
+  readonly #wanted: string | null
+  readonly #faultsMax: number
+  readonly #topics: () => ReturnType<Storage['topics']>
+  readonly #numbers = new Map<string, number>()
+  /** For each kind and each topic or partition, its first faults. */
+  readonly #possible = new Map<FaultKind, Map<string, Set<string>>>(faultKinds.map(kind => [kind, new Map()]))
+  #isBegun = false
+
+  constructor(wanted: string | null, faultsMax: number, topics: () => ReturnType<Storage['topics']>) {
+    this.#wanted = wanted
+    this.#faultsMax = faultsMax
+    this.#topics = topics
+  }
+
+  /** Notes a fault that could happen now. True if it is this run's fault, which the caller must then begin. */
+  offer(kind: FaultKind, place: Place): boolean {
+    const { topic, partition, offset, record } = place
+    const group = `${kind}/topic${this.#numberOf(topic)}${partition === undefined ? '' : `/partition${partition}`}`
+    const name = group + (record !== undefined ? `/record${record}` : offset !== undefined ? `/offset${offset}` : '')
+    const groups = this.#possible.get(kind) as Map<string, Set<string>>
+    const names = groups.get(group) ?? new Set()
+    if (names.size < this.#faultsMax && (groups.has(group) || groups.size <= this.#faultsMax))
+      groups.set(group, names.add(name))
+    if (this.#isBegun || name !== this.#wanted) return false
+    this.#isBegun = true
+    return true
+  }
+
+  /** The number of the record or offset at which this run's fault of that kind happens, or null. */
+  wantedAt(kind: FaultKind): number | null {
+    return this.#wanted?.startsWith(kind) && !this.#isBegun ? Number(/\d+$/.exec(this.#wanted)?.[0]) : null
+  }
+
+  /** The kinds take turns, and so do the partitions within a kind, so that a bound leaves none of them out. */
+  possible(kinds: readonly FaultKind[]): string[] {
+    const lists = kinds.map(kind => {
+      const groups = [...(this.#possible.get(kind)?.values() ?? [])]
+      // A partition can only be late compared with another.
+      return kind === 'late-partition' && groups.length < 2 ? [] : interleaved(groups.map(names => [...names]))
+    })
+    return interleaved(lists)
+  }
+
+  #numberOf(topic: string): number {
+    if (!this.#numbers.has(topic)) {
+      const inOrder = this.#topics().flatMap(({ name, internal }) => (internal ? [] : name))
+      for (const name of [...inOrder, topic])
+        if (!this.#numbers.has(name)) this.#numbers.set(name, this.#numbers.size + 1)
+    }
+    return this.#numbers.get(topic) as number
+  }
+}
+
+function interleaved(lists: readonly (readonly string[])[]): string[] {
+  const length = Math.max(0, ...lists.map(list => list.length))
+  return Array.from({ length }, (_, at) => lists.flatMap(list => list[at] ?? [])).flat()
+}

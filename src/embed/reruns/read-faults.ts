@@ -1,0 +1,226 @@
+/**
+ * The faults of a rerun that meet consumers. For a redelivery or a rebalance, consumers get the records up to a chosen one,
+ * and nothing more until its reader has rejoined. Otherwise the test would end before the damage shows.
+ */
+import type { Offset } from '../../base/ids.ts'
+import { emptyRope, type Rope, ropeFrom } from '../../base/rope.ts'
+import { bodyOf, type Call, type Verdict, wrap } from '../../broker/request/intercept.ts'
+import { consumerAssignment } from '../../coordinator/groups/model/assignment.ts'
+import type { Topic } from '../../engine/api/storage.ts'
+import { sleep } from '../../io/clock.ts'
+import { nodeClock } from '../../platform/clock.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { batchesIn } from '../../wire/batches-in-chunks.ts'
+import { buildBatch } from '../../wire/build-batch.ts'
+import { controlBit, logAppendTimeBit, transactionalBit } from '../../wire/record-batch.ts'
+import { orThrow } from '../failure.ts'
+import { closingOf } from '../gate.ts'
+import { type BrokerParts, principal } from '../parts.ts'
+import type { FaultPlan } from './fault-plan.ts'
+
+const lateMs = 500
+/** Ends a fault whose consumers send no heartbeat, or do not return. */
+const holdMsMax = 15_000
+/** The time for a consumer to handle its records, before a heartbeat takes its partitions away. */
+const handlingMs = 200
+/** Keeps a consumer from fetching without a pause while its records are withheld. */
+const emptyFetchMs = 25
+/** Records of one fetch that are offered as the places of faults. */
+const offersMax = 100
+
+interface Reader {
+  readonly groupId: string
+  readonly memberId: string
+  readonly instanceId: string | null
+  readonly assignment: Buffer
+  /** `revoked`: it was told to give up its partitions. */
+  stage: 'reading' | 'revoked' | 'returned'
+}
+
+interface Hold {
+  readonly kind: 'late-partition' | 'redelivery' | 'rebalance'
+  readonly topic: Topic
+  readonly partition: number
+  readonly offset: number
+  readonly readers: readonly Reader[]
+  readonly beganMs: number
+  /** The connections that have got the chosen record. */
+  readonly served: WeakSet<AbortSignal>
+}
+
+export class ReadFaults {
+  readonly #plan: FaultPlan
+  readonly #parts: BrokerParts
+  #begun: Hold | null = null
+
+  constructor(plan: FaultPlan, parts: BrokerParts) {
+    this.#plan = plan
+    this.#parts = parts
+  }
+
+  get #hold(): Hold | null {
+    if (this.#begun === null) return null
+    const { kind, beganMs, readers } = this.#begun
+    const ms = nodeClock.monotonicMs() - beganMs
+    const isOver =
+      kind === 'late-partition' ? ms > lateMs : ms > holdMsMax || readers.every(one => one.stage === 'returned')
+    return isOver ? null : this.#begun
+  }
+
+  meet(call: Call): Verdict | null {
+    if (call.api === apis.fetch) return this.#fetch(call)
+    const hold = this.#hold
+    const { groupId, memberId } = call.body as { groupId?: string; memberId?: string }
+    const inGroup = hold?.readers.filter(reader => reader.groupId === groupId) ?? []
+    if (call.api === apis.syncGroup) for (const one of inGroup) if (one.stage === 'revoked') one.stage = 'returned'
+    const reader = inGroup.find(one => one.memberId === memberId)
+    if (hold === null || reader === undefined) return null
+    if (reader.stage === 'revoked')
+      return call.api === apis.consumerGroupHeartbeat ? this.#reassign(call, hold, reader) : null
+    if (reader.stage !== 'reading' || !isTrigger(call, hold)) return null
+    reader.stage = 'revoked'
+    const record = `the record at offset ${hold.offset} of ${hold.topic.name}-${hold.partition}`
+    if (hold.kind === 'rebalance') {
+      this.#plan.sentence = `The group ${groupId} rebalanced after its consumer had received ${record}.`
+      return call.api === apis.heartbeat
+        ? { do: 'answer', error: 'REBALANCE_IN_PROGRESS' }
+        : this.#reassign(call, hold, reader, true)
+    }
+    this.#plan.sentence = `A consumer lost its place in the group ${groupId} after it had received ${record}, and got its uncommitted records again.`
+    return wrap(call.api, async handle => {
+      const members = [{ memberId: reader.memberId, instanceId: reader.instanceId, reason: null }]
+      await this.#parts.server.broker.groups.leave({ groupId: reader.groupId, members })
+      return handle()
+    })
+  }
+
+  /** In the protocol of KIP-848, a rebalance takes a member's partitions and gives them back when it has released them. */
+  #reassign(call: Call, hold: Hold, reader: Reader, isFirst = false): Verdict {
+    const owned = bodyOf(call, apis.consumerGroupHeartbeat)?.topicPartitions
+    return wrap(apis.consumerGroupHeartbeat, async handle => {
+      const response = await handle()
+      if (hold.kind === 'redelivery' || response.errorCode) {
+        if (response.assignment?.topicPartitions?.length) reader.stage = 'returned'
+        return response
+      }
+      if (isFirst || owned?.length !== 0) return { ...response, assignment: isFirst ? { topicPartitions: [] } : null }
+      reader.stage = 'returned'
+      const { groups } = this.#parts.server.broker
+      const member = (await groups.view(reader.groupId)).members.find(one => one.memberId === reader.memberId)
+      const topicPartitions = (consumerAssignment((member ?? reader).assignment) ?? []).flatMap(
+        ({ topic, partitions }) => {
+          const topicId = this.#parts.server.engine.topicByName(topic)?.id
+          return topicId === undefined ? [] : { topicId, partitions }
+        },
+      )
+      return { ...response, assignment: { topicPartitions } }
+    })
+  }
+
+  #fetch(call: Call): Verdict {
+    return wrap(apis.fetch, async handle => {
+      const response = await handle()
+      const { engine } = this.#parts.server
+      let [withheld, delivered] = [0, 0]
+      const responses = []
+      for (const ofTopic of response.responses ?? []) {
+        const topic = engine.topicByName(ofTopic.topic ?? '') ?? (ofTopic.topicId && engine.topicById(ofTopic.topicId))
+        const partitions = []
+        for (const found of ofTopic.partitions ?? []) {
+          const { records: all, partitionIndex = 0 } = found
+          const records = topic && all?.length ? await this.#allowed(call, topic, partitionIndex, all as Rope) : all
+          if (records?.length) delivered++
+          else if (all?.length) withheld++
+          partitions.push({ ...found, ...(records && { records }) })
+        }
+        responses.push({ ...ofTopic, partitions })
+      }
+      if (withheld > 0 && delivered === 0) await sleep(nodeClock, emptyFetchMs)
+      return { ...response, responses }
+    })
+  }
+
+  /** The part of `records` that the consumer gets now. */
+  async #allowed(call: Call, topic: Topic, partition: number, records: Rope): Promise<Rope> {
+    if (this.#begun === null) await this.#offer(call, topic, partition, records)
+    const hold = this.#hold
+    if (hold === null) return records
+    const isChosen = hold.topic.id === topic.id && hold.partition === partition
+    if (hold.kind === 'late-partition') return isChosen ? emptyRope : records
+    if (!isChosen || hold.served.has(closingOf(call.connection))) return emptyRope
+    hold.served.add(closingOf(call.connection))
+    return this.#upTo(hold, records)
+  }
+
+  async #offer({ clientId }: Call, topic: Topic, partition: number, records: Rope): Promise<void> {
+    const readers = await this.#readersOf(clientId ?? '', topic.name, partition)
+    const begin = (kind: Hold['kind'], offset: number) => {
+      this.#begun = { kind, topic, partition, offset, readers, beganMs: nodeClock.monotonicMs(), served: new WeakSet() }
+    }
+    const place = { topic: topic.name, partition }
+    if (this.#plan.offer('late-partition', place)) {
+      this.#plan.sentence = `The records of ${topic.name}-${partition} arrived ${lateMs} ms late, while other partitions went on.`
+      return begin('late-partition', -1)
+    }
+    let left = readers.length === 0 ? 0 : offersMax
+    for (const { header } of batchesIn(records.chunks)) {
+      if (header.attributes & controlBit) continue
+      for (let delta = 0; delta < header.recordCount && left-- > 0; delta++) {
+        const offset = header.baseOffset + delta
+        for (const kind of ['redelivery', 'rebalance'] as const)
+          if (this.#plan.offer(kind, { ...place, offset })) return begin(kind, offset)
+      }
+    }
+  }
+
+  /** A fetch names no group, so it counts for all members that have its client id and the partition. */
+  async #readersOf(clientId: string, topic: string, partition: number): Promise<Reader[]> {
+    const { keptGroups, server } = this.#parts
+    const reads = (assignment: Buffer) =>
+      consumerAssignment(assignment)?.some(one => one.topic === topic && one.partitions.includes(partition))
+    return (await keptGroups.running(server.broker.groups)).flatMap(({ groupId, protocolType, members }) =>
+      members
+        .filter(member => protocolType === 'consumer' && member.clientId === clientId && reads(member.assignment))
+        .map((member): Reader => ({ ...member, groupId, stage: 'reading' })),
+    )
+  }
+
+  /** The batch with the chosen record ends there, and loses its compression. */
+  async #upTo({ topic, partition, offset }: Hold, records: Rope): Promise<Rope> {
+    const kept: Buffer[] = []
+    for (const { header, bytes } of batchesIn(records.chunks)) {
+      const { baseOffset, lastOffsetDelta, attributes, producerId, producerEpoch, baseSequence, leaderEpoch } = header
+      if (baseOffset > offset) break
+      if (baseOffset + lastOffsetDelta <= offset) {
+        kept.push(...bytes.chunks)
+        continue
+      }
+      const ask = { topic: topic.name, partition, from: baseOffset as Offset, recordsMax: offset - baseOffset + 1 }
+      const read = await this.#parts.server.broker.ownGateway(principal).read(ask)
+      const drafts = (orThrow(read) as Extract<typeof read, { error: 'NONE' }>).records
+        .filter(record => record.offset <= offset)
+        .map(({ headers, ...record }) => ({
+          ...record,
+          headers: headers.map(({ key, value }) => [key, value] as const),
+          offsetDelta: record.offset - baseOffset,
+        }))
+      const flags = {
+        transactional: (attributes & transactionalBit) !== 0,
+        logAppendTime: (attributes & logAppendTimeBit) !== 0,
+      }
+      kept.push(buildBatch(drafts, { baseOffset, leaderEpoch, producerId, producerEpoch, baseSequence, ...flags }))
+    }
+    return ropeFrom(kept)
+  }
+}
+
+/** Whether the reader is to lose its partitions at this request. */
+function isTrigger(call: Call, { kind, topic, partition, offset, beganMs }: Hold): boolean {
+  if (call.api === apis.heartbeat || call.api === apis.consumerGroupHeartbeat) {
+    const isLeaving = (bodyOf(call, apis.consumerGroupHeartbeat)?.memberEpoch ?? 1) <= 0
+    return !isLeaving && nodeClock.monotonicMs() - beganMs > handlingMs
+  }
+  const commit = kind === 'redelivery' ? (bodyOf(call, apis.offsetCommit) ?? bodyOf(call, apis.txnOffsetCommit)) : null
+  const commits = commit?.topics.find(({ name, topicId }) => name === topic.name || topicId === topic.id)?.partitions
+  return commits?.some(one => one.partitionIndex === partition && one.committedOffset > offset) === true
+}

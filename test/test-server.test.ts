@@ -1,0 +1,112 @@
+/** `tidelog test-server`, as a program in another language uses it. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { it } from 'node:test'
+import { buildBatch } from '../src/wire/build-batch.ts'
+import { Cli } from './support/cli.ts'
+import { KafkaClient } from './support/kafka-client.ts'
+import { root } from './support/source.ts'
+
+async function serve(options?: object) {
+  const command = new Cli('').start(['test-server', ...(options ? ['--options', JSON.stringify(options)] : [])])
+  const lines = createInterface({ input: command.child.stdout })[Symbol.asyncIterator]()
+  const next = async () => JSON.parse(String((await lines.next()).value))
+  const send = (line: string) => {
+    command.child.stdin.write(`${line}\n`)
+    return next()
+  }
+  return {
+    addresses: await next(),
+    send,
+    async call(call: string, ...args: unknown[]) {
+      const { result, error } = await send(JSON.stringify({ call, args }))
+      if (error) throw Object.assign(new Error(error.message), error)
+      return result
+    },
+    async [Symbol.asyncDispose]() {
+      command.child.stdin.end()
+      const { code, stderr } = await command.ended()
+      assert.deepEqual([code, stderr], [0, ''])
+    },
+  }
+}
+
+const connect = ({ bootstrap }: { bootstrap: string }) => KafkaClient.connect(Number(bootstrap.split(':')[1]))
+
+it('takes the calls of the embedded API, goes on after a bad line, and ends with its input', async () => {
+  await using server = await serve({ now: 1000 })
+  const { call, send, addresses } = server
+  assert.match(addresses.bootstrap, /^127\.0\.0\.1:\d+$/)
+  assert.deepEqual(await (await fetch(`${addresses.schemaRegistry}/subjects`)).json(), [])
+  for (const line of ['{', '[]', '{"call":"constructor"}', '{"call":"reset","arguments":[1]}', '{"call":"produce"}'])
+    assert.equal((await send(line)).error.code, 'USAGE', line)
+  assert.match((await send('{"id":7,"call":"createTopik"}')).error.message, /did you mean createTopic/)
+  assert.deepEqual(await send('{"id":"a","call":"createTopic","args":["t"]}\r'), { id: 'a', result: null })
+
+  await call('produce', 't', { key: 'k', valueBase64: '/w==', headers: { h: 'v' }, timestampMs: 5 })
+  const record = { topic: 't', partition: 0, offset: 0, timestampMs: 5, key: 'k', valueBase64: '/w==' }
+  const snapshot = await call('snapshot')
+  await call('reset')
+  await assert.rejects(call('read', 't'), { code: 'NOT_FOUND' })
+  await call('reset', snapshot)
+  assert.deepEqual(await call('read', 't', { count: 1 }), [{ ...record, headers: [{ key: 'h', value: 'v' }] }])
+  await assert.rejects(call('read', 't', { count: 2, timeoutMs: 20 }), { code: 'TIMED_OUT' })
+  await call('clock.advance', 3_600_000)
+  assert.ok((await call('clock.now')) >= 3_601_000)
+
+  await using client = await connect(addresses)
+  const fault = await call('faults.once', 'Produce', { loseResponse: true })
+  await assert.rejects(client.produce('t', 0, buildBatch([{ value: 'stored' }])), /closed the connection/)
+  assert.deepEqual([await call('faults.met', fault), (await call('read', 't')).length], [1, 2])
+
+  await assert.rejects(call('newBroker', { wrong: 1 }), { code: 'CONFIG' })
+  assert.equal((await call('read', 't')).length, 2)
+  await call('newBroker')
+  await assert.rejects(call('read', 't'), { code: 'NOT_FOUND' })
+})
+
+it('runs a cluster, whose calls go to any broker that serves', async () => {
+  await using server = await serve({ brokers: 3 })
+  assert.equal(server.addresses.brokers.length, 3)
+  await server.call('createTopic', 't')
+  await server.call('kill', 1)
+  await server.call('produce', 't', { value: 'x' })
+  assert.equal((await server.send('{"call":"read","args":["t"],"broker":3}')).result.length, 1)
+  assert.equal((await server.send('{"call":"calls","broker":1}')).error.code, 'CLOSED')
+  await assert.rejects(server.call('reset'), /A cluster has no call/)
+})
+
+it('reruns a test of another process under faults, and says which run has failed', async () => {
+  await using server = await serve()
+  let step = await server.call('underFaults', { kinds: ['lost-response'] })
+  const stored = []
+  while (step.run) {
+    await server.call('createTopic', 't')
+    for (let isStored = false; !isStored; ) {
+      await using client = await connect(step.run)
+      isStored = await client
+        .produce('t', 0, buildBatch([{ value: 'x', timestampMs: Date.now() }]))
+        .then(Boolean, () => false)
+    }
+    stored.push((await server.call('read', 't')).length)
+    step = await server.call('endRun', stored.at(-1) === 1 ? null : {})
+  }
+  assert.deepEqual(stored, [1, 2, 2, 1])
+  assert.partialDeepStrictEqual(step.failure, { run: 3, fault: 'lost-response/topic1/record1' })
+  await assert.rejects(server.call('endRun'), /No run is in progress/)
+  await server.call('underFaults')
+})
+
+it('ends when its parent dies, although another process holds its input open', async () => {
+  const parent = spawn('sh', ['-c', '"$0" test-server <&3 & wait', join(root, 'bin/tidelog')], {
+    stdio: ['ignore', 'pipe', 'inherit', 'pipe'],
+  })
+  const output = parent.stdout as NodeJS.ReadableStream
+  await once(output, 'data')
+  parent.kill('SIGKILL')
+  await once(output, 'end')
+  parent.stdio[3]?.destroy()
+})
