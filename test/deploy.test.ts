@@ -39,6 +39,11 @@ describe('files for running a broker', () => {
     assert.deepEqual([dataDir, host, advertise], ['/var/lib/tidelog', '0.0.0.0', { host: 'localhost', port: 9092 }])
   })
 
+  it('the image that a build without a target gives does not start open to other machines', () => {
+    assert.throws(() => settingsInImage({}), /TIDELOG_INSECURE_LISTEN|insecure-listen/)
+    assert.doesNotMatch(imageEnvironment.join(), /HTTP_WRITES/)
+  })
+
   it('the image is built by every Docker and Podman that distributions have, which know no others of its check', () => {
     const options = dockerfile.match(/^HEALTHCHECK (.*) CMD/m)?.[1]?.match(/--[a-z-]+/g) ?? []
     assert.ok(options.length > 0)

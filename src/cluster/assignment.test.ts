@@ -48,18 +48,22 @@ describe('an assignment in the metadata', () => {
     send(...others)
     assert.deepEqual([record().assignment, record().config.replicas, record().config.minInsync], [others, 2, 2])
     assert.deepEqual(moveOf(record()), { adding: others, removing: home })
-    assert.deepEqual(replicasOf(record()), [...others, ...home])
+    assert.deepEqual(replicasOf(record(), cluster.metadata), [...others, ...home])
     assert.equal(cluster.metadata.topics.get(partition.topicId)?.replication.replicas, 2, 'as all partitions have two')
   })
 
   it('is there at once where the copies are already', () => {
     const home = record().chain[0]?.replicas.map(({ nodeId }) => nodeId) as NodeId[]
-    assert.deepEqual(replicasOf(record()), home)
+    assert.deepEqual(replicasOf(record(), cluster.metadata), home)
     send(...home.toReversed())
     assert.deepEqual([record().assignment, moveOf(record())], [home.toReversed(), null])
     const away = nodes(1, 2, 3, 4, 5).find(nodeId => !home.includes(nodeId)) as NodeId
     const meant = [away, ...home.slice(1)]
-    assert.deepEqual(replicasOf({ ...record(), assignment: meant }), [...meant, home[0]], 'one stands in for another')
+    assert.deepEqual(
+      replicasOf({ ...record(), assignment: meant }, cluster.metadata),
+      [...meant, home[0]],
+      'one stands in for another',
+    )
   })
 
   it('goes back to where it came from when the move is called off, however often it was sent elsewhere', () => {

@@ -16,7 +16,7 @@ export interface Move {
 }
 
 interface Registered {
-  readonly nodes: ReadonlyMap<NodeId, { readonly diskId: DiskId }>
+  readonly nodes: ReadonlyMap<NodeId, { readonly diskId: DiskId; readonly state?: string; readonly role?: string }>
 }
 
 /**
@@ -54,9 +54,12 @@ export function assign(partition: Partition, to: readonly NodeId[], { nodes }: R
  */
 function homeOf({ assignment, chain, config }: Partition, nodes: Registered['nodes']): readonly NodeId[] {
   if (assignment.length > 0 || chain.length === 0) return assignment
-  const holders = chain.toReversed().flatMap(({ replicas }) => replicas.map(({ nodeId }) => nodeId))
-  return [...new Set([...holders, ...nodes.keys()])].slice(0, config.replicas)
+  return [...new Set([...holdersOf(chain), ...nodes.keys()])].slice(0, config.replicas)
 }
+
+/** Those of the newest segment first. */
+const holdersOf = (chain: Partition['chain']) =>
+  chain.toReversed().flatMap(({ replicas }) => replicas.map(({ nodeId }) => nodeId))
 
 /** Returns null if no reassignment is in progress. */
 export function moveOf({ assignment, movedFrom }: Pick<Partition, 'assignment' | 'movedFrom'>): Move | null {
@@ -69,15 +72,21 @@ export function moveOf({ assignment, movedFrom }: Pick<Partition, 'assignment' |
 
 /**
  * The replica list that clients see, preferred leader first: the assigned nodes, the nodes that the partition is moving
- * from, and substitutes for nodes that are down. Without an assignment, the replicas of the last segment.
+ * from, and substitutes for nodes that are down. Without an assignment, the replicas of the last segment. Kafka's tools
+ * take the list's length for the replication factor, so the nodes that this segment lacks follow.
  */
-export function replicasOf({ assignment, movedFrom, chain }: Partition): readonly NodeId[] {
+export function replicasOf(partition: Partition, { nodes }: Registered): readonly NodeId[] {
+  const { assignment, movedFrom, chain, config } = partition
   const last = chain.at(-1)
   if (last !== undefined && isDiskless(last)) return [last.writer]
   const written = last?.replicas.map(({ nodeId }) => nodeId) ?? []
   // A fast path for the usual case, because a Metadata request runs this for every partition.
   if (movedFrom.length === 0 && written.every(nodeId => assignment.includes(nodeId))) return assignment
-  return assignment.length === 0 ? written : [...new Set([...assignment, ...movedFrom, ...written])]
+  if (assignment.length > 0) return [...new Set([...assignment, ...movedFrom, ...written])]
+  if (written.length >= config.replicas) return written
+  const mayStore = (nodeId: NodeId) => nodes.get(nodeId)?.state === 'active' && nodes.get(nodeId)?.role !== 'broker'
+  const others = [...holdersOf(chain), ...nodes.keys()].filter(mayStore)
+  return [...new Set([...written, ...others])].slice(0, config.replicas)
 }
 
 /** Marks the reassignment as finished once all segments are on the assigned nodes. */

@@ -17,6 +17,8 @@ import org.apache.kafka.common.Endpoint;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.requests.AbstractRequest;
 import org.apache.kafka.common.requests.AbstractResponse;
+import org.apache.kafka.common.requests.MetadataRequest;
+import org.apache.kafka.common.requests.MetadataResponse;
 import org.apache.kafka.common.security.auth.KafkaPrincipalBuilder;
 import org.apache.kafka.common.security.auth.PlaintextAuthenticationContext;
 import org.apache.kafka.common.utils.Utils;
@@ -111,18 +113,32 @@ final class Node {
     List<String> command = List.of(System.getProperty("tidelog.command"), "start", "--config", home + "/config");
     ProcessBuilder builder = new ProcessBuilder(command).redirectErrorStream(true).redirectOutput(log.toFile());
     builder.environment().put("TIDELOG_STOPS_WITH_PARENT", "true");
+    boolean isRestart = process != null;
     process = builder.start();
+    // A test starts its brokers one at a time, and a node serves only with a majority.
+    if (isRestart && !hasMajority()) return;
     while (!Files.readString(log).contains("\"msg\":\"started\"")) {
       if (process.waitFor(20, TimeUnit.MILLISECONDS)) throw new IOException("tidelog did not start: " + Files.readString(log));
     }
   }
 
-  void stop(boolean isGraceful) throws InterruptedException {
+  void stop(boolean isGraceful) throws Exception {
     proxies.forEach(Wire.LoginProxy::close);
     proxies.clear();
     if (process == null) return;
     if (isGraceful) process.destroy();
     if (!isGraceful || !process.waitFor(20, TimeUnit.SECONDS)) process.destroyForcibly().waitFor();
+    // Tests expect the others to know at once, and tidelog's wait for the end of the node's lease.
+    for (int left = 200; isGraceful && left > 0 && hasMajority() && isListed(); left--) Thread.sleep(50);
+  }
+
+  private boolean hasMajority() {
+    List<Node> nodes = ALL.values().stream().filter(node -> node.cluster.equals(cluster) && node.process != null).toList();
+    return 2 * nodes.stream().filter(Node::isRunning).count() > nodes.size();
+  }
+
+  private boolean isListed() throws IOException {
+    return anyRunning(cluster).<MetadataResponse>ask(MetadataRequest.Builder.allTopics()).data().brokers().find(id) != null;
   }
 
   /** Asks this very node, as a super user. */

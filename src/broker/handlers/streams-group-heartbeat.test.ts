@@ -133,6 +133,15 @@ test('statuses say why a group is not ready, and its members do not poll meanwhi
   assert.deepEqual([statusesIn(await a.beat()), a.active], [['INCORRECTLY_PARTITIONED_TOPICS'], []])
 })
 
+test('the first member gets epoch 2, as in Kafka, also if a source topic is missing', async () => {
+  assert.equal((await send(await scene(), joining)).memberEpoch, 2)
+  const broker = await scene({ 'group.streams.assignment.interval.ms': '15000' })
+  const member = new Member(broker, 'a')
+  const waiting = await member.beat({ topology: topology(subtopology('0', { sourceTopics: ['later'] })) })
+  await broker.storage.add('later', 1)
+  assert.deepEqual([waiting.memberEpoch, (await member.beat()).memberEpoch, member.active], [2, 3, ['0_0']])
+})
+
 test('members that join within the initial delay share the first assignment', async () => {
   const broker = await scene({ 'group.streams.initial.rebalance.delay.ms': '3000' })
   const [a, b] = [new Member(broker, 'a'), new Member(broker, 'b')]

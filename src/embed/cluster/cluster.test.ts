@@ -64,6 +64,17 @@ describe('a cluster in a program', () => {
     assert.deepEqual(await valuesOf(cluster, writer, 'killed'), ['before', 'after'])
   })
 
+  it("lists a stopped broker among a partition's replicas, so that Kafka's tools see the partition as under-replicated", async () => {
+    await cluster.createTopic('short')
+    const stopped = await cluster.writerOf('short', 0)
+    await cluster.kill(stopped)
+    const leader = cluster.broker(await cluster.writerOf('short', 0))
+    await leader.produce('short', { value: 'x' })
+    const { replicas = [], inSyncReplicas = [] } = leader.engine.topicByName('short')?.partitions[0] ?? {}
+    await cluster.restart(stopped)
+    assert.deepEqual([replicas.length, replicas.at(-1), inSyncReplicas.length], [3, stopped, 2])
+  })
+
   it('produce() waits for a failover that takes seconds, and stores its record once', async () => {
     await cluster.createTopic('slow')
     const writer = await cluster.writerOf('slow', 0)

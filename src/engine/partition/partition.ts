@@ -125,7 +125,7 @@ export class Partition implements PartitionStore {
 
   get replicas(): readonly NodeId[] {
     const record = this.#state.record
-    return record === null ? [] : replicasOf(record)
+    return record === null ? [] : replicasOf(record, this.#state.node.metadata)
   }
 
   get inSyncReplicas(): readonly NodeId[] {

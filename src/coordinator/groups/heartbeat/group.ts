@@ -128,6 +128,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
   }
 
   heartbeat<R>(step: Step, request: Pending<R>, beat: Heartbeat<D, R>): void {
+    const epochBefore = this.epoch
     const member = beat.epoch === joinEpoch ? this.#join(step, beat) : this.#recognize(beat)
     if (isRefused(member)) {
       step.respond(request, member)
@@ -139,7 +140,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     if (beat.epoch < joinEpoch) {
       this.#leave(step, member, { request, beat })
     } else {
-      this.#followInput()
+      this.#followInput(this.epoch > epochBefore)
       if (this.#writer.isUnderWay && this.#isAssignmentDue(step)) this.#undecided.set(member, { request, beat })
       else this.#decide(step, member, { request, beat })
     }
@@ -379,11 +380,13 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     member.awaitedEpoch = this.epoch
   }
 
-  #followInput(): void {
+  /** With `isRaised`, this step has raised the epoch already, and no assignment has been computed for it. */
+  #followInput(isRaised = false): void {
     const inputHash = this.protocol.inputHash(this)
     if (inputHash === this.#roster.inputHash) return
     this.#roster.inputHash = inputHash
-    this.#roster.raiseEpoch()
+    if (isRaised) this.#roster.writeEpoch()
+    else this.#roster.raiseEpoch()
   }
 
   #leave(step: Step, member: LiveMember<D>, { request, beat }: PendingHeartbeat<D>): void {
@@ -459,7 +462,8 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     }
     for (const member of changed) roster.setTarget(member, targetOf(member))
     roster.targetsComputed(step.at.nowMs)
-    this.#assignedAtMs = step.at.monotonicMs
+    // A run without anything to assign must not delay the first useful one by the assignment interval.
+    if (changed.length > 0 || this.protocol.isReady?.(this) !== false) this.#assignedAtMs = step.at.monotonicMs
     step.tell({ of: 'rebalanced', generation: this.epoch, members: this.members.size, protocol: assignor })
   }
 

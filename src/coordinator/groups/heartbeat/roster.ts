@@ -91,6 +91,10 @@ export class MemberRoster<D extends MemberDetails> {
 
   raiseEpoch(): void {
     this.epoch += 1
+    this.writeEpoch()
+  }
+
+  writeEpoch(): void {
     this.#write({ of: 'epoch', value: { epoch: this.epoch, inputHash: this.inputHash } })
   }
 

@@ -172,12 +172,12 @@ function statusesOf(group: StreamsGroup, { details, target }: Member<StreamsDeta
     const detail = `The member has topology epoch ${details.topologyEpoch}, and the group has ${topology.epoch}.`
     statuses.push({ code: 'STALE_TOPOLOGY', detail })
   }
-  if (layout.problem !== null) statuses.push(layout.problem)
   // Without this status, a thread that has yet to get its tasks would report itself as running.
-  else if (group.epoch > group.targetEpoch && target.size === 0) {
+  if (group.epoch > group.targetEpoch && target.size === 0) {
     const reason = delayMs > 0 ? 'the initial rebalance delay' : 'the assignment interval'
     statuses.push({ code: 'ASSIGNMENT_DELAYED', detail: `Tasks will be assigned after ${reason}.` })
   }
+  if (layout.problem !== null) statuses.push(layout.problem)
   if (shutdownBy !== null) {
     const detail = `Member ${shutdownBy.slice(0, 100)} had a fatal error and asked all instances of the application to shut down.`
     statuses.push({ code: 'SHUTDOWN_APPLICATION', detail })

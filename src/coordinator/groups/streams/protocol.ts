@@ -123,13 +123,8 @@ export class StreamsProtocol implements Protocol<StreamsDetails> {
     return this.#topology !== null && this.layout.problem === null
   }
 
-  /**
-   * Skips an assignor run that has no tasks to assign or revoke, because it would delay the first useful run by the
-   * assignment interval.
-   */
-  mayAssign({ members }: View, { monotonicMs }: Moment): boolean {
-    if (monotonicMs < this.delayedUntilMs) return false
-    return this.isReady() || [...members.values()].some(({ target }) => target.size > 0)
+  mayAssign(_group: View, { monotonicMs }: Moment): boolean {
+    return monotonicMs >= this.delayedUntilMs
   }
 
   assign(group: View) {

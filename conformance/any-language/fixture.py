@@ -1,0 +1,77 @@
+"""What the fixture promises. python.test.ts runs this under pytest-xdist, and expects `test_wrong_…` to fail."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+import urllib.request
+
+import pytest
+from confluent_kafka import Producer
+from tidelog import Broker, Record, TidelogError, start_broker
+
+
+@pytest.mark.parametrize("index", range(4))
+def test_each_test_has_a_new_broker(tidelog: Broker, index: int) -> None:
+    tidelog.create_topic("t", partitions=2, configs={"retention.ms": -1})
+    place = tidelog.produce("t", b"\xff", key="ü", headers={"a": None}, partition=1, timestamp_ms=index)
+    assert place == (1, 0)
+    assert tidelog.read("t", count=1) == [Record("t", 1, 0, index, "ü".encode(), b"\xff", [("a", None)])]
+    with urllib.request.urlopen(f"{tidelog.schema_registry}/subjects") as response:
+        assert json.load(response) == []
+    snapshot = tidelog.snapshot()
+    tidelog.delete_topic("t")
+    with pytest.raises(TidelogError, match="NOT_FOUND"):
+        tidelog.read("t")
+    tidelog.reset(snapshot)
+    before = tidelog.call("clock.now")
+    tidelog.advance_clock(3600)
+    assert (len(tidelog.read("t")), tidelog.call("clock.now") >= before + 3_600_000) == (1, True)
+
+
+@pytest.mark.tidelog(brokers=3)
+def test_a_marker_gives_a_cluster(tidelog: Broker) -> None:
+    tidelog.create_topic("t")
+    tidelog.call("kill", tidelog.call("writerOf", "t", 0))
+    assert tidelog.produce("t", "x") == (0, 0)
+
+
+def test_a_transactional_producer_goes_on_after_a_reset(tidelog: Broker) -> None:
+    producer = Producer({"bootstrap.servers": tidelog.bootstrap, "transactional.id": "app"})
+    producer.init_transactions(30)
+    for value in [b"1", b"2", b"3"]:
+        tidelog.reset()
+        producer.begin_transaction()
+        producer.produce("created-automatically", value)
+        producer.commit_transaction(30)
+        assert [record.value for record in tidelog.read("created-automatically", committed=True)] == [value]
+
+
+def test_a_broker_without_the_fixture_ends_although_a_forked_child_has_its_pipe() -> None:
+    with start_broker(configs={"num.partitions": 2}) as broker:
+        child = os.fork()
+        if child == 0:
+            time.sleep(60)
+            os._exit(0)
+    os.kill(child, signal.SIGKILL)
+    os.waitpid(child, 0)
+    with pytest.raises(OSError):
+        urllib.request.urlopen(broker.schema_registry)
+
+
+def test_the_command_needs_nothing_on_the_path(tidelog: Broker) -> None:
+    tidelog.create_topic("listed")
+    words = [os.path.join(os.path.dirname(sys.executable), "tidelog"), "topic", "ls", "-b", tidelog.bootstrap]
+    assert b"listed" in subprocess.check_output(words, env={"PATH": ""})
+
+
+@pytest.mark.tidelog_under_faults(replay="nothing")
+def test_wrong_reruns_fail_only_their_test(tidelog: Broker) -> None:
+    pass
+
+
+@pytest.mark.tidelog(nothing=1)
+def test_wrong_options_fail_only_their_test(tidelog: Broker) -> None:
+    pass

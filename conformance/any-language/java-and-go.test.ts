@@ -1,0 +1,24 @@
+/** The examples for JUnit and Go, run as their comments say. */
+import assert from 'node:assert/strict'
+import { cpSync } from 'node:fs'
+import { join } from 'node:path'
+import { it } from 'node:test'
+import { mustRun } from '../../test/support/commands.ts'
+import { root } from '../../test/support/source.ts'
+import { tempDir } from '../../test/support/temp-dir.ts'
+
+const env = { TIDELOG: join(root, 'bin/tidelog') }
+
+it("the JUnit example passes, and its helper finds the planted bugs of Java's client", async () => {
+  await using dir = await tempDir()
+  cpSync(join(root, 'examples/junit'), dir.path, { recursive: true })
+  cpSync(join(import.meta.dirname, 'PairsTest.java'), join(dir.path, 'src/test/java/PairsTest.java'))
+  const output = await mustRun({ cwd: dir.path, env, timeoutMs: 900_000 }, 'mvn', '-B', '-ntp', 'test')
+  assert.match(output, /Tests run: 6, Failures: 0, Errors: 0, Skipped: 0/)
+  assert.doesNotMatch(output, /tidelog: /)
+})
+
+it('the Go example passes, whose franz-go producer runs through resets', async () => {
+  const place = { cwd: join(root, 'examples/go'), env, timeoutMs: 600_000 }
+  assert.match(await mustRun(place, 'go', 'test', '-count=1', '-v'), /^--- PASS: TestEachOrderIsStoredOnce/m)
+})

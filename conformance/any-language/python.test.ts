@@ -1,0 +1,85 @@
+/** The wheel of `npm run release`, installed into an empty environment that has neither Node.js nor Java on its path. */
+import assert from 'node:assert/strict'
+import { cpSync, globSync, readFileSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, describe, it } from 'node:test'
+import { mustRun, run } from '../../test/support/commands.ts'
+import { repositoryIn } from '../../test/support/repository.ts'
+import { root } from '../../test/support/source.ts'
+import { type TempDir, tempDir } from '../../test/support/temp-dir.ts'
+
+const here = import.meta.dirname
+
+describe('the wheel', () => {
+  let dir: TempDir
+  const at = (...path: string[]) => join(dir.path, ...path)
+  const place = () => ({
+    cwd: at('tests'),
+    env: { PATH: at('venv/bin'), XDG_CACHE_HOME: at('cache') },
+    timeoutMs: 900_000,
+  })
+
+  before(async () => {
+    dir = await tempDir()
+    await repositoryIn(at('checkout'))
+    symlinkSync(join(root, 'node_modules'), at('checkout/node_modules'))
+    await mustRun(
+      { cwd: at('checkout'), timeoutMs: 600_000 },
+      'npm',
+      'run',
+      'release',
+      '--',
+      '--only',
+      `linux-${process.arch}`,
+      at('release'),
+    )
+    await mustRun({ cwd: dir.path }, 'python3', '-m', 'venv', 'venv')
+    const wheels = globSync(at('release/*.whl'))
+    await mustRun({ cwd: dir.path }, 'venv/bin/pip', 'install', '--no-index', ...wheels)
+    await mustRun(
+      { cwd: dir.path },
+      'venv/bin/pip',
+      'install',
+      '--only-binary=:all:',
+      '-r',
+      join(here, 'requirements.txt'),
+    )
+    for (const file of [
+      join(root, 'python/pyproject.toml'),
+      ...globSync([join(here, '*.py'), join(root, 'examples/pytest/*.py')]),
+    ])
+      cpSync(file, at('tests', file.replace(/.*\//, '')))
+  })
+  after(() => dir[Symbol.asyncDispose]())
+
+  /** By test, why it failed; empty if it passed. */
+  async function pytest(...words: string[]): Promise<Record<string, string>> {
+    const { output } = await run(place(), at('venv/bin/pytest'), '--junitxml=report.xml', ...words)
+    const cases = [
+      ...readFileSync(at('tests/report.xml'), 'utf8').matchAll(
+        /<testcase [^>]*? name="(.*?)"[^>]*?(?:\/>|>(.*?)<\/testcase>)/gs,
+      ),
+    ]
+    assert.ok(cases.length > 0, output)
+    return Object.fromEntries(cases.map(([, name, body = '']) => [name, body]))
+  }
+
+  it('passes ruff and mypy, and so do the tests that use its types', async () => {
+    const sources = [join(root, 'python/tidelog'), '.']
+    await mustRun(place(), at('venv/bin/ruff'), 'format', '--no-cache', '--check', ...sources)
+    await mustRun(place(), at('venv/bin/ruff'), 'check', '--no-cache', ...sources)
+    for (const source of sources) await mustRun(place(), at('venv/bin/mypy'), source)
+  })
+
+  it('has a fixture that gives each test a new broker, also under pytest-xdist', async () => {
+    for (const [name, failure] of Object.entries(await pytest('-n', '2', 'fixture.py', 'test_totals.py')))
+      assert.match(failure, name.startsWith('test_wrong_') ? /TidelogError.*nothing/s : /^$/, `${name}: ${failure}`)
+  })
+
+  it('finds each planted bug of librdkafka within four reruns, and raises no alarm for its correct twin', async () => {
+    const results = Object.entries(await pytest('-n', '4', 'pairs.py'))
+    assert.equal(results.length, 16)
+    for (const [name, failure] of results)
+      assert.match(failure, name.includes('bug') ? /AssertionError.*set replay to/s : /^$/, `${name}: ${failure}`)
+  })
+})

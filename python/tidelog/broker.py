@@ -1,0 +1,132 @@
+"""The calls of an embedded broker, with Python's names and types."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from tidelog.server import Server, TidelogError
+
+
+@dataclass(frozen=True)
+class Record:
+    topic: str
+    partition: int
+    offset: int
+    timestamp_ms: int
+    key: bytes | None
+    value: bytes | None
+    headers: list[tuple[str, bytes | None]]
+
+
+class Broker:
+    """A running broker or cluster. Each method raises `TidelogError` if the broker refuses it."""
+
+    def __init__(self, server: Server, addresses: Mapping[str, Any]) -> None:
+        self._server = server
+        self.addresses = addresses
+        """All addresses, as `tidelog test-server` prints them."""
+        self.bootstrap: str = addresses["bootstrap"]
+        """The value for `bootstrap.servers`."""
+
+    @property
+    def schema_registry(self) -> str:
+        """The URL of the schema registry."""
+        if "schemaRegistry" not in self.addresses:
+            raise TidelogError("REFUSED", "The schema registry needs the option http.")
+        return str(self.addresses["schemaRegistry"])
+
+    def call(self, name: str, *args: Any, broker: int | None = None) -> Any:
+        """Any call of `tidelog test-server`, as in `call("faults.once", "Produce", {"drop": True})`."""
+        return self._server.call(name, *args, broker=broker)
+
+    def create_topic(
+        self, name: str, *, partitions: int | None = None, configs: Mapping[str, str | int | bool] | None = None
+    ) -> None:
+        self.call("createTopic", name, _given(partitions=partitions, configs=configs and dict(configs)))
+
+    def delete_topic(self, name: str) -> None:
+        self.call("deleteTopic", name)
+
+    def produce(
+        self,
+        topic: str,
+        value: str | bytes | None,
+        *,
+        key: str | bytes | None = None,
+        headers: Mapping[str, str | bytes | None] | None = None,
+        partition: int | None = None,
+        timestamp_ms: int | None = None,
+    ) -> tuple[int, int]:
+        """Writes one record to a topic that exists, and returns its partition and offset."""
+        listed = [{"key": name, **_field("value", content)} for name, content in (headers or {}).items()]
+        record = {**_field("key", key), **_field("value", value), **_given(headers=listed, timestampMs=timestamp_ms)}
+        [place] = self.call("produce", topic, record, _given(partition=partition))
+        return place["partition"], place["offset"]
+
+    def read(
+        self,
+        topic: str,
+        *,
+        count: int | None = None,
+        partition: int | None = None,
+        committed: bool = False,
+        timeout: float = 10,
+    ) -> list[Record]:
+        """Returns the topic's records. With `count`, waits up to `timeout` seconds for that many."""
+        isolation = "committed" if committed else None
+        options = _given(count=count, partition=partition, isolation=isolation, timeoutMs=round(timeout * 1000))
+        return [
+            Record(
+                topic,
+                one["partition"],
+                one["offset"],
+                one["timestampMs"],
+                _bytes(one, "key"),
+                _bytes(one, "value"),
+                [(header["key"], _bytes(header, "value")) for header in one["headers"]],
+            )
+            for one in self.call("read", topic, options)
+        ]
+
+    def wait_for_lag(
+        self, group: str, lag: int = 0, *, topics: Sequence[str] | None = None, timeout: float = 10
+    ) -> None:
+        """Waits up to `timeout` seconds until the group has committed all but `lag` records."""
+        self.call("waitForLag", group, lag, _given(topics=topics, timeoutMs=round(timeout * 1000)))
+
+    def advance_clock(self, seconds: float) -> None:
+        """Moves the broker's clock, for retention and delayed jobs."""
+        self.call("clock.advance", round(seconds * 1000))
+
+    def snapshot(self) -> int:
+        return int(self.call("snapshot"))
+
+    def reset(self, snapshot: int | None = None) -> None:
+        """Empties the broker, or restores a snapshot. Its address and its clients' connections stay."""
+        self.call("reset", snapshot)
+
+
+@contextlib.contextmanager
+def start_broker(**options: Any) -> Iterator[Broker]:
+    """Runs a broker without pytest's fixture. It takes the options of `tidelog test-server`."""
+    with contextlib.closing(Server(options)) as server:
+        yield Broker(server, server.addresses)
+
+
+def _given(**fields: Any) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def _field(name: str, content: str | bytes | None) -> dict[str, str | None]:
+    return {f"{name}Base64": base64.b64encode(content).decode()} if isinstance(content, bytes) else {name: content}
+
+
+def _bytes(fields: Mapping[str, str | None], name: str) -> bytes | None:
+    text, encoded = fields.get(name), fields.get(f"{name}Base64")
+    if encoded is not None:
+        return base64.b64decode(encoded)
+    return None if text is None else text.encode()
