@@ -40,8 +40,8 @@ describe('files for running a broker', () => {
   })
 
   it('the image that a build without a target gives does not start open to other machines', () => {
-    assert.throws(() => settingsInImage({}), /TIDELOG_INSECURE_LISTEN|insecure-listen/)
-    assert.doesNotMatch(imageEnvironment.join(), /HTTP_WRITES/)
+    assert.doesNotMatch(imageEnvironment.join() + read('image', 'tidelog.conf'), /insecure.listen|http.writes/i)
+    assert.match(dockerfile.match(/^FROM .*/gm)?.at(-1) ?? '', /^FROM node:\S+$/)
   })
 
   it('the image is built by every Docker and Podman that distributions have, which know no others of its check', () => {

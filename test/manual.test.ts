@@ -101,6 +101,7 @@ describe('the manual names only what exists', () => {
     const ours = new Set([...flagsOf(program), ...ofStart, '--help', '--version'])
     const ofOtherPrograms = new Set([
       '--additional',
+      '--delete',
       '--entity-default',
       '--entity-name',
       '--entity-type',
@@ -127,6 +128,7 @@ describe('the manual names only what exists', () => {
     /** Client configs, and names that only look like configs. */
     const others = new Set([
       ...ofChart,
+      ...'clock.now clock.advance faults.once faults.always faults.clear faults.met faults.remove'.split(' '),
       'application.id',
       'auto.offset.reset',
       'batch.size',
@@ -207,8 +209,8 @@ describe('the manual names only what exists', () => {
 
   it('metrics', () => {
     const metrics = new Set([...nodeMetrics, ...exporterMetrics].map(({ name }) => name))
-    // It only looks like one: clients put it into their ids.
-    metrics.add('tidelog_zone')
+    // These only look like metrics: a part of client ids, and a marker of pytest.
+    metrics.add('tidelog_zone').add('tidelog_under_faults')
     const exists = (name: string) => metrics.has(name.replace(/_(?:bucket|count|sum)$/, '')) || metrics.has(name)
     assert.deepEqual(unknownNames(/\b(?:tidelog|kafka_(?:consumergroup|topic|broker))_[a-z_]*[a-z]\b/g, exists), [])
   })

@@ -110,6 +110,8 @@ const pairs: Record<string, [FaultKind[], (app: Application, isCorrect: boolean)
         seen.add(id)
       })
       await app.broker.produce('in', { value: '1' }, { partition: 0 })
+      // The second update follows a little later, which is enough as long as no partition is late.
+      await eventually(1000, 'the first update', () => seen.size > 0).catch(() => {})
       await app.broker.produce('in', { value: '2' }, { partition: 1 })
       await until(() => seen.size === 2)
       assert.equal(version, '2')

@@ -105,14 +105,14 @@ def test_relies_on_an_order_across_partitions(tidelog: Broker, is_correct: bool)
     with closing(consumer_of(tidelog, **{"fetch.wait.max.ms": 10})) as consumer:
         consumer.subscribe(["in"])
         tidelog.produce("in", b"1", partition=0)
+        consume(consumer, lambda message: seen.append(message.value() or b""), lambda: bool(consumer.assignment()))
         # The second update follows a little later, which is enough as long as no partition is late.
-        deadline = time.monotonic() + 30
-
-        def has_fetched() -> bool:
-            return any(call["api"] == "Fetch" for call in tidelog.call("calls")) or time.monotonic() > deadline
-
-        consume(consumer, lambda message: seen.append(message.value() or b""), has_fetched)
-        time.sleep(0.1)
+        later = time.monotonic() + 1.5
+        consume(
+            consumer,
+            lambda message: seen.append(message.value() or b""),
+            lambda: bool(seen) or time.monotonic() > later,
+        )
         tidelog.produce("in", b"2", partition=1)
         consume(consumer, lambda message: seen.append(message.value() or b""), lambda: len(set(seen)) == 2)
     assert (max(seen) if is_correct else list(dict.fromkeys(seen))[-1]) == b"2"

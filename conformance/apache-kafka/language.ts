@@ -11,7 +11,7 @@ import { type Block, parseScript, playScript, withGroupCoordinator } from './gro
 import { playTransactions } from './transaction-script.ts'
 
 /** Recorded from this version. */
-const VERSION = '4.3.1'
+const VERSION = '4.4.0'
 const LIMIT_MS = 90_000
 
 /** Scripts of one kind: a folder, and who plays them. */

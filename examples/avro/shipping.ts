@@ -18,16 +18,19 @@ export async function startShipping(broker: string, schemaRegistry: string) {
     { subject: 'shipments-value' },
   )
   const kafka = new kafkajs.Kafka({ clientId: 'shipping', brokers: [broker], logLevel: kafkajs.logLevel.NOTHING })
-  const producer = kafka.producer()
+  const producer = kafka.producer({ idempotent: true })
   const consumer = kafka.consumer({ groupId: 'shipping' })
   await Promise.all([producer.connect(), consumer.connect()])
   await consumer.subscribe({ topics: ['orders'], fromBeginning: true })
+  // Kafka may deliver an order again. To survive a crash too, use a transaction, as the example exactly-once does.
+  const shipped = new Map<number, number>()
   await consumer.run({
-    async eachMessage({ message }) {
-      if (message.value === null) return
+    async eachMessage({ partition, message }) {
+      if (message.value === null || Number(message.offset) <= (shipped.get(partition) ?? -1)) return
       const order: { id: string; express?: boolean } = await registry.decode(message.value)
       const value = await registry.encode(id, { order: order.id, by: order.express ? 'AIR' : 'ROAD' })
       await producer.send({ topic: 'shipments', messages: [{ key: order.id, value }] })
+      shipped.set(partition, Number(message.offset))
     },
   })
   return { stop: () => consumer.disconnect().then(() => producer.disconnect()) }

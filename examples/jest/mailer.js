@@ -6,6 +6,14 @@ export async function startMailer(broker, send) {
   const consumer = kafka.consumer({ groupId: 'mailer' })
   await consumer.connect()
   await consumer.subscribe({ topics: ['orders'], fromBeginning: true })
-  await consumer.run({ eachMessage: async ({ message }) => send(`to ${message.key}: ${message.value}`) })
+  // Kafka may deliver a record again. A real service keeps these offsets in its database.
+  const mailed = new Map()
+  await consumer.run({
+    async eachMessage({ partition, message }) {
+      if (Number(message.offset) <= (mailed.get(partition) ?? -1)) return
+      await send(`to ${message.key}: ${message.value}`)
+      mailed.set(partition, Number(message.offset))
+    },
+  })
   return { stop: () => consumer.disconnect() }
 }

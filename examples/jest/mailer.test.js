@@ -1,5 +1,6 @@
 /** Tests the service against a real broker. The tests run under Jest, and unchanged under Vitest with `--globals`. */
 import { startBroker } from 'tidelog'
+import { underFaults } from 'tidelog/testing'
 import { startMailer } from './mailer.js'
 
 let broker
@@ -14,17 +15,16 @@ beforeEach(async () => {
 })
 afterAll(() => broker.close())
 
-async function mailsFor(...orders) {
+async function mailsFor(broker, ...orders) {
   const mails = []
   const mailer = await startMailer(broker.bootstrap, mail => mails.push(mail))
   await broker.produce('orders', orders)
-  await broker.waitForLag('mailer')
-  await mailer.stop()
+  await broker.waitForLag('mailer', 0, { timeoutMs: 30_000 }).finally(mailer.stop)
   return mails
 }
 
 test('mails each customer who has ordered', async () => {
-  expect(await mailsFor({ key: 'ada', value: 'tea' })).toEqual(['to ada: tea'])
+  expect(await mailsFor(broker, { key: 'ada', value: 'tea' })).toEqual(['to ada: tea'])
 })
 
 test('mails in order', async () => {
@@ -32,5 +32,12 @@ test('mails in order', async () => {
     { key: 'bob', value: 'tea' },
     { key: 'bob', value: 'milk' },
   ]
-  expect(await mailsFor(...orders)).toEqual(['to bob: tea', 'to bob: milk'])
+  expect(await mailsFor(broker, ...orders)).toEqual(['to bob: tea', 'to bob: milk'])
 })
+
+test('mails once, whichever fault it meets', async () => {
+  await underFaults(async broker => {
+    await broker.createTopic('orders')
+    expect(await mailsFor(broker, { key: 'ada', value: 'tea' })).toEqual(['to ada: tea'])
+  })
+}, 120_000)

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, describe, it } from 'node:test'
 import { type EmbeddedBroker, startBroker } from 'tidelog'
+import { underFaults } from 'tidelog/testing'
 import { startTotals } from './totals.ts'
 
 const order = (customer: string, amount: number) => ({ key: customer, value: JSON.stringify({ amount }) })
@@ -48,5 +49,15 @@ describe('totals', () => {
     await broker.waitForLag('totals')
     assert.deepEqual(Object.fromEntries(second.totals), { ada: 10 })
     await second.stop()
+  })
+})
+
+it('counts each order once, whichever fault it meets', async () => {
+  await underFaults(async broker => {
+    await broker.createTopic('orders')
+    await broker.produce('orders', [order('ada', 3), order('ada', 4)])
+    const service = await startTotals(broker.bootstrap)
+    await broker.waitForLag('totals', 0, { timeoutMs: 30_000 }).finally(service.stop)
+    assert.deepEqual(Object.fromEntries(service.totals), { ada: 7 })
   })
 })

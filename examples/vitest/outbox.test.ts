@@ -1,4 +1,5 @@
 import { type EmbeddedBroker, type Snapshot, startBroker } from 'tidelog'
+import { underFaults } from 'tidelog/testing'
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { publish } from './outbox.ts'
 
@@ -34,4 +35,12 @@ test('retries after a retriable error', async () => {
   expect(fault.met).toBe(1)
   expect(await published()).toEqual(['2: signed up'])
   expect(broker.calls.filter(({ api }) => api === 'Produce')).toHaveLength(2)
+})
+
+test('publishes an event once, whichever fault it meets', { timeout: 60_000 }, async () => {
+  await underFaults(async broker => {
+    await broker.createTopic('events')
+    await publish(broker.bootstrap, [{ id: '3', what: 'signed up' }])
+    expect(await broker.produce('events', { value: 'next' })).toEqual([{ partition: 0, offset: 1 }])
+  })
 })

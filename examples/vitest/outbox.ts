@@ -6,6 +6,8 @@ export async function publish(broker: string, events: readonly { id: string; wha
     clientId: 'outbox',
     bootstrapBrokers: [broker],
     serializers: stringSerializers,
+    // Without this, the retry after a lost response would store the events twice.
+    idempotent: true,
     retries: 5,
     retryDelay: 20,
   })

@@ -12,6 +12,7 @@ import { dockerfile } from '../support/dockerfile.ts'
 import { root } from '../support/source.ts'
 import { type TempDir, tempDir } from '../support/temp-dir.ts'
 import { isRoot, skipWithout } from '../support/tools.ts'
+import { modules } from './testcontainers.ts'
 
 describe('the Dockerfile', { skip: isRoot ? skipWithout('buildah', 'debootstrap', 'ip') : 'needs root' }, () => {
   let dir: TempDir
@@ -52,9 +53,42 @@ describe('the Dockerfile', { skip: isRoot ? skipWithout('buildah', 'debootstrap'
   before(async () => {
     dir = await tempDir()
     await makeBaseImages()
-    await buildah('build', '--pull-never', '--format', 'docker', '--tag', 'tidelog', root)
+    const build = ['build', '--pull-never', '--layers', '--format', 'docker']
+    await buildah(...build, '--tag', 'tidelog', root)
+    await buildah(...build, '--target', 'testcontainers', '--tag', 'tidelog-test', root)
   })
   after(() => dir[Symbol.asyncDispose]())
+
+  async function runIn(image: string, variables: Readonly<Record<string, string>>, script: string): Promise<string> {
+    await buildah('from', '--pull-never', '--name', 'trial', image)
+    const isolated = ['--net', '--pid', '--mount-proc', '--kill-child', 'sh', '-c', 'ip link set lo up && "$@"', 'sh']
+    const environment = Object.entries(variables).flatMap(pair => ['--env', pair.join('=')])
+    const container = ['run', ...environment, 'trial', 'sh', '-c', script]
+    return run('unshare', ...isolated, 'buildah', ...storage(), ...container).finally(() => buildah('rm', 'trial'))
+  }
+
+  it('gives an image that refuses to start open, unless the target for tests is named', async () => {
+    assert.match(await runIn('tidelog', {}, 'tidelog start; echo "code $?"'), /insecure.listen.*^code 78$/ims)
+  })
+
+  for (const [name, { variables, starter, awaited }] of Object.entries(modules)) {
+    it(`gives an image for tests that starts as the Kafka module of Testcontainers for ${name} starts it`, async () => {
+      const { config } = JSON.parse(await buildah('inspect', '--type', 'image', 'tidelog-test')).Docker
+      assert.deepEqual(config.Entrypoint ?? [], [])
+      const register = `fetch("http://localhost:8080/subjects/s/versions", { method: "POST", body: JSON.stringify({ schema: JSON.stringify("int") }),
+        headers: { "content-type": "application/json", "x-forwarded-for": "192.0.2.1" } }).then(({ status }) => console.log("registry", status))`
+      const script = `set -e; printf '%s\\n' "$STARTER" >/tmp/start.sh; sh /tmp/start.sh >/tmp/log 2>&1 &
+        timeout 60 sh -c 'until grep -qE "$AWAITED" /tmp/log; do sleep 0.1; done' || { cat /tmp/log; exit 1; }
+        export TIDELOG_BROKERS=localhost:9093
+        echo hello | tidelog produce tides --create; tidelog consume tides; node -e '${register}'`
+      const output = await runIn(
+        'tidelog-test',
+        { ...variables, STARTER: starter.join('; '), AWAITED: awaited },
+        script,
+      )
+      assert.match(output, /^hello\nregistry 200$/m)
+    })
+  }
 
   it('gives an image that runs the first commands of the README', async () => {
     const { config } = JSON.parse(await buildah('inspect', '--type', 'image', 'tidelog')).Docker
@@ -72,10 +106,7 @@ describe('the Dockerfile', { skip: isRoot ? skipWithout('buildah', 'debootstrap'
       ${cluster} --data-dir /var/lib/tidelog/cluster & cluster=$!
       tidelog cluster health --wait 1m
       kill $cluster; wait $cluster`
-    await buildah('from', '--pull-never', '--name', 'trial', 'tidelog')
-    const isolated = ['--net', '--pid', '--mount-proc', '--kill-child', 'sh', '-c', 'ip link set lo up && "$@"', 'sh']
-    const container = ['run', '--env', 'TIDELOG_INSECURE_LISTEN=true', 'trial', 'sh', '-c', script]
-    const output = await run('unshare', ...isolated, 'buildah', ...storage(), ...container)
+    const output = await runIn('tidelog', { TIDELOG_INSECURE_LISTEN: 'true' }, script)
     for (const line of [/^user 1000$/m, /^hello$/m, /^\+ topic orders$/m, /^console 200$/m, /^healthy +3 nodes/m])
       assert.match(output, line)
   })

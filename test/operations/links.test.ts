@@ -92,7 +92,7 @@ it('Move from Kafka', { skip: reasonAgainst(language) ?? false }, async test => 
     configs: { ...few, 'log.cleaner.backoff.ms': '200', 'log.retention.hours': '9000' },
   })
   cleanups.defer(() => kafka.stop())
-  assert.equal(kafka.version, '4.3.1')
+  assert.equal(kafka.version, '4.4.0')
   const old = `${kafka.host}:${kafka.port}`
   const java = cleanups.use(toolsAt(old, folders, test.signal))
   const client = cleanups.use(await KafkaClient.connect(kafka.port))

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
+import { unzipSync } from 'fflate'
 import { version } from '../../src/platform/version.ts'
 import { Cli } from '../support/cli.ts'
 import { mustRun, run } from '../support/commands.ts'
@@ -46,7 +47,7 @@ describe('a release', { skip }, () => {
     const cwd = join(dir.path, 'checkout')
     await repositoryIn(cwd)
     symlinkSync(join(root, 'node_modules'), join(cwd, 'node_modules'))
-    await mustRun({ cwd }, 'npm', 'run', 'release', '--', join(dir.path, 'release'))
+    await mustRun({ cwd, timeoutMs: 900_000 }, 'npm', 'run', 'release', '--', join(dir.path, 'release'))
   })
   after(() => dir[Symbol.asyncDispose]())
 
@@ -79,15 +80,32 @@ describe('a release', { skip }, () => {
     assert.ok((await cli.text(['cluster', 'info'])).endsWith(` ${version()}\n`))
   }
 
-  it('has a checksum for each of its five files', async () => {
+  it('has a checksum for each of its files', async () => {
     const cwd = join(dir.path, 'release')
     assert.deepEqual(
       [
         (await mustRun({ cwd }, 'sha256sum', '--check', 'SHA256SUMS')).match(/: OK$/gm)?.length,
         readdirSync(cwd).length,
       ],
-      [5, 6],
+      [13, 14],
     )
+  })
+
+  it('has archives and wheels for macOS and Windows, each with the Node.js and the native packages of its platform', async () => {
+    for (const [archive, tag, natives, magic] of [
+      ['macos-x64.tar.gz', 'macosx_14_0_x86_64', 'darwin-x64', 'cffaedfe07'],
+      ['macos-arm64.tar.gz', 'macosx_14_0_arm64', 'darwin-arm64', 'cffaedfe0c'],
+      ['windows-x64.zip', 'win_amd64', 'win32-x64-msvc', '4d5a'],
+    ] as const) {
+      const filter = ({ name }: { name: string }) => /_broker\/node(\.exe)?$|^tidelog.*node_modules.*\.node$/.test(name)
+      const files = unzipSync(readFileSync(built('tidelog', `-py3-none-${tag}.whl`)), { filter })
+      assert.equal(Object.keys(files).filter(name => name.includes(natives)).length, 3)
+      for (const [name, bytes] of Object.entries(files))
+        assert.ok(Buffer.from(bytes.subarray(0, 5)).toString('hex').startsWith(magic), name)
+      const list = archive.endsWith('.zip') ? ['python3', '-m', 'zipfile', '-l'] : ['tar', 'tzf']
+      const names = await mustRun({ cwd: dir.path }, ...(list as [string]), built('tidelog', `-${archive}`))
+      assert.match(names, /\/bin\/tidelog(\.cmd)?\s.*\/node_modules\/node-(bin-darwin|darwin|win)-\w+\/bin\/node/s)
+    }
   })
 
   it('has the Helm chart', async () => {

@@ -9,6 +9,7 @@ const { isMainThread } = require('node:worker_threads')
 
 /** By folder; with the rest of its suite it is less than `.ci/run` gives that. Package managers take minutes on a slow machine. */
 const minutesMax = {
+  'any-language': 14,
   applications: 14,
   image: 19,
   packages: 9,

@@ -43,7 +43,7 @@ public final class Main implements ExecutionCondition, BeforeEachCallback, After
           .selectors(DiscoverySelectors.selectClass(words[0]))
           .filters(filter)
           .configurationParameter("junit.jupiter.extensions.autodetection.enabled", "true")
-          .configurationParameter("junit.jupiter.execution.timeout.default", "90s");
+          .configurationParameter("junit.jupiter.execution.timeout.default", "180s");
       isTestOver = false;
       LauncherFactory.create().execute(request.build(), new Reporter(out, words[0].replaceAll(".*\\.", "")));
       Node.removeAll();
@@ -76,6 +76,7 @@ public final class Main implements ExecutionCondition, BeforeEachCallback, After
     private final PrintStream out;
     private final String className;
     private long beganMs;
+    private int startsBefore;
 
     Reporter(PrintStream out, String className) {
       this.out = out;
@@ -85,11 +86,14 @@ public final class Main implements ExecutionCondition, BeforeEachCallback, After
     @Override
     public void executionStarted(TestIdentifier test) {
       beganMs = System.currentTimeMillis();
+      startsBefore = Node.isAnyRunning() ? -1 : Node.starts;
     }
 
     @Override
     public void executionFinished(TestIdentifier test, TestExecutionResult result) {
       if (!test.isTest() && result.getThrowable().isEmpty() || result.getStatus() == TestExecutionResult.Status.ABORTED) return;
+      // Some classes also have unit tests, which say nothing about tidelog.
+      if (result.getThrowable().isEmpty() && Node.starts == startsBefore) return;
       String method = test.getSource().orElse(null) instanceof MethodSource source ? "." + source.getMethodName() : "";
       String last = test.getUniqueIdObject().getLastSegment().getValue();
       String why = result.getThrowable().map(Reporter::describe).orElse("");

@@ -31,6 +31,7 @@ final class Node {
   private static final Map<String, Node> FOUNDERS = new ConcurrentHashMap<>();
   private static final int PORTS_FROM = Integer.getInteger("tidelog.ports");
   private static int portsTaken;
+  static volatile int starts;
 
   final int id;
   KafkaConfig config;
@@ -56,6 +57,10 @@ final class Node {
 
   static Node anyRunning(String cluster) {
     return ALL.values().stream().filter(node -> node.cluster.equals(cluster) && node.isRunning()).findAny().orElseThrow();
+  }
+
+  static boolean isAnyRunning() {
+    return ALL.values().stream().anyMatch(Node::isRunning);
   }
 
   Node peer(int nodeId) {
@@ -113,6 +118,7 @@ final class Node {
     List<String> command = List.of(System.getProperty("tidelog.command"), "start", "--config", home + "/config");
     ProcessBuilder builder = new ProcessBuilder(command).redirectErrorStream(true).redirectOutput(log.toFile());
     builder.environment().put("TIDELOG_STOPS_WITH_PARENT", "true");
+    starts++;
     boolean isRestart = process != null;
     process = builder.start();
     // A test starts its brokers one at a time, and a node serves only with a majority.

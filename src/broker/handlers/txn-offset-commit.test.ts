@@ -67,7 +67,7 @@ for (const version of versionsOf(api.request)) {
 
   test(`TxnOffsetCommit ${version} of a group that is not in the transaction`, async () => {
     const { broker, producer } = await scene()
-    const expected = version < 3 ? 'INVALID_TXN_STATE' : version < 5 ? 'TRANSACTION_ABORTABLE' : 'NONE'
+    const expected = version < 4 ? 'INVALID_TXN_STATE' : version < 5 ? 'TRANSACTION_ABORTABLE' : 'NONE'
     assert.deepEqual(await stage(broker, version, producer), [[expected]])
   })
 }

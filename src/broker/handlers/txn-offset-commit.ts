@@ -74,7 +74,7 @@ function inTermsOf(version: number, error: KafkaErrorName): KafkaErrorName {
       if (version >= 5) return error
       return version < 2 ? 'COORDINATOR_NOT_AVAILABLE' : 'COORDINATOR_LOAD_IN_PROGRESS'
     case 'TRANSACTION_ABORTABLE':
-      return version < 3 ? 'INVALID_TXN_STATE' : error
+      return version < 4 ? 'INVALID_TXN_STATE' : error
     case 'GROUP_ID_NOT_FOUND':
     case 'STALE_MEMBER_EPOCH':
       return version < 6 ? 'ILLEGAL_GENERATION' : error

@@ -18,11 +18,14 @@ import { closingOf } from '../gate.ts'
 import { type BrokerParts, principal } from '../parts.ts'
 import type { FaultPlan } from './fault-plan.ts'
 
-const lateMs = 500
+/** A late partition waits until another has delivered records, or for this long. */
+const lateMsMax = 2000
 /** Ends a fault whose consumers send no heartbeat, or do not return. */
 const holdMsMax = 15_000
-/** The time for a consumer to handle its records, before a heartbeat takes its partitions away. */
+/** The time for a consumer to handle records, since it has asked for more. */
 const handlingMs = 200
+/** A consumer that asks for no more, because it has paused, loses its partitions after this time. */
+const pausedMs = 5000
 /** Keeps a consumer from fetching without a pause while its records are withheld. */
 const emptyFetchMs = 25
 /** Records of one fetch that are offered as the places of faults. */
@@ -44,7 +47,9 @@ interface Hold {
   readonly offset: number
   readonly readers: readonly Reader[]
   readonly beganMs: number
-  /** The connections that have got the chosen record. */
+  /** When the consumer has handled the chosen record, or the records that overtake a late partition. */
+  handledMs: number
+  /** The connections that have got those records. */
   readonly served: WeakSet<AbortSignal>
 }
 
@@ -60,10 +65,10 @@ export class ReadFaults {
 
   get #hold(): Hold | null {
     if (this.#begun === null) return null
-    const { kind, beganMs, readers } = this.#begun
-    const ms = nodeClock.monotonicMs() - beganMs
-    const isOver =
-      kind === 'late-partition' ? ms > lateMs : ms > holdMsMax || readers.every(one => one.stage === 'returned')
+    const { kind, beganMs, handledMs, readers } = this.#begun
+    const nowMs = nodeClock.monotonicMs()
+    const hasReturned = nowMs > beganMs + holdMsMax || readers.every(one => one.stage === 'returned')
+    const isOver = kind === 'late-partition' ? nowMs > handledMs : hasReturned
     return isOver ? null : this.#begun
   }
 
@@ -118,6 +123,9 @@ export class ReadFaults {
   }
 
   #fetch(call: Call): Verdict {
+    const hold = this.#hold
+    if (hold?.served.has(closingOf(call.connection)))
+      hold.handledMs = Math.min(hold.handledMs, nodeClock.monotonicMs() + handlingMs)
     return wrap(apis.fetch, async handle => {
       const response = await handle()
       const { engine } = this.#parts.server
@@ -146,7 +154,10 @@ export class ReadFaults {
     const hold = this.#hold
     if (hold === null) return records
     const isChosen = hold.topic.id === topic.id && hold.partition === partition
-    if (hold.kind === 'late-partition') return isChosen ? emptyRope : records
+    if (hold.kind === 'late-partition') {
+      if (!isChosen) hold.served.add(closingOf(call.connection))
+      return isChosen ? emptyRope : records
+    }
     if (!isChosen || hold.served.has(closingOf(call.connection))) return emptyRope
     hold.served.add(closingOf(call.connection))
     return this.#upTo(hold, records)
@@ -155,11 +166,13 @@ export class ReadFaults {
   async #offer({ clientId }: Call, topic: Topic, partition: number, records: Rope): Promise<void> {
     const readers = await this.#readersOf(clientId ?? '', topic.name, partition)
     const begin = (kind: Hold['kind'], offset: number) => {
-      this.#begun = { kind, topic, partition, offset, readers, beganMs: nodeClock.monotonicMs(), served: new WeakSet() }
+      const beganMs = nodeClock.monotonicMs()
+      const handledMs = beganMs + (kind === 'late-partition' ? lateMsMax : pausedMs)
+      this.#begun = { kind, topic, partition, offset, readers, beganMs, handledMs, served: new WeakSet() }
     }
     const place = { topic: topic.name, partition }
     if (this.#plan.offer('late-partition', place)) {
-      this.#plan.sentence = `The records of ${topic.name}-${partition} arrived ${lateMs} ms late, while other partitions went on.`
+      this.#plan.sentence = `The records of ${topic.name}-${partition} arrived late, while other partitions went on.`
       return begin('late-partition', -1)
     }
     let left = readers.length === 0 ? 0 : offersMax
@@ -215,10 +228,10 @@ export class ReadFaults {
 }
 
 /** Whether the reader is to lose its partitions at this request. */
-function isTrigger(call: Call, { kind, topic, partition, offset, beganMs }: Hold): boolean {
+function isTrigger(call: Call, { kind, topic, partition, offset, handledMs }: Hold): boolean {
   if (call.api === apis.heartbeat || call.api === apis.consumerGroupHeartbeat) {
     const isLeaving = (bodyOf(call, apis.consumerGroupHeartbeat)?.memberEpoch ?? 1) <= 0
-    return !isLeaving && nodeClock.monotonicMs() - beganMs > handlingMs
+    return !isLeaving && nodeClock.monotonicMs() > handledMs
   }
   const commit = kind === 'redelivery' ? (bodyOf(call, apis.offsetCommit) ?? bodyOf(call, apis.txnOffsetCommit)) : null
   const commits = commit?.topics.find(({ name, topicId }) => name === topic.name || topicId === topic.id)?.partitions
