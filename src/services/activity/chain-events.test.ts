@@ -40,7 +40,7 @@ test('a failover of many partitions over several seconds is one event, and a lat
   ])
 })
 
-test('each reason for a seal has its kind; a compacted segment has none', async () => {
+test('each reason for sealing a segment maps to a kind of event, and compaction to none', async () => {
   const chain = [
     link(1, 0, 'compaction'),
     link(1, 1_000, 'size'),
@@ -69,7 +69,7 @@ test('a failover does not take its time from a segment that replaced an empty on
   assert.deepEqual(await eventsOf([{ name: 't', partitions }]), ['5000 failover 3>1 x1'])
 })
 
-test('of 10,000 long chains only the newest segments are looked at', async () => {
+test('only the newest segments of 10,000 long chains are read for events', async () => {
   const chain = Array.from({ length: 1_000 }, (_, i) => link(1, i, 'size'))
   const partitions = Array.from({ length: 10_000 }, () => ({ chain }))
   assert.deepEqual(await eventsOf([{ name: 't', partitions }]), ['991 roll null>1 x90000'])

@@ -13,7 +13,7 @@ const members = (second: Member | null, term = 1): Members => ({
 })
 const texts = (events: readonly NodeEvent[]) => events.map(({ atMs, kind, nodeId }) => `${atMs} ${kind} ${nodeId}`)
 
-test('each change of a node is noted once, and the notes are bounded', () => {
+test("each change of a node's state is logged as one event, and the number of events is bounded", () => {
   const events = new NodeEventLog(1 as NodeId, members(null), 0)
   const again = { ...up, incarnation: 2 }
   const steps = [members(up), members(up), members({ ...up, isUp: false }, 2), members(again, 2)]
@@ -33,13 +33,13 @@ test('each change of a node is noted once, and the notes are bounded', () => {
   assert.equal(events.all.length, eventsMax)
 })
 
-test('what several nodes saw is one event at the earliest time; what one saw twice is two', () => {
+test('an event that several nodes saw is listed once, at its earliest time; a repeated event is listed twice', () => {
   const draining = (atMs: number): NodeEvent => ({ kind: 'draining', nodeId: 2 as NodeId, epoch: 1, atMs })
   const merged = mergeEvents([[draining(12), draining(3_001)], [draining(10), draining(3_000)], []])
   assert.deepEqual(texts(merged), ['10 draining 2', '3000 draining 2'])
 })
 
-test('a node that only stalled is back, and has not started; only the others know when', () => {
+test('a node that only stalled is logged as returned, not as started, and only by the other nodes', () => {
   const seenBy = (self: number) => {
     const events = new NodeEventLog(self as NodeId, members(up), 0)
     events.update(members({ ...up, isUp: false }), 1)

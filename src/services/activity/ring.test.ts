@@ -7,7 +7,7 @@ const id = (n: number) => `topic ${n}` as TopicId
 const rates = (n: number) => ({ topicId: id(n), recordsIn: 1, bytesIn: n, bytesOut: 0 })
 const all = { topics: null, groups: null }
 
-test('a slot that was not recorded, or was recorded an hour earlier, is not known', () => {
+test('a time slot that was not recorded, or holds a sample from an hour earlier, reads as unknown', () => {
   const ring = new MetricsHistoryBuffer()
   ring.add(5, new RateSample([rates(7)]))
   ring.add(7, new RateSample([]))
@@ -18,7 +18,7 @@ test('a slot that was not recorded, or was recorded an hour earlier, is not know
   assert.ok(Number.isNaN(bytesFrom(5)[0]))
 })
 
-test('beyond the bound the total is exact, and a topic that was left out is not known', () => {
+test('with more topics than the limit, the total rate is exact and the rate of an omitted topic is unknown', () => {
   const count = topicsMax + 10
   const sample = new RateSample(Array.from({ length: count }, (_, i) => rates(i + 1)))
   assert.equal(sample.sum(null).recordsIn, count)

@@ -38,7 +38,7 @@ async function eventsUntil(cluster: EngineCluster, action: string, count = 1) {
   return events
 }
 
-test("changes to the cluster name their client, and a drain takes the audit topic's replica away", async () => {
+test("audit events of cluster changes name the client, and a drain removes the node's audit topic replica", async () => {
   await using cluster = await started()
   const { ask, broker, engine } = cluster.node(1)
   await eventsUntil(cluster, 'audit started', 3)
@@ -74,7 +74,7 @@ test("changes to the cluster name their client, and a drain takes the audit topi
   await cluster.until('the topic has shrunk', () => engine.topicByName(auditTopicName)?.replicationFactor === 2)
 })
 
-test("no node takes a client's records for the topic, and a node that stops leaves its counts there", async () => {
+test("no node accepts a client's records for the audit topic, and a stopping node writes its pending counts", async () => {
   await using cluster = await started()
   await eventsUntil(cluster, 'audit started', 3)
   const topicData = [{ name: auditTopicName, partitionData: [{ index: 0, records: batchOf(['forged']) }] }]
@@ -93,7 +93,7 @@ test("no node takes a client's records for the topic, and a node that stops leav
   )
 })
 
-test('the removal of a node and a resumed sweep name their client', async t => {
+test('the audit events of a node removal and a resumed sweep name the client', async t => {
   await using cluster = await EngineCluster.start(3, { set, store: new MemoryStore() })
   const controller = cluster.node(1).engine.quorum().leaderId
   const { ask, engine } = cluster.node(controller)
@@ -110,7 +110,7 @@ test('the removal of a node and a resumed sweep name their client', async t => {
   )
 })
 
-test('behind one address, a change that another node makes still names the client', async t => {
+test('behind a shared address, the audit event of a forwarded change names the original client', async t => {
   await using cluster = await EngineCluster.start(2, { set, hostOf: () => 'balancer' })
   const own = cluster.node(1).broker.ownGateway('User:setup')
   await own.createTopic('a', { partitions: 1 })

@@ -60,7 +60,7 @@ async function watched(t: TestContext) {
 const nextTurn = () => new Promise(resolve => setImmediate(resolve))
 const one = (api: Case['api'], body: object): Case => ({ api, version: api.versions[1], body })
 
-test('every API has an event with the user and the address, or an exemption', async t => {
+test('every API records an audit event with the user and the address, or is exempt', async t => {
   const { broker, storage, ask, check, unseen, timed } = await watched(t)
   const tools = broker.internalHandlers.map(({ api }) => api).filter(isForTools)
   assert.deepEqual([...Object.values(apis), ...tools].map(({ name }) => name).sort(), Object.keys(eventsOfApis).sort())
@@ -156,7 +156,7 @@ test('every API has an event with the user and the address, or an exemption', as
   assert.deepEqual(unseen(eventsOfApis).sort(), [...ofClusters, ...afterLosses, registryApi.name, 'RemoveTable'].sort())
 })
 
-test('every text command has an event, or an exemption', async t => {
+test('every text command records an audit event, or is exempt', async t => {
   const { broker, storage, clock, check, unseen, timed } = await watched(t)
   const { nodeId, clusterId } = storage
   const deps = { clock, nodeId, clusterId, raft: () => ({}) as never, address: () => '' }
@@ -180,7 +180,7 @@ test('every text command has an event, or an exemption', async t => {
   assert.deepEqual(unseen(eventsOfCommands), [])
 })
 
-test('a list that ACLs filter is no denial, and a refused request is one', async t => {
+test('a refused request is audited as a denial, but a list that ACLs filter is not', async t => {
   const { storage, ask, recorded, timed } = await watched(t)
   const { id } = await storage.add('a.topic')
   await timed(
@@ -205,7 +205,7 @@ test('a list that ACLs filter is no denial, and a refused request is one', async
   }
 })
 
-test('a change whose result is not known is recorded as such', async t => {
+test('a change whose result is not known is audited with the outcome unknown', async t => {
   const { storage, ask, recorded } = await watched(t)
   t.mock.method(storage.security, 'change', () => Promise.reject(new Error('no result')))
   const { id } = await storage.add('a.topic')
@@ -214,7 +214,7 @@ test('a change whose result is not known is recorded as such', async t => {
   assert.partialDeepStrictEqual(recorded(), [{ event: 'acl created', principal: 'User:root', outcome: 'unknown' }])
 })
 
-test('the manual has every event', () => {
+test('docs/audit.md lists every audit event', () => {
   const text = (path: string) => readFileSync(new URL(path, import.meta.url), 'utf8')
   const declarations = text('../../broker/audit/events.ts').matchAll(/Of<((?:'[a-z ]+'(?: \| )?)+)/g)
   const events = [...declarations].flatMap(([, names = '']) => names.replaceAll("'", '').split(' | '))

@@ -39,7 +39,7 @@ async function audited() {
   return { audit, topic, log, pass, notes }
 }
 
-test('while the topic refuses, the log goes on and health says so; later the topic shows the gap', async () => {
+test('while the audit topic refuses appends, events are logged and health warns; later the topic records the gap', async () => {
   const { audit, topic, log, pass, notes } = await audited()
   topic.state = 'refuses'
   const changes = 6_000
@@ -72,7 +72,7 @@ test('a flood of denials leaves space in the queue for changes', async () => {
   )
 })
 
-test('an append that never ends shows in health, and does not hold up a shutdown', async () => {
+test('a hanging append to the audit topic shows in health, and does not block a shutdown', async () => {
   const { audit, topic, pass, notes } = await audited()
   topic.state = 'hangs'
   audit.trail?.record({ event: 'logged out' }, actor)

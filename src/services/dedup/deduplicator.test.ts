@@ -46,7 +46,7 @@ async function grow(world: QueueWorld, total: number): Promise<void> {
   assert.equal((await world.cluster.node(1).createPartitions(world.partition().topicId, total)).error, 'NONE')
 }
 
-test('a request is stored once: at any node, in parts, after new leaders, and if its first attempt comes last', async () => {
+test('a retried add is stored once: at any node, in parts, after leader changes, or ahead of its first attempt', async () => {
   await using world = await QueueWorld.start(three)
   const jobs = [...numbered(9).map(value => keyed(value)), job('no key')]
   const once = named(world, 3)
@@ -64,7 +64,7 @@ test('a request is stored once: at any node, in parts, after new leaders, and if
   assert.deepEqual(await stored(world), [...numbered(9), 'no key'])
 })
 
-test('a first attempt reads nothing and asks no other partition, and a retry reads only what memory has lost', async () => {
+test('a first add reads no log and asks no other partition, and a retry reads only what has left memory', async () => {
   await using world = await QueueWorld.start({ nodes: 3, topicConfigs: { 'compression.type': 'gzip' } })
   const once = named(world)
   const places = await add(world, [job('first')], once, 2)
@@ -77,7 +77,7 @@ test('a first attempt reads nothing and asks no other partition, and a retry rea
   assert.equal((await send(world, [job('first')], once)).refusal?.error, 'STALE_MEMBER_EPOCH')
 })
 
-test('a repeat gets no place before the first copy is durable, and is stored if that copy was lost', async () => {
+test('a repeated add gets no offset until the original is durable, and is stored if the original was lost', async () => {
   await using world = await QueueWorld.start({ nodes: 3 })
   for (const [value, keepsTail] of [['kept', true] as const, ['lost', false] as const]) {
     const once = named(world)
@@ -95,7 +95,7 @@ test('a repeat gets no place before the first copy is durable, and is stored if 
   assert.deepEqual(await stored(world), ['kept', 'lost'])
 })
 
-test('an append that fails and is committed all the same is found, and an unreadable log is not taken for empty', async () => {
+test('a retry finds an append that failed but was committed, and is refused while the log is unreadable', async () => {
   await using world = await QueueWorld.start()
   const partition = world.partition()
   const append = partition.append.bind(partition)
@@ -112,7 +112,7 @@ test('an append that fails and is committed all the same is found, and an unread
   assert.deepEqual(await stored(world), ['a', 'b'])
 })
 
-test('an id holds for its window in the whole topic: with other keys, at the same time, after growth and restarts', async () => {
+test('a job id is unique in its topic for its window: across keys, concurrent adds, new partitions and restarts', async () => {
   await using world = await QueueWorld.start(three)
   const rivals = [0, 1, 2, 2, 1, 0].map((partition, i) =>
     gatewayOf(world, 1 + (i % 3)).addRecords(topic, [job('first', { id: 'é', partition })]),
@@ -134,7 +134,7 @@ test('an id holds for its window in the whole topic: with other keys, at the sam
   assert.deepEqual(await stored(world), ['first', 'later', 'new'])
 })
 
-test('headers that were copied from another job or topic keep no job out', async () => {
+test('headers copied from another job or topic do not make a job count as a duplicate', async () => {
   await using world = await QueueWorld.start()
   await world.createTopic('other')
   await world.until(gatewayOf(world).addRecords('other', [job('a', { id: 'a' })]))
@@ -147,7 +147,7 @@ test('headers that were copied from another job or topic keep no job out', async
   assert.deepEqual(await stored(world), ['a', 'child', 'copy'])
 })
 
-test('a bad id, or one too many, is refused with nothing stored, and requests have no such limit', async () => {
+test('an invalid job id, or one over tidelog.ids.max, refuses the whole add; adds without ids are not limited', async () => {
   await using world = await QueueWorld.start({
     set: { 'tidelog.ids.max': '2' },
     topicConfigs: { 'tidelog.id.window.ms': '5000' },
@@ -170,7 +170,7 @@ test('a bad id, or one too many, is refused with nothing stored, and requests ha
   assert.deepEqual(await notes(), [])
 })
 
-test('while a node runs an earlier release, ids are refused and a request is stored without its name', async t => {
+test('while a node runs an earlier release, job ids are refused and adds are stored without deduplication', async t => {
   await using world = await QueueWorld.start({ nodes: 3 })
   t.mock.method(world.cluster.node(2).features, 'isSupported', () => false)
   assert.match((await send(world, [job('a', { id: 'a' })], undefined, 2)).refusal?.message ?? '', /all nodes/)

@@ -30,7 +30,7 @@ async function timed<T>(all: TestCluster, asked: Promise<T>) {
   return { answer: await passing(all, asked), tookMs: all.clock.monotonicMs() - beganMs }
 }
 
-test('records put on any node are in the log of the leader, in order, and read on any node', async () => {
+test('records produced at any node are stored in order, and can be read at any node', async () => {
   const { all, put, read } = await scene()
   const outcomes = await passing(all, Promise.all([put(2, 'a', 'b'), put(2, 'c'), put(2, 'd')]))
   assert.deepEqual(
@@ -41,7 +41,7 @@ test('records put on any node are in the log of the leader, in order, and read o
   for (const id of [1, 2, 3]) assert.deepEqual(await read(id, 1), ['b', 'c', 'd', 'e'])
 })
 
-test('a node that led before its start, and does not know yet who does now, tells nobody of an end that is none', async () => {
+test('a restarted leader reports no latest offset until its partition is ready', async () => {
   const { all, gateway, put } = await scene()
   await passing(all, put(1, 'a'))
   const partition = all.cluster.shared.topicByName('t')!.partitions[0]!
@@ -50,7 +50,7 @@ test('a node that led before its start, and does not know yet who does now, tell
   assert.deepEqual(await passing(all, gateway(1).offsetAt('t', 0, 'latest')), { error: 'NONE', offset: 1 })
 })
 
-test('a bad record does not spoil those that ride with it', async () => {
+test('an invalid record does not fail the produces that are forwarded with it', async () => {
   const { all, gateway, put, read } = await scene()
   const late = [{ value: Buffer.from('late'), timestampMs: all.clock.nowMs() + 2 ** 40 }]
   const outcomes = await passing(all, Promise.all([put(2, 'a'), gateway(2).produce('t', 0, late), put(2, 'b')]))
@@ -61,7 +61,7 @@ test('a bad record does not spoil those that ride with it', async () => {
   assert.deepEqual(await read(3), ['a', 'b'])
 })
 
-test('a put survives its leader, within two seconds, and is there once', async () => {
+test('a produce survives the death of the leader, completes within two seconds, and is stored once', async () => {
   for (const isWritten of [false, true]) {
     const { all, put, read } = await scene()
     if (isWritten) all.loses = 'answers'
@@ -80,7 +80,7 @@ test('a put survives its leader, within two seconds, and is there once', async (
   }
 })
 
-test('where nobody can lead a put is refused within two seconds, with the reason', async () => {
+test('a produce is refused within two seconds, with the reason, if no leader responds', async () => {
   const { all, put } = await scene()
   all.kill(1)
   const { answer, tookMs } = await timed(all, put(2, 'x'))
@@ -91,7 +91,7 @@ test('where nobody can lead a put is refused within two seconds, with the reason
   assert.equal((await passing(all, put(2, 'y'))).error, 'NONE')
 })
 
-test('a leader that is there and slow is waited for', async () => {
+test('a produce waits for a leader that is slow but alive', async () => {
   const { all, put, read } = await scene()
   all.cluster.partition('t', 0).hold()
   all.clock.setTimer(8_000, () => all.cluster.partition('t', 0).release())
@@ -100,7 +100,7 @@ test('a leader that is there and slow is waited for', async () => {
   assert.deepEqual(await read(1), ['x'])
 })
 
-test('a put on the leader itself goes on where the next one leads', async () => {
+test('a produce that waits at the leader continues at the next leader', async () => {
   const { all, put, read } = await scene()
   all.cluster.partition('t', 0).hold()
   const putting = put(1, 'x')
@@ -110,7 +110,7 @@ test('a put on the leader itself goes on where the next one leads', async () => 
   assert.deepEqual(await read(2), ['x'])
 })
 
-test('a reader that waits elsewhere hears of the next record, and goes when it is told to', async () => {
+test('a read that waits at a follower returns the next record, and ends when it is aborted', async () => {
   const { all, gateway, put } = await scene()
   const ask = { topic: 't', partition: 0, from: 0 as Offset, waitMs: 20_000 }
   const reading = gateway(2).read(ask)
@@ -125,7 +125,7 @@ test('a reader that waits elsewhere hears of the next record, and goes when it i
   assert.equal((await passing(all, next, 100)).error, 'NONE')
 })
 
-test("a group's places are moved and told on any node, whoever coordinates it", async () => {
+test("a group's offsets can be committed and fetched at any node, whichever is the coordinator", async () => {
   const { all, gateway, put } = await scene()
   await passing(all, put(1, 'a', 'b'))
   for (const [i, id] of [1, 2, 3].entries()) {
@@ -138,7 +138,7 @@ test("a group's places are moved and told on any node, whoever coordinates it", 
   assert.deepEqual(await passing(all, gateway(2).offsetAt('t', 0, 'latest')), { error: 'NONE', offset: 2 })
 })
 
-test('the text protocol works on any node: what one registers and puts another gets', async () => {
+test('the text protocol works across nodes: REGISTER, PUT and GET may each go to a different node', async () => {
   const { all, gateway } = await scene()
   const text = (id: number) =>
     new TextService({
@@ -167,14 +167,14 @@ test('the text protocol works on any node: what one registers and puts another g
   }
 })
 
-test('a node by itself makes no detour', async () => {
+test('a standalone broker produces and reads without requests between nodes', async () => {
   const { all, put, read } = await scene(1)
   await passing(all, put(1, 'x'))
   assert.deepEqual(await read(1), ['x'])
   assert.equal(all.called.size, 0)
 })
 
-test('a leader that cannot read for a moment is asked again, on its own node, too', async () => {
+test("a read is retried after a brief storage error at the leader, also on the leader's own node", async () => {
   const { all, put, read } = await scene()
   await passing(all, put(1, 'x'))
   const partition = all.cluster.partition('t', 0)
@@ -189,7 +189,7 @@ test('a leader that cannot read for a moment is asked again, on its own node, to
   assert.equal(await read(2), 'KAFKA_STORAGE_ERROR')
 })
 
-test('REGISTER makes topics whose writers take turns, unless the broker says otherwise, or is alone', async () => {
+test('REGISTER creates topics with rotating writers, unless the broker is standalone or configured otherwise', async () => {
   const set = { 'tidelog.segment.writer': 'sticky', 'tidelog.segment.records': '5' }
   const configs = { 'tidelog.segment.writer': 'rotate', 'tidelog.segment.records': '1000000' }
   for (const [nodes, given, expected] of [
@@ -204,7 +204,7 @@ test('REGISTER makes topics whose writers take turns, unless the broker says oth
   }
 })
 
-test('without a majority a put is refused within two seconds, with the reason, and it is nobody’s fault', async () => {
+test('without a majority, a produce is refused within two seconds and no internal fault is reported', async () => {
   const { all, put } = await scene()
   const { storage, broker, ask } = all.node(1)
   storage.isCutOff = true
@@ -223,7 +223,7 @@ test('without a majority a put is refused within two seconds, with the reason, a
   assert.deepEqual(all.faults, [])
 })
 
-test('a leader that lost touch with the others is not waited for', async () => {
+test('a produce does not keep waiting for a leader that has lost its lease', async () => {
   const { all, put } = await scene()
   assert.equal((await passing(all, put(1, 'x'))).error, 'NONE')
   all.node(1).storage.isLeased = false

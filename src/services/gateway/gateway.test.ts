@@ -13,7 +13,7 @@ import { Gateway } from './gateway.ts'
 const text = (value: string) => ({ value: Buffer.from(value) })
 const at = (n: number) => offset(n)
 
-test('what a door appends, clients of Kafka read, and the other way round', async () => {
+test('the gateway reads in order what it and Kafka clients have produced, with keys and headers', async () => {
   const { broker, ask } = await testBroker()
   const gateway = broker.gateway('User:a')
   const made = await gateway.createTopic('t', { partitions: 2, configs: { 'retention.ms': '1000' } })
@@ -44,7 +44,7 @@ test('what a door appends, clients of Kafka read, and the other way round', asyn
   assert.deepEqual([one.records.map(({ offset }) => offset), one.next], [[1], 2])
 })
 
-test('records without a key take turns, records with one stay together', async () => {
+test('records without a key are spread round-robin, and records with the same key go to one partition', async () => {
   const { broker } = await testBroker()
   const gateway = broker.gateway('User:a')
   await gateway.createTopic('t', { partitions: 3 })
@@ -59,7 +59,7 @@ test('records without a key take turns, records with one stay together', async (
   assert.equal(new Set(keyed.map(done => done.error === 'NONE' && done.partition)).size, 1)
 })
 
-test('a read waits for what the object store has not given yet, and not for ever', async () => {
+test('a read waits for a slow object store, but fails after a timeout', async () => {
   const { broker, clock, storage } = await testBroker()
   const gateway = broker.gateway('User:a')
   await gateway.createTopic('t')
@@ -76,7 +76,7 @@ test('a read waits for what the object store has not given yet, and not for ever
   assert.equal((await refused).error, 'KAFKA_STORAGE_ERROR')
 })
 
-test('a read waits for what comes', async () => {
+test('a read waits for the next record, and returns empty when its wait ends', async () => {
   const { broker, clock } = await testBroker()
   const gateway = broker.gateway('User:a')
   await gateway.createTopic('t')
@@ -93,7 +93,7 @@ test('a read waits for what comes', async () => {
   assert.deepEqual(nothing.error === 'NONE' && [nothing.records, nothing.next], [[], 1])
 })
 
-test('offsets by time, and those that groups commit', async () => {
+test('the gateway looks up offsets by time, and commits and fetches the offsets of a group', async () => {
   await using node = await startNode(new MemoryDisk())
   const gateway = node.broker.gateway('User:a')
   await gateway.createTopic('t', { partitions: 2 })
@@ -113,7 +113,7 @@ test('offsets by time, and those that groups commit', async () => {
   assert.deepEqual(await gateway.committed('g', 't'), { error: 'NONE', offsets: [2, null] })
 })
 
-test('every refusal has a name and a sentence', async () => {
+test('every refusal has an error code and a message', async () => {
   const { broker, ask } = await testBroker({ 'message.max.bytes': '1000', 'delete.topic.enable': 'false' })
   const gateway = broker.gateway('User:a')
   await gateway.createTopic('t')
@@ -155,7 +155,7 @@ test('every refusal has a name and a sentence', async () => {
   assert.equal(metadata.topics.length, 1, 'nothing was made on the way')
 })
 
-test('what a principal may not do, no door does', async () => {
+test('the gateway refuses every operation that the principal is not authorized for', async () => {
   const { broker } = await testBroker({}, { check: () => false })
   const gateway = broker.gateway('User:nobody')
   const refusals = await Promise.all([
@@ -176,7 +176,7 @@ test('what a principal may not do, no door does', async () => {
   assert.deepEqual(gateway.topics(), [])
 })
 
-test('records that nobody can read are told of, with the way past them', async () => {
+test('a read of undecodable records returns CORRUPT_MESSAGE and the offset after them', async () => {
   const { broker, storage, ask } = await testBroker()
   const gateway = broker.gateway('User:a')
   await gateway.createTopic('t')
@@ -201,7 +201,7 @@ test('records that nobody can read are told of, with the way past them', async (
   assert.equal(storage.topics().length, 1)
 })
 
-test('a fault is an answer, a broken invariant is not', async () => {
+test('an unexpected exception becomes UNKNOWN_SERVER_ERROR and is reported as a fault', async () => {
   const { broker, storage, faults } = await testBroker()
   const gateway = broker.gateway('User:a')
   assert.ok(gateway instanceof Gateway)

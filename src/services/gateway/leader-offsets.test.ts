@@ -24,7 +24,7 @@ async function scene() {
 
 const bounds = () => ({ offsetsMax: 10, lookups: { left: 10 } })
 
-test('every node tells how far each partition reaches, and all groups with their lag', async () => {
+test('every node reports the high watermark of each partition, and all groups with their lag', async () => {
   const { all, overview, ends } = await scene()
   await all.clock.run(5_000)
   for (const id of [1, 2, 3]) {
@@ -46,7 +46,7 @@ test('every node tells how far each partition reaches, and all groups with their
   }
 })
 
-test('a leader that does not answer keeps nobody waiting: what is known is told', async () => {
+test('if a leader does not respond, the overview returns what it knows within two seconds', async () => {
   const { all, overview, ends } = await scene()
   const leader = all.cluster.partition('t', 2).leader
   const other = (leader % 3) + 1

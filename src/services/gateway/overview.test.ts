@@ -37,7 +37,7 @@ async function check(broker: TestBroker, { lookups, offsetsMax } = bounds(), gro
 }
 
 describe('an overview', () => {
-  it('says how far a group is behind, in records and in seconds', async () => {
+  it("reports a group's lag in records and in seconds", async () => {
     const broker = await behind()
     const startMs = broker.clock.nowMs() - broker.clock.monotonicMs()
     await broker.clock.run(10_000)
@@ -56,7 +56,7 @@ describe('an overview', () => {
     assert.ok(Math.abs((t?.lagSeconds ?? 0) - ageSeconds) < 0.1, `${t?.lagSeconds} of ${ageSeconds}`)
   })
 
-  it('looks up no more times than it may, and remembers those it has', async () => {
+  it('keeps to its limit of timestamp lookups, and caches their results', async () => {
     const broker = await behind()
     const first = await check(broker, bounds(1))
     assert.deepEqual(
@@ -69,7 +69,7 @@ describe('an overview', () => {
     assert.ok(third.offsets.every(({ lagSeconds }) => lagSeconds !== null))
   })
 
-  it('leaves out what there is no room for, and topics that are gone', async () => {
+  it('omits offsets beyond its limit, and those of deleted topics', async () => {
     const broker = await behind()
     const { offsets, leftOut } = await check(broker, bounds(10, 2))
     assert.deepEqual([offsets.map(({ topic }) => topic), leftOut], [['gone', 't'], 1])
@@ -81,7 +81,7 @@ describe('an overview', () => {
     )
   })
 
-  it('counts from the first record that is left', async () => {
+  it('counts lag in seconds from the first retained record, and lag in records as Kafka does', async () => {
     const broker = await behind()
     const partition = broker.storage.topicByName('t')!.partitions[0]!
     await partition.deleteRecords(offset(2))
@@ -119,7 +119,7 @@ describe('an overview', () => {
     assert.deepEqual(await lagAfterAnHour(), [4, 60], 'the age of the record, not of the markers before it')
   })
 
-  it('shows nobody what they may not see', async () => {
+  it('hides the topics and groups that the principal may not see', async () => {
     const hidden = new Set(['u', 'secret'])
     const broker = await behind({ check: (principal, _rule, name) => principal !== 'somebody' || !hidden.has(name) })
     const overview = broker.broker.overview('somebody')

@@ -57,7 +57,7 @@ async function open(settings: QueueSettings = {}, options: WorldOptions = {}) {
 }
 
 describe("a job's id", () => {
-  it('finds, promotes and cancels it from any node, after the window and a change of leader', async () => {
+  it('lets any node find, promote and cancel the job, after the id window and a leader change', async () => {
     await using q = await open({ idWindowMs: 1000, backoffMs: 60_000 }, { nodes: 3, partitions: 3 })
     const later = { delayMs: 5 * hourMs, partition: 1 }
     assert.deepEqual(await q.put(job('a', 'first', later), job('b', 'b', later), job('a')), [true, true, false])
@@ -74,7 +74,7 @@ describe("a job's id", () => {
     assert.equal(q.cluster.node(1).features.has(handles), false)
   })
 
-  it('costs the read of one batch, also for jobs that were added after the first lookup', async t => {
+  it('is looked up by reading one batch, also for jobs that were added after the first lookup', async t => {
     await using q = await open()
     const addMany = async (from: number) => {
       for (let i = from; i < from + 1000; i += 50) await q.put(...numbered(50, i).map(id => job(id)))
@@ -94,7 +94,7 @@ describe("a job's id", () => {
     )
   })
 
-  it('retries the last job that died with it, unless it names an unfinished one', async () => {
+  it('selects the last dead job with that id for a retry, unless an unfinished job has the id', async () => {
     await using q = await open({ deadLetters: 'dlq.jobs' })
     for (const value of ['first', 'second']) {
       assert.deepEqual(await q.put(job('a', value, skip)), [true])
@@ -106,7 +106,7 @@ describe("a job's id", () => {
     assert.deepEqual(valuesOf(await q.take()), ['second'])
   })
 
-  it('needs the ACLs of what it does, and a queue that exists', async () => {
+  it('is refused in calls without the required ACLs, an existing queue or valid arguments', async () => {
     let denied = ''
     await using q = await open(
       {},
@@ -143,7 +143,7 @@ describe("a job's id", () => {
 })
 
 describe('an add with ifUnfinished', () => {
-  it('skips exactly while the job waits, runs or backs off, in whichever partition', async () => {
+  it('is skipped only while a job with that id waits, runs or backs off, in any partition', async () => {
     await using q = await open({ attempts: 2, lockMs: 1000 }, { nodes: 2, partitions: 2 })
     const addBoth = async () => {
       const both = await q.until(Promise.all([0, 1].map(partition => q.send([job('a', 'a', { ...skip, partition })]))))
@@ -163,7 +163,7 @@ describe('an add with ifUnfinished', () => {
     assert.equal(await addBoth(), 1)
   })
 
-  it('does not take the id before the end of its last job is durable', async () => {
+  it('does not reuse an id until the completion of its previous job is durable', async () => {
     await using q = await open()
     await q.put(job('a', 'old', skip))
     const [taken] = await q.take()
@@ -177,7 +177,7 @@ describe('an add with ifUnfinished', () => {
     assert.deepEqual((await q.until(accepting.then(() => adding))).stored, [true])
   })
 
-  it('replaces the waiting job, and stays behind a running one with its key, whose end does not free the id', async () => {
+  it('replaces a waiting job, and queues behind a running job of its key, whose end does not free the id', async () => {
     await using q = await open({ order: 'key' })
     const version = (value: string) => job('a', value, { ...replace, key: Buffer.from('a') })
     await q.put({ ...version('1'), delayMs: hourMs })
@@ -203,7 +203,7 @@ describe('an add with ifUnfinished', () => {
     assert.deepEqual(valuesOf(await q.take()), ['3'])
   })
 
-  it('keeps the old job if the new one is refused, and the newest if an earlier request comes again', async () => {
+  it('keeps the old job if the new one is refused, and the newest job if an earlier request is retried', async () => {
     await using q = await open()
     const once = { client: 'a client', sequence: 1, sinceMs: q.clock.nowMs(), partitions: 1, isRetry: true }
     const first = async () => (await q.until(q.send([job('a', '1', replace)], once))).stored
@@ -217,7 +217,7 @@ describe('an add with ifUnfinished', () => {
     assert.deepEqual(valuesOf(await q.take()), ['2'])
   })
 
-  it('is limited by the unfinished jobs, and not by the finished ones', async () => {
+  it('counts only unfinished jobs towards tidelog.ids.max', async () => {
     await using q = await open({}, { set: { 'tidelog.ids.max': '2' } })
     await q.put(job('a', 'a', skip), job('b', 'b', skip))
     assert.match(`${await q.put(job('c', 'c', skip))}`, /at most 2 unfinished jobs with ids \(tidelog.ids.max\)/)
@@ -229,8 +229,8 @@ describe('an add with ifUnfinished', () => {
   })
 })
 
-describe("a job's end", () => {
-  it('reaches a caller that waits, also for a replacement, and later callers until its time is over', async () => {
+describe("a job's outcome", () => {
+  it('reaches a waiting caller, also if the job was replaced, and later callers until it expires', async () => {
     await using q = await open(keeping, { nodes: 2 })
     await q.put(job('a', 'old', replace))
     const waiting = q.find('a', 10_000)
@@ -249,7 +249,7 @@ describe("a job's end", () => {
     assert.equal(await q.get('a'), null)
   })
 
-  it('is that of the newest job, whether it is cancelled, dies or ends before an older one', async () => {
+  it('is that of the newest job with the id, whether it is cancelled, dies or ends before an older one', async () => {
     await using q = await open({ ...keeping, attempts: 1 })
     await q.put(job('a', 'slow', replace))
     const [slow] = await q.take()
@@ -269,7 +269,7 @@ describe("a job's end", () => {
     assert.partialDeepStrictEqual(await q.get('a'), { state: 'dead', error: 'no route' })
   })
 
-  it('holds although its result is too large, has no id, or finds the results topic down or deleted', async () => {
+  it('is final even if the result is too large, the job has no id, or the results topic is down or deleted', async () => {
     await using q = await open({ ...keeping, lockMs: 1000 })
     await q.put(job('full'), job('large'), { value: null }, job('down'), job('deleted'))
     const accept = async (result = '1') => `${(await q.run({ type: 'accept', result })).notStored}`
@@ -286,7 +286,7 @@ describe("a job's end", () => {
     assert.deepEqual(await q.take({ waitMs: 2000 }), [])
   })
 
-  it('is not written to a topic that has another purpose', async () => {
+  it('is not written to an existing topic that does not accept results', async () => {
     await using q = await open({}, { topicConfigs: { 'tidelog.results.ms': '1000' } })
     await q.createTopic('jobs.results')
     assert.equal((await q.until(q.queues().setup(groupId, { topic, ...keeping }))).error, 'INVALID_CONFIG')
@@ -302,7 +302,7 @@ describe("a job's end", () => {
     assert.match(`${ok(await q.answer(taken, { type: 'accept', result: '1' })).notStored}`, /another tenant/)
   })
 
-  it('and its progress come only from the worker that has the lock', async () => {
+  it('is accepted only from the worker that holds the lock, as is its progress', async () => {
     await using q = await open({ ...keeping, lockMs: 1000 })
     await q.put(job('a'))
     const [stale] = await q.take()
@@ -321,7 +321,7 @@ describe("a job's end", () => {
 
 describe('a superseded job', () => {
   for (const event of ['restart', 'crash', 'the end of its lock'] as const) {
-    it(`holds its key while it runs, and does not come again after ${event}`, async () => {
+    it(`blocks its key while it runs, and is not redelivered after ${event}`, async () => {
       await using q = await open({ order: 'key', deadLetters: 'dlq.jobs' })
       const key = Buffer.from('a')
       await q.put(job('a', 'old', { key }), job('b'))
@@ -342,7 +342,7 @@ describe('a superseded job', () => {
 
 describe('a job that is cancelled while it runs', () => {
   for (const event of ['restart', 'crash', 'the end of its lock'] as const) {
-    it(`holds its key, and does not come again after ${event}`, async () => {
+    it(`blocks its key, and is not redelivered after ${event}`, async () => {
       await using q = await open({ ...keeping, order: 'key', attempts: 1 })
       await q.put(...['a', 'b'].map(id => job(id, id, { key: Buffer.from('same') })))
       const [running] = await q.take()
@@ -360,8 +360,8 @@ describe('a job that is cancelled while it runs', () => {
   }
 })
 
-describe('a job whose last lock runs out', () => {
-  it('is out of reach of its worker, and dead even if the results topic is down', async () => {
+describe('a job whose lock expires on its last attempt', () => {
+  it('can no longer be acknowledged, and is dead even if the results topic is down', async () => {
     await using q = await open({ ...keeping, attempts: 1, lockMs: 1000 })
     await q.put(job('a'))
     const taken = await q.take()
@@ -382,7 +382,7 @@ describe('a job whose last lock runs out', () => {
     assert.deepEqual(valuesOf(await q.take({ waitMs: 100 })), ['c'])
   })
 
-  it('has its end stored also if it has crashed an embedded broker', async () => {
+  it('is recorded as dead also if it crashed an embedded broker', async () => {
     await using q = await open({ ...keeping, attempts: 1 })
     await q.put(job('a'))
     for (let crashes = 0; (await q.take({ waitMs: 100 })).length > 0 && crashes < 3; crashes++) await q.crash()
@@ -393,7 +393,7 @@ describe('a job whose last lock runs out', () => {
   })
 })
 
-it("discarding a topic's dead jobs passes more foreign letters than a queue can lock, beside a retry", async () => {
+it("discarding a topic's dead jobs skips thousands of other topics' dead letters, also during a retry", async () => {
   await using q = await open({ deadLetters: 'dlq.jobs' }, { nodes: 2 })
   const other = { groupId, topic: 'other', recordsMax: 1500 }
   ok(await q.until(q.queues().setup(groupId, { topic: other.topic })))
@@ -424,7 +424,7 @@ it("discarding a topic's dead jobs passes more foreign letters than a queue can 
   assert.partialDeepStrictEqual(await q.counts(), { dead: 0, ready: 600 - discarded })
 })
 
-it('a postponed job keeps its time, its attempts and its key through a crash', async () => {
+it('a postponed job keeps its due time and delivery count, and still blocks its key, after a crash', async () => {
   await using q = await open({ order: 'key', attempts: 1 })
   await q.put(...['a', 'b'].map(id => job(id, id, { key: Buffer.from('same') })))
   await q.run({ type: 'postpone', delayMs: hourMs })
@@ -434,7 +434,7 @@ it('a postponed job keeps its time, its attempts and its key through a crash', a
   assert.partialDeepStrictEqual(await q.take({ waitMs: 5000 }), [{ offset: 0, deliveryCount: 1 }])
 })
 
-it('discarding all dead jobs also covers those whose letters are gone', async () => {
+it('discarding all dead jobs also covers those that are not in the current dead-letter topic', async () => {
   await using q = await open({ deadLetters: 'dlq.former' })
   for (const id of ['a', 'b']) {
     await q.put(job(id))
@@ -448,14 +448,14 @@ it('discarding all dead jobs also covers those whose letters are gone', async ()
   assert.partialDeepStrictEqual(await q.counts(), { dead: 0, completed: 0 })
 })
 
-it('generated ids take no room in the window, also when a new leader reads them', async () => {
+it('generated ids do not count towards tidelog.ids.max, also after a restart', async () => {
   await using q = await open({}, { set: { 'tidelog.ids.max': '2' } })
   assert.deepEqual(await q.put(...numbered(5).map(id => job(id, id, { ifUnfinished: 'add' }))), Array(5).fill(true))
   await q.restart()
   assert.deepEqual([await q.put(job('a'), job('b')), (await q.get('job 3'))?.offset], [[true, true], 3])
 })
 
-it('a page of history reads only the newest ends, passes over foreign records, and copies no value', async t => {
+it('a history page reads only the newest outcomes and skips unrelated records; outcomes hold no job values', async t => {
   await using q = await open({ ...keeping, keepHistory: true }, { nodes: 2 })
   const gateway = q.broker().gateway('User:ada')
   const forged = {
@@ -490,7 +490,7 @@ it('a page of history reads only the newest ends, passes over foreign records, a
   )
 })
 
-it('a queue that uses none of this sends no request for it, and has no index', async () => {
+it('a queue without lookups by id, results or history sends no requests for them and builds no index', async () => {
   await using q = await open({}, { nodes: 2, partitions: 2 })
   await q.put(job('a', 'a', { partition: 0 }), job('b', 'b', { partition: 1 }))
   for (const type of ['accept', 'reject'] as const) await q.run({ type })

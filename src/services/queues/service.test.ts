@@ -11,7 +11,7 @@ const gzip = { compression: { codec: 'gzip', compress: gzipSync } } as const
 const withDelays = { topicConfigs: { 'tidelog.share.delay.enable': 'true' } }
 const after = (value: string, time: number | string) => ({ value, headers: [[delayHeader, String(time)] as const] })
 
-test('a record goes to one taker, and what was accepted does not come again after a restart', async () => {
+test('a record is delivered to one worker, and an accepted record is not redelivered after a restart', async () => {
   await using world = await QueueWorld.start()
   await world.add([{ key: 'k', value: 'a', headers: [['h', 'v']] }, 'b', 'c'])
   const [a] = await world.take({ recordsMax: 1 })
@@ -75,7 +75,7 @@ test('an acknowledgement waits until it is durable, and concurrent ones share th
   assert.equal(world.stateLog.batches.length - before, 2)
 })
 
-test('a take waits for a record, a lock that ends, and the end of its time', async () => {
+test('a take waits until a record arrives, a lock expires or its wait ends', async () => {
   await using world = await QueueWorld.start({ group: { 'share.record.lock.duration.ms': 1000 } })
   const waiting = world.queues().take({ groupId, topic, waitMs: 5000 })
   await world.clock.run(2000)
@@ -106,7 +106,7 @@ test('records that never reach a worker are freed, and their delivery does not c
   assert.equal((await world.take())[0]?.deliveryCount, 1)
 })
 
-test('a take keeps to its bytes, and a compressed batch is decompressed once for all its records', async () => {
+test('a take respects bytesMax, and a compressed batch is decompressed once for all its records', async () => {
   await using world = await QueueWorld.start()
   await world.add(Array(10).fill('x'.repeat(1000)), 0, gzip)
   assert.equal((await world.take({ bytesMax: 3500 })).length, 3)
@@ -115,7 +115,7 @@ test('a take keeps to its bytes, and a compressed batch is decompressed once for
   assert.equal(world.decompressions, 1)
 })
 
-test('a delayed record is not early, holds nobody up, and is not read while it waits or by a restart', async () => {
+test('a delayed record is not delivered early, blocks no other, and is not reread until due, even after a restart', async () => {
   await using world = await QueueWorld.start(withDelays)
   const dueMs = world.clock.nowMs() + 20_000
   await world.add([after('late', dueMs), after('bad', 'soon'), 'now'])
@@ -143,7 +143,7 @@ test('a take without a wait finds the record behind many delayed ones', async ()
   assert.deepEqual(valuesOf(await world.take()), ['now'])
 })
 
-test('with order per key, a key has one record out at a time, also under a new owner', async () => {
+test('with order per key, only one record of a key is delivered at a time, also after a restart', async () => {
   await using world = await QueueWorld.start({ group: { 'tidelog.share.order': 'key' } })
   await world.add(
     ['a1', 'a2', 'b1', 'a3'].map(value => ({ key: value[0]!, value })),
@@ -162,7 +162,7 @@ test('with order per key, a key has one record out at a time, also under a new o
   assert.deepEqual(valuesOf(ok(await waiting).records), ['a3'])
 })
 
-test('markers are never given out, and aborted records only to a group that reads uncommitted ones', async () => {
+test('transaction markers are never delivered, and aborted records only to a read_uncommitted group', async () => {
   await using world = await QueueWorld.start({ group: { 'share.isolation.level': 'read_committed' } })
   const producer = { producerId: 7, producerEpoch: 0 }
   const end = (isCommit: boolean) => world.partition().appendMarker({ ...producer, coordinatorEpoch: 0, isCommit })
@@ -195,7 +195,7 @@ test('offsets that compaction removed are finished, and those that retention del
   assert.partialDeepStrictEqual(await world.counts(), { startOffset: 8, ready: 0, expired: 3, dead: 0 })
 })
 
-test('records that do not decode are failed deliveries, and dead in the end', async () => {
+test('records that cannot be decoded count as failed deliveries, and end up dead', async () => {
   await using world = await QueueWorld.start(withDelays)
   await world.add(['a', 'b'], 0, { compression: { codec: 'gzip', compress: () => Buffer.from('no gzip') } })
   await world.add(['good'])
@@ -204,7 +204,7 @@ test('records that do not decode are failed deliveries, and dead in the end', as
   assert.partialDeepStrictEqual(await world.counts(), { ready: 0, locked: 1, dead: 2 })
 })
 
-test('a read that is late is waited for, and one that fails is an error, not an empty queue', async () => {
+test('a take waits for a slow read, and returns an error instead of no records if the read fails', async () => {
   await using world = await QueueWorld.start()
   await world.add(['a'])
   world.partition().lateReads = 20
@@ -239,7 +239,7 @@ test('share.auto.offset.reset decides where a new group begins, if it is set', a
   assert.deepEqual(valuesOf(await world.take({ groupId: 'latest' })), [])
 })
 
-test('beyond the memory limit the frontier stands still, and acknowledgements go on', async () => {
+test('at its memory limit a queue delivers no new records, but still accepts acknowledgements', async () => {
   await using world = await QueueWorld.start({ queueBytesMax: 50_000 })
   await world.configure({ 'share.partition.max.record.locks': 100_000, 'tidelog.share.order': 'key' })
   for (let i = 0; i < 40; i++) await world.add(numbered(100, 100 * i).map(key => ({ key })))
@@ -250,7 +250,7 @@ test('beyond the memory limit the frontier stands still, and acknowledgements go
   assert.equal((await world.take({ waitMs: 2000 }))[0]?.offset, held.length)
 })
 
-test('an idle queue is unloaded and leaves no timer or listener; one with a lock stays', async () => {
+test('an idle queue is unloaded and leaves no timer or listener, but a queue with a locked record stays loaded', async () => {
   await using world = await QueueWorld.start({ group: { 'share.record.lock.duration.ms': 3_600_000 } })
   const { loaded } = world.broker().queues
   const timers = world.clock.pendingTimers
@@ -265,7 +265,7 @@ test('an idle queue is unloaded and leaves no timer or listener; one with a lock
   assert.partialDeepStrictEqual(await world.counts(), { startOffset: 1, ready: 1, locked: 0 })
 })
 
-test('a deleted group begins anew even if its leader is not told, and a deleted topic ends the takes', async () => {
+test('a deleted group starts over even if the partition leader is not told, and deleting the topic ends takes', async () => {
   await using world = await QueueWorld.start()
   await world.add(['a', 'b'])
   const [a, b] = await world.take()
@@ -279,7 +279,7 @@ test('a deleted group begins anew even if its leader is not told, and a deleted 
   assert.equal((await world.until(waiting)).error, 'UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test('bad input is refused, and fails no neighbour', async () => {
+test('invalid input is refused, and does not fail the valid acknowledgements in the same call', async () => {
   await using world = await QueueWorld.start({ group: { 'share.renew.acknowledge.enable': false } })
   await world.add(['a'])
   const queues = world.queues()

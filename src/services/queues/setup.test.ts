@@ -26,7 +26,7 @@ for (const nodes of [1, 3]) {
   })
 }
 
-test('the counts say whether the queue has begun', async () => {
+test("a queue's counts report hasBegun only after its first take", async () => {
   await using world = await QueueWorld.start()
   const gateway = world.broker().gateway('User:ada')
   const counts = async (id: string) => ok(await world.until(queuesOf(gateway).info(id, { topic })))
@@ -51,7 +51,7 @@ test('a retry lowers the count of dead jobs, durably', async () => {
   }
 })
 
-test('the setting isolation becomes a group config', async () => {
+test('the isolation setting is stored as the group config share.isolation.level', async () => {
   await using world = await QueueWorld.start()
   const setUp = (isolation: string) =>
     world.until(queuesOf(world.broker().gateway('User:ada')).setup(groupId, { topic, isolation }))
@@ -61,7 +61,7 @@ test('the setting isolation becomes a group config', async () => {
   assert.deepEqual([...overrides], [['share.isolation.level', 'read_uncommitted']])
 })
 
-test('a new dead-letter topic keeps its letters at least as long as the topic keeps jobs', async () => {
+test("a new dead-letter topic has at least the retention of the queue's topic", async () => {
   await using world = await QueueWorld.start()
   const kept = async (deadLetters: string, retentionMs?: number) => {
     ok(
@@ -79,7 +79,7 @@ test('a new dead-letter topic keeps its letters at least as long as the topic ke
   assert.equal(await kept('dlq.a', 2 * weekMs), -1)
 })
 
-test('the settings of a new topic need no AlterConfigs on it, also at the next start', async () => {
+test('setting up a queue on a new topic needs no AlterConfigs, also when repeated with the same settings', async () => {
   const check: Access['check'] = (_principal, { resource, operation }) =>
     resource === 'group' || operation === 'CREATE' || operation === 'DESCRIBE'
   await using world = await QueueWorld.start({ access: { check } as Access })
@@ -93,7 +93,7 @@ test('the settings of a new topic need no AlterConfigs on it, also at the next s
   assert.equal(world.cluster.node(1).topicByName('new')?.settings.idWindowMs, 5_000)
 })
 
-test('every node refuses the controls of a missing queue, and names only the groups that the client may see', async () => {
+test('every node refuses pause and cancel on a missing queue, and suggests only groups that the client may see', async () => {
   const check: Access['check'] = (principal, _rule, name) => principal !== 'User:ada' || name !== 'secret'
   await using world = await QueueWorld.start({ nodes: 3, access: { check } as Access })
   for (const id of ['senders', 'secret'])
@@ -118,7 +118,7 @@ test('every node refuses the controls of a missing queue, and names only the gro
   )
 })
 
-test('a refusal names the missing operation as acl add takes it', async () => {
+test('an authorization error names the missing operation in a form that acl add accepts', async () => {
   const check: Access['check'] = (_principal, { resource, operation }, name) =>
     name === topic ? operation === 'DESCRIBE' : resource === 'group' && name === groupId
   await using world = await QueueWorld.start({ access: { check } as Access })

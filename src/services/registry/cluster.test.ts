@@ -38,7 +38,7 @@ async function withTopic(cluster: EngineCluster) {
   return { leader, third, produce, register, partition: partition(leader)! }
 }
 
-it('a leader that lags waits for a fresh id, keeps the order, and catches up for no known id', async t => {
+it('a lagging leader waits for a new schema id and keeps batches in order, but does not wait for a known id', async t => {
   await using cluster = await EngineCluster.start(3)
   const { leader, produce, register } = await withTopic(cluster)
   const { node } = cluster.node(leader).engine
@@ -74,7 +74,7 @@ it('a leader that cannot catch up gives a retriable error for an unknown id, and
   catchUp.mock.restore()
 })
 
-it('every node reports the index of a refused record, and no client can claim to be exempt', async () => {
+it('every node reports the index of a refused record, and no client can bypass schema validation', async () => {
   await using cluster = await EngineCluster.start(3, { hostOf: nodeId => `node-${nodeId}` })
   const { leader, third, produce, register, partition } = await withTopic(cluster)
   const id = await register()

@@ -56,7 +56,7 @@ test('long lists, and the first lookup of a GUID, yield to other requests', asyn
   assert.deepEqual((await serve(broker, 'GET /subjects', { limit: 3 })).result, ['a', 's0', 's1'])
 })
 
-test('the lookup of a GUID follows changes without reading the other schemas again', t => {
+test('the GUID index follows registrations and deletions without rereading the other schemas', t => {
   const registry = filled(100)
   const idsOf = (guid: string) => guidIndexOf(registry).idsOf(guid)
   const first = guidOf(registry.schemas.get(1)!)

@@ -134,7 +134,7 @@ describe('a schedule', () => {
     assert.deepEqual(new Set(jobsIn(world).map(({ value }) => String(value))), new Set(['new']))
   })
 
-  it('adds one job for the ticks of an outage, also if one of them had begun', async () => {
+  it('adds one job for all ticks missed in an outage, also if one of them was in progress', async () => {
     await using world = await QueueWorld.start()
     ok(await set(world, { everyMs: minuteMs }))
     await world.restart()
@@ -149,7 +149,7 @@ describe('a schedule', () => {
     assert.deepEqual(ticksIn(world), [minuteMs, 11 * minuteMs, 21 * minuteMs])
   })
 
-  it('does not repeat a tick after a crash before its note, and an outage of months', async () => {
+  it('does not repeat a tick after a crash before its progress was stored, even months later', async () => {
     await using world = await QueueWorld.start({ topicConfigs: { 'retention.ms': '-1' } })
     await world.add(['before'])
     await loseNote(world, { cron: '0 1 1 1 *' }, hourMs)
@@ -163,7 +163,7 @@ describe('a schedule', () => {
     assert.deepEqual([nextMs, last?.offset], [virtualEpochMs + 365 * dayMs + hourMs, 1])
   })
 
-  it('finds its job among the records that are not committed yet', async () => {
+  it('does not repeat a tick whose job is appended but not yet committed', async () => {
     await using world = await QueueWorld.start()
     await loseNote(world, { everyMs: minuteMs }, minuteMs)
     Object.assign(world.partition(), { highWatermark: 0 })
@@ -231,7 +231,7 @@ describe('a schedule', () => {
     assert.deepEqual([notes(), (await list(world))[0]?.problem], [[], null])
   })
 
-  it('ends with its topic, and does not pass to a new topic of that name', async () => {
+  it('is removed with its topic, and does not apply to a new topic of the same name', async () => {
     await using world = await QueueWorld.start()
     ok(await set(world, eachSecond))
     await world.until(world.cluster.node(1).deleteTopic(world.partition().topicId))
@@ -295,7 +295,7 @@ describe('a schedule', () => {
     assert.equal(world.cluster.node(1).features.has(newGroups), false)
   })
 
-  it('skips the ticks at which its last job is unfinished, also after a restart', async () => {
+  it('skips ticks while its previous job is unfinished, also after a restart', async () => {
     await using world = await QueueWorld.start()
     ok(await set(world, { ...eachSecond, skipWhileUnfinishedIn: groupId }))
     await runTo(world, 2500)
@@ -308,7 +308,7 @@ describe('a schedule', () => {
     assert.deepEqual(ticksIn(world), [1000, 5000])
   })
 
-  it('takes a step from a single value, at a feature level that release 0.4.0 lacks', async () => {
+  it('accepts a cron step from a single value, such as 0/5, and raises the feature level for it', async () => {
     await using world = await QueueWorld.start()
     const hasLevel = () => world.cluster.node(1).features.has(handles)
     const { nextMs } = ok(await set(world, { cron: '*/5 0-23/1 * * *' }))
@@ -322,7 +322,7 @@ describe('a schedule', () => {
     )
   })
 
-  it('gives its jobs their options, and checks them as an add does', async () => {
+  it('passes job options to its jobs, and validates them as an add does', async () => {
     await using world = await QueueWorld.start({ topicConfigs: { 'tidelog.share.delay.enable': 'true' } })
     assert.match(JSON.stringify(await set(world, eachSecond, { ...job, priority: 99 })), /priority/)
     ok(await set(world, eachSecond, { ...job, attempts: 9 }))
@@ -364,7 +364,7 @@ describe('a schedule', () => {
   })
 })
 
-describe('a cron line', () => {
+describe('a cron expression', () => {
   const ticksOf = (cron: string, timeZone: string, from: string, count: number) => {
     const timing = parseTiming({ cron, timeZone }, 0)
     let ms = Date.parse(from)
@@ -375,7 +375,7 @@ describe('a cron line', () => {
   }
   const [spring, autumn] = ['2027-03-28T00:00Z', '2027-10-31T00:00Z']
 
-  it('with fixed times ticks once on the days that skip or repeat them', () => {
+  it('with fixed times fires once on days when daylight saving time skips or repeats them', () => {
     assert.equal(ticksOf('30 2 * * *', 'Europe/Berlin', spring, 2), '03-28T01:00 03-29T00:30')
     assert.equal(ticksOf('30 2 * * *', 'Europe/Berlin', autumn, 2), '10-31T00:30 11-01T01:30')
     assert.equal(ticksOf('30 2,14 * * *', 'Europe/Berlin', spring, 2), '03-28T01:00 03-28T12:30')
@@ -385,7 +385,7 @@ describe('a cron line', () => {
     assert.equal(ticksOf('0 0 * * *', 'America/Santiago', '2027-09-04T12:00Z', 2), '09-05T04:00 09-06T03:00')
   })
 
-  it('with a wildcard keeps its pace through both changes', () => {
+  it('with a wildcard hour keeps its interval through both daylight saving changes', () => {
     assert.equal(ticksOf('30 * * * *', 'Europe/Berlin', spring, 3), '03-28T00:30 03-28T01:30 03-28T02:30')
     assert.equal(ticksOf('30 * * * *', 'Europe/Berlin', autumn, 3), '10-31T00:30 10-31T01:30 10-31T02:30')
   })
@@ -406,7 +406,7 @@ describe('the records of schedules', () => {
     assert.equal(value?.toString('hex'), fields.replaceAll(' ', ''))
   })
 
-  it('are skipped if they are cut short, and kept if they have a later version', () => {
+  it('are skipped if they are truncated, and kept if they have a later version', () => {
     for (let length = 0; length < value!.length; length++)
       assert.equal(decodeScheduleRecord(key, value!.subarray(0, length)).of, 'unknown')
     assert.partialDeepStrictEqual(decodeScheduleRecord(key, Buffer.from([0, 1])), { of: 'unknown', isKept: true })

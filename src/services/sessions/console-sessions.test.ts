@@ -97,7 +97,7 @@ describe("ending a user's sessions", () => {
     assert.equal(await nodes.isOpen(2, await nodes.begin(1)), true)
   })
 
-  it('names a node that is cut off or silent, which ends the known sessions when it is back', async () => {
+  it('reports partitioned or silent nodes as unreached, and a node ends the sessions once it is back', async () => {
     const nodes = new Nodes(3)
     const ada = await nodes.begin(1)
     nodes.cutOff = 3
@@ -162,7 +162,7 @@ describe('a session', () => {
     assert.equal(await lifetimeOf(2 * lifetimeMsMax, null), lifetimeMsMax)
   })
 
-  it("makes room among its user's own sessions at all nodes, the least recently used first", async () => {
+  it("over the per-user limit evicts that user's least recently used session on all nodes", async () => {
     const { begin, isOpen } = new Nodes(2)
     const [other, kept, dropped] = [await begin(1, 'bob'), await begin(2), await begin(2)]
     assert.ok(await isOpen(1, kept))
@@ -171,7 +171,7 @@ describe('a session', () => {
       assert.deepEqual(await Promise.all([other, kept, dropped].map(one => isOpen(id, one))), [true, true, false])
   })
 
-  it('is one of a bounded number, and so are the ends that a node remembers', () => {
+  it('is kept in a bounded table, which also bounds the ended sessions that it remembers', () => {
     const clock = new ManualClock()
     const table = new SessionTable(clock)
     const usedAtMs = clock.nowMs()
@@ -188,7 +188,7 @@ describe('a session', () => {
     assert.deepEqual([table.use(`${endedMax}`), table.use(`${endedMax + 1}`)?.id], [null, `${endedMax + 1}`])
   })
 
-  it('reaches a restarted node among many others, after which only empty requests travel', async () => {
+  it('is copied to a restarted node along with hundreds of others, after which nodes exchange no entries', async () => {
     const nodes = new Nodes(2)
     const all = await Promise.all(Array.from({ length: 450 }, (_, index) => nodes.begin(1, `user-${index}`)))
     nodes.restart(2)
@@ -202,7 +202,7 @@ describe('a session', () => {
     )
   })
 
-  it('is not taken for ended while the nodes that may have it do not respond', async () => {
+  it('is reported as unknown, not as ended, while the nodes that may have it do not respond', async () => {
     const nodes = new Nodes(2)
     const ada = await nodes.begin(1)
     nodes.restart(2)
@@ -212,7 +212,7 @@ describe('a session', () => {
     assert.equal(await nodes.isOpen(2, ada), false)
   })
 
-  it('has ended at a node that missed the logout, from its first request after the partition', async () => {
+  it('is refused by a node that missed the logout, from the first request after the network partition', async () => {
     const nodes = new Nodes(3)
     const ada = await nodes.begin(3)
     nodes.cutOff = 3
@@ -267,7 +267,7 @@ describe('the sessions of three nodes under faults', () => {
 
   it('agree on every login and logout', () => walks())
 
-  it('disagree with a planted bug: an exchange passes over a change', async test => {
+  it('disagree if a planted bug makes an exchange skip a change', async test => {
     const { changesAfter } = SessionTable.prototype
     test.mock.method(
       SessionTable.prototype,
@@ -279,7 +279,7 @@ describe('the sessions of three nodes under faults', () => {
     await assert.rejects(walks(), assert.AssertionError)
   })
 
-  it('disagree with a planted bug: an end is forgotten at once', async test => {
+  it('disagree if a planted bug makes a node forget ended sessions at once', async test => {
     test.mock.property(sessionBounds, 'endedMax', 0)
     await assert.rejects(walks(), assert.AssertionError)
   })

@@ -79,7 +79,7 @@ test('a new table gets the columns of release 0.7.0, and no newer config, until 
   assert.deepEqual([await columnsOfNew('new'), levelOf(cluster)], [['_kafka', '_timestamp', '_type'], tableColumns])
 })
 
-test('the leader of partition 0 writes all partitions, and its successor goes on', async () => {
+test('the leader of partition 0 writes all partitions to the table, and its successor continues', async () => {
   await using cluster = await EngineCluster.start(3, { store: newBucket().connect(), set })
   const any = () => cluster.node(cluster.running[0] as number)
   const gateway = () => any().broker.ownGateway('User:a')

@@ -113,7 +113,7 @@ test('a leader that does not write the table keeps expired records until the tab
   assert.deepEqual(t.notes(), [])
 })
 
-test('a check of retention that is under way spares the records of a table that is turned on meanwhile', async () => {
+test('a retention check in progress keeps the records of a table that is enabled meanwhile', async () => {
   await using t = await start({ 'retention.ms': '-1' })
   await t.write()
   await t.configure(on)
@@ -137,7 +137,7 @@ test('a check of retention that is under way spares the records of a table that 
   assert.equal(partition.logStartOffset, 0)
 })
 
-test('health warns after an hour, the hold ends after seven days, and the gap is reported for a day', async () => {
+test('health warns after a table holds retention for an hour; the hold ends after 7 days, and a gap is reported', async () => {
   await using t = await start({ ...on, 'retention.ms': `${dayMs}` })
   await t.write()
   t.pass(dayMs + hourMs / 2)
@@ -158,7 +158,7 @@ test('health warns after an hour, the hold ends after seven days, and the gap is
   assert.deepEqual(t.notes(), [])
 })
 
-test('the warning ends when retention is raised, or the table catches up', async () => {
+test('the TABLE_HOLDING warning ends when retention is raised, or the table catches up', async () => {
   await using t = await start({ ...on, ...expiring })
   await t.write()
   t.pass(2 * hourMs)
@@ -171,7 +171,7 @@ test('the warning ends when retention is raised, or the table catches up', async
   assert.deepEqual(t.notes(), [])
 })
 
-test('the hold of records with old timestamps counts from their arrival', async () => {
+test('the retention hold on records with old timestamps counts from their arrival', async () => {
   await using t = await start({ ...on, ...expiring })
   t.pass(30 * dayMs)
   await t.write(1)
@@ -180,7 +180,7 @@ test('the hold of records with old timestamps counts from their arrival', async 
   assert.equal(t.partition().logStartOffset, 0)
 })
 
-test('a table that is turned on over old records gets the whole hold, also if it cannot be read', async () => {
+test('a table enabled on old records holds retention for the full period, even if the table is unreadable', async () => {
   await using t = await start({ 'retention.ms': '-1' })
   await t.write()
   t.pass(30 * dayMs)
@@ -214,7 +214,7 @@ test('a restart neither shortens nor renews the hold of a new table on an old to
   assert.equal(t.partition().logStartOffset, 0)
 })
 
-test('retention.bytes deletes records that the table lacks, which goes on and reports the gap', async () => {
+test('retention.bytes deletes records that the table lacks, and the table continues and reports the gap', async () => {
   await using t = await start({ ...on, 'retention.bytes': '1' })
   await t.write()
   await t.write()
@@ -224,7 +224,7 @@ test('retention.bytes deletes records that the table lacks, which goes on and re
   await t.untilNote(/^TABLE_GAP .*1 table/)
 })
 
-test('turning the table off ends the hold, and it goes on after the gap when it is turned on again', async () => {
+test('disabling a table ends its retention hold, and enabling it again continues after the gap', async () => {
   await using t = await start({ ...on, ...expiring })
   await t.write()
   await t.checked()
@@ -237,13 +237,13 @@ test('turning the table off ends the hold, and it goes on after the gap when it 
   assert.deepEqual([totalsOf(t.metadata()).rows, progressOf(t.metadata()).missedOffsets], [2, 2])
 })
 
-test('with a hold of 0, records expire at once', async () => {
+test('with tidelog.table.hold.ms=0, records expire without waiting for the table', async () => {
   await using t = await start({ ...on, ...expiring, 'tidelog.table.hold.ms': '0' })
   await t.write()
   await t.untilStart(2)
 })
 
-test('a queue and a table both hold retention', async () => {
+test('retention waits for both a queue and a table', async () => {
   await using t = await start({ ...on, ...expiring, 'tidelog.retention.share.groups': 'workers' })
   await t.write()
   await t.flush()
@@ -254,7 +254,7 @@ test('a queue and a table both hold retention', async () => {
   await t.untilStart(2)
 })
 
-test('a held segment leaves the local disk once it is uploaded', async () => {
+test('a segment that is held for a table is removed from the local disk once it is uploaded', async () => {
   await using t = await start({ ...on, ...expiring, 'remote.storage.enable': 'true', 'local.retention.ms': '1' })
   // The newest sealed segment always stays on the disk.
   await t.write()
@@ -281,7 +281,7 @@ test('compaction waits for the table, until the hold ends', async () => {
   await t.untilNote(/^TABLE_GAP .*tidelog.table.hold.ms/)
 })
 
-test('a table goes on after the records that were compacted while it was off', async () => {
+test('a table continues after records that were compacted while it was disabled', async () => {
   await using t = await start({ ...on, ...compacted })
   await t.write()
   await t.flush()
@@ -307,7 +307,7 @@ test('a store that never responds is asked once, and delays no retention check',
   assert.deepEqual([t.partition().logStartOffset, requests], [0, 1])
 })
 
-test('the positions in a store that the cluster may not use release no records', async context => {
+test('table positions in an object store that the cluster does not own release no records to retention', async context => {
   await using t = await start({ ...on, ...expiring })
   const tables = t.leader().engine.tiering?.tables ?? assert.fail()
   await t.configure({ 'retention.ms': '-1' })

@@ -22,7 +22,7 @@ describe('a job that adds batches to a table', () => {
     assert.equal(added(batch, batch, batch).length, 2)
   })
 
-  it('passes on no timestamp as exact that comes from a rounded one', () => {
+  it('does not pass off a timestamp above 2^53, which was rounded, as an exact one', () => {
     const batch = buildBatch([empty], { baseTimestamp: 1000 })
     batch.writeBigInt64BE(2n ** 53n + 1n, 27)
     assert.ok(added(batch)[0]!.timestampMs >= Number.MAX_SAFE_INTEGER)

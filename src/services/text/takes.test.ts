@@ -55,14 +55,14 @@ function refuseCommits({ cluster }: TestCluster, offsets: number): () => void {
 
 const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => `OK ${from + i}`)
 
-test('who asks at different nodes at once gets different records, and all of them', async () => {
+test('concurrent GETs at different nodes return every record exactly once', async () => {
   const { passing, ask } = await scene(31)
   const replies = await passing(Promise.all(Array.from({ length: 30 }, (_, i) => ask((i % 3) + 1, 'GET logs'))))
   const texts = replies.map(({ text }) => text).sort((a, b) => Number(a.slice(3)) - Number(b.slice(3)))
   assert.deepEqual(texts, range(1, 31))
 })
 
-test('a reply that was not sent comes back at another node; one that was sent does not', async () => {
+test('a record whose reply was not sent is redelivered at another node; one whose reply was sent is not', async () => {
   const { all, passing, ask, say, near, far } = await scene(4)
   const lost = await passing(ask(near, 'GET logs'))
   const sent = await passing(ask(near, 'GET logs'))
@@ -74,7 +74,7 @@ test('a reply that was not sent comes back at another node; one that was sent do
   assert.equal(await say(near, 'GET logs'), 'EMPTY')
 })
 
-test('an answer that is lost between nodes is given again, not skipped', async () => {
+test('a record is not skipped when the response between nodes is lost', async () => {
   const { all, passing, ask, say, near } = await scene(3)
   all.loses = 'answers'
   const asked = ask(near, 'GET logs')
@@ -85,7 +85,7 @@ test('an answer that is lost between nodes is given again, not skipped', async (
   assert.deepEqual([text, await say(near, 'GET logs'), await say(near, 'GET logs')], ['OK 1', 'OK 2', 'EMPTY'])
 })
 
-test('what a node had on its way to a client when it died is given to somebody else', async () => {
+test('a record that a node was sending to a client when it died is redelivered', async () => {
   for (const after of ['it stays away', 'it is back before anybody noticed', 'it is back and asked']) {
     const { all, open, passing, ask, say, near, far } = await scene(3)
     assert.equal((await passing(ask(near, 'GET logs'))).text, 'OK 1')
@@ -101,7 +101,7 @@ test('what a node had on its way to a client when it died is given to somebody e
   }
 })
 
-test('another coordinator goes on where the one before was', async () => {
+test('a new coordinator continues from the cursor of the previous one', async () => {
   for (const isPlanned of [true, false]) {
     const { all, passing, ask, say, home, near, far, offsets } = await scene(6)
     assert.deepEqual([await say(near, 'GET logs'), await say(far, 'GET logs')], ['OK 1', 'OK 2'])
@@ -127,7 +127,7 @@ test('another coordinator goes on where the one before was', async () => {
   }
 })
 
-test('while coordinators come and go, and know of each other late, every record is given out once', async () => {
+test('every record is delivered once while the coordinator keeps moving and nodes learn of it late', async () => {
   const { all, ask, offsets } = await scene(91)
   const got: string[] = []
   let left = 90
@@ -158,7 +158,7 @@ test('while coordinators come and go, and know of each other late, every record 
   )
 })
 
-test('a coordinator that was cut off gives nothing out that others got meanwhile', async () => {
+test('a partitioned coordinator does not redeliver records that its successor delivered meanwhile', async () => {
   const { all, ask, say, home, near, offsets } = await scene(4)
   assert.equal(await say(home, 'GET logs'), 'OK 1')
   const { storage } = all.node(home)
@@ -176,7 +176,7 @@ test('a coordinator that was cut off gives nothing out that others got meanwhile
   assert.equal((await asked).text, 'OK 3')
 })
 
-test('a coordinator that goes before it has begun hands on what it was left', async () => {
+test('a coordinator that is replaced before it has served a GET passes on the cursor that it inherited', async () => {
   const { all, passing, ask, say, home, near, far, offsets } = await scene(9)
   await all.clock.run(100)
   const resume = refuseCommits(all, offsets)
@@ -194,7 +194,7 @@ test('a coordinator that goes before it has begun hands on what it was left', as
   assert.deepEqual([...got, text, await say(far, 'GET logs')], range(1, 5))
 })
 
-test('a coordinator that cannot commit the place of the one before gives nothing out', async () => {
+test("a new coordinator delivers nothing until it has committed its predecessor's position", async () => {
   const { all, passing, ask, say, home, near, offsets } = await scene(4)
   await all.clock.run(100)
   const resume = refuseCommits(all, offsets)
@@ -208,7 +208,7 @@ test('a coordinator that cannot commit the place of the one before gives nothing
   assert.deepEqual([text, await say(home, 'GET logs')], range(2, 4))
 })
 
-test('one reply that is on its way when the coordinator changes brings no other again', async () => {
+test('if one reply is in flight when the coordinator changes, only that record is redelivered', async () => {
   const { all, passing, ask, say, near, far, offsets } = await scene(6)
   await passing(ask(far, 'GET logs'))
   assert.deepEqual([await say(near, 'GET logs'), await say(near, 'GET logs')], ['OK 2', 'OK 3'])
@@ -219,7 +219,7 @@ test('one reply that is on its way when the coordinator changes brings no other 
   assert.deepEqual([...rest, await say(near, 'GET logs')], ['OK 1', 'OK 4', 'OK 5', 'EMPTY'])
 })
 
-test('a node that stops tells what became of its last replies', async () => {
+test('a stopping node tells the coordinator which of its last replies were sent', async () => {
   const { all, passing, ask, say, home, near, far } = await scene(3)
   const { broker } = all.node(home)
   const { handlePeer } = broker
@@ -241,7 +241,7 @@ test('a node that stops tells what became of its last replies', async () => {
   assert.deepEqual([last.text, await say(far, 'GET logs')], ['OK 1', 'OK 2'])
 })
 
-test('a coordinator that stops and cannot commit has the next one ask while it is there', async () => {
+test('a stopping coordinator that cannot commit hands its cursor to its successor before it exits', async () => {
   const { all, say, passing, home, near, far, offsets } = await scene(4)
   await all.clock.run(100)
   const resume = refuseCommits(all, offsets)
@@ -256,7 +256,7 @@ test('a coordinator that stops and cannot commit has the next one ask while it i
   assert.deepEqual([...got, await say(near, 'GET logs')], range(1, 4))
 })
 
-test('nodes that are restarted one after the other give every record out once, however late they hear of each other', async () => {
+test('a rolling restart delivers every record once, even with slow requests between nodes', async () => {
   for (let seed = 1; seed <= Number(TAKES_SEEDS); seed++) {
     const count = 300
     const { all, open, ask, offsets } = await scene(count)
@@ -341,7 +341,7 @@ test('nodes that are restarted one after the other give every record out once, h
   }
 })
 
-test('who cannot know whether there is a topic does not say that there is none', async () => {
+test('a partitioned node tells the client to try again instead of reporting an unknown topic', async () => {
   const { all, say, near } = await scene(2)
   const { storage } = all.node(near)
   const { topicByName } = storage
@@ -359,7 +359,7 @@ test('who cannot know whether there is a topic does not say that there is none',
   assert.equal(await say(near, 'GET others'), 'ERR unknown topic others')
 })
 
-test('SKIP passes what is no text, whichever node is asked, and clients cannot speak as nodes do', async () => {
+test('SKIP skips a non-text value at any node, and clients cannot call the internal cursor API', async () => {
   const { all, passing, say, near, far } = await scene(1)
   const value = Buffer.from([0xff])
   assert.equal((await passing(all.node(near).broker.gateway('User:me').produce('logs', 0, [{ value }]))).error, 'NONE')

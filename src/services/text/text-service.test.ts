@@ -191,17 +191,17 @@ const golden: readonly (readonly [command: string, reply: string])[] = [
   ['HELP me', helpText],
 ]
 
-describe('commands', () => {
-  it('are answered byte for byte', async () => {
+describe('text commands', () => {
+  it('get exactly the expected replies', async () => {
     await using one = await rig(new MemoryDisk())
     for (const [command, reply] of golden) assert.equal(await one.say(command), reply, command)
   })
 
-  it('without an end to their white space take no time', () => {
+  it('parse with a megabyte of white space', () => {
     assert.deepEqual(parseCommand(`PUT t ${' '.repeat(1 << 20)}x`).do, 'put')
   })
 
-  it('of any kind are answered, and leave the node well', async () => {
+  it('get a well-formed reply for random input, and the broker keeps working', async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     const word = fc.constantFrom(
@@ -230,7 +230,7 @@ describe('commands', () => {
     assert.deepEqual([await one.say('PUT last x'), await one.say('GET last')], ['OK', 'OK x'])
   })
 
-  it('STATE has the keys of Walrus, of a chain of several segments, which FETCH reads', async () => {
+  it("STATE lists several segments under Walrus's keys, and FETCH reads each segment", async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     const topic = one.node.engine.topicByName('t')
@@ -255,7 +255,7 @@ describe('commands', () => {
     assert.deepEqual(found, ['OK 1 0', 'OK 2 1', 'EMPTY', 'OK 1 2', 'OK 2 3', 'OK 1 4', 'EMPTY'])
   })
 
-  it('METRICS tells what Raft knows, and nothing else', async () => {
+  it('METRICS reports exactly the Raft state, the cluster id and the topic and partition counts', async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     const { text, line = '' } = await one.ask('METRICS')
@@ -295,7 +295,7 @@ describe('commands', () => {
     )
   })
 
-  it('REGISTER by many at once makes one topic of one partition, which takes records at once', async () => {
+  it('concurrent REGISTERs create one topic with one partition, which accepts records at once', async () => {
     await using one = await rig(new MemoryDisk(), { set: { 'num.partitions': '7' } })
     const replies = Array.from({ length: 20 }, async () => [await one.say('REGISTER t'), await one.say('PUT t x')])
     const byKafka = one.node.ask(apis.createTopics, 5, {
@@ -311,7 +311,7 @@ describe('commands', () => {
 })
 
 describe('values', () => {
-  it('are those of Kafka clients and the other way round, compressed ones too', async () => {
+  it('from Kafka clients and from PUT are read in order, including compressed ones', async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     const compression = { codec: 'gzip', compress: (records: Buffer) => gzipSync(records) } as const
@@ -324,7 +324,7 @@ describe('values', () => {
     await untilCommitted(one, 't', [4])
   })
 
-  it('that are no text stay until they are skipped: bytes, tombstones, what does not decode', async () => {
+  it('that are binary, tombstones or undecodable block GET until they are skipped', async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     const garbage = { codec: 'gzip', compress: () => gzipSync(Buffer.from([0xff, 0xff])) } as const
@@ -353,7 +353,7 @@ describe('values', () => {
     await untilCommitted(one, 't', [6])
   })
 
-  it('are passed over where there are only holes', async () => {
+  it('are still read up to the last one after a client sends a batch with offset gaps', async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     await append(one, 't', [{ value: 'a' }, { value: 'b', offsetDelta: 5 }], {
@@ -368,7 +368,7 @@ describe('values', () => {
 })
 
 describe('a cursor', () => {
-  it('is shared: at once or one by one, nobody gets what another got', async () => {
+  it('is shared: concurrent GETs each return a different record', async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     await Promise.all(Array.from({ length: 100 }, (_, i) => one.say(`PUT t ${i}`)))
@@ -396,7 +396,7 @@ describe('a cursor', () => {
     await slow.close()
   })
 
-  it('goes back where a reply could not be sent, and nothing is committed past that', async () => {
+  it('redelivers a record whose reply could not be sent, and commits nothing past it until then', async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     for (const value of 'abcd') await one.say(`PUT t ${value}`)
@@ -413,7 +413,7 @@ describe('a cursor', () => {
     assert.equal(await one.say('GET t'), 'EMPTY', 'what became of a reply is said once')
   })
 
-  it('survives a crash: what was not committed comes again, and nothing is skipped', async () => {
+  it('survives a crash: uncommitted records are redelivered, and none is skipped', async () => {
     const disk = new MemoryDisk()
     const first = await rig(disk)
     await first.say('REGISTER t')
@@ -428,7 +428,7 @@ describe('a cursor', () => {
     assert.deepEqual(await committed(second, 't'), [4], 'a close commits what was sent')
   })
 
-  it('takes the partitions of a topic in turn', async () => {
+  it('reads the partitions of a topic round-robin', async () => {
     await using one = await rig(new MemoryDisk())
     await one.node.broker.gateway('User:t').createTopic('t', { partitions: 3 })
     for (let i = 0; i < 3; i++) for (const value of 'ab') await append(one, 't', [{ value: `${i}${value}` }], {}, i)
@@ -439,7 +439,7 @@ describe('a cursor', () => {
     assert.deepEqual(new Set([await one.say('PUT t x'), await one.say('GET t')]), new Set(['OK', 'OK x']))
   })
 
-  it('follows the log when its beginning is deleted, what was read ahead included', async () => {
+  it('skips deleted records, including those that it had read ahead', async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     for (const value of 'abcdef') await one.say(`PUT t ${value}`)
@@ -458,7 +458,7 @@ describe('a cursor', () => {
     assert.equal(await late.say('GET t'), 'OK c')
   })
 
-  it('begins anew with a topic that was deleted and made again', async () => {
+  it('starts over when its topic is deleted and recreated', async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     for (const value of 'abc') await one.say(`PUT t ${value}`)
@@ -474,7 +474,7 @@ describe('a cursor', () => {
     await untilCommitted(one, 't', [2])
   })
 
-  it('of a topic that was deleted meanwhile takes nothing of its successor', async () => {
+  it('of a topic that is deleted during a GET reads nothing from the recreated topic', async () => {
     await using one = await rig(new MemoryDisk())
     for (const command of ['REGISTER t', 'PUT t old']) await one.say(command)
     const [asked, hang] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
@@ -496,7 +496,7 @@ describe('a cursor', () => {
     await late.close()
   })
 
-  it('follows who moves the group by Kafka’s own means', async () => {
+  it("follows offset commits and group deletions made through Kafka's APIs", async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     for (const value of 'abcd') await one.say(`PUT t ${value}`)
@@ -544,7 +544,7 @@ describe('a cursor', () => {
     assert.equal(await other.say('GET t g'), 'ERR group g has members')
   })
 
-  it('that nobody uses is forgotten, and what was read ahead of a few is not kept for all', async () => {
+  it('keeps its position when the limits on cursors and read-ahead bytes are exceeded', async () => {
     const bounds = { cursorsMax: 4, readAheadBytesMax: 2000 }
     await using one = await rig(new MemoryDisk(), { bounds })
     await one.say('REGISTER t')
@@ -557,7 +557,7 @@ describe('a cursor', () => {
     }
   })
 
-  it('whose places cannot be committed are not kept for ever, and give out again what was not', async () => {
+  it('whose commits fail is evicted at the limit, and its uncommitted records are redelivered', async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     for (const text of ['a', 'b']) await one.say(`PUT t ${text}`)

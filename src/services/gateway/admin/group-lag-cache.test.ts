@@ -15,7 +15,7 @@ const reportsOf = (asked: readonly ListedGroup[], lag: number) =>
 
 const poll = { caller: 'ada', listed: groups(500), maySee: () => true, acceptsRecent: true }
 
-test('a poll asks only the groups whose figures are old, missing, or about a topic that is hidden now', async () => {
+test('a lag poll queries only groups whose cached lag is old, missing, or covers a topic that is now hidden', async () => {
   const recent = new GroupLagCache()
   const askedAt = async (nowMs: number, more: Partial<LagQuery> = {}) => {
     const lags = await recent.of({ ...poll, nowMs, ask: async asked => reportsOf(asked, nowMs), ...more })
@@ -33,7 +33,7 @@ test('a poll asks only the groups whose figures are old, missing, or about a top
   assert.equal(await askedAt(35_004, { listed: groups(80) }), 80)
 })
 
-test('what was found after a change outlasts a slow request from before it', async () => {
+test('a slow, older lag query does not overwrite the result of a newer one', async () => {
   const recent = new GroupLagCache()
   const slow = Promise.withResolvers<GroupLag[]>()
   const before = recent.of({ ...poll, nowMs: 0, ask: () => slow.promise })
