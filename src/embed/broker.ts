@@ -497,6 +497,7 @@ export class EmbeddedBroker implements AsyncDisposable {
         assertSame()
         return this.#fate.unlessMet(() => this.#gate.pass(() => work(this.#gate.passing)))
       },
+      transactions: broker.transactions,
     }
   }
 

@@ -3,6 +3,9 @@
 import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
+import type { TransactionCoordinator } from '../coordinator/transactions/coordinator.ts'
+import { sleep } from '../io/clock.ts'
+import { nodeClock } from '../platform/clock.ts'
 import { nextIteration } from '../platform/real-time.ts'
 import type { Gateway, ReadDone } from '../services/gateway/gateway.ts'
 import { orThrow, shown, wrongUse } from './failure.ts'
@@ -26,6 +29,7 @@ export interface ReadOptions {
   /**
    * `'uncommitted'` (the default, as for Kafka's consumers) returns all records as they are written. `'committed'`
    * returns transactional records only once they are committed, and nothing after the start of an open transaction.
+   * A single broker first waits for the markers of the transactions that have just ended.
    */
   readonly isolation?: 'uncommitted' | 'committed'
   /** Ends the iteration without an error. */
@@ -38,6 +42,7 @@ export interface ReadSource {
   gateway(): Gateway
   /** Runs `work` like a client request, so that a reset of the broker waits for it to finish. */
   pass<T>(work: (passing: AbortSignal) => Promise<T>): Promise<T>
+  readonly transactions?: Pick<TransactionCoordinator, 'list'>
 }
 
 interface Cursor {
@@ -49,6 +54,7 @@ interface Cursor {
 
 /** The longest single wait for new records. After it, the reader checks that the broker is still open. */
 const waitMs = 1000
+const markersMsMax = 5000
 const bytesMax = 1 << 20
 const optionNames: ReadonlySet<string> = new Set([
   'partition',
@@ -68,6 +74,7 @@ export async function* readTopic(
   const { signal, isolation } = options
   const isCommitted = isolation === 'committed'
   const isOver = () => signal?.aborted === true
+  if (isCommitted) await untilMarked(source)
   let cursors = await source.pass(() => cursorsOf(source.gateway(), topic, options))
   while (!isOver()) {
     cursors = cursors.filter(({ next, end }) => end === null || next < end)
@@ -84,6 +91,14 @@ export async function* readTopic(
     }
     if (isIdle && cursors.some(({ end }) => end === null)) await untilMore(source, topic, cursors, isCommitted, signal)
   }
+}
+
+/** As in Kafka, a commit returns before its markers are written. A test that reads next must still see its records. */
+async function untilMarked({ transactions }: ReadSource): Promise<void> {
+  const ending = { states: ['PrepareCommit', 'PrepareAbort'], producerIds: [], durationMs: -1, pattern: null }
+  const deadlineMs = nodeClock.monotonicMs() + markersMsMax
+  while ((await transactions?.list(ending))?.found.length && nodeClock.monotonicMs() < deadlineMs)
+    await sleep(nodeClock, 1)
 }
 
 async function cursorsOf(gateway: Gateway, topic: string, options: ReadOptions): Promise<Cursor[]> {

@@ -21,7 +21,9 @@ export class WriteFaults {
     this.#plan = plan
   }
 
-  produce({ acks, topicData }: ProduceRequest, storage: Storage): Verdict | null {
+  produce({ acks, topicData, transactionalId }: ProduceRequest, storage: Storage): Verdict | null {
+    // A lost response doubles nothing in a transaction, and librdkafka 2.16 can hang after the closed connection.
+    const kinds = transactionalId === null ? (['lost-response', 'refusal'] as const) : (['refusal'] as const)
     for (const { name, topicId, partitionData } of acks === 0 ? [] : topicData) {
       const topic = (storage.topicByName(name) ?? storage.topicById(topicId))?.name
       if (topic === undefined) continue
@@ -29,7 +31,7 @@ export class WriteFaults {
       const counts = partitionData.map(({ records }) => (records && readBatchHeaderOfRope(records)?.recordCount) ?? 0)
       const last = counts.reduce((sum, count) => sum + count, first - 1)
       this.#sent.set(topic, last)
-      for (const kind of ['lost-response', 'refusal'] as const) {
+      for (const kind of kinds) {
         const record = Math.min(Math.max(this.#plan.wantedAt(kind) ?? first, first), last)
         if (!this.#plan.offer(kind, { topic, record })) continue
         const write = `the write of record ${record} that clients sent to the topic ${topic}`
