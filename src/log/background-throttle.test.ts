@@ -28,14 +28,14 @@ describe('background work on a disk', () => {
       await new Promise<void>(resolve => clock.setTimer(workMs, resolve))
     })
 
-  it('takes turns, whoever it is, and leaves the disk to producers for most of the time', async () => {
+  it('runs one piece at a time, and leaves the disk to producers for most of the time', async () => {
     const all = Promise.all([piece('compaction'), piece('backup'), piece('compaction')])
     await clock.run(100)
     await all
     assert.deepEqual(began, ['compaction at 0', 'backup at 8', 'compaction at 16'])
   })
 
-  it('goes on at once when nobody produces', async () => {
+  it('does not pause while no client produces', async () => {
     isProducing = false
     const all = Promise.all([piece('compaction'), piece('backup')])
     await clock.run(100)
@@ -43,7 +43,7 @@ describe('background work on a disk', () => {
     assert.deepEqual(began, ['compaction at 0', 'backup at 2'])
   })
 
-  it('leaves the processors to producers for half of the time, and never rests for long', async () => {
+  it('leaves the CPU to producers for half of the time, but never pauses for long', async () => {
     const think = async (ms: number) => {
       await turns.think(async () => {
         if (isProducing) groups++
@@ -62,7 +62,7 @@ describe('background work on a disk', () => {
     assert.deepEqual(began, ['behind 1 ms at 2', 'behind 100 ms at 107', 'behind 1 ms at 401'])
   })
 
-  it('gives the next his turn when one fails', async () => {
+  it('runs the next piece after a piece fails', async () => {
     const failing = turns.take(() => Promise.reject(new Error('no room')))
     const next = piece('next')
     await assert.rejects(failing, { message: 'no room' })

@@ -111,7 +111,7 @@ describe('a checkpoint', () => {
     )
   })
 
-  it('table is the newest one, by number and not by name; the older ones beside it go with the next', async () => {
+  it('table with the highest number is loaded, and each save deletes the older tables', async () => {
     const disk = new MemoryDisk()
     assert.deepEqual(await loadCheckpointTable(disk), { number: 0, table: null })
     for (const number of [9, 10, 11]) {
@@ -127,7 +127,7 @@ describe('a checkpoint', () => {
     assert.deepEqual(disk.files.walk(), ['checkpoint.101'])
   })
 
-  it('table that a crash left unfinished is passed over, and cleared away', async () => {
+  it('table that a crash left unfinished is ignored, and deleted by the next save', async () => {
     const disk = new MemoryDisk()
     await saveCheckpointTable(disk, 3, { ...empty, fromFileSeq: 3 })
     disk.files.poke('checkpoint.4.tmp', Buffer.from('half'))
@@ -137,7 +137,7 @@ describe('a checkpoint', () => {
     assert.deepEqual(disk.files.walk(), ['checkpoint.6'])
   })
 
-  it('table that finds no room leaves the one before, and nothing else however often it is tried', async () => {
+  it('table that does not fit on the disk leaves only the previous table, also after retries', async () => {
     const files = new FileSystem()
     const disk = new MemoryDisk({ files })
     await saveCheckpointTable(disk, 1, empty)

@@ -20,8 +20,8 @@ async function diskWith(count: number, options = {}): Promise<MemoryDisk> {
   return disk
 }
 
-describe('descriptors', () => {
-  it('are shared by those who use a file at once, and kept for the next', async () => {
+describe('cached file descriptors', () => {
+  it('are shared by concurrent readers of a file, and stay open for the next reader', async () => {
     const disk = await diskWith(3)
     const descriptors = new FileDescriptorCache(disk, 10)
     await Promise.all([0, 0, 1, 0].map(i => readByte(descriptors, `f${i}`)))
@@ -31,7 +31,7 @@ describe('descriptors', () => {
     assert.deepEqual(disk.openPaths, [])
   })
 
-  it('that are forgotten while in use are closed after their user is done', async () => {
+  it('that are dropped from the cache during a read are closed after that read', async () => {
     const disk = await diskWith(1)
     const descriptors = new FileDescriptorCache(disk, 10)
     await readByte(descriptors, 'f0')
@@ -60,7 +60,7 @@ describe('descriptors', () => {
     assert.deepEqual([...disk.openPaths].sort(), ['f0', 'f3', 'f4'])
   })
 
-  it('in use stay open beyond the limit, and go when their users do', async () => {
+  it('stay open beyond the limit while in use, and are closed afterwards', async () => {
     const disk = await diskWith(4)
     const descriptors = new FileDescriptorCache(disk, 1)
     const done = Promise.withResolvers<void>()
@@ -73,7 +73,7 @@ describe('descriptors', () => {
     assert.equal(disk.openPaths.length, 1)
   })
 
-  it('of a file that was written and not synced are never closed: a file opened anew would not hear of the error', async () => {
+  it('stay open while their file has unsynced writes, because a new one would miss the error', async () => {
     const failing = { is: true }
     const fault = ({ kind, path }: Operation): Fault | null =>
       failing.is && kind === 'write' && path === 'f0' ? { error: 'ENOSPC' } : null
@@ -90,7 +90,7 @@ describe('descriptors', () => {
     assert.ok(!disk.openPaths.includes('f0'), 'clean again')
   })
 
-  it('are spent when a sync finds no room: readers end with them, and the next write gets another', async () => {
+  it('are replaced after a sync fails on a full disk; running reads finish with the old one', async () => {
     const full = { is: true }
     const fault = ({ kind }: Operation): Fault | null => (full.is && kind === 'sync' ? { error: 'EDQUOT' } : null)
     const disk = await diskWith(1, { fault })
@@ -111,7 +111,7 @@ describe('descriptors', () => {
     assert.equal(disk.losePower().disk.files.peek('f0').toString(), 'abc')
   })
 
-  it('say that the disk failed when a sync does', async () => {
+  it('report DISK_FAILED when a sync fails', async () => {
     const fault = ({ kind }: Operation): Fault | null => (kind === 'sync' ? { error: 'EIO' } : null)
     const descriptors = new FileDescriptorCache(await diskWith(1, { fault }), 10)
     await assert.rejects(
@@ -120,7 +120,7 @@ describe('descriptors', () => {
     )
   })
 
-  it('that could not be had are asked for again, and those that came meanwhile are not lost', async () => {
+  it('are opened again after a failed open, which all waiting readers see, and do not leak', async () => {
     let refused = 2
     const fault = ({ kind }: Operation): Fault | null => (kind === 'open' && refused-- > 0 ? { error: 'EMFILE' } : null)
     const disk = await diskWith(1, { fault })
@@ -135,7 +135,7 @@ describe('descriptors', () => {
     assert.deepEqual(disk.openPaths, [], 'none leaks')
   })
 
-  it('asked for again at once, and by one who comes between the refusal and that, do not leak', async () => {
+  it('do not leak when another reader arrives between a failed open and its retry', async () => {
     for (let delay = 0; delay < 8; delay++) {
       let refused = 1
       const late: Promise<unknown>[] = []
@@ -156,7 +156,7 @@ describe('descriptors', () => {
     }
   })
 
-  it('close waits for those who still read', async () => {
+  it('are closed at shutdown only after running reads have finished', async () => {
     const gate = new Gate()
     const disk = await diskWith(1, { schedule: gate.schedule })
     const descriptors = new FileDescriptorCache(disk, 10)
@@ -176,7 +176,7 @@ describe('descriptors', () => {
     await assert.rejects(readByte(descriptors, 'f0'), /closed/)
   })
 
-  it('stay few and are never used after their close, whatever is asked for', async () => {
+  it('return to their limit and are never used after a close, for random reads and writes', async () => {
     const ask = fc.record({ file: fc.nat(7), write: fc.boolean(), wait: fc.nat(2) })
     await fc.assert(
       fc.asyncProperty(fc.array(ask, { maxLength: 40 }), fc.integer({ min: 1, max: 5 }), async (asks, limit) => {
@@ -204,8 +204,8 @@ describe('descriptors', () => {
   })
 })
 
-describe('a read window', () => {
-  it('gives what the file holds, wherever it is asked, and nothing at or behind its end', async () => {
+describe('a buffered file reader', () => {
+  it('returns the bytes of the file at any position, and never reads past its end', async () => {
     const ask = fc.tuple(fc.nat(320), fc.nat(80))
     await fc.assert(
       fc.asyncProperty(

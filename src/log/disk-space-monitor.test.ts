@@ -22,7 +22,7 @@ test('a deleted directory is reported once; other errors are not', async () => {
   assert.deepEqual(gone, ['ENOENT'])
 })
 
-test('little room is told once, and again only after there was plenty', async () => {
+test('low disk space is reported once, and again only after it has clearly recovered', async () => {
   const files = new FileSystem()
   const clock = new ManualClock()
   const told: number[] = []

@@ -9,7 +9,7 @@ import { rest, turn } from './testing/journal.ts'
 import { Chain, openStore, storedAt, TestPartition, testBatch } from './testing/log.ts'
 
 describe('the threads of a disk', () => {
-  it('go to waiting flushes first, but one stays with the others', async () => {
+  it('serve waiting flushes first, but keep one thread for other operations', async () => {
     const threads = new DiskThreads(() => 4)
     const started: string[] = []
     const ends: (() => void)[] = []
@@ -26,7 +26,7 @@ describe('the threads of a disk', () => {
     assert.equal(started.join(''), 'oooffoffoffoff')
   })
 
-  it('are never all taken from the journal by flushes and reads, and a power loss among those loses nothing', async () => {
+  it('always keep one free for the journal, and a power loss during flushes loses nothing', async () => {
     const settings = {
       cacheBytes: 64_000,
       flush: { runBytes: 8000, runBytesMax: 8000, thinBytes: 0, idleMs: 1 << 30 },

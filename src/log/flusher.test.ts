@@ -84,8 +84,8 @@ function setUp(runBytesMax = 2000) {
 
 const full = () => systemError('ENOSPC', 'somewhere')
 
-describe('the flusher takes', () => {
-  it('the largest run first, and runs of their own size at once', async () => {
+describe('the flusher', () => {
+  it('flushes a partition as soon as it has enough unflushed bytes, the largest backlog first', async () => {
     const { diary, make } = setUp()
     make('first', 1000)
     make('small', 1000)
@@ -95,7 +95,7 @@ describe('the flusher takes', () => {
     assert.deepEqual(diary, ['first', 'large', 'middle', 'small'])
   })
 
-  it('what waits for its seal before any run', async () => {
+  it('flushes a segment that waits for its seal file before a larger backlog', async () => {
     const { diary, make, state, flusher } = setUp()
     state.pressure = 0
     const sealed = make('sealed', 10)
@@ -106,7 +106,7 @@ describe('the flusher takes', () => {
     assert.deepEqual(diary, ['sealed', 'large'])
   })
 
-  it('who keeps the oldest journal file before everything, when the journal is long', async () => {
+  it('first flushes the partition that pins the oldest journal file when the journal is long', async () => {
     const { diary, make, state, flusher } = setUp()
     make('large', 900)
     const oldest = make('oldest', 5)
@@ -119,7 +119,7 @@ describe('the flusher takes', () => {
     assert.deepEqual(diary, ['oldest', 'sealed'], 'and what is small can go on waiting')
   })
 
-  it('thin runs when memory is short, and otherwise never by themselves', async () => {
+  it('flushes a tiny backlog under memory pressure, but not because time has passed', async () => {
     const { diary, make, state, clock, add } = setUp()
     const thin = make('thin', 99)
     await clock.run(60_000)
@@ -131,7 +131,7 @@ describe('the flusher takes', () => {
     assert.deepEqual(diary, ['thin'])
   })
 
-  it('a run that is not thin once it has waited long enough', async () => {
+  it('flushes a small backlog after the idle time', async () => {
     const { diary, make, clock } = setUp()
     make('patient', 100)
     await clock.run(4999)
@@ -141,7 +141,7 @@ describe('the flusher takes', () => {
     assert.deepEqual(diary, ['patient'])
   })
 
-  it('longer runs in one piece under a steady load, as far as memory allows', async () => {
+  it('waits longer and writes more at once under steady load, unless memory is short', async () => {
     const { diary, make, clock, state } = setUp(8 * pieceBytes)
     const passSteadily = async (seconds: number) => {
       for (let i = 0; i < 10 * seconds; i++) {
@@ -163,7 +163,7 @@ describe('the flusher takes', () => {
     assert.deepEqual(diary, ['long'])
   })
 
-  it('what a load has left behind in long pieces, once no more batches come', async () => {
+  it('flushes the remaining backlog in large pieces without pauses once the load has ended', async () => {
     const { clock, diary, make } = setUp(8 * pieceBytes)
     const beganMs: number[] = []
     make('left', 19 * pieceBytes, () => {
@@ -175,14 +175,14 @@ describe('the flusher takes', () => {
     assert.equal(beganMs[4]! - beganMs[3]!, 150, 'without a rest')
   })
 
-  it('a long run of a cache copy in one piece, whatever the load of the moment', async () => {
+  it('flushes a large backlog of a cache copy in one piece, also without load', async () => {
     const { diary, add, clock } = setUp(8 * pieceBytes)
     add(Object.assign(new FakeLog('cache', 8 * pieceBytes, diary), { isCacheNext: true }))
     await clock.run(1000)
     assert.deepEqual(diary, ['cache'])
   })
 
-  it('a long run in pieces with a rest after each, until somebody waits for room', async () => {
+  it('flushes a large backlog in pieces with pauses, until it is told to hurry', async () => {
     const { clock, diary, make, flusher } = setUp(8 * pieceBytes)
     make('long', 12 * pieceBytes, () => clock.advance(2))
     await rest()
@@ -197,7 +197,7 @@ describe('the flusher takes', () => {
     assert.deepEqual(diary, ['long', 'long', 'long', 'long'], 'the last 10 of 12 pieces in two runs')
   })
 
-  it('with shorter rests the nearer the journal is to its bound, and then without', async () => {
+  it('shortens its pauses as the journal nears its size limit, down to none', async () => {
     const { clock, diary, make, state } = setUp(8 * pieceBytes)
     state.flushSlack = 0.5
     make('long', 12 * pieceBytes, () => clock.advance(2))
@@ -211,7 +211,7 @@ describe('the flusher takes', () => {
     assert.equal(diary.length, 12, 'none')
   })
 
-  it('runs as long as they may be while much is coming in, and in pieces what that has left behind', async () => {
+  it('writes the largest pieces under heavy load, and small ones with pauses under light load', async () => {
     const { clock, diary, make, state } = setUp(8 * pieceBytes)
     state.pressure = 0.5
     const arrive = (bytes: number) => () => {
@@ -233,7 +233,7 @@ describe('the flusher takes', () => {
     assert.equal(diary.length, 1, 'one piece, and a rest')
   })
 
-  it('everything when it is told to hurry, until nothing is left; then it is patient again', async () => {
+  it('flushes everything when it is told to hurry, and then lets small backlogs wait again', async () => {
     const { diary, make, flusher } = setUp()
     for (const name of ['a', 'b', 'c']) make(name, 5)
     flusher.hurry()
@@ -244,7 +244,7 @@ describe('the flusher takes', () => {
     assert.equal(diary.includes('d'), false)
   })
 
-  it('no more than its bound before it looks again what is most urgent', async () => {
+  it('chooses the most urgent partition again after each write of the maximum size', async () => {
     const { diary, make } = setUp()
     const large = make('large', 5000)
     large.onFlush = () => {
@@ -254,7 +254,7 @@ describe('the flusher takes', () => {
     assert.deepEqual(diary, ['large', 'large', 'larger', 'larger', 'large'])
   })
 
-  it('nothing more of a partition that was removed while it was being flushed', async () => {
+  it('forgets a partition that is removed during its flush', async () => {
     const { diary, make, flusher, clock } = setUp()
     const gone = make('gone', 900)
     gone.onFlush = () => {
@@ -309,7 +309,7 @@ describe('many small sealed segments', () => {
   })
 })
 
-describe('short runs of many partitions', () => {
+describe('small backlogs of many partitions', () => {
   /** Forty partitions whose flushes wait until `finish` ends those that have begun. */
   function dirtyMany(bytes: number, change: Partial<ReturnType<typeof setUp>['state']>) {
     const made = setUp()
@@ -359,8 +359,8 @@ describe('short runs of many partitions', () => {
   })
 })
 
-describe('a full disk blocks the flusher', () => {
-  it('once told, until there is room: then it goes on by itself', async () => {
+describe('the flusher on a full disk', () => {
+  it('reports that it is blocked, and resumes automatically when there is free space', async () => {
     const { diary, told, make, clock, flusher } = setUp()
     const log = make('log', 1500)
     log.trouble = full()
@@ -374,7 +374,7 @@ describe('a full disk blocks the flusher', () => {
     assert.deepEqual([diary, flusher.blocked], [['log'], false])
   })
 
-  it('and it still goes on by itself when it was asked to look again just while it failed', async () => {
+  it('also resumes if it was woken during the failing flush', async () => {
     const { diary, make, clock, flusher } = setUp()
     const log = make('log', 1500)
     log.trouble = full()
@@ -387,7 +387,7 @@ describe('a full disk blocks the flusher', () => {
     assert.deepEqual(diary, ['log'])
   })
 
-  it('and it still goes on when only the trimming of the journal found no room, and nothing else is to be flushed', async () => {
+  it('also resumes if only the trimming of the journal failed', async () => {
     const { diary, make, clock, flusher, state, add } = setUp()
     state.trimTrouble = full()
     const log = make('log', 1500)
@@ -402,7 +402,7 @@ describe('a full disk blocks the flusher', () => {
     assert.deepEqual([diary, flusher.blocked], [['log', 'log'], false])
   })
 
-  it('as missing descriptors and a write that failed do', async () => {
+  it('treats EDQUOT, EMFILE, ENFILE and a failed write alike: it blocks and then resumes', async () => {
     for (const code of ['EDQUOT', 'EMFILE', 'ENFILE', 'EIO']) {
       const { told, diary, make, clock } = setUp()
       const log = make('log', 1500)
@@ -417,8 +417,8 @@ describe('a full disk blocks the flusher', () => {
   })
 })
 
-describe('a failed sync', () => {
-  it('ends the flusher: told once, and nothing is written ever after', async () => {
+describe('the flusher', () => {
+  it('reports a failed sync once, and writes nothing afterwards', async () => {
     const { told, diary, make, clock, flusher } = setUp()
     const log = make('log', 1500)
     log.trouble = new TidelogError('DISK_FAILED', 'the sync failed')
@@ -431,7 +431,7 @@ describe('a failed sync', () => {
     assert.deepEqual([told, diary], [['failed: DISK_FAILED'], []])
   })
 
-  it('is what anything unknown counts as', async () => {
+  it('treats an unknown error as a disk failure', async () => {
     const { told, make } = setUp()
     const log = make('log', 1500)
     log.trouble = new RangeError('a fault of the program')
@@ -439,7 +439,7 @@ describe('a failed sync', () => {
     assert.deepEqual(told, ['failed: DISK_FAILED'])
   })
 
-  it('looks at all of ten thousand partitions a few dozen times while it flushes them, not ten thousand times', async () => {
+  it('checks each of 10,000 partitions fewer than 20 times on average while it flushes them', async () => {
     const { state, flusher, make, diary } = setUp()
     let checks = 0
     for (let i = 0; i < 10_000; i++) {
@@ -459,8 +459,8 @@ describe('a failed sync', () => {
   })
 })
 
-describe('a stop', () => {
-  it('waits for the run that is under way, and begins no other', async () => {
+describe('stopping the flusher', () => {
+  it('waits for the running flush, and starts no other', async () => {
     const { diary, make, flusher, clock } = setUp()
     const gate = Promise.withResolvers<void>()
     make('log', 9000, () => gate.promise)

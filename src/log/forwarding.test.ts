@@ -33,7 +33,7 @@ async function write(replicas: Copies, replica: SegmentReplica, bytes: number): 
   }
 }
 
-describe('a copy that waits for nodes that are away', () => {
+describe('a replica whose batches stay uncommitted', () => {
   /** One copy of which nothing is committed, and another that takes several times what the journal may hold. */
   async function stuck(): Promise<Copies> {
     const replicas = await Copies.open()
@@ -44,7 +44,7 @@ describe('a copy that waits for nodes that are away', () => {
     return replicas
   }
 
-  it('does not keep the journal from going on: what only that has of it is written again', async () => {
+  it('does not pin old journal files, because its batches are written to the journal again', async () => {
     const replicas = await stuck()
     const { live } = replicas.store.files
     assert.ok(live.length <= files(journal.bytesMax / 2), `${live.length} files`)
@@ -54,7 +54,7 @@ describe('a copy that waits for nodes that are away', () => {
     await next.store.close()
   })
 
-  it('may have more than a file holds: there are spares in time, and it comes again in one piece', async () => {
+  it('keeps all its batches and a short journal, also if they exceed one journal file', async () => {
     const replicas = await Copies.open()
     replicas.stuck.add(1)
     const [one, two] = [replicas.begin(1), replicas.begin(2, 1000)]
@@ -68,7 +68,7 @@ describe('a copy that waits for nodes that are away', () => {
     await next.store.close()
   })
 
-  it('does not keep a start from going on whose journal is full already', async () => {
+  it('does not block a node that starts with a full journal', async () => {
     const replicas = await Copies.open()
     replicas.stuck.add(1)
     const [one, two] = [replicas.begin(1), replicas.begin(2, 1000)]
@@ -86,7 +86,7 @@ describe('a copy that waits for nodes that are away', () => {
     await next.store.close()
   })
 
-  it('loses what is cut off then, also where that was written again', async () => {
+  it('does not regain truncated batches that were written to the journal again', async () => {
     const replicas = await stuck()
     replicas.cut(replicas.copy(1), 1)
     await replicas.settled()
@@ -100,9 +100,9 @@ describe('a copy that waits for nodes that are away', () => {
 const raftEntry = (): TestEntry =>
   new TestEntry({ name: 'raft', kind: entryKinds.raftEntry, segmentId: 0, body: Buffer.alloc(300) })
 
-describe('a disk that fills while much is written again', () => {
+describe('a disk that fills up while many journal entries are written again', () => {
   for (let filled = 3; filled < 12; filled++) {
-    it(`leaves the metadata its room: full when the journal has ${filled} files`, async () => {
+    it(`still accepts metadata entries if it fills up at ${filled} journal files`, async () => {
       const files = new FileSystem({})
       const replicas = await Copies.open(new MemoryDisk({ files }))
       replicas.stuck.add(1)
@@ -126,8 +126,8 @@ describe('a disk that fills while much is written again', () => {
   }
 })
 
-describe('a copy that was given up', () => {
-  it('does not keep the journal from going on until its files have gone, and does not come back', async () => {
+describe('a dropped replica', () => {
+  it('does not pin the journal while its files await deletion, and stays dropped after a crash', async () => {
     const replicas = await Copies.open()
     const [one, two] = [replicas.begin(1), replicas.begin(2, 1000)]
     replicas.append(one)
@@ -140,7 +140,7 @@ describe('a copy that was given up', () => {
     await store.close()
   })
 
-  it('does not take along the one that has come back', async () => {
+  it('does not affect a new replica of the same segment', async () => {
     const replicas = await Copies.open()
     const [former, two] = [replicas.begin(1), replicas.begin(2, 1000)]
     await replicas.settled()
@@ -154,7 +154,7 @@ describe('a copy that was given up', () => {
   })
 })
 
-it('an old file is needed until what replaces it is synced', async () => {
+it('an old journal file stays pinned until its rewritten entries are synced', async () => {
   const replicas = await Copies.open()
   const two = replicas.begin(1)
   await write(replicas, two, 2 * journal.fileBytes)
@@ -176,7 +176,7 @@ it('an old file is needed until what replaces it is synced', async () => {
   await replicas.store.close()
 })
 
-describe('thousands of thin runs', () => {
+describe('tiny backlogs of many partitions', () => {
   const settings = { flush: { ...smallStore.flush, thinBytes: 1 << 14 } }
   const count = 40
   const rounds = 8
@@ -191,7 +191,7 @@ describe('thousands of thin runs', () => {
     return { opened, partitions }
   }
 
-  it('leave the oldest files together, without a sync for each; their batches stay in order in the journal', async () => {
+  it('free old journal files without a flush of each partition, and keep their batches in order', async () => {
     const { opened, partitions } = await begun()
     const { store, disk } = opened
     const batch = testBatch({ fill: 10 })
@@ -231,7 +231,7 @@ describe('thousands of thin runs', () => {
     await again.store.close()
   })
 
-  it('are whole as long as one of the places is, where an old file has rotted', async () => {
+  it('lose nothing to corruption in an old journal file if the batches were written again', async () => {
     const { opened, partitions } = await begun()
     const batch = testBatch({ fill: 300, text: 'rots ' })
     const [one, two] = partitions as [TestPartition, TestPartition]

@@ -82,7 +82,7 @@ describe('the commit interval', () => {
     assert.equal(await groupsAfter(2200, syncMs), 100)
   })
 
-  it('reports a load for which it does not wait, and marks the last group only when that has ended', async () => {
+  it('reports a load even if it does not wait, and writes the mark only after the load ends', async () => {
     const { clock, journal, tookMs, sendSteadily } = await setUp(intervalMs, () => false)
     const before = journal.stats.groups
     const marks = () => journal.stats.groups - before - tookMs.length
@@ -115,7 +115,7 @@ describe('the commit interval', () => {
 
   // The first are back at once, the others only late in each wait.
   for (const thinkMs of [0.2, 1.7]) {
-    it(`is given up for producers that wait for each response and then think for ${thinkMs} ms`, async () => {
+    it(`is abandoned for producers that wait for each response and then pause for ${thinkMs} ms`, async () => {
       const counts: number[] = []
       for (const interval of [0, intervalMs]) {
         const { clock, tookMs, sendInTurn } = await setUp(interval)
@@ -151,7 +151,7 @@ describe('the commit interval', () => {
     })
   }
 
-  it('ends at a close, which stores what was waiting', async () => {
+  it('ends when the journal is closed, and the waiting entries are stored', async () => {
     const { clock, journal, append, sendSteadily } = await setUp()
     sendSteadily(300)
     await clock.run(250)

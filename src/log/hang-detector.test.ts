@@ -34,7 +34,7 @@ test('a hang is reported once, although the page cache serves reads, and ends wi
   assert.equal(timers.length, 0, 'an idle disk needs no timer')
 })
 
-test('a disk is only slow while it works off a long queue, or completes syncs', async () => {
+test('a disk is not hung while it works through a long queue or completes syncs', async () => {
   const { detector, changes, check } = setUp()
   const queue = [{}, {}, {}]
   for (const read of [...queue, {}]) detector.begin(read)

@@ -9,7 +9,7 @@ import { rest } from './testing/journal.ts'
 import { testBatch } from './testing/log.ts'
 import { Copies } from './testing/replicas.ts'
 
-describe('a large run of a copy of which something may yet be cut off', () => {
+describe('uncommitted large batches that bypass the journal', () => {
   const straight: JournalBypassSettings = { bytesMin: 300, runBytesMax: 2000, waitingBytesMin: 0, inCluster: true }
   const large = (text: string) => testBatch({ fill: 400, text })
   const has = ({ disk }: Copies, text: string, ending: string) =>
@@ -30,7 +30,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     return { replicas, one }
   }
 
-  it('is written once, and found in the file after a power loss', async () => {
+  it('are written only to the segment file, and are found there after a power loss', async () => {
     const { replicas, one } = await begun()
     assert.ok(has(replicas, 'third ', '.log') && !has(replicas, 'third ', '.journal'))
     assert.equal(one.progress.flushedEnd, 0, 'nothing is certain')
@@ -40,7 +40,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     await next.store.close()
   })
 
-  it('is certain without another write once it is committed, and the memory may have it back', async () => {
+  it('count as flushed once they are committed, without being written again', async () => {
     const { replicas, one } = await begun()
     replicas.committed = 3
     const before = replicas.disk.operations
@@ -52,7 +52,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     await next.store.close()
   })
 
-  it('does not come back when it was cut off, and leaves the file when the journal says so', async () => {
+  it('stay truncated after a crash, and the next flush removes them from the segment file', async () => {
     for (const [isCrashed, isCertain] of [[false], [true], [true, true]] as const) {
       const { replicas, one } = await begun()
       replicas.committed = 2
@@ -69,7 +69,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     }
   })
 
-  it('does not come back when it was cut off and a crash came before anything else was said', async () => {
+  it('stay truncated if a crash follows directly after the truncation is durable', async () => {
     const { replicas, one } = await begun()
     replicas.cut(one, 2)
     await replicas.settled()
@@ -97,7 +97,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     return { disk, still, goOn }
   }
 
-  it('waits until the journal records its replica, so that a crash leaves no file that looks corrupt', async () => {
+  it('wait until the journal records their replica, so that a crash leaves no unknown file', async () => {
     const { disk, still, goOn } = stillable()
     const replicas = await Copies.open(disk, { straight })
     still()
@@ -111,7 +111,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     assert.deepEqual([wasWritten, where], [false, ['.log']])
   })
 
-  it('does not overtake what the journal is yet to say of the copy before it', async () => {
+  it('do not overtake pending journal entries of an earlier replica of the segment', async () => {
     const { disk, still, goOn } = stillable()
     const replicas = await Copies.open(disk, { straight })
     const former = replicas.begin(1)
@@ -130,7 +130,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     await next.store.close()
   })
 
-  it('is there as before when a crash comes before the cut is durable', async () => {
+  it('are all still there after a crash that comes before their truncation is durable', async () => {
     const { disk, still } = stillable()
     const { replicas, one } = await begun(disk)
     still()
@@ -143,7 +143,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     await next.store.close()
   })
 
-  it('is a hole that is told of when its file is gone or damaged', async () => {
+  it('are reported as a hole if their segment file is missing or corrupt', async () => {
     for (const spoil of ['remove', 'flip'] as const) {
       const { replicas, one } = await begun()
       const { disk } = replicas.disk.losePower({})
@@ -160,7 +160,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     }
   })
 
-  it('comes before all that is said of the copy meanwhile', async () => {
+  it('take effect before a later fence, append, truncation and seal of their replica', async () => {
     const replicas = await Copies.open(new MemoryDisk({}), { straight })
     replicas.committed = 0
     const one = replicas.begin(1)
@@ -179,7 +179,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     await next.store.close()
   })
 
-  it('is in the journal after a stop in order, where programs of before look for it', async () => {
+  it('are copied to the journal at a graceful stop, where earlier releases expect them', async () => {
     const { replicas } = await begun()
     await replicas.store.close()
     assert.ok(has(replicas, 'first ', '.journal') && has(replicas, 'third ', '.journal'))
@@ -188,7 +188,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     await next.store.close()
   })
 
-  it('is there once, also when it was on its way to the file', async () => {
+  it('are copied to the journal only once at a stop, also while they are being written', async () => {
     const { disk, still, goOn } = stillable('topics')
     const { replicas, one } = await begun(disk)
     still()
@@ -201,7 +201,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     for (const text of ['first ', 'fourth ']) assert.equal(journal.join('').split(text).length, 2, text)
   })
 
-  it('goes to the journal unless the node is to write such runs once; what the file has already is read', async () => {
+  it('are still read when the bypass is turned off, and new ones go to the journal', async () => {
     const { replicas } = await begun()
     const off = { straight: { ...straight, inCluster: false } }
     const next = await Copies.open(replicas.disk.losePower({}).disk, off)
@@ -217,7 +217,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     await last.store.close()
   })
 
-  it('that was cut off is no loss where the checkpoint table knows of the end, and a crash came before the journal had the cut', async () => {
+  it('are not reported as lost if a crash leaves a checkpoint table but not their truncation', async () => {
     for (const inCluster of [true, false]) {
       const { disk, still } = stillable()
       const replicas = await Copies.open(disk, { straight: { ...straight, inCluster } })
@@ -257,7 +257,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     }
   })
 
-  it('ends where its copy does, also when the journal has lost the cut', async () => {
+  it('end at the sealed end of their replica, even if the entry of the truncation is corrupt', async () => {
     const { replicas, one } = await begun()
     replicas.committed = 2
     const { file, position } = replicas.store.journal.end
@@ -276,7 +276,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     await next.store.close()
   })
 
-  it('keeps back, while it is on its way, what the journal gets of a copy that takes the place of its own', async () => {
+  it('delay the journal entries of a new replica of the segment while they are being written', async () => {
     const { disk, still, goOn } = stillable('topics')
     const replicas = await Copies.open(disk, { straight })
     replicas.committed = 0
@@ -297,7 +297,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     await next.store.close()
   })
 
-  it('leaves the file for good when it was cut off, whatever else a crash cuts short', async () => {
+  it('are durably removed from the segment file after a truncation, despite power losses', async () => {
     for (let seed = 1; seed <= 8; seed++) {
       const { replicas, one } = await begun(new MemoryDisk({ prng: new Prng(seed) }))
       replicas.committed = 2
@@ -314,7 +314,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     }
   })
 
-  it('leaves the file also where a start has to make room, and completes the copy at once', async () => {
+  it('are also removed after a truncation when a start with a small cache flushes the replica', async () => {
     const { replicas, one } = await begun()
     replicas.committed = 2
     replicas.cut(one, 2)
@@ -326,7 +326,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     await next.store.close()
   })
 
-  it('keeps its memory until the journal has it at a stop in order, though it is certain by then', async () => {
+  it('stay in memory until a graceful stop has copied them to the journal, even if committed', async () => {
     const { disk, still, goOn } = stillable()
     const long = (text: string) => testBatch({ fill: 2500, text })
     const { replicas, one } = await begun(disk, { cacheBytes: 8192 }, long)

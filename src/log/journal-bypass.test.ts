@@ -40,8 +40,8 @@ function faulty(fault: (operation: Operation) => Fault | null): MemoryDisk {
   return new MemoryDisk({ fault: operation => (operation.path.endsWith('.log') ? fault(operation) : null) })
 }
 
-describe('a large run', () => {
-  it('is written once: the segment file has it, and the journal says so', async () => {
+describe('a range of large batches', () => {
+  it('is written only to the segment file, and survives a power loss', async () => {
     const t = await TestPartition.fresh(straight)
     const batch = large()
     await t.acknowledged(batch)
@@ -49,14 +49,14 @@ describe('a large run', () => {
     await checkAll(await TestPartition.open(t.disk.losePower({}).disk, t.chain, straight), [batch])
   })
 
-  it('is read by a program that knows nothing of such runs', async () => {
+  it('is read after a restart with the journal bypass turned off', async () => {
     const t = await TestPartition.fresh(straight)
     const batches = [small(), large(), small('next ')]
     for (const batch of batches) await t.acknowledged(batch)
     await checkAll(await TestPartition.open(t.disk.kill({}), t.chain), batches)
   })
 
-  it('goes to the journal unless much waits to be durable: that is the faster way for one', async () => {
+  it('bypasses the journal only while many bytes are waiting to become durable', async () => {
     const t = await TestPartition.fresh({
       settings: { straight: { bytesMin: 300, runBytesMax: 2000, waitingBytesMin: 900 } },
     })
@@ -66,7 +66,7 @@ describe('a large run', () => {
     assert.ok(isInFile(t, '6 ') && !isInJournal(t, '6 '))
   })
 
-  it('waits for what came before it, and what comes behind it waits, too', async () => {
+  it('is acknowledged and stored in order with the small batches around it', async () => {
     const t = await TestPartition.fresh(straight)
     const batches = [small('1 '), large('2 '), small('3 '), large('4 '), small('5 '), small('6 ')]
     const order: number[] = []
@@ -77,7 +77,7 @@ describe('a large run', () => {
     await checkAll(await TestPartition.open(t.disk.losePower({}).disk, t.chain, straight), batches)
   })
 
-  it('goes to the journal when the disk has no room for it, and the flusher brings it to the file later', async () => {
+  it('goes to the journal if the disk is full, and is flushed to the segment file later', async () => {
     let isFull = true
     const disk = faulty(({ kind }) => (isFull && /write|sync/i.test(kind) ? { error: 'ENOSPC' } : null))
     const t = await TestPartition.open(disk, new Chain(), straight)
@@ -92,7 +92,7 @@ describe('a large run', () => {
     assert.deepEqual([disk.violations, t.failures], [[], []])
   })
 
-  it('goes to the journal when that needs a file for what is in front of it, and only the flusher can free one', async () => {
+  it('does not deadlock when an earlier batch waits for the flusher to free a journal file', async () => {
     const { fileBytes } = smallStore.journal
     const journal = { ...smallStore.journal, bytesMax: 4 * fileBytes }
     const gate = new Gate()
@@ -114,7 +114,7 @@ describe('a large run', () => {
     await t.close()
   })
 
-  it('is never acknowledged when its file cannot be synced, nor is anything behind it', async () => {
+  it('is not acknowledged if the sync of its file fails, and neither are later batches', async () => {
     const disk = faulty(({ kind }) => (kind === 'sync' ? { error: 'EIO' } : null))
     const t = await TestPartition.open(disk, new Chain(), straight)
     let acknowledged = 0
@@ -126,7 +126,7 @@ describe('a large run', () => {
     await t.close()
   })
 
-  it('is let go with its segment while it is on its way to the file', async () => {
+  it('completes and frees its memory if its segment is dropped during the write', async () => {
     const t = await TestPartition.fresh(straight)
     const { open } = t
     let acknowledged = 0
@@ -138,7 +138,7 @@ describe('a large run', () => {
     assert.deepEqual(t.disk.violations, [])
   })
 
-  it('holds up the end of its segment; once that is named, nothing more goes straight', async () => {
+  it('keeps its segment from ending before it; once the end is set, batches use the journal', async () => {
     const t = await TestPartition.fresh(straight)
     const { open, store } = t
     await t.acknowledged(large('1 '))

@@ -26,8 +26,8 @@ async function setUp() {
 const commitOf = (bytes: number) =>
   Object.assign(new TestEntry({ name: 'commit', body: batchOfBytes(bytes) }), { isCommit: true })
 
-describe('a spare file that nobody waits for', () => {
-  it('is filled in pieces that are synced one by one, with a longer rest after each', async () => {
+describe('a spare journal file that is prepared in the background', () => {
+  it('is filled in pieces that are synced one by one, with a pause after each', async () => {
     const { clock, journal, files, operations, done } = await setUp()
     for (let piece = 1; piece <= 3; piece++) {
       await until(() => done('sync') === piece, `the sync of piece ${piece}`)
@@ -62,7 +62,7 @@ describe('a spare file that nobody waits for', () => {
     await files.close()
   })
 
-  it('is finished without a rest as soon as the journal is full', async () => {
+  it('is finished without pauses as soon as the journal is full', async () => {
     const { journal, files, done } = await setUp()
     await until(() => done('sync') === 1, 'the first piece')
     const entries = Array.from({ length: 5 }, (_, i) => new TestEntry({ name: `${i}`, body: batchOfBytes(3000, i) }))
@@ -72,7 +72,7 @@ describe('a spare file that nobody waits for', () => {
     await files.close()
   })
 
-  it('is finished without a rest once the live file is half full, before a batch has to wait', async () => {
+  it('is finished without pauses once the live file is half full, before a batch has to wait', async () => {
     const { journal, files, done } = await setUp()
     await until(() => done('sync') === 1, 'the first piece')
     journal.append(new TestEntry({ name: 'half', body: batchOfBytes(firstFileBytes / 2) }))
@@ -82,7 +82,7 @@ describe('a spare file that nobody waits for', () => {
     await files.close()
   })
 
-  it('is finished without a rest when a commit takes the last spare, for which producers then wait', async () => {
+  it('is finished without pauses when an offset commit takes the last spare', async () => {
     const { clock, journal, files, done } = await setUp()
     await until(() => done('sync') === 1, 'the first piece')
     await rest()
@@ -97,7 +97,7 @@ describe('a spare file that nobody waits for', () => {
     await files.close()
   })
 
-  it('leaves commits only half of the small last file of a new journal meanwhile', async () => {
+  it('limits offset commits to half of the last small file of a new journal until it is ready', async () => {
     const gate = new Gate()
     gate.hold('write', '000003.journal')
     const settings = { firstFileBytes, fileBytes: pieceBytes, bytesMax: 16 * pieceBytes }
@@ -111,7 +111,7 @@ describe('a spare file that nobody waits for', () => {
     await files.close()
   })
 
-  it('is given up when the journal is closed, and leaves nothing behind', async () => {
+  it('is abandoned and deleted when the journal is closed', async () => {
     const { disk, journal, files, failures, done } = await setUp()
     await until(() => done('sync') === 1, 'the first piece')
     await journal.close()

@@ -49,7 +49,7 @@ describe('a file header', () => {
     )
   })
 
-  it('with any bit flipped, or cut short, is none', () => {
+  it('is rejected if any bit is flipped or if it is truncated', () => {
     const sector = encodeFileHeader({
       version: 1,
       clusterId: Buffer.alloc(16, 3),
@@ -93,7 +93,7 @@ describe('a group header', () => {
     )
   })
 
-  it('with any bit flipped is none', () => {
+  it('is rejected if any bit is flipped', () => {
     const bytes = Buffer.alloc(groupHeaderBytes)
     encodeGroupHeader(
       bytes,
@@ -142,7 +142,7 @@ describe('an entry header', () => {
     }
   })
 
-  it('covers itself and the whole body, of a batch the bytes that the batch does not cover itself', () => {
+  it('has a checksum over itself and the body; for a batch, over the bytes outside its own CRC', () => {
     const batch = batchOfBytes(200)
     for (let at = 0; at < entryHeaderBytes + 21; at++)
       assert.ok(!flipped(entryKinds.batch, batch, at).matches, `byte ${at}`)
@@ -153,7 +153,7 @@ describe('an entry header', () => {
     }
   })
 
-  it('of an unknown kind is none', () => {
+  it('is rejected if its kind is unknown or if it is truncated', () => {
     const bytes = Buffer.alloc(entryHeaderBytes)
     for (const kind of [0, 5, 16, 255]) {
       bytes[0] = kind

@@ -5,7 +5,7 @@ import { type EntryKind, entryKinds } from './journal-format.ts'
 import { JournalQueue, ranks } from './journal-queue.ts'
 import { TestEntry } from './testing/journal.ts'
 
-it('the queue of the journal does not hold what was taken, while others wait in it', async () => {
+it('the journal queue keeps no reference to entries that were taken, while others still wait', async () => {
   const queue = new JournalQueue()
   const entries: WeakRef<object>[] = []
   for (let i = 0; i < 100; i++) {
@@ -18,7 +18,7 @@ it('the queue of the journal does not hold what was taken, while others wait in 
   assert.ok(queue.length > 40)
 })
 
-it('what the metadata writes gets in between the parts of what is written again; nothing said of a copy does', () => {
+it('metadata entries may pass rewritten entries in the queue, but the entries of a replica may not', () => {
   const queue = new JournalQueue()
   const entry = (name: string, kind: EntryKind, isForwarded = false) =>
     queue.push(Object.assign(new TestEntry({ name, kind, body: Buffer.alloc(1000) }), { isForwarded }))

@@ -121,7 +121,7 @@ describe('the last group, when power fails before its sync returns', () => {
     }
   }
 
-  it('is cut, whichever sectors of it arrived, and everything before it is there', async () => {
+  it('is discarded unless all its sectors were written, and all earlier groups survive', async () => {
     const { base, after } = await aroundLastGroup(
       [[batch(0, 300)], [batch(1, 700), batch(2, 200)]],
       [batch(3, 900), batch(4, 800)],
@@ -133,7 +133,7 @@ describe('the last group, when power fails before its sync returns', () => {
     }
   })
 
-  it('is cut likewise when it is the first of a new file, whose header is written with it', async () => {
+  it('is also discarded if it is torn as the first group of a new file', async () => {
     const { base, after } = await aroundLastGroup([[raft('r', longestBody - 1500)]], [batch(3, 900), batch(4, 800)])
     for (const { image, isWhole, what } of leftovers(base, after)) {
       const { entries, damage, end } = await readJournal(diskWith(image))
@@ -170,7 +170,7 @@ describe('the last group, when power fails before its sync returns', () => {
     }
   })
 
-  it('is corruption, not a torn tail, when a checkpoint table knows that it was durable', async () => {
+  it('is reported as corrupt, not torn, if a checkpoint table shows that it was durable', async () => {
     const { base } = await aroundLastGroup([[batch(0, 300)]], [batch(3, 900), batch(4, 800)])
     // Groups: the mark of the start, the first batch, the last group.
     const { damage, end } = await readJournal(diskWith(base), { provenThrough: 3 })
@@ -182,8 +182,8 @@ describe('the last group, when power fails before its sync returns', () => {
   })
 })
 
-describe('a torn group', () => {
-  it('is one whose number a checkpoint table does not know yet; else it is damage', async () => {
+describe('an invalid last group', () => {
+  it('counts as torn, unless a checkpoint table shows that it was durable', async () => {
     const opened = await freshJournal()
     await commit(opened, [batch(0, 300)], [batch(1, 900)])
     const image = imageOf(await stopped(opened))
@@ -201,7 +201,7 @@ describe('a torn group', () => {
     assert.deepEqual([end.torn, end.nextGroupSeq], [false, 4])
   })
 
-  it('that is the first of the oldest file gives its number to the next', async () => {
+  it('at the start of the oldest file counts as torn, and its number is used again', async () => {
     const opened = await freshJournal()
     await commit(opened, [raft('a', longestBody - 600)], [batch(0, 2000)])
     const path = opened.files.live[1]?.name as string
@@ -212,7 +212,7 @@ describe('a torn group', () => {
   })
 })
 
-describe('rot in a group that was durable', () => {
+describe('corruption in a durable group', () => {
   /** Three groups with two entries each, then a mark. */
   async function threeGroups(): Promise<{ image: Map<string, Buffer>; entries: Replayed[]; groups: number[] }> {
     const opened = await freshJournal()
@@ -232,7 +232,7 @@ describe('rot in a group that was durable', () => {
 
   const key = (entry: Replayed) => `${entry.segmentId}:${entry.base}:${entry.sequence}:${entry.body.toString('hex')}`
 
-  it('is reported whichever bit it hits; what is still whole is delivered, and so is everything behind it', async () => {
+  it('is reported for any byte, and intact entries and later groups are still replayed', async () => {
     const { image, entries, groups } = await threeGroups()
     const original = new Set(entries.map(key))
     const middle = groups[1] as number
@@ -292,7 +292,7 @@ describe('rot in a group that was durable', () => {
     }
   })
 
-  it('that takes every group of the oldest file is reported when a later file goes on', async () => {
+  it('is reported if it destroys every group of the oldest file and a later file follows', async () => {
     const opened = await freshJournal()
     await commit(opened, [batch(0, 3000)], [raft('a', longestBody - 600)], [batch(2, 200)])
     const image = imageOf(await stopped(opened))
@@ -302,7 +302,7 @@ describe('rot in a group that was durable', () => {
     assert.equal(damage.length, 1)
   })
 
-  it('in the last group of a file is known by the file behind it', async () => {
+  it('is reported in the last group of a file if another file follows', async () => {
     const opened = await freshJournal()
     await commit(opened, [batch(0, 300)], [batch(1, 2000)], [raft('a', longestBody - 600)])
     const image = imageOf(await stopped(opened))
@@ -321,7 +321,7 @@ describe('rot in a group that was durable', () => {
     }
   })
 
-  it('in several places is several damages, each with its groups', async () => {
+  it('is reported separately for each damaged range of groups', async () => {
     const opened = await freshJournal()
     for (let i = 0; i < 6; i++) await commit(opened, [batch(i, 300)])
     await opened.journal.close()
@@ -382,7 +382,7 @@ describe('intact entries that an earlier write left in the place of a group', ()
     }
   })
 
-  it('do not complete it when they have the expected sequence, which a restart may assign again', async () => {
+  it('do not complete a torn group even if they have the expected sequence numbers', async () => {
     const { unproven } = await twoGroups()
     const other = (await twoGroups('c')).unproven.get(firstFile) as Buffer
     const stale = secondAt + sectorBytes
@@ -391,7 +391,7 @@ describe('intact entries that an earlier write left in the place of a group', ()
     assert.deepEqual([namesOf(entries), damage, end.torn], ['aa', [], true])
   })
 
-  it('are corruption in a group that is proven durable, and are not delivered', async () => {
+  it('count as corruption in a group that is proven durable, and are not replayed', async () => {
     const { proven } = await twoGroups()
     for (const [from, delivered] of [
       [groupHeaderBytes, 'aa'],
@@ -402,7 +402,7 @@ describe('intact entries that an earlier write left in the place of a group', ()
     }
   })
 
-  it('are known by their sequence in a group of an earlier release', async () => {
+  it('are detected by their sequence numbers in a group of an earlier release', async () => {
     const image = withoutEntriesChecksum((await twoGroups()).unproven)
     assert.equal(namesOf((await readJournal(diskWith(image))).entries), 'aabb')
     const { entries, damage, end } = await readJournal(diskWith(withStaleEnd(image, sectorBytes)))
@@ -410,8 +410,8 @@ describe('intact entries that an earlier write left in the place of a group', ()
   })
 })
 
-describe('what only looks like a group', () => {
-  it('in messages is never taken for one: the salt is drawn for each life of a file and told to nobody', async () => {
+describe('bytes that only look like a group', () => {
+  it('are ignored inside a record, because they lack the salt of the file', async () => {
     const opened = await freshJournal()
     // Groups: 1 the start, 2 before, 3 the carrier, 4 after. The forgeries claim every place in the carrier's body.
     const { body, segmentId } = batch(1, 4000)
@@ -451,7 +451,7 @@ describe('what only looks like a group', () => {
     }
   })
 
-  it('in an earlier life of a recycled file stays dead, even right behind the newest group and at its very place', async () => {
+  it('are ignored if they remain from an earlier use of a recycled file', async () => {
     const opened = await freshJournal()
     let base = 0
     // Groups of the same sizes, so that each life puts its groups where the one before had them.
@@ -472,7 +472,7 @@ describe('what only looks like a group', () => {
     assert.ok((opened.files.live[0]?.seq ?? 0) > 8)
   })
 
-  it('is a copy of a true group at another place of the same file: harmless', async () => {
+  it('are ignored if they are a copy of a real group at another position of the file', async () => {
     const opened = await freshJournal()
     await commit(opened, [batch(0, 300)], [batch(1, 300)])
     const image = imageOf(await stopped(opened))
@@ -483,7 +483,7 @@ describe('what only looks like a group', () => {
   })
 })
 
-describe('a start refuses, with a sentence, when', () => {
+describe('a start fails with an explanation when', () => {
   async function someFiles(): Promise<Map<string, Buffer>> {
     const opened = await freshJournal()
     await commit(
@@ -527,7 +527,7 @@ describe('a start refuses, with a sentence, when', () => {
     }
   })
 
-  it('a file has a version that nobody knows', async () => {
+  it('a file has an unknown version', async () => {
     const image = await someFiles()
     const bytes = image.get(firstFile) as Buffer
     bytes.writeUInt16BE(3, 8)
@@ -535,7 +535,7 @@ describe('a start refuses, with a sentence, when', () => {
     await refuses(image, 'FORMAT', /version 3, which this program does not know/)
   })
 
-  it('the header of any file that is needed is damaged, wherever the damage is', async () => {
+  it('any byte in the header of a needed file is corrupt', async () => {
     const image = await someFiles()
     const live = new Set<string>()
     for (const file of (await findJournalFiles(diskWith(image), identity, 1)).live) live.add(file.name)
@@ -548,7 +548,7 @@ describe('a start refuses, with a sentence, when', () => {
     }
   })
 
-  it('a file that is needed is shorter than it was', async () => {
+  it('a needed file is truncated', async () => {
     const image = await someFiles()
     for (const path of [...image.keys()].filter(name => !isUnused(image.get(name) as Buffer))) {
       for (const bytes of [8191, 4096, 512]) {
@@ -559,7 +559,7 @@ describe('a start refuses, with a sentence, when', () => {
   })
 })
 
-describe('a start does not mind', () => {
+describe('a start tolerates', () => {
   it('files that were never finished or never used', async () => {
     const opened = await freshJournal()
     await commit(opened, [batch(0, 300)])

@@ -83,7 +83,7 @@ describe('an acknowledgement', () => {
     await opened.journal.close()
   })
 
-  it('comes in the order of the appends, after all of its group were placed and written', async () => {
+  it('comes in append order, after all entries of its group were placed and written', async () => {
     const gate = new Gate()
     const opened = await freshJournal({}, { schedule: gate.schedule })
     const diary: string[] = []
@@ -106,7 +106,7 @@ describe('an acknowledgement', () => {
     ])
   })
 
-  it('is never given to what a crash took, whatever operation the crash follows', async () => {
+  it('is never given for an entry that a crash loses, after whichever disk operation', async () => {
     const script = [200, 900, 3000, 2500, 100, 9000, 4000, 700]
     for (let last = 1, isOver = false; !isOver; last++) {
       for (const end of ['kill', 'losePower'] as const) {
@@ -143,7 +143,7 @@ describe('an acknowledgement', () => {
 })
 
 describe('group commit', () => {
-  it('has one sync in flight; what arrives meanwhile is the next group', async () => {
+  it('has one sync in flight, and entries that arrive meanwhile form the next group', async () => {
     const gate = new Gate()
     const opened = await freshJournal({}, { schedule: gate.schedule })
     const before = opened.journal.stats.groups
@@ -177,7 +177,7 @@ describe('group commit', () => {
     )
   })
 
-  it('puts what is critical before batches, and keeps the order among each', async () => {
+  it('writes metadata entries before batches, and keeps the order within each kind', async () => {
     const gate = new Gate()
     const opened = await freshJournal({}, { schedule: gate.schedule })
     const diary: string[] = []
@@ -197,7 +197,7 @@ describe('group commit', () => {
     )
   })
 
-  it('takes no more into a group than its bound, but an entry beyond the bound gets a group of its own', async () => {
+  it('limits the size of a group, and gives an oversized entry a group of its own', async () => {
     const opened = await freshJournal({ settings: { groupBytesMax: 1000 } })
     const sizes = [400, 400, 400, 1800, 300, 300]
     const entries = sizes.map((bytes, i) => batch(String.fromCharCode(97 + i), bytes))
@@ -225,7 +225,7 @@ describe('group commit', () => {
     }
   })
 
-  it('loses and reorders nothing and never crosses a file, whatever the sizes', async () => {
+  it('loses and reorders no entry, and no group spans two files, for any entry sizes', async () => {
     const sizes = fc.array(fc.oneof(fc.integer({ min: 80, max: 600 }), fc.integer({ min: 80, max: 9000 })), {
       minLength: 1,
       maxLength: 25,
@@ -265,10 +265,10 @@ describe('group commit', () => {
   })
 })
 
-describe('the mark', () => {
+describe('the mark, an empty group that proves the previous group durable,', () => {
   const groups = ({ journal }: OpenedJournal) => journal.stats.groups
 
-  it('proves the last group once the journal has been idle for a while, and only once', async () => {
+  it('is written once after the journal has been idle for a while', async () => {
     const opened = await freshJournal()
     const entry = batch('a', 200)
     append(opened, entry)
@@ -316,7 +316,7 @@ describe('the mark', () => {
     assert.deepEqual([entries.length, end.torn], [1, false])
   })
 
-  it('proves what a clean stop leaves behind', async () => {
+  it('is written at a graceful stop', async () => {
     const opened = await freshJournal()
     const entry = batch('a', 200)
     append(opened, entry)
@@ -329,7 +329,7 @@ describe('the mark', () => {
   })
 })
 
-describe('files of the journal', () => {
+describe('journal files', () => {
   it('take an entry that fits to the byte, and not one byte more', async () => {
     const opened = await freshJournal()
     const exact = raft('e', longestBody - sectorBytes)
@@ -353,7 +353,7 @@ describe('files of the journal', () => {
     )
   })
 
-  it('are left for the next one when a long critical entry comes in front of a batch at the last moment', async () => {
+  it('are switched when a long metadata entry that does not fit moves ahead of a batch', async () => {
     const opened = await freshJournal()
     const first = raft('a', 2000)
     append(opened, first)
@@ -370,7 +370,7 @@ describe('files of the journal', () => {
     assert.deepEqual([entries.length, damage], [3, []])
   })
 
-  it('of its own size is not used again, the others are, and their old groups stay dead', async () => {
+  it('are recycled unless they are oversized, and their old groups are not replayed', async () => {
     const opened = await freshJournal()
     const names = new Set<string>()
     const oversize = raft('o', longestBody + 5000)
@@ -394,7 +394,7 @@ describe('files of the journal', () => {
     assert.ok(entries.length <= 3 && entries.at(-1)?.body.equals(Buffer.alloc(2500, '39')))
   })
 
-  it('are freed from the old end only, never the newest, never one that is needed', async () => {
+  it('are freed oldest first, except for the newest file and pinned files', async () => {
     const opened = await freshJournal()
     const entries = Array.from({ length: 4 }, (_, i) => raft(`${i}`, longestBody - 600))
     for (const entry of entries) {
@@ -415,7 +415,7 @@ describe('files of the journal', () => {
     assert.equal(opened.files.freeable(), 3)
   })
 
-  it('are all let go even when one of them cannot be removed', async () => {
+  it('are all freed even if closing or deleting them fails', async () => {
     const broken = { is: false }
     const fault = ({ kind }: Operation): Fault | null =>
       broken.is && (kind === 'remove' || kind === 'close') ? { error: 'EIO' } : null
@@ -438,7 +438,7 @@ describe('files of the journal', () => {
     assert.deepEqual(opened.failures, [])
   })
 
-  it('of the first start are small; what is too long for them waits for an ordinary one', async () => {
+  it('are small at the first start, and an entry that is too long waits for a full-size file', async () => {
     const opened = await freshJournal({ settings: { firstFileBytes: 2048 } })
     const entries = [raft('a', 5000), batch('b', 1000), raft('c', longestBody)]
     append(opened, ...entries)
@@ -451,7 +451,7 @@ describe('files of the journal', () => {
     assert.deepEqual([found.length, damage], [3, []])
   })
 
-  it('stay within their bound: batches wait there, what is critical takes the last spare, and room wakes the batches', async () => {
+  it('have a size limit at which batches wait for a free file, and metadata takes the last spare', async () => {
     const opened = await freshJournal({ settings: { bytesMax: 4 * smallJournal.fileBytes } })
     const batches = Array.from({ length: 4 }, (_, i) => batch(`${i}`, longestBody - 600))
     append(opened, ...batches)
@@ -470,7 +470,7 @@ describe('files of the journal', () => {
     assert.equal(opened.journal.stalled, false)
   })
 
-  it('go beyond their bound by one, so that there is a spare again for what is critical', async () => {
+  it('may exceed their size limit, so that metadata entries always have a spare', async () => {
     const opened = await freshJournal({ settings: { bytesMax: 4 * smallJournal.fileBytes } })
     const batches = Array.from({ length: 4 }, (_, i) => batch(`${i}`, longestBody - 600))
     append(opened, ...batches)
@@ -496,7 +496,7 @@ describe('a full disk', () => {
     return { ...opened, last: entries[2] as TestEntry }
   }
 
-  it('is no failure: batches wait, critical entries go through, and writing goes on by itself when there is room', async () => {
+  it('delays batches but not metadata entries, and writing resumes when there is free space', async () => {
     const { disk, clock, journal, failures, last } = await fullDisk()
     const critical = raft('r', 500)
     journal.append(critical)
@@ -516,7 +516,7 @@ describe('a full disk', () => {
     )
   })
 
-  it('lets groups commit into half of the last file: the other half is for metadata', async () => {
+  it('lets offset commits use half of the last file, and keeps the other half for metadata', async () => {
     const { journal, last } = await fullDisk()
     const commit = () => Object.assign(batch('c', 300), { isCommit: true })
     // The first still fits into the file before.
@@ -540,7 +540,7 @@ describe('a full disk', () => {
     assert.deepEqual([last.isDurable, beyond[1]?.isDurable], [false, false])
   })
 
-  it('does not keep a stop waiting; what could not be written was never acknowledged', async () => {
+  it('does not block a stop, and unwritten entries are not acknowledged', async () => {
     const { disk, clock, journal, files, last } = await fullDisk()
     const closing = journal.close()
     await clock.run(1000)
@@ -551,7 +551,7 @@ describe('a full disk', () => {
     assert.deepEqual([entries.length, damage], [2, []])
   })
 
-  it('may show at a write, where the file system copies: the same group is written again when there is room', async () => {
+  it('that fails a write, as with copy-on-write, gets the group again when there is free space', async () => {
     const full = { isFull: false }
     const fault = ({ kind, path }: Operation): Fault | null =>
       full.isFull && kind.startsWith('write') && path.startsWith('journal') ? { error: 'ENOSPC' } : null
@@ -570,7 +570,7 @@ describe('a full disk', () => {
     assert.equal((await readJournal(opened.disk)).entries.length, 1)
   })
 
-  it('at a write does not keep a stop waiting either', async () => {
+  it('that fails a write does not block a stop either', async () => {
     const full = { isFull: false }
     const fault = ({ kind, path }: Operation): Fault | null =>
       full.isFull && kind.startsWith('write') && path.startsWith('journal') ? { error: 'ENOSPC' } : null
@@ -589,7 +589,7 @@ describe('a full disk', () => {
     assert.deepEqual(opened.failures, [])
   })
 
-  it('or a lack of descriptors while a spare is made passes as well', async () => {
+  it('or a lack of file descriptors only delays the creation of a spare file', async () => {
     for (const error of ['ENOSPC', 'EDQUOT', 'EMFILE'] as const) {
       const short = { isShort: false }
       const fault = ({ kind, path }: Operation): Fault | null =>
@@ -608,13 +608,13 @@ describe('a full disk', () => {
   })
 })
 
-describe('a disk that says only at the sync that it is full', () => {
+describe('a disk that reports only at the sync that it is full', () => {
   for (const [kind, error] of [
     ['writeSynced', 'ENOSPC'],
     ['writeSynced', 'EDQUOT'],
     ['sync', 'EDQUOT'],
   ] as const) {
-    it(`(${error} at a ${kind}) gets the group again through another descriptor, and only the sync of that counts`, async () => {
+    it(`with ${error} at a ${kind} gets the group written and synced again on a new descriptor`, async () => {
       const full = { is: false }
       const fault = (operation: Operation): Fault | null =>
         full.is && operation.kind === kind && operation.path.startsWith('journal') ? { error } : null
@@ -644,7 +644,7 @@ describe('a disk that says only at the sync that it is full', () => {
     })
   }
 
-  it('may keep what was acknowledged before the sync from being stored by a stop: that is a failure, not silence', async () => {
+  it('makes a stop report DISK_FULL only if unsynced entries were already acknowledged', async () => {
     const full = { is: false }
     const fault = ({ kind }: Operation): Fault | null => (full.is && /sync/i.test(kind) ? { error: 'ENOSPC' } : null)
     for (const isEager of [true, false]) {
@@ -676,7 +676,7 @@ describe('a disk that fails', () => {
     ['sync', 'EIO'],
     ['write', 'EIO'],
   ] as const) {
-    it(`with ${error} at a ${kind} ends it all: told once, and nothing is acknowledged ever after`, async () => {
+    it(`with ${error} at a ${kind} is reported once, and nothing is acknowledged afterwards`, async () => {
       const broken = { is: false }
       const fault = (operation: Operation): Fault | null =>
         broken.is && operation.kind === kind && operation.path === 'journal/000001.journal' ? { error } : null
@@ -707,7 +707,7 @@ describe('a disk that fails', () => {
     })
   }
 
-  it('while a sync is in flight still acknowledges nothing of the group behind it', async () => {
+  it('during a sync gets neither that group nor the next one acknowledged', async () => {
     const gate = new Gate()
     const broken = { is: false }
     const fault = ({ kind }: Operation): Fault | null => (broken.is && kind === 'writeSynced' ? { error: 'EIO' } : null)
@@ -731,7 +731,7 @@ describe('a disk that fails', () => {
 })
 
 describe('a start', () => {
-  it('makes sure of what it found before it goes on, even when no mark fits behind it', async () => {
+  it('makes the entries that it found durable, even if no mark fits after them', async () => {
     // For each length of the last entry, up to one that fills the file to the byte.
     for (const spare of [0, 1, sectorBytes - 1, sectorBytes, 3 * sectorBytes]) {
       const gate = new Gate()
@@ -747,7 +747,7 @@ describe('a start', () => {
     }
   })
 
-  it('goes on where the process before it stopped, in sequences, groups and files', async () => {
+  it('replays all entries of earlier processes, and continues their sequence numbers', async () => {
     const disk = new MemoryDisk()
     let next = disk
     const bodies: string[] = []
@@ -770,7 +770,7 @@ describe('a start', () => {
     )
   })
 
-  it('without a live file goes on with the file number that the checkpoint table expects', async () => {
+  it('without a live file continues with the file number that the checkpoint table expects', async () => {
     // The table was saved when the newest file had been taken but not written: all older ones were freed.
     const disk = new MemoryDisk()
     const first = await openJournal(disk, { fromSeq: 9, provenThrough: 40 })

@@ -31,7 +31,7 @@ function slabsOf(batches: readonly Batch[]): number {
 }
 
 describe('the log cache', () => {
-  it('keeps a copy of its own: what becomes of the chunks that a batch came in does not matter to it', () => {
+  it('copies a batch, so later changes to the original buffers do not affect it', () => {
     const cache = new LogCache(1024 * kib)
     const chunks = [Buffer.from('abc'), Buffer.from('d'), Buffer.alloc(40 * kib, 'e'), Buffer.from('fg')]
     const expected = Buffer.concat(chunks)
@@ -41,7 +41,7 @@ describe('the log cache', () => {
     assert.equal(rope.length, expected.length)
   })
 
-  it('evicts the longest flushed first, and never what is not flushed', () => {
+  it('evicts batches in the order of their flushes, and never an unflushed batch', () => {
     const cache = new LogCache(256 * kib)
     const diary: Batch[] = []
     const batches = Array.from({ length: 20 }, (_, i) => new Batch(cache, 20 * kib, diary, i))
@@ -56,7 +56,7 @@ describe('the log cache', () => {
     assert.ok(batches.slice(16).every(batch => !batch.isEvicted))
   })
 
-  it('makes room for a batch at the cost of recent ones, and says no when what is not flushed fills it', () => {
+  it('evicts flushed batches for a new one, and refuses it if unflushed batches fill the cache', () => {
     const cache = new LogCache(256 * kib)
     const flushed = Array.from({ length: 6 }, () => new Batch(cache, 20 * kib))
     for (const batch of flushed) cache.flushed(batch)
@@ -69,7 +69,7 @@ describe('the log cache', () => {
     assert.ok(cache.makeRoom(1 << 30), 'alone, one that is larger than everything is admitted')
   })
 
-  it('keeps so many short batches that what is kept beside their bytes is an eighth of its budget', () => {
+  it('limits the number of small batches, so that their overhead is an eighth of its budget', () => {
     const cache = new LogCache(1024 * kib)
     const batches = Array.from({ length: 5000 }, () => new Batch(cache, 100))
     for (const batch of batches) cache.flushed(batch)
@@ -77,7 +77,7 @@ describe('the log cache', () => {
     assert.ok(kept > 150 && kept < 250, `${kept} are kept`)
   })
 
-  it('gives up what a deleted segment had, flushed or not', () => {
+  it('frees the memory of unflushed batches that are dropped', () => {
     const cache = new LogCache(256 * kib)
     const batches = Array.from({ length: 10 }, () => new Batch(cache, 20 * kib))
     for (const batch of batches) cache.dropUnflushed(batch.cached)
@@ -85,7 +85,7 @@ describe('the log cache', () => {
     assert.ok(cache.bytes <= 2 * 4096, 'but for the slabs that are being filled')
   })
 
-  it('leaves alone the memory that a reader was lent, until it is given back', () => {
+  it('does not reuse the memory of an evicted batch until its reader releases it', () => {
     const cache = new LogCache(256 * kib)
     const first = new Batch(cache, 20 * kib, [], 7)
     const release = lend(first.cached.slabs)
@@ -102,7 +102,7 @@ describe('the log cache', () => {
     assert.throws(release, /given back once/)
   })
 
-  it('has no more memory than its budget, and its pool no more than it may have idle, whatever comes after what', () => {
+  it('and its buffer pool stay within their budgets when the batch size changes', () => {
     const pool = new BufferPool(128 * kib, true)
     const cache = new LogCache(1024 * kib, true)
     const memory = new Set<ArrayBufferLike>()
@@ -120,13 +120,13 @@ describe('the log cache', () => {
     assert.ok(memory.size > 50)
   })
 
-  describe('of a batch that came in memory of a pool', () => {
+  describe('with a batch that arrived in a pooled buffer', () => {
     const arrive = (pool: BufferPool, bytes: number, fill: number) => {
       const buffer = pool.take(bytes)
       return { buffer, rope: ropeOf(buffer.bytes.subarray(0, bytes).fill(fill)) }
     }
 
-    it('keeps that memory instead of a copy, until it lets the batch go', () => {
+    it('keeps the buffer instead of a copy, until the batch is dropped', () => {
       const pool = new BufferPool(1024 * kib, true)
       const cache = new LogCache(1024 * kib)
       const { buffer, rope } = arrive(pool, 60 * kib, 7)
@@ -139,7 +139,7 @@ describe('the log cache', () => {
       assert.deepEqual([cache.bytes, pool.lentBytes], [0, 0])
     })
 
-    it('copies one that would keep much more than itself, or that is short', () => {
+    it('copies the batch if it is small or uses too little of the buffer', () => {
       const pool = new BufferPool(1024 * kib, true)
       const cache = new LogCache(1024 * kib)
       for (const bytes of [40 * kib, 16 * kib]) {
@@ -151,7 +151,7 @@ describe('the log cache', () => {
       }
     })
 
-    it('leaves it alone while somebody reads it, though the batch is gone', () => {
+    it('keeps the buffer of a dropped batch until its reader releases it', () => {
       const pool = new BufferPool(1024 * kib, true)
       const cache = new LogCache(1024 * kib)
       const { buffer, rope } = arrive(pool, 60 * kib, 7)
@@ -165,7 +165,7 @@ describe('the log cache', () => {
       assert.equal(pool.lentBytes, 0)
     })
 
-    it('counts it within its budget', () => {
+    it('counts the buffer against its budget', () => {
       const pool = new BufferPool(1024 * kib, true)
       const cache = new LogCache(512 * kib)
       for (let i = 0; i < 40; i++) {
@@ -181,7 +181,7 @@ describe('the log cache', () => {
     })
   })
 
-  it('is charged with exactly the slabs that batches lie in, whatever comes and goes, and never mixes up bytes', () => {
+  it('accounts for the slabs in use and keeps each batch intact, for random operations', () => {
     const action = fc.record({
       do: fc.constantFrom(
         'admit' as const,
@@ -243,7 +243,7 @@ describe('the log cache', () => {
     )
   })
 
-  it('says that it is urgent before it is full, when nothing in it can go', () => {
+  it('reports high pressure before unflushed batches fill it', () => {
     const cache = new LogCache(1024 * kib)
     let pressureAt75 = 0
     for (let i = 0; i < 50; i++) {

@@ -56,8 +56,8 @@ async function check(partition: TestPartition, written: readonly TestBatch[], wh
 
 const damageOf = ({ reports }: OpenStore) => reports.filter(({ event }) => event === 'damage')
 
-describe('the store of a disk', () => {
-  it('writes no checkpoint table, and frees no journal file, before every partition has taken its part', async () => {
+describe('the log store', () => {
+  it('writes no checkpoint table and frees no journal file until all partitions are recovered', async () => {
     const topic = new Topic(3)
     const roomy = { journal: { ...settings.journal, bytesMax: 1 << 20 } }
     const first = await open(new MemoryDisk(), roomy)
@@ -97,7 +97,7 @@ describe('the store of a disk', () => {
     assert.deepEqual(damageOf(third), [])
   })
 
-  it('keeps its journal short under steady load, whoever writes, and loses nothing of it', async () => {
+  it('keeps its journal short under steady load despite a quiet partition, and loses nothing', async () => {
     const topic = new Topic(4)
     let opened = await open(new MemoryDisk())
     const written: TestBatch[][] = [[], [], [], []]
@@ -121,7 +121,7 @@ describe('the store of a disk', () => {
     }
   })
 
-  it('that finds its journal gone says so; it goes on only when told that the loss is accepted', async () => {
+  it('refuses to start without its journal, unless data loss is accepted', async () => {
     const topic = new Topic(1)
     const opened = await open(new MemoryDisk())
     const [log] = (await topic.recoverAll(opened)) as [TestPartition]
@@ -151,7 +151,7 @@ describe('the store of a disk', () => {
     assert.equal(opened.disk.operations, before)
   })
 
-  it('brings the group of a failed sync to the disk again before it serves it', async () => {
+  it('serves a group whose sync failed after a restart only if it survives a power loss', async () => {
     const broken = { is: false }
     const fault = ({ kind, path }: Operation): Fault | null =>
       broken.is && /sync/i.test(kind) && path.startsWith('journal') ? { error: 'EIO' } : null
@@ -181,7 +181,7 @@ describe('the store of a disk', () => {
     }
   })
 
-  it('tells once when the sync of a segment file fails, and flushes nothing more', async () => {
+  it('reports a failed sync of a segment file once, and does not sync that file again', async () => {
     const fault = ({ kind, path }: Operation): Fault | null =>
       kind === 'sync' && path.startsWith('topics') ? { error: 'EIO' } : null
     const topic = new Topic(2)
@@ -197,7 +197,7 @@ describe('the store of a disk', () => {
     assert.deepEqual(opened.disk.violations, [], 'no second sync of that file')
   })
 
-  it('has the flusher hurry when there is no room, however thin the runs are', async () => {
+  it('flushes even tiny backlogs when the cache has no space for a batch', async () => {
     const topic = new Topic(8)
     const patient = { runBytes: 1 << 20, runBytesMax: 1 << 20, thinBytes: 1 << 20, idleMs: 1 << 30 }
     const opened = await open(new MemoryDisk(), { cacheBytes: 64 * 1024, flush: patient })
@@ -214,7 +214,7 @@ describe('the store of a disk', () => {
     await until(() => !logs.some(({ log }) => log.flush.needsFlush), 'the end of all runs')
   })
 
-  it('gets out of a full journal by flushing what keeps its oldest file', async () => {
+  it('frees a full journal by flushing the partition that pins its oldest file', async () => {
     const topic = new Topic(2)
     const patient = { runBytes: 1 << 20, runBytesMax: 1 << 20, thinBytes: 1 << 20, idleMs: 1 << 30 }
     const journal = { ...settings.journal, bytesMax: 6 * 8192 }
@@ -234,7 +234,7 @@ describe('the store of a disk', () => {
     assert.ok(opened.store.files.bytes <= 7 * 8192)
   })
 
-  it('starts on a full disk, also where what waits for it needs more memory than it may have', async () => {
+  it('starts on a full disk, even if the unflushed batches exceed the cache size', async () => {
     const full = { is: false }
     const fault = ({ kind, path }: Operation): Fault | null =>
       full.is && kind.startsWith('write') && path.startsWith('topics') ? { error: 'ENOSPC' } : null
@@ -258,7 +258,7 @@ describe('the store of a disk', () => {
     assert.deepEqual(opened.failures, [])
   })
 
-  it('gives a spare file of the journal back to a full disk, for what a start cannot do without', async () => {
+  it('deletes a spare journal file when a start needs space on a full disk', async () => {
     const opened = await open(new MemoryDisk())
     await new Topic(1).recoverAll(opened)
     const { files } = opened.store
@@ -274,7 +274,7 @@ describe('the store of a disk', () => {
     await opened.store.close()
   })
 
-  it('on a full disk refuses room, serves what it has, and goes on by itself when there is room', async () => {
+  it('refuses appends on a full disk, still serves reads, and resumes when there is free space', async () => {
     const full = { is: false }
     const fault = ({ kind, path }: Operation): Fault | null =>
       full.is && (kind === 'write' || kind === 'open') && path.startsWith('topics') ? { error: 'ENOSPC' } : null

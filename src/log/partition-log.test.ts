@@ -50,7 +50,7 @@ describe('an append', () => {
     }
   })
 
-  it('longer than a piece is flushed in several, with rests between them in which the journal has the disk', async () => {
+  it('larger than a piece is flushed in several pieces, with pauses for the journal', async () => {
     const syncs: number[] = []
     const clock = new ManualClock()
     const t = await TestPartition.fresh(
@@ -77,8 +77,8 @@ describe('an append', () => {
   })
 })
 
-describe('a batch that the cache has let go', () => {
-  it('is held by nobody any more, however few came after it', async () => {
+describe('a batch that the cache has evicted', () => {
+  it('can be garbage-collected, even if few batches follow it', async () => {
     const t = await TestPartition.fresh({ settings: { cacheBytes: 256 * 1024 } })
     const batches: WeakRef<object>[] = []
     for (let i = 0; i < 100; i++) {
@@ -92,7 +92,7 @@ describe('a batch that the cache has let go', () => {
 })
 
 describe('a read', () => {
-  it('returns whole batches up to its bound, at least one when asked to, from memory and from the file alike', async () => {
+  it('returns whole batches up to its limit, at least one if asked, from memory or the file', async () => {
     let t = await TestPartition.fresh()
     const drafts = [0, 1, 2, 3].map(() => testBatch({ records: 2, fill: 200 }))
     for (const draft of drafts) await t.acknowledged(draft)
@@ -120,7 +120,7 @@ describe('a read', () => {
     }
   })
 
-  it('goes on across a seal, and across the border between file and memory', async () => {
+  it('continues across segments, and from the file into memory', async () => {
     const t = await TestPartition.fresh()
     for (let i = 0; i < 5; i++) await t.acknowledged(testBatch({ records: 3 }))
     await t.roll()
@@ -130,7 +130,7 @@ describe('a read', () => {
     assert.deepEqual([batches.map(batch => batch.base), lost], [Array.from({ length: 10 }, (_, i) => i * 3), []])
   })
 
-  it('of a segment that is deleted meanwhile ends well: its files go when the reader has gone', async () => {
+  it('succeeds if its segment is deleted meanwhile, and the file is removed afterwards', async () => {
     const gate = new Gate()
     const t = await TestPartition.fresh({}, { schedule: gate.schedule })
     for (let i = 0; i < 3; i++) await t.acknowledged(testBatch())
@@ -169,7 +169,7 @@ describe('a search by time', () => {
     return bases
   }
 
-  it('finds what is late enough, in memory, in the file and across both', async () => {
+  it('finds the batches at or after a timestamp, in memory, in the file and across both', async () => {
     const t = await TestPartition.fresh()
     for (let i = 0; i < 30; i++) await t.acknowledged(testBatch({ timestampMs: (i * 7) % 30 }))
     const expected = Array.from({ length: 30 }, (_, i) => i).filter(i => (i * 7) % 30 >= 20)
@@ -185,7 +185,7 @@ describe('a search by time', () => {
     assert.deepEqual(await basesSince(await again.restart(), 0, 20), expected)
   })
 
-  it('misses nothing and mixes up nothing while what it looks through is flushed and leaves the memory', async () => {
+  it('returns every batch intact while the batches are flushed and evicted', async () => {
     for (const flushAt of [0, 1, 5, 20]) {
       const t = await TestPartition.fresh({
         settings: { cacheBytes: 256 * 1024, journal: { ...smallStore.journal, bytesMax: 8 << 20 } },
@@ -212,8 +212,8 @@ describe('a search by time', () => {
   })
 })
 
-describe('a partition that is given up', () => {
-  it('while appends are in flight tells of them, lets go of memory and journal, and leaves no file', async () => {
+describe('dropping a partition', () => {
+  it('completes appends in flight, frees the cache and the journal, and leaves no file', async () => {
     const gate = new Gate()
     const t = await TestPartition.fresh({}, { schedule: gate.schedule })
     for (let i = 0; i < 3; i++) await t.acknowledged(testBatch())
@@ -240,7 +240,7 @@ describe('a partition that is given up', () => {
     assert.deepEqual([t.failures, t.disk.violations], [[], []])
   })
 
-  it('while a run of it is being flushed does not come back to the flusher, nor to the disk', async () => {
+  it('during a flush leaves no file and nothing to flush', async () => {
     for (const kind of ['open', 'write', 'sync', 'syncDirectory'] as const) {
       const gate = new Gate()
       const t = await TestPartition.fresh({}, { schedule: gate.schedule })
@@ -260,7 +260,7 @@ describe('a partition that is given up', () => {
   })
 
   // Without power a folder may forget the one and not the other, and no start removes a log that has neither a seal nor a record.
-  it('loses a seal only when its log is gone for good', async () => {
+  it('deletes a seal file only after the deletion of its segment file is durable', async () => {
     const operations: string[] = []
     const t = await TestPartition.fresh(
       {},
@@ -281,7 +281,7 @@ describe('a partition that is given up', () => {
     assert.deepEqual(removals, ['remove .log', 'sync', 'remove .seal', 'sync'])
   })
 
-  it('keeps files that are not its own, and the folder with them', async () => {
+  it('keeps foreign files and their folder', async () => {
     const t = await TestPartition.fresh()
     await t.acknowledged(testBatch())
     await t.flush()
@@ -293,7 +293,7 @@ describe('a partition that is given up', () => {
 })
 
 describe('segments below the log start', () => {
-  it('go, flushed or not, and what producers wrote in them stays known', async () => {
+  it('are deleted, flushed or not, and their producer state is kept', async () => {
     for (const isFlushed of [false, true]) {
       const t = await TestPartition.fresh()
       const batch = testBatch({ producerId: 5, sequence: 0, records: 2 })
@@ -317,7 +317,7 @@ describe('segments below the log start', () => {
     }
   })
 
-  it('that are just being flushed or sealed when they go leave nothing behind', async () => {
+  it('leave no file if they are deleted during a flush or a seal', async () => {
     for (let hold = 0; hold < 12; hold++) {
       let operations = 0
       const held: (() => void)[] = []

@@ -145,19 +145,19 @@ const script = fc.array(step, { maxLength: 60, size: 'max' })
 const start = fc.constantFrom(0, 5, sequences - 1, sequences - 3, sequences - 20)
 
 describe('an idempotent producer', () => {
-  it('is judged as its whole history says, over retries, gaps, epochs and the end of the sequences', () => {
+  it('gets the same verdicts as from a model, for retries, gaps, epochs and sequence wraparound', () => {
     fc.assert(
       fc.property(script, start, (steps, first) => void play(steps, first)),
       { numRuns: 300 },
     )
   })
 
-  it('is judged the same when the state was saved and restored after every batch', () => {
+  it('gets the same verdicts if the state is saved and restored after every batch', () => {
     const copy = (producers: ProducerTable) => tableOf(structuredClone([...producers.values()]))
     fc.assert(fc.property(script, start, (steps, first) => void play(steps, first, copy)))
   })
 
-  it('has the last five batches of three nodes confirmed, also from checkpoint entries', () => {
+  it('may retry its last five batches through each of three nodes, also after a checkpoint', () => {
     const sent = Array.from({ length: 60 }, (_, first) => {
       const receiver = first < 40 ? Math.floor(first / 10) : undefined
       return { producerId: 1, epoch: 0, first, count: 1, receiver, contents: first }
@@ -177,7 +177,7 @@ describe('an idempotent producer', () => {
     assert.deepEqual(confirmed(1), fiveFrom(55))
   })
 
-  it('goes on with a gap where later batches of it may be lost, and its retries are known', () => {
+  it('may skip sequence numbers after a possible data loss, and its retries are still detected', () => {
     const producers: ProducerTable = new Map()
     const judge = (first: number, epoch = 3, count = 1) =>
       told(checkBatch(producers, header({ producerId: 1, epoch, first, count })))
@@ -201,7 +201,7 @@ describe('an idempotent producer', () => {
     )
   })
 
-  it('whose batch wraps round the end of the sequences goes on from the start', () => {
+  it('continues from the start after a batch wraps around the highest sequence number', () => {
     const producers: ProducerTable = new Map()
     const wraps = { producerId: 1, epoch: 0, first: sequences - 2, count: 5 }
     noteBatch(producers, header(wraps), 0 as Offset, 5 as Offset, 0)
@@ -211,7 +211,7 @@ describe('an idempotent producer', () => {
     assert.equal(told(checkBatch(producers, header({ ...wraps, first: 2, count: 1 }))), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
   })
 
-  it('that sends some of what it sent, cut in another way, is refused: clients take a "duplicate" for success', () => {
+  it('gets OUT_OF_ORDER_SEQUENCE_NUMBER for a batch that only overlaps an earlier one', () => {
     const producers: ProducerTable = new Map()
     const sent = { producerId: 1, epoch: 0, first: 0, count: 4 }
     noteBatch(producers, header(sent), 0 as Offset, 4 as Offset, 0)
@@ -225,7 +225,7 @@ describe('an idempotent producer', () => {
       assert.equal(told(checkBatch(producers, header(one))), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
   })
 
-  it('without an id is nobody', () => {
+  it('is not assumed for a batch without a producer id, which leaves no state', () => {
     const producers: ProducerTable = new Map()
     const plain = header({ producerId: -1, epoch: -1, first: -1, count: 3 })
     noteBatch(producers, plain, 0 as Offset, 3 as Offset, 0)
@@ -233,8 +233,8 @@ describe('an idempotent producer', () => {
   })
 })
 
-describe('the state of producers', () => {
-  it('is the same by runs as batch by batch, however the batches are cut into runs', () => {
+describe('the producer state', () => {
+  it('is the same whether it is built batch by batch or merged from ranges of batches', () => {
     fc.assert(
       fc.property(script, fc.array(fc.integer({ min: 1, max: 8 }), { minLength: 60, maxLength: 60 }), (steps, cuts) => {
         // What was accepted, with its offsets, as flushes would see it.
@@ -268,7 +268,7 @@ describe('the state of producers', () => {
     )
   })
 
-  it('is not changed by what it has seen already: recovery meets some batches twice', () => {
+  it('is unchanged by batches that are applied twice, as happens in recovery', () => {
     const producers: ProducerTable = new Map()
     const sent = Array.from({ length: 4 }, (_, i) => ({ producerId: 1, epoch: i < 2 ? 0 : 1, first: i % 2, count: 1 }))
     const note = (i: number) => noteBatch(producers, header(sent[i] as Sent), i as Offset, (i + 1) as Offset, 0)
@@ -279,7 +279,7 @@ describe('the state of producers', () => {
     assert.deepEqual([...producers.values()], before)
   })
 
-  it('forgets who was not seen for long enough, by the broker’s clock', () => {
+  it('expires producers that were idle for too long', () => {
     const producers: ProducerTable = new Map()
     for (const producerId of [1, 2, 3]) {
       const sent = { producerId, epoch: 0, first: 0, count: 1 }
@@ -292,7 +292,7 @@ describe('the state of producers', () => {
     )
   })
 
-  it('is bounded: beyond it, who was silent longest is forgotten', () => {
+  it('evicts the producer that was idle longest when it reaches its size limit', () => {
     const producers: ProducerTable = new Map()
     const state = (producerId: number) => ({
       producerId,
@@ -321,7 +321,7 @@ describe('a producer in a transaction', () => {
     return producers
   }
 
-  it('is in it from its first batch to its marker, which uses no sequence', () => {
+  it('stays in it from its first batch until the marker, which uses no sequence number', () => {
     const producers = inTransaction()
     assert.equal(producers.get(7)?.transactionStart, 10)
     noteBatch(producers, marker(), 30 as Offset, 31 as Offset, 2, end(4))
@@ -330,12 +330,12 @@ describe('a producer in a transaction', () => {
     assert.equal(told(checkBatch(producers, sent(3), 'records')), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
   })
 
-  it('may not write outside of it', () => {
+  it('gets INVALID_TXN_STATE for a non-transactional batch', () => {
     assert.equal(told(checkBatch(inTransaction(), sent(2))), 'INVALID_TXN_STATE')
     assert.equal(told(checkBatch(inTransaction(), sent(2), 'records')), 'append')
   })
 
-  it('starts at sequence 0 when a marker has raised its epoch, and its old epoch is over', () => {
+  it('starts at sequence 0 after a marker has raised its epoch, and its old epoch is fenced', () => {
     const producers = inTransaction()
     noteBatch(producers, marker(1), 30 as Offset, 31 as Offset, 2, end(4))
     assert.equal(told(checkBatch(producers, sent(2, 0), 'records')), 'INVALID_PRODUCER_EPOCH')
@@ -343,7 +343,7 @@ describe('a producer in a transaction', () => {
     assert.equal(told(checkBatch(producers, sent(0, 1), 'records')), 'append')
   })
 
-  it('is not ended by an old coordinator, nor with an old epoch', () => {
+  it('accepts no marker from an old coordinator or with an old epoch', () => {
     const producers = inTransaction()
     noteBatch(producers, marker(1), 30 as Offset, 31 as Offset, 2, end(4))
     assert.equal(told(checkBatch(producers, marker(1), end(3))), 'TRANSACTION_COORDINATOR_FENCED')
@@ -351,7 +351,7 @@ describe('a producer in a transaction', () => {
     assert.equal(told(checkBatch(producers, marker(1), end(4))), 'append')
   })
 
-  it('is not forgotten, however long it is silent and however many others come', () => {
+  it('is neither expired nor evicted by other producers', () => {
     const producers = inTransaction()
     expireProducers(producers, 1000)
     assert.equal(producers.size, 1)
@@ -361,7 +361,7 @@ describe('a producer in a transaction', () => {
     assert.deepEqual([producers.size, producers.has(7), producers.has(100)], [producersMax, true, false])
   })
 
-  it('finds no room where all that are remembered are in transactions', () => {
+  it('is never evicted, so new producers are throttled when the table holds only such producers', () => {
     const producers: ProducerTable = new Map()
     for (let id = 0; id < producersMax; id++) {
       noteBatch(producers, sent(0, 0, id), id as Offset, (id + 1) as Offset, 5, 'records')
@@ -371,7 +371,7 @@ describe('a producer in a transaction', () => {
     assert.equal(told(checkBatch(producers, sent(1, 0, 5), 'records')), 'append')
   })
 
-  it('of a local producer is not fenced by a copied marker with its id, also when read from checkpoints', () => {
+  it('is not fenced by a marker with its id that a link copied, also after a checkpoint', () => {
     const [copied, local]: [ProducerTable, ProducerTable] = [new Map(), new Map()]
     noteBatch(copied, marker(), 10 as Offset, 11 as Offset, 1, end(50, true))
     assert.equal(told(checkBatch(copied, marker(), end(1, true))), 'TRANSACTION_COORDINATOR_FENCED')
@@ -385,7 +385,7 @@ describe('a producer in a transaction', () => {
     )
   })
 
-  it('is in the same state when batches are met twice', () => {
+  it('has the same state if its batches are applied twice', () => {
     const history = [
       [sent(0), 10, 'records'],
       [header({ producerId: 7, epoch: 0, first: -1, count: 1 }), 11, 'records'],

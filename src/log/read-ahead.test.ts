@@ -57,7 +57,7 @@ const stored = (from: number, to: number) =>
   Buffer.concat(drafts.slice(from, to).map((draft, i) => storedAt(from + i, draft)))
 
 describe('reading ahead', () => {
-  it('has each part of a sequential reader ready from the third on, and reads each part once', async () => {
+  it('serves a sequential reader from its third read on, and reads each part once', async () => {
     const { t, disk, read, hits } = await onDisk()
     disk.reads = 0
     for (let from = 0; from < drafts.length; from += 2) {
@@ -67,7 +67,7 @@ describe('reading ahead', () => {
     assert.deepEqual([hits(), disk.reads, t.store.readBuffers.lentBytes], [18, 20, 0])
   })
 
-  it('serves the first reader with sendfile too, and what it verified may then be sent from the file', async () => {
+  it('also serves the first reader with sendfile, and marks the range as verified', async () => {
     const { t, replica, read, hits } = await onDisk()
     for (const from of [0, 2, 4, 6]) assert.deepEqual(await read(from, { isUnseen: true }), stored(from, from + 2))
     const verified = t.store.checked.find(replica, {
@@ -78,7 +78,7 @@ describe('reading ahead', () => {
     assert.deepEqual([hits(), verified?.to.offset], [2, 8])
   })
 
-  it('leaves alone readers that jump, change their size or read little', async () => {
+  it('is not done for readers that seek, change their fetch size or read little', async () => {
     const { t, read } = await onDisk()
     for (const from of [0, 10, 20, 6]) await read(from)
     await read(8, { batches: 3 })
@@ -87,7 +87,7 @@ describe('reading ahead', () => {
     assert.equal(t.store.readBuffers.lentBytes, 0)
   })
 
-  it('reads nothing twice for a reader that is too slow for it', async () => {
+  it('reads nothing twice for a slow reader', async () => {
     const { t, disk, read } = await onDisk()
     disk.reads = 0
     for (let from = 0; from < 20; from += 2) {
@@ -97,7 +97,7 @@ describe('reading ahead', () => {
     assert.equal(disk.reads, 10)
   })
 
-  it('gives no reader more than it may see', async () => {
+  it('returns no batch beyond the offset limit of the reader', async () => {
     const { t, read, begin } = await onDisk()
     await begin(0)
     assert.deepEqual(await read(4, { limit: 5 }), stored(4, 5))
@@ -114,7 +114,7 @@ describe('reading ahead', () => {
     assert.equal(t.store.readBuffers.lentBytes, 0)
   })
 
-  it('leaves a failed read to the reader, which may find the disk working again', async () => {
+  it('does not keep a failed read: the reader reads again, and fails only if the disk still does', async () => {
     const { disk, read, begin } = await onDisk()
     await begin(0)
     disk.isBroken = true
@@ -128,7 +128,7 @@ describe('reading ahead', () => {
     await assert.rejects(read(10), { code: 'EIO' })
   })
 
-  it('holds no more than its bound for readers that never come back, and gives that up', async () => {
+  it('limits the memory for readers that never return, and frees it after a while', async () => {
     const { t, read, begin, hits, expire } = await onDisk(2 * windowBytes)
     await begin(0)
     await begin(6)
@@ -142,7 +142,7 @@ describe('reading ahead', () => {
     assert.deepEqual([await read(34), hits()], [stored(34, 36), 1])
   })
 
-  it('has two reads at the disk at most, and a reader does not queue behind those that wait', async () => {
+  it('runs at most two disk reads, and a reader does not wait behind queued ones', async () => {
     const { t, replica, gate, read, begin } = await onDisk()
     for (const from of [0, 10, 20, 30]) await begin(from)
     gate.hold('read')
@@ -187,7 +187,7 @@ describe('consumers that read the same part of a file', () => {
     assert.deepEqual(all, [stored(8, 9), stored(8, 9), 'CORRUPT_MESSAGE', 'CORRUPT_MESSAGE'])
   })
 
-  it('are not assumed where consumers read different parts', async () => {
+  it('have their reads cached only after two of them have read the same part', async () => {
     const { t, read } = await onDisk(0, 8 * windowBytes)
     for (const step of [0, 2, 4]) for (const from of [30, 20, 10, 0]) await read(from + step)
     assert.equal(t.store.readBuffers.lentBytes, 0)
@@ -195,7 +195,7 @@ describe('consumers that read the same part of a file', () => {
     assert.ok(t.store.readBuffers.lentBytes > 0)
   })
 
-  it('keep no more than the bound, and nothing once one of them is alone', async () => {
+  it('use no more cache than the limit, and none once only one consumer remains', async () => {
     const { t, read, expire } = await shared(windowBytes)
     for (let from = 8; from < 30; from += 2) await read(from)
     const { lentBytes } = t.store.readBuffers

@@ -27,9 +27,9 @@ async function onDisk(drafts: readonly TestBatch[], isSealed: boolean): Promise<
 
 const segmentOf = (t: TestPartition) => t.log.replicas[0] as TestPartition['open']
 
-describe('rot in a segment file', () => {
+describe('corruption in a segment file', () => {
   for (const isSealed of [false, true]) {
-    it(`of ${isSealed ? 'a sealed' : 'an open'} segment is never served, whichever byte it hits, and hides no more than its neighbourhood`, async () => {
+    it(`of ${isSealed ? 'a sealed' : 'an open'} segment is never served, and hides only nearby batches`, async () => {
       const drafts = Array.from({ length: 9 }, (_, i) => testBatch({ records: 2, fill: 20, text: `${i}` }))
       const t = await onDisk(drafts, isSealed)
       const path = segmentOf(t).logPath
@@ -82,8 +82,8 @@ describe('rot in a segment file', () => {
   })
 })
 
-describe('records that nobody looks at on their way', () => {
-  it('stay in their file once they were checked: whole batches, as many as there may be or a little less', async () => {
+describe('records that are fetched with sendfile', () => {
+  it('are sent from the file once verified, as whole batches that fill at least half of the fetch', async () => {
     const prng = new Prng(11)
     let inFile = 0
     for (let round = 0; round < 10; round++) {
@@ -124,7 +124,7 @@ describe('records that nobody looks at on their way', () => {
     assert.ok(inFile > 200, `${inFile} times`)
   })
 
-  it('are read as long as no checkpoint says that their file has them: the next process would write them anew', async () => {
+  it('are not sent from the file until a checkpoint covers them, as a restart may rewrite them', async () => {
     const gate = new Gate()
     const t = await TestPartition.fresh({ settings: { cacheBytes: 1 } }, { schedule: gate.schedule })
     const isInFile = async () => {
@@ -155,7 +155,7 @@ describe('records that nobody looks at on their way', () => {
   })
 })
 
-it('a batch that is longer than what was asked for is read into memory that is used again', async () => {
+it('a batch that is larger than the fetch size is read into a pooled buffer', async () => {
   const t = await onDisk([testBatch({ records: 1, fill: 200_000 }), testBatch()], true)
   const { readBuffers } = t.store
   const { records, release } = await t.read({ from: 0 as Offset, bytesMax: 1, minOne: true })
@@ -184,8 +184,8 @@ function batchesIn(bytes: Buffer): BatchHeader[] {
   return headers
 }
 
-describe('a batch inside a message', () => {
-  it('is never served as one, even where the header of the batch around it is damaged', async () => {
+describe('a batch inside a record', () => {
+  it('is never served as a batch, even if the header of the enclosing batch is corrupt', async () => {
     // A backup of a Kafka segment, sent through a topic: whole batches with plausible offsets, epochs and checksums.
     const forged = Array.from({ length: 4 }, (_, i) =>
       buildBatch([{ value: 'forged' }], { baseOffset: 2 + i, leaderEpoch: 0 }),
@@ -211,12 +211,12 @@ describe('a batch inside a message', () => {
   })
 })
 
-describe('memory that a segment file is read into', () => {
+describe('a buffer that a segment file is read into', () => {
   const drafts = Array.from({ length: 9 }, (_, i) => testBatch({ records: 2, fill: 20, text: `${i}` }))
   const read = (t: TestPartition, from: number, bytesMax = 1 << 20) =>
     t.read({ from: from as Offset, bytesMax, minOne: false })
 
-  it('is the reader’s until he gives it back', async () => {
+  it('is not reused until the reader releases it', async () => {
     const t = await onDisk(drafts, true)
     const slow = await read(t, 0)
     for (let i = 0; i < 3; i++) (await read(t, 4)).release?.()
@@ -228,7 +228,7 @@ describe('memory that a segment file is read into', () => {
     assert.ok(!flattenRope(slow.records).equals(Buffer.concat(bytes)), 'from then on it is anybody’s')
   })
 
-  it('comes back by itself where there is nothing to read, or nothing sound, or the disk fails', async () => {
+  it('is released automatically if the read returns nothing, finds corruption or fails', async () => {
     const broken = { is: false }
     const fault = ({ kind }: Operation): Fault | null => (broken.is && kind === 'read' ? { error: 'EIO' } : null)
     const before = await onDisk(drafts, true)

@@ -127,11 +127,11 @@ const ways = [
   },
 ] as const
 
-describe('a partition restarts with all that was acknowledged', () => {
+describe('a partition restarts with all acknowledged batches', () => {
   for (const [end, { way, options }] of (['kill', 'losePower'] as const).flatMap(end =>
     ways.map(way => [end, way] as const),
   )) {
-    it(`after a ${end === 'kill' ? 'kill' : 'power loss'} at every single operation of a life that wrote ${way}, and after a second one right behind the start`, async () => {
+    it(`after a ${end === 'kill' ? 'kill' : 'power loss'} at any operation while writing ${way}, and a second crash`, async () => {
       for (let last = 1, isOver = false; !isOver; last++) {
         const { schedule, stopped } = stopAfter(last)
         const disk = new MemoryDisk({ schedule })
@@ -160,7 +160,7 @@ describe('a partition restarts with all that was acknowledged', () => {
     })
   }
 
-  it('after starts that were cut off themselves, one after the other', async () => {
+  it('after a series of crashes during the start', async () => {
     const chain = new Chain()
     const ledger = new Ledger()
     const first = await TestPartition.open(new MemoryDisk(), chain)
@@ -181,7 +181,7 @@ describe('a partition restarts with all that was acknowledged', () => {
     await ledger.check(await TestPartition.open(disk, chain), 'in the end')
   })
 
-  it('after its files were trimmed out of the journal again and again', async () => {
+  it('after the journal was trimmed many times', async () => {
     const chain = new Chain()
     const ledger = new Ledger()
     let t = await TestPartition.open(new MemoryDisk(), chain)
@@ -200,7 +200,7 @@ describe('a partition restarts with all that was acknowledged', () => {
     assert.ok(t.disk.files.walk().some(path => /^checkpoint\.\d+$/.test(path)))
   })
 
-  it('whatever the memory is short of while it loads: it flushes as it goes', async () => {
+  it('and stays within a small cache while it loads them', async () => {
     const chain = new Chain()
     const ledger = new Ledger()
     const t = await TestPartition.open(new MemoryDisk(), chain)
@@ -215,7 +215,7 @@ describe('a partition restarts with all that was acknowledged', () => {
   })
 })
 
-describe('what a start meets on the disk', () => {
+describe('at a start,', () => {
   /** A sealed and flushed segment, then an open one that is flushed in part. */
   async function someLife(options: NodeOptions = {}): Promise<{ t: TestPartition; ledger: Ledger }> {
     const t = await TestPartition.fresh(options)
@@ -233,7 +233,7 @@ describe('what a start meets on the disk', () => {
   const logOf = (t: TestPartition, index: number) => t.log.replicas[index]?.logPath as string
   const sealOf = (t: TestPartition, index: number) => t.log.replicas[index]?.sealPath as string
 
-  it('bytes behind the checkpoint in an open segment file are cut: the journal has the truth', async () => {
+  it('bytes after the checkpoint of an open segment file are replaced from the journal', async () => {
     const { t, ledger } = await someLife()
     const path = logOf(t, 1)
     const disk = t.disk.kill({})
@@ -244,7 +244,7 @@ describe('what a start meets on the disk', () => {
     await ledger.check(await again.restart(), 'and later')
   })
 
-  it('a seal file that a killed process renamed and did not make durable is not lost later, nor what it stands for', async () => {
+  it('a seal file that was renamed but not synced before a kill causes no loss at a power loss', async () => {
     // The kill comes between the rename of the seal and the sync of its folder; the journal is trimmed; the power fails.
     let reached = 0
     for (let seed = 1; seed <= 8; seed++) {
@@ -272,7 +272,7 @@ describe('what a start meets on the disk', () => {
     assert.ok(reached >= 8)
   })
 
-  it('a missing seal file is made again out of the segment file', async () => {
+  it('a missing seal file loses no record', async () => {
     for (const isTrimmed of [false, true]) {
       const { t, ledger } = await someLife()
       if (isTrimmed) {
@@ -291,7 +291,7 @@ describe('what a start meets on the disk', () => {
     }
   })
 
-  it('a damaged seal file does not take the segment with it', async () => {
+  it('a corrupt seal file is reported and loses no record', async () => {
     const { t, ledger } = await someLife()
     const path = sealOf(t, 0)
     const disk = t.disk.kill({})
@@ -302,7 +302,7 @@ describe('what a start meets on the disk', () => {
     assert.deepEqual([batches.length, lost], [ledger.acknowledged.length, []])
   })
 
-  it('a seal file of another segment is not believed', async () => {
+  it('a seal file of another segment is not trusted', async () => {
     const t = await TestPartition.fresh()
     const ledger = new Ledger()
     for (let i = 0; i < 3; i++) {
@@ -320,7 +320,7 @@ describe('what a start meets on the disk', () => {
     }
   })
 
-  it('a segment file that is too short keeps its sound beginning; the rest is reported and answered as lost', async () => {
+  it('a truncated segment file keeps its intact batches, and the rest is reported as lost', async () => {
     for (const index of [0, 1]) {
       const { t, ledger } = await someLife()
       if (index === 1) {
@@ -349,7 +349,7 @@ describe('what a start meets on the disk', () => {
     }
   })
 
-  it('a journal that is gone, where that was accepted: what the segment files have is kept, checkpoint or not', async () => {
+  it('an accepted loss of the journal keeps all batches in the segment files', async () => {
     const { t, ledger } = await someLife()
     await t.flush()
     await trimmed(t)
@@ -367,7 +367,7 @@ describe('what a start meets on the disk', () => {
     }
   })
 
-  it('journal and checkpoints that are gone: the open segment keeps what its file has', async () => {
+  it('an accepted loss of the journal and the checkpoints keeps the file of the open segment', async () => {
     const { t } = await someLife()
     await t.flush()
     const { flushedEnd } = t.open.progress
@@ -379,7 +379,7 @@ describe('what a start meets on the disk', () => {
     assert.equal(again.log.highWatermark, flushedEnd)
   })
 
-  it('a cut segment file that is written on, with a crash at any moment: an offset is served as it was, or told to be lost', async () => {
+  it('each offset of a truncated file is intact or reported lost, also after appends and a crash', async () => {
     for (let last = 1, isOver = false; !isOver; last++) {
       const { t, ledger } = await someLife()
       await t.flush()
@@ -412,7 +412,7 @@ describe('what a start meets on the disk', () => {
     }
   })
 
-  it('a segment file that is gone is reported and answered as lost, and the others are served', async () => {
+  it('a missing segment file is reported as lost, and the other segments are served', async () => {
     for (const index of [0, 1]) {
       const { t, ledger } = await someLife()
       await t.flush()
@@ -438,7 +438,7 @@ describe('what a start meets on the disk', () => {
 })
 
 describe('a disk that fails while a partition is recovered', () => {
-  it('with a failed sync ends the start: the descriptor is not synced again as if nothing had been', async () => {
+  it('at a sync aborts the start, and the file is not synced again', async () => {
     const chain = new Chain()
     const ledger = new Ledger()
     const t = await TestPartition.open(new MemoryDisk(), chain)
@@ -454,7 +454,7 @@ describe('a disk that fails while a partition is recovered', () => {
     assert.deepEqual(disk.violations, [])
   })
 
-  it('with no room goes on: what it could not flush stays in memory and in the journal', async () => {
+  it('with ENOSPC does not abort the start: unflushed batches stay in memory and in the journal', async () => {
     const chain = new Chain()
     const ledger = new Ledger()
     const t = await TestPartition.open(new MemoryDisk(), chain)
@@ -471,7 +471,7 @@ describe('a disk that fails while a partition is recovered', () => {
   })
 })
 
-describe('damage of the journal', () => {
+describe('corruption of the journal', () => {
   /** Flips a byte of the journal, given where a batch lies in it. */
   function flip(disk: MemoryDisk, { file, position }: { file: string; position: number }): void {
     disk.files.flip(file, position, 1)
@@ -495,7 +495,7 @@ describe('damage of the journal', () => {
     return { t, ledger }
   }
 
-  it('in the middle of a partition is a hole: told of when it is read, served around, kept over restarts and flushes', async () => {
+  it('in the middle of a partition leaves a hole that reads report and skip, also after restarts', async () => {
     for (const hit of [[1], [1, 2], [0], [0, 1, 2]]) {
       const { t, ledger } = await fourBatches()
       const disk = t.disk.kill({})
@@ -522,7 +522,7 @@ describe('damage of the journal', () => {
     }
   })
 
-  it('that took a batch and the checkpoint behind it loses nothing that the segment file has', async () => {
+  it('that destroys batches and their checkpoint loses nothing that is in the segment file', async () => {
     const t = await TestPartition.fresh()
     const ledger = new Ledger()
     await ledger.append(t, 7)
@@ -558,7 +558,7 @@ describe('damage of the journal', () => {
     }
   })
 
-  it('that took the last batches of a sealed segment is a hole up to its end', async () => {
+  it('that destroys the last batch of a sealed segment leaves a hole up to its end', async () => {
     const { t, ledger } = await fourBatches()
     const again = await TestPartition.open(t.disk.kill({}), t.chain)
     await again.roll()
@@ -581,7 +581,7 @@ describe('damage of the journal', () => {
     assert.deepEqual((await (await third.restart()).readAll()).lost, [6, 7])
   })
 
-  it('that a checkpoint table remembers is not forgotten because of an older entry that knew of none', async () => {
+  it('that a checkpoint table records keeps the partition suspect, despite an older entry', async () => {
     const { t } = await fourBatches()
     const again = await TestPartition.open(t.disk.kill({}), t.chain)
     await again.flush()
@@ -593,7 +593,7 @@ describe('damage of the journal', () => {
     assert.equal((await TestPartition.open(again.disk.kill({}), t.chain)).isSuspect, true)
   })
 
-  it('in the newest batch is a hole, too, where its extent is known: the high watermark does not go back', async () => {
+  it('in the newest batch leaves a hole if its extent is known, and the high watermark stays', async () => {
     const { t } = await fourBatches()
     const disk = t.disk.kill({})
     flip(disk, placeOf(disk, 'batch 3 '))
@@ -610,7 +610,7 @@ describe('damage of the journal', () => {
     flip(disk, { file, position: at + 20 })
   }
 
-  it('of unknown extent makes the partition suspect: it takes no appends, over restarts and checkpoints, until the loss is accepted', async () => {
+  it('of unknown extent keeps the partition suspect across restarts until the loss is accepted', async () => {
     for (const pressure of [1 << 20, 4096 * 6]) {
       const { t, ledger } = await fourBatches()
       const disk = t.disk.kill({})
@@ -638,7 +638,7 @@ describe('damage of the journal', () => {
     }
   })
 
-  it('that was accepted stays accepted while it is still in the journal, and new damage is new', async () => {
+  it('that was accepted stays accepted, but new corruption makes the partition suspect again', async () => {
     const { t, ledger } = await fourBatches()
     const disk = t.disk.kill({})
     breakGroupOf(disk, 'batch 3 ')
@@ -654,7 +654,7 @@ describe('damage of the journal', () => {
     assert.equal((await TestPartition.open(damaged, t.chain)).isSuspect, true)
   })
 
-  it('in the open segment does not make the producers forgotten that the segment before it has', async () => {
+  it('in the open segment does not lose the producer state of the previous segment', async () => {
     const { t, ledger } = await fourBatches()
     const again = await TestPartition.open(t.disk.kill({}), t.chain)
     // Sealed and not flushed; then the open one gets a hole of its own.
@@ -688,7 +688,7 @@ describe('damage of the journal', () => {
 })
 
 describe('segments whose deletion was interrupted', () => {
-  it('at any step are gone in the end; nothing is reported, the producers stay known, the journal is let go', async () => {
+  it('at any step are deleted later, keep their producer state and do not pin the journal', async () => {
     for (const flushedBefore of [0, 1, 2]) {
       for (const end of ['kill', 'losePower'] as const) {
         for (let last = 1, isOver = false; !isOver; last++) {
@@ -739,6 +739,6 @@ describe('segments whose deletion was interrupted', () => {
   })
 })
 
-it('sizes of these tests are small enough to reach every border', () => {
+it('the journal files in these tests are at most 16 KiB, so that the tests fill them', () => {
   assert.ok(smallStore.journal.fileBytes <= 16_384)
 })

@@ -17,8 +17,8 @@ function countedFile() {
   return { file, reads }
 }
 
-describe('reads of short stretches', () => {
-  it('serve neighbours from one read, also when they are asked for at once', async () => {
+describe('the read cache of journal recovery', () => {
+  it('serves adjacent small ranges from one disk read, also if they are requested at once', async () => {
     const { file, reads } = countedFile()
     const near = new JournalRecoveryBatchCache(0)
     const places = Array.from({ length: 100 }, (_, i) => 5_000 + i * 200)
@@ -29,7 +29,7 @@ describe('reads of short stretches', () => {
     assert.equal(reads.length, 1)
   })
 
-  it('take long ones by themselves, and say where the file ends', async () => {
+  it('reads a large range directly, and stops at the end of the file', async () => {
     const { file, reads } = countedFile()
     const near = new JournalRecoveryBatchCache(0)
     assert.deepEqual(await near.read(file, 100, 100_000), content.subarray(100, 100_100))
@@ -37,7 +37,7 @@ describe('reads of short stretches', () => {
     assert.deepEqual(await near.read(file, content.length - 10, 100), content.subarray(-10))
   })
 
-  it('read no more than is asked for where stretches are far apart', async () => {
+  it('stops reading ahead when the ranges are far apart', async () => {
     const reads: number[] = []
     const file = {
       read: async (target: Buffer) => reads.push(target.length) && target.length,
@@ -50,7 +50,7 @@ describe('reads of short stretches', () => {
   })
 })
 
-it('gives back what was kept or nothing, never other bytes, and always the newest', () => {
+it('the cache returns a stored batch intact or not at all, and always has the newest small ones', () => {
   for (let seed = 1; seed <= 50; seed++) {
     const prng = new Prng(seed)
     const bytes = prng.pick([50, 1000, 20_000])

@@ -9,8 +9,8 @@ import { rest, until } from './testing/journal.ts'
 import { smallStore, TestPartition, testBatch } from './testing/log.ts'
 import { Copies, producer } from './testing/replicas.ts'
 
-describe('copies of replicated segments', () => {
-  it('keep their order where it becomes known late that groups commit there', async () => {
+describe('segment replicas', () => {
+  it('keep their batches in order if the partition is marked late as holding offset commits', async () => {
     const first = await Copies.open()
     const one = first.begin(1)
     const expected = Array.from({ length: 20 }, (_, i) => i)
@@ -23,7 +23,7 @@ describe('copies of replicated segments', () => {
     assert.deepEqual(await next.offsets(next.copy(1)), expected)
   })
 
-  it('keep the order of what is said of them, also when some of it has waited for batches', async () => {
+  it('keep fences, seals and drops in order, also if some of them wait for batches', async () => {
     const first = await Copies.open()
     // Nothing else fits into its group.
     const large = testBatch({ fill: 8000 })
@@ -44,7 +44,7 @@ describe('copies of replicated segments', () => {
     await next.store.close()
   })
 
-  it('know the epoch of their batches after a start, also where only their file has any', async () => {
+  it('know their leader epoch after a restart, even if only the segment file has batches', async () => {
     const first = await Copies.open()
     const one = first.begin(1, 0, [producer], -1)
     const batch = testBatch()
@@ -57,7 +57,7 @@ describe('copies of replicated segments', () => {
     await next.store.close()
   })
 
-  it('are there after a start, with what was promised about them, from the disk alone', async () => {
+  it('recover their batches, epochs, fences and producer state from the disk alone', async () => {
     const first = await Copies.open()
     const one = first.begin(1)
     first.append(one)
@@ -76,7 +76,7 @@ describe('copies of replicated segments', () => {
     await next.store.close()
   })
 
-  it('lose what was cut off, in memory, in flight and after a start, and go on behind the cut', async () => {
+  it('lose truncated batches, durable or in flight, and continue there, also after a restart', async () => {
     for (const isSettled of [true, false]) {
       const first = await Copies.open()
       const one = first.begin(1)
@@ -95,7 +95,7 @@ describe('copies of replicated segments', () => {
     }
   })
 
-  it('go to their files as far as they are committed', async () => {
+  it('are flushed only up to the committed offset', async () => {
     const first = await Copies.open()
     const one = first.begin(1)
     for (let i = 0; i < 4; i++) first.append(one)
@@ -108,7 +108,7 @@ describe('copies of replicated segments', () => {
     await next.store.close()
   })
 
-  it('are complete once sealed and flushed, and need the journal no more', async () => {
+  it('have a seal file once sealed and flushed, and need no row in the checkpoint table', async () => {
     const first = await Copies.open()
     const one = first.begin(1)
     for (let i = 0; i < 3; i++) first.append(one, testBatch({ producerId: 7, sequence: i }))
@@ -122,7 +122,7 @@ describe('copies of replicated segments', () => {
     await first.store.close()
   })
 
-  it('get their seal file also where an older one is still open', async () => {
+  it('get their seal file even if an older replica is still open', async () => {
     const first = await Copies.open()
     first.append(first.begin(1))
     const two = first.begin(2, 50)
@@ -136,7 +136,7 @@ describe('copies of replicated segments', () => {
     await first.store.close()
   })
 
-  it('that are given up do not come back, and the same segment may begin anew', async () => {
+  it('stay dropped after a restart, and a new replica of the same segment can begin', async () => {
     const first = await Copies.open()
     const one = first.begin(1)
     for (let i = 0; i < 3; i++) first.append(one)
@@ -157,7 +157,7 @@ describe('copies of replicated segments', () => {
     await last.store.close()
   })
 
-  it('that come back before the files of the former copy go keep their own', async () => {
+  it('keep their files when those of an earlier replica of the segment are deleted late', async () => {
     const first = await Copies.open()
     const one = first.begin(1)
     for (let i = 0; i < 3; i++) first.append(one)
@@ -176,7 +176,7 @@ describe('copies of replicated segments', () => {
     await next.store.close()
   })
 
-  it('whose removal a crash cut off leave no file that the next copy would take for its own', async () => {
+  it('do not adopt the file of an earlier replica whose deletion was interrupted', async () => {
     const first = await Copies.open()
     const one = first.begin(1)
     for (let i = 0; i < 3; i++) first.append(one)
@@ -191,7 +191,7 @@ describe('copies of replicated segments', () => {
     await next.store.close()
   })
 
-  it('that are complete are not taken for the former copy, whatever a crash has left of its files', async () => {
+  it('that are sealed do not adopt any files that a crash left of an earlier replica', async () => {
     for (const left of [['log', 'seal'], ['seal'], ['log']]) {
       const first = await Copies.open()
       const one = first.begin(1)
@@ -219,7 +219,7 @@ describe('copies of replicated segments', () => {
     }
   })
 
-  it('are not complete in the checkpoint table before the journal has all of them', async () => {
+  it('are not sealed in the checkpoint table until all their entries are durable', async () => {
     const t = await Copies.open()
     const segment = t.begin(1)
     t.append(segment)
@@ -232,7 +232,7 @@ describe('copies of replicated segments', () => {
     assert.deepEqual(sealedEnd(), [segment.nextOffset])
   })
 
-  it('outlive the journal files that spoke of them', async () => {
+  it('survive the deletion of the journal files that recorded them', async () => {
     const first = await Copies.open()
     const one = first.begin(1)
     const two = first.begin(2, 50)
@@ -256,7 +256,7 @@ describe('copies of replicated segments', () => {
     await next.store.close()
   })
 
-  it('outlive them also where a later one was complete before', async () => {
+  it('survive the deletion of those journal files also if a later segment was sealed first', async () => {
     const first = await Copies.open()
     const one = first.begin(1)
     for (let i = 0; i < 3; i++) first.append(one)
@@ -283,7 +283,7 @@ describe('copies of replicated segments', () => {
     await next.store.close()
   })
 
-  it('that others had committed before this disk had them go to their files by themselves', async () => {
+  it('flush batches automatically that were committed before they were durable on this disk', async () => {
     const first = await Copies.open()
     const one = first.begin(1)
     first.append(one, testBatch({ fill: 2000 }))
@@ -298,7 +298,7 @@ describe('copies of replicated segments', () => {
     await first.store.close()
   })
 
-  it('of a node that was by itself know their producers, each its own', async () => {
+  it('of a formerly standalone broker each keep their own producer state', async () => {
     const alone = await TestPartition.fresh()
     const batch = testBatch({ producerId: 5, sequence: 0 })
     await alone.acknowledged(batch)

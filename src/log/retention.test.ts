@@ -20,72 +20,82 @@ function segments(...list: [bytes: number, ageMs: number | null][]): RetainedSeg
 const never: RetentionRules = { retentionMs: -1, retentionBytes: -1 }
 const three = segments([100, 900], [100, 500], [100, 100])
 
-describe('retention asks for', () => {
+describe('retention', () => {
   const openBytes = 50
   for (const { story, sealed, start = 0, rules, asksFor } of [
-    { story: 'nothing without limits', sealed: three, rules: never, asksFor: 0 },
-    { story: 'nothing where nothing is sealed', sealed: [], rules: { retentionMs: 0, retentionBytes: 0 }, asksFor: 0 },
-    { story: 'what is older than the limit', sealed: three, rules: { ...never, retentionMs: 400 }, asksFor: 20 },
+    { story: 'deletes nothing without limits', sealed: three, rules: never, asksFor: 0 },
+    { story: 'never deletes the open segment', sealed: [], rules: { retentionMs: 0, retentionBytes: 0 }, asksFor: 0 },
     {
-      story: 'not what is exactly as old as the limit',
+      story: 'deletes segments older than retention.ms',
+      sealed: three,
+      rules: { ...never, retentionMs: 400 },
+      asksFor: 20,
+    },
+    {
+      story: 'keeps a segment that is exactly as old as retention.ms',
       sealed: three,
       rules: { ...never, retentionMs: 500 },
       asksFor: 10,
     },
     {
-      story: 'nothing behind a segment that is young: the log has no holes',
+      story: 'keeps an old segment that follows a young one',
       sealed: segments([100, 100], [100, 900]),
       rules: { ...never, retentionMs: 400 },
       asksFor: 0,
     },
     {
-      story: 'what was sealed long ago where no record has a timestamp',
+      story: 'deletes segments without timestamps that were sealed long ago',
       sealed: segments([100, null], [100, null]),
       rules: { ...never, retentionMs: 599 },
       asksFor: 20,
     },
     {
-      story: 'not what was sealed just now where no record has a timestamp',
+      story: 'keeps a segment without timestamps that was sealed recently',
       sealed: segments([100, null], [100, 900]),
       rules: { ...never, retentionMs: 600 },
       asksFor: 0,
     },
     {
-      story: 'nothing from the future by age',
+      story: 'does not expire a segment with timestamps in the future',
       sealed: segments([100, -5000], [100, 900]),
       rules: { ...never, retentionMs: 0 },
       asksFor: 0,
     },
     {
-      story: 'as much as can go with the limit still held',
+      story: 'deletes segments as long as retention.bytes remain',
       sealed: three,
       rules: { ...never, retentionBytes: 150 },
       asksFor: 20,
     },
     {
-      story: 'less when one more would go below the limit',
+      story: 'keeps a segment if less than retention.bytes would remain',
       sealed: three,
       rules: { ...never, retentionBytes: 151 },
       asksFor: 10,
     },
-    { story: 'nothing below the limit', sealed: three, rules: { ...never, retentionBytes: 351 }, asksFor: 0 },
     {
-      story: 'everything sealed at a limit of nothing',
+      story: 'deletes nothing below retention.bytes',
+      sealed: three,
+      rules: { ...never, retentionBytes: 351 },
+      asksFor: 0,
+    },
+    {
+      story: 'deletes all sealed segments if retention.bytes is 0',
       sealed: three,
       rules: { ...never, retentionBytes: 0 },
       asksFor: 30,
     },
-    { story: 'no less than the log start', sealed: three, start: 15, rules: never, asksFor: 15 },
-    { story: 'the log start where it lies on a border', sealed: three, start: 20, rules: never, asksFor: 20 },
+    { story: 'keeps a log start inside a segment', sealed: three, start: 15, rules: never, asksFor: 15 },
+    { story: 'keeps a log start at a segment boundary', sealed: three, start: 20, rules: never, asksFor: 20 },
     {
-      story: 'what is over the limit without what lies below the log start',
+      story: 'does not count bytes below the log start',
       sealed: three,
       start: 20,
       rules: { ...never, retentionBytes: 150 },
       asksFor: 20,
     },
     {
-      story: 'either what is too old or what is too much',
+      story: 'applies retention.ms and retention.bytes together',
       sealed: segments([100, 900], [500, 100], [100, 50]),
       rules: { retentionMs: 400, retentionBytes: 150 },
       asksFor: 20,
@@ -96,7 +106,7 @@ describe('retention asks for', () => {
     })
   }
 
-  it('a border or the log start, never less than before, and keeps the limits', () => {
+  it('advances the log start only to a segment boundary, and only as far as the limits require', () => {
     const list = fc.array(fc.tuple(fc.nat(1000), fc.oneof(fc.constant(null), fc.integer({ min: -100, max: 2000 }))), {
       maxLength: 12,
     })

@@ -61,7 +61,7 @@ async function written(list: readonly IndexPoint[], disk = emptyDisk()): Promise
 const open = (disk: MemoryDisk) => SealFile.open(path, new FileDescriptorCache(disk, 10))
 
 describe('a seal file', () => {
-  it('reads back what the segment sums up to', async () => {
+  it('reads back the summary of its segment', async () => {
     const { body } = await open(await written(points(400)))
     const { pages, producersAtBase, knowsProducers, cleanedTo, ...rest } = body
     assert.equal(cleanedTo, -1)
@@ -69,7 +69,7 @@ describe('a seal file', () => {
     assert.deepEqual([pages.length, producersAtBase, knowsProducers], [3, null, true])
   })
 
-  it('answers look-ups as a search through all points would, for every number of pages', async () => {
+  it('finds the same index points as a linear search, for any number of pages', async () => {
     for (const count of [1, 2, 169, 170, 171, 340, 341, 1000]) {
       const list = points(count)
       const seal = await open(await written(list))
@@ -86,7 +86,7 @@ describe('a seal file', () => {
     }
   })
 
-  it('answers likewise for uneven points', async () => {
+  it('finds the same index points as a linear search if they are unevenly spaced', async () => {
     const steps = fc.array(fc.record({ offsets: fc.integer({ min: 1, max: 50 }), time: fc.nat(4) }), {
       minLength: 150,
       maxLength: 400,
@@ -115,7 +115,7 @@ describe('a seal file', () => {
     )
   })
 
-  it('leads to the start of the segment where it has no points', async () => {
+  it('points to the start of the segment if it has no index points', async () => {
     const seal = await open(await written([]))
     assert.deepEqual(await seal.atOffset(4000 as Offset), { offset: 100, position: 0, maxTimestampBefore: -1 })
     assert.equal((await seal.beforeTime(5)).position, 0)
@@ -164,7 +164,7 @@ describe('a seal file', () => {
     assert.equal((await seal.atOffset(150 as Offset)).position, 200)
   })
 
-  it('is refused with any byte flipped: at once, or when the page is read', async () => {
+  it('is rejected if any byte is flipped, when it is opened or when the page is read', async () => {
     const list = points(175)
     const disk = await written(list)
     const { size } = disk.files.file(path)
@@ -185,7 +185,7 @@ describe('a seal file', () => {
     }
   })
 
-  it('is refused when it is shorter or longer than it was', async () => {
+  it('is rejected if it is truncated or extended', async () => {
     const disk = await written(points(3))
     const bytes = disk.files.peek(path)
     for (const length of [0, 1, 15, 16, 31, 32, 48, 4000, 4112, bytes.length - 33, bytes.length - 1]) {
@@ -196,7 +196,7 @@ describe('a seal file', () => {
     await assert.rejects(open(disk), { code: 'CORRUPT' })
   })
 
-  it('is there whole or not at all, wherever a crash comes', async () => {
+  it('is complete or absent after a crash at any operation', async () => {
     for (const end of ['kill', 'losePower'] as const) {
       for (let last = 1, isOver = false; !isOver; last++) {
         const crash = Promise.withResolvers<void>()
@@ -219,7 +219,7 @@ describe('a seal file', () => {
     }
   })
 
-  it('that finds no room leaves nothing behind', async () => {
+  it('leaves no file if the disk is full', async () => {
     const fault = ({ kind }: Operation): Fault | null => (kind === 'write' ? { error: 'ENOSPC' } : null)
     const disk = emptyDisk({ fault })
     await assert.rejects(written(points(3), disk), { code: 'ENOSPC' })

@@ -45,7 +45,7 @@ function indexOf(base: number, interval: number, borders: readonly Border[]): Se
 const interval = fc.constantFrom(0, 1, 300, 4096)
 
 describe('the index of a segment', () => {
-  it('leads to a batch border at or before what is looked for, and not further back than the interval', () => {
+  it('returns a batch boundary at or before an offset, within about one index interval', () => {
     fc.assert(
       fc.property(fc.nat(1000), batches, interval, (base, list, every) => {
         const borders = bordersOf(base, list)
@@ -64,7 +64,7 @@ describe('the index of a segment', () => {
     )
   })
 
-  it('answers like a search through a plain list, by offset and by time', () => {
+  it('finds the same points as a linear search, by offset and by time', () => {
     fc.assert(
       fc.property(fc.nat(1000), batches, interval, (base, list, every) => {
         const index = indexOf(base, every, bordersOf(base, list))
@@ -85,7 +85,7 @@ describe('the index of a segment', () => {
     )
   })
 
-  it('by time never leads behind the first batch that is late enough', () => {
+  it('never points past the first batch at or after a timestamp', () => {
     fc.assert(
       fc.property(batches, interval, fc.integer({ min: 0, max: 50 }), (list, every, time) => {
         const borders = bordersOf(0, list)
@@ -95,7 +95,7 @@ describe('the index of a segment', () => {
     )
   })
 
-  it('has its origin even when it was made out of points that begin later, and below the base there is nothing else', () => {
+  it('always has a point for the segment start, which it also returns for lower offsets', () => {
     const point = { offset: 50 as Offset, position: 700 as Position, maxTimestampBefore: 9 }
     const index = new SegmentIndex(10 as Offset, 100, [point])
     assert.deepEqual([...index.points], [{ offset: 10, position: 0, maxTimestampBefore: -1 }, point])
@@ -125,7 +125,7 @@ describe('the index of a segment', () => {
     )
   })
 
-  it('takes the points of a scan without doubles, and without a timestamp that descends', () => {
+  it('adds the points of a scan without duplicates or decreasing timestamps', () => {
     fc.assert(
       fc.property(batches, fc.nat(60), (list, overstated) => {
         const borders = bordersOf(0, list)
@@ -151,7 +151,7 @@ describe('the index of a segment', () => {
   })
 })
 
-describe('the budget of indexes', () => {
+describe('the memory budget of indexes', () => {
   const bytesMax = 24_000
   const note = (index: SegmentIndex, at: number) =>
     index.note({ offset: at as Offset, position: (4200 * at) as Position, maxTimestampBefore: at - 1 })

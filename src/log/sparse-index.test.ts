@@ -145,7 +145,7 @@ describe('an open segment after a restart', () => {
   })
 })
 
-describe('an index that has outgrown its budget', () => {
+describe('an index that was thinned to fit its budget', () => {
   it('hides only the corrupt batch, whichever byte of its header is hit', async () => {
     const drafts = draftsOf(200)
     for (let at = 0; at <= 62; at++) {
@@ -193,7 +193,7 @@ describe('the seal file of a segment with a sparse index', () => {
     assert.deepEqual([await sealedPoints(t), first(t).index], [densePoints(20, size), null])
   })
 
-  it('is filled while the next segment is flushed, and then frees the index in memory', async () => {
+  it('gets a dense index while the next segment is flushed, which frees the index in memory', async () => {
     const { t, gate, size } = await sealed()
     await t.acknowledged(testBatch())
     await t.flush()
@@ -204,7 +204,7 @@ describe('the seal file of a segment with a sparse index', () => {
     assert.deepEqual([t.store.descriptors.memory.indexes.bytes, await fetch(t, 2345, 1)], [0, 2346])
   })
 
-  it('is filled by reading the segment once', async () => {
+  it('gets its dense index from one read of the segment', async () => {
     const { t, size, bytesReadBy } = await written(drafts, cramped)
     const bytes = await bytesReadBy(async () => {
       await t.roll()
@@ -214,7 +214,7 @@ describe('the seal file of a segment with a sparse index', () => {
     assert.ok(bytes > 2000 * size && bytes < 1.01 * 3000 * size, `${bytes} bytes read of ${3000 * size}`)
   })
 
-  it('is valid after a power loss at any moment, and is filled after the next long scan', async () => {
+  it('is valid after a power loss at any moment, and becomes dense after the next long scan', async () => {
     const seen = new Set<boolean>()
     for (let turns = 0; seen.size < 2; turns += 3) {
       const { t: before, gate, size } = await sealed()
@@ -230,7 +230,7 @@ describe('the seal file of a segment with a sparse index', () => {
     }
   })
 
-  it('stays as it is while a backup includes it, and is not brought back after a deletion', async () => {
+  it('is not rewritten while a backup includes it, nor recreated after a deletion', async () => {
     const { t, gate } = await sealed()
     const replica = first(t)
     Object.assign(t.disk, { isKept: () => true })
@@ -248,7 +248,7 @@ describe('the seal file of a segment with a sparse index', () => {
   })
 })
 
-it('a corrupt page of the index in a seal file hides no record, and a lookup by time starts no later than its record', async () => {
+it('a corrupt index page in a seal file hides no record from a fetch or a lookup by time', async () => {
   const { t: before, restart } = await written(draftsOf(400), roomy)
   await before.roll()
   await before.flush()

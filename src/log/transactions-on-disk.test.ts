@@ -53,7 +53,7 @@ class Transactions {
 }
 
 describe('transactions on the disk', () => {
-  it('are known after every restart, whatever of them was flushed and sealed', async () => {
+  it('are recovered after every restart, whichever parts were flushed or sealed', async () => {
     for (let seed = 1; seed <= 12; seed++) {
       const prng = new Prng(seed)
       const transactions = new Transactions()
@@ -101,7 +101,7 @@ describe('transactions on the disk', () => {
     }
   })
 
-  it('are found in the records where a seal file is lost', async () => {
+  it('are recovered from the records if a seal file is lost', async () => {
     const transactions = new Transactions()
     let t = await TestPartition.fresh()
     await transactions.write(t, 1)

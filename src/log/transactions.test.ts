@@ -31,8 +31,8 @@ function ofHistory(history: readonly Noted[], committed: number) {
   return { aborted, stableEnd }
 }
 
-describe('transactions behind the file of a copy', () => {
-  it('make the log stable only when the marker is committed', () => {
+describe('the transaction index of a replica', () => {
+  it('advances the last stable offset only when the marker is committed', () => {
     const tail = new ReplicaTransactionIndex([])
     tail.note('records', 1, 5 as Offset)
     assert.equal(tail.stableEnd(9 as Offset), 5)
@@ -41,7 +41,7 @@ describe('transactions behind the file of a copy', () => {
     assert.equal(tail.stableEnd(10 as Offset), 10)
   })
 
-  it('are what the whole history says, whatever was cut off and committed meanwhile', () => {
+  it('matches a model of the whole history, for random appends, truncations and commits', () => {
     const batch = fc.record({ producerId: fc.nat(3), part: fc.constantFrom<TransactionPart>('records', commit, abort) })
     const cut = fc.record({ cutBack: fc.nat(5) })
     const advance = fc.record({ committedBy: fc.nat(5) })

@@ -25,8 +25,8 @@ const ask = (from: number, batches: number, limit = Number.MAX_SAFE_INTEGER) => 
 const offsets = (found: { from: BatchBoundary; to: BatchBoundary } | null) =>
   found && [found.from.offset, found.to.offset]
 
-describe('stretches of a file that were checked', () => {
-  it('go out from a border as far as bytes and limit allow', () => {
+describe('verified ranges of a segment file', () => {
+  it('are served from a known batch boundary, up to the size limit and the offset limit', () => {
     const [checked, replica] = [new VerifiedRanges(1), replicaOf(100)]
     checked.note(replica, [border(10), border(20), border(30)])
     checked.note(replica, [border(30), border(40)])
@@ -39,7 +39,7 @@ describe('stretches of a file that were checked', () => {
     assert.equal(checked.find(replica, ask(10, 5)), null, 'the next border is too far')
   })
 
-  it('end where the next process might cut off the file, until it is sealed', () => {
+  it('end where a restart might truncate the file, until the segment is sealed', () => {
     const [checked, replica] = [new VerifiedRanges(1), replicaOf(100)]
     checked.note(replica, [border(0), border(10), border(20), border(30)])
     replica.vouchedBytes = border(25).position
@@ -51,7 +51,7 @@ describe('stretches of a file that were checked', () => {
     assert.deepEqual(offsets(checked.find(replica, ask(10, 10))), [10, 20])
   })
 
-  it('are not used where most of what is wanted lies behind them, unless the file ends there', () => {
+  it('are not used if they cover too little of a fetch, unless the file ends there', () => {
     const [checked, replica] = [new VerifiedRanges(1), replicaOf(100)]
     checked.note(replica, [border(80), border(85)])
     assert.equal(checked.find(replica, ask(80, 30)), null)
@@ -59,7 +59,7 @@ describe('stretches of a file that were checked', () => {
     assert.deepEqual(offsets(checked.find(replica, ask(90, 50))), [90, 100])
   })
 
-  it('are one where they touch, and never reach over what nobody has read', () => {
+  it('never include a batch that was not verified, however they are merged', () => {
     const prng = new Prng(7)
     for (let round = 0; round < 200; round++) {
       const [checked, replica] = [new VerifiedRanges(1), replicaOf(60)]
@@ -79,7 +79,7 @@ describe('stretches of a file that were checked', () => {
     }
   })
 
-  it('can be gone into from wherever somebody else has read, after one read', () => {
+  it('serve a reader that starts between two known boundaries, after its first read', () => {
     const [checked, replica] = [new VerifiedRanges(1), replicaOf(100)]
     checked.note(replica, [border(10), border(20), border(30)])
     assert.equal(checked.find(replica, ask(13, 10)), null)
@@ -88,7 +88,7 @@ describe('stretches of a file that were checked', () => {
     assert.deepEqual(offsets(checked.find(replica, ask(17, 13))), [17, 30])
   })
 
-  it('are forgotten with their file, and not used where it has holes', () => {
+  it('are not used if their file was forgotten, was dropped or has holes', () => {
     const checked = new VerifiedRanges(1)
     const replicas = [replicaOf(10), replicaOf(10), replicaOf(10)] as const
     for (const replica of replicas) checked.note(replica, [border(0), border(10)])
@@ -98,7 +98,7 @@ describe('stretches of a file that were checked', () => {
     for (const replica of replicas) assert.equal(checked.find(replica, ask(0, 10)), null)
   })
 
-  it('are known of a whole segment however long it is, as far as it was read', () => {
+  it('are kept for a whole segment, up to the maximum number of boundaries', () => {
     const [checked, replica] = [new VerifiedRanges(1), replicaOf(bordersMax)]
     for (let i = 0; i < bordersMax - 1; i++) checked.note(replica, [border(i), border(i + 1)])
     for (const at of [0, 1, bordersMax / 2, bordersMax - 65]) {
@@ -106,7 +106,7 @@ describe('stretches of a file that were checked', () => {
     }
   })
 
-  it('are bounded for each file, and for all, of which the one is forgotten that was used least recently', () => {
+  it('are limited per file and in total, and the least recently used file is forgotten', () => {
     const [checked, endless] = [new VerifiedRanges(1), replicaOf(2 * bordersMax)]
     for (let i = 0; i < bordersMax; i++) checked.note(endless, [border(i), border(i + 1)])
     assert.equal(checked.find(endless, ask(0, 10)), null)

@@ -27,7 +27,7 @@ async function saved(value = old): Promise<MemoryDisk> {
 
 const isError = (code: string) => (error: unknown) => error instanceof TidelogError && error.code === code
 
-describe('a whole file', () => {
+describe('a file that is saved as a whole', () => {
   it('reads back as it was saved, and its absence is no error', async () => {
     const disk = await saved(young)
     assert.deepEqual(await loadWhole(disk, 'example', table), young)
@@ -35,7 +35,7 @@ describe('a whole file', () => {
     assert.equal(disk.openPaths.length, 0)
   })
 
-  it('is refused with any bit flipped', async () => {
+  it('is rejected if any bit is flipped', async () => {
     const disk = await saved()
     const { size } = disk.files.file('example')
     for (let bit = 0; bit < size * 8; bit++) {
@@ -46,7 +46,7 @@ describe('a whole file', () => {
     assert.deepEqual(await loadWhole(disk, 'example', table), old)
   })
 
-  it('is refused when it is shorter or longer than it was', async () => {
+  it('is rejected if it is truncated or extended', async () => {
     const disk = await saved()
     const bytes = disk.files.peek('example')
     for (let length = 0; length < bytes.length; length++) {
@@ -57,7 +57,7 @@ describe('a whole file', () => {
     await assert.rejects(loadWhole(disk, 'example', table), isError('CORRUPT'))
   })
 
-  it('is refused when it is of another kind, or of a version that nobody knows', async () => {
+  it('is rejected if it is of another kind or has an unknown version', async () => {
     const disk = await saved()
     await assert.rejects(loadWhole(disk, 'example', otherTable), isError('FORMAT'))
     const bytes = disk.files.peek('example')
@@ -69,7 +69,7 @@ describe('a whole file', () => {
 })
 
 describe('replacing a whole file', () => {
-  it('leaves the old content or the new, whole, wherever a crash comes', async () => {
+  it('leaves the complete old or new content after a crash at any operation', async () => {
     for (const end of ['kill', 'losePower'] as const) {
       for (let last = 1, isOver = false; !isOver; last++) {
         const files = (await saved()).files
@@ -97,7 +97,7 @@ describe('replacing a whole file', () => {
     }
   })
 
-  it('that finds no room leaves the old content, and no leftovers to fill the disk further', async () => {
+  it('on a full disk leaves valid content and no temporary file', async () => {
     for (let failing = 1; failing <= 7; failing++) {
       const files = (await saved()).files
       const fault = ({ number }: Operation): Fault | null => (number === failing ? { error: 'ENOSPC' } : null)
@@ -113,7 +113,7 @@ describe('replacing a whole file', () => {
     assert.equal(full.usedBytes, 0)
   })
 
-  it('that fails at a sync says that the disk cannot be trusted', async () => {
+  it('reports DISK_FAILED if a sync fails', async () => {
     for (const kind of ['sync', 'syncDirectory']) {
       const fault = (operation: Operation): Fault | null => (operation.kind === kind ? { error: 'EIO' } : null)
       await assert.rejects(saveWhole(new MemoryDisk({ fault }), 'example', table, old), isError('DISK_FAILED'))

@@ -31,13 +31,13 @@ async function write(slack: number, pieceMs: number, beside?: (store: LogStore) 
   return pieces.at(-1)
 }
 
-test('pieces grow and pauses shrink as the slack falls', async () => {
+test('compaction writes larger pieces with shorter pauses as it falls behind', async () => {
   assert.deepEqual(await write(1, 2), { kib: 256, pauseMs: 6 })
   assert.deepEqual(await write(0.25, 2), { kib: 1024, pauseMs: 6 })
   assert.deepEqual(await write(0, 2), { kib: 2048, pauseMs: 0 })
 })
 
-test('on a slow disk, no larger piece delays a journal sync by more than a tenth of a second', async () => {
+test('on a slow disk, pieces grow only while they delay a journal sync by at most 100 ms', async () => {
   assert.equal((await write(0, 20))?.kib, 1024)
   assert.equal((await write(0, 60))?.kib, 256)
 })

@@ -45,29 +45,29 @@ test('a round is due when more than the ratio is dirty', () => {
   assert.equal(planned(segments({ clean: 10 }, { clean: 10 }, {})), null)
 })
 
-test('or when the oldest dirty segment is older than max.compaction.lag.ms', () => {
+test('a round is due when the oldest dirty segment is older than max.compaction.lag.ms', () => {
   assert.deepEqual(planned(segments({ clean: 10 }, { bytes: 1 }, { ageMs: 5 }), { maxLagMs: 999 }), [2, 10, true])
 })
 
-test('the newest sealed segment is compacted once it is older than that, and then not again', () => {
+test('the newest sealed segment is compacted once when it is older than max.compaction.lag.ms', () => {
   assert.deepEqual(planned(segments({ clean: 10 }, { bytes: 1 }), { maxLagMs: 999 }), [2, 10, true])
   assert.equal(planned(segments({ clean: 10 }, { clean: 10 }), { maxLagMs: 999 }), null)
 })
 
-test('a segment that a round has cleaned in part is gone on with from there', () => {
+test('a partly cleaned segment is compacted from where the last round stopped', () => {
   assert.deepEqual(planned(segments({ clean: 4 }, {}, {})), [2, 4, true])
 })
 
-test('what is too young waits, and what lies behind it', () => {
+test('compaction stops at the first segment that is younger than min.compaction.lag.ms', () => {
   assert.deepEqual(planned(segments({}, { ageMs: 10 }, {}, {}), { minLagMs: 100 }), [1, 0, true])
 })
 
-test('so does what is behind the first open transaction', () => {
+test('compaction stops at the segment with the first open transaction', () => {
   assert.deepEqual(planned(segments({}, {}, {}), {}, 19 as Offset), [1, 0, true])
   assert.equal(planned(segments({}, {}, {}), {}, 9 as Offset), null)
 })
 
-test('small neighbours of one leader epoch become one segment', () => {
+test('small adjacent segments of the same leader epoch are merged', () => {
   const sizes = (sealed: SealedSegment[], segmentBytes: number) =>
     groupsOf(sealed, segmentBytes).map(group => group.length)
   assert.deepEqual(sizes(segments({}, {}, {}, {}), 300), [3, 1])

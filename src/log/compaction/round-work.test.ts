@@ -201,7 +201,7 @@ const draft = fc.record({
   codec: fc.constantFrom<Codec>('none', 'gzip', 'lz4'),
 })
 
-test('the newest record of each key stays, and a tombstone until its time is over', () => {
+test('compaction keeps the newest record of each key, and a tombstone for delete.retention.ms', () => {
   const property = fc.property(
     fc.array(draft, { minLength: 1, maxLength: 12 }),
     fc.integer({ min: 1, max: 4 }),
@@ -224,7 +224,7 @@ test('the newest record of each key stays, and a tombstone until its time is ove
   fc.assert(property, { numRuns: 150, seed: 1 })
 })
 
-test('with little memory it takes more rounds and leaves the same', () => {
+test('with little memory, compaction reaches the same result in several rounds', () => {
   const property = fc.property(
     fc.array(draft, { minLength: 1, maxLength: 12 }),
     fc.integer({ min: 1, max: 4 }),
@@ -251,7 +251,7 @@ const a1 = [{ key: 'a', value: '1' }]
 const a2 = [{ key: 'a', value: '2' }]
 const b1 = [{ key: 'b', value: '1' }]
 
-test('records of an aborted transaction go, and hide nothing; its marker follows a round and delete.retention.ms later', () => {
+test('aborted records are removed and replace no value; the marker is removed after delete.retention.ms', () => {
   const before = logOf([
     { entries: a1 },
     { entries: a2, producerId: 7 },
@@ -281,7 +281,7 @@ test('a tombstone stays, and its batch keeps its timestamps, if delete.retention
   assert.deepEqual(recordsOf(compact(compact(before, round).left, round).left), recordsOf(before))
 })
 
-test('the marker of a commit stays as long as records of the transaction do', () => {
+test('a commit marker is kept while records of its transaction remain', () => {
   const before = logOf([
     { entries: a1, producerId: 7 },
     { entries: [], producerId: 7, marker: 'commit' },
@@ -296,7 +296,7 @@ test('the marker of a commit stays as long as records of the transaction do', ()
 })
 
 for (const marker of ['commit', 'abort'] as const) {
-  test(`a producer's newest batch stays as a header, with its marker (${marker}), until he has sent another`, () => {
+  test(`a producer's last batch header and ${marker} marker are kept until it sends another batch`, () => {
     const before = logOf([
       { entries: a1, producerId: 7, codec: 'gzip' },
       { entries: [], producerId: 7, marker },
@@ -332,7 +332,7 @@ test('of records that state the same offset, only the newest of each key stays',
   )
 })
 
-test('a batch that nothing is taken from is written as it was; one that does not decode, too', () => {
+test('a batch that loses no record, or cannot be decoded, is copied unchanged', () => {
   const good = batchOf({ entries: b1 }, 0)
   const odd = buildBatch([{ key: 'x', value: 'y' }], { baseOffset: 1, leaderEpoch: epoch, recordCount: 9 })
   const before = [good, { header: readBatchHeader(odd), bytes: odd }]
@@ -341,7 +341,7 @@ test('a batch that nothing is taken from is written as it was; one that does not
   assert.equal(gone, null)
 })
 
-test('what is handed out stays as it is while the next stretch is made, and lies in the same two memories', () => {
+test('the output alternates between two buffers, so that one stays intact while it is written', () => {
   const before = logOf(
     Array.from({ length: 24 }, (_, i) => ({ entries: [{ key: `${i}`, value: `${i % 10}`.repeat(100_000) }] })),
   )
@@ -351,7 +351,7 @@ test('what is handed out stays as it is while the next stretch is made, and lies
   assert.equal(memories.size, 2)
 })
 
-test('records without a key go, as in Kafka', () => {
+test('records without a key are removed, as in Kafka', () => {
   const { left } = compact(logOf([{ entries: [{ key: null, value: 'x' }, ...a1] }]))
   assert.deepEqual(
     recordsOf(left).map(({ offset }) => offset),
@@ -359,7 +359,7 @@ test('records without a key go, as in Kafka', () => {
   )
 })
 
-test('a file that is damaged anywhere is refused, and one that is cut', () => {
+test('a segment file is rejected if any byte is corrupt or if it is truncated', () => {
   const before = logOf([{ entries: a1 }, { entries: b1, codec: 'gzip' }, { entries: a2 }])
   const [only] = segmentsOf(before, 3)
   assert.ok(only !== undefined)
