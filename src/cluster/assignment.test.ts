@@ -39,10 +39,10 @@ function start(count: number, replication = {}): void {
   partition = { topicId: cluster.createTopic(1, 1, replication), index: 0 }
 }
 
-describe('an assignment in the metadata', () => {
+describe('a replica assignment in the metadata', () => {
   beforeEach(() => start(5))
 
-  it('is what a partition is to have; it moves until everything is there and nowhere else', () => {
+  it('sets the replication factor, and lists the replicas to add and to remove', () => {
     const home = record().chain[0]?.replicas.map(({ nodeId }) => nodeId) as NodeId[]
     const others = nodes(1, 2, 3, 4, 5).filter(nodeId => !home.includes(nodeId))
     send(...others)
@@ -52,7 +52,7 @@ describe('an assignment in the metadata', () => {
     assert.equal(cluster.metadata.topics.get(partition.topicId)?.replication.replicas, 2, 'as all partitions have two')
   })
 
-  it('is there at once where the copies are already', () => {
+  it('needs no reassignment if the replicas are already on its nodes', () => {
     const home = record().chain[0]?.replicas.map(({ nodeId }) => nodeId) as NodeId[]
     assert.deepEqual(replicasOf(record(), cluster.metadata), home)
     send(...home.toReversed())
@@ -66,7 +66,7 @@ describe('an assignment in the metadata', () => {
     )
   })
 
-  it('goes back to where it came from when the move is called off, however often it was sent elsewhere', () => {
+  it('returns to the original nodes when it is cancelled, also after several reassignments', () => {
     const home = record().chain[0]?.replicas.map(({ nodeId }) => nodeId) as NodeId[]
     const [a, b] = nodes(1, 2, 3, 4, 5).filter(nodeId => !home.includes(nodeId)) as [NodeId, NodeId]
     send(a)
@@ -79,7 +79,7 @@ describe('an assignment in the metadata', () => {
     assert.equal(record(), before, 'nothing is under way')
   })
 
-  it('goes back to as many nodes as it is to have, also where one was down when it was sent elsewhere', () => {
+  it('returns to all original nodes when it is cancelled, even if one was down at its start', () => {
     const home = holders()[0] as NodeId[]
     const { writer } = cluster.last(partition)
     const lost = home.find(nodeId => nodeId !== writer) as NodeId
@@ -96,7 +96,7 @@ describe('an assignment in the metadata', () => {
     assert.deepEqual(sorted(record().assignment), home)
   })
 
-  it('has as much of min.insync.replicas as there are copies for', () => {
+  it('raises the effective min.insync.replicas to the configured value when it adds replicas', () => {
     const { topicId } = partition
     const configs = [{ name: 'min.insync.replicas', value: '3' }]
     const replication = { replicas: 1, minInsync: 1, flush: 'sync', uncleanSeal: false } as const
@@ -105,7 +105,7 @@ describe('an assignment in the metadata', () => {
     assert.deepEqual([record().config.replicas, record().config.minInsync], [4, 3])
   })
 
-  it('ends when the topic is to have another number of copies, and stays with other configs', () => {
+  it('is removed when the replication factor changes, but not by other config changes', () => {
     const { topicId } = partition
     const configure = (replicas: number) => {
       const replication = { replicas, minInsync: 1, flush: 'sync', uncleanSeal: false } as const
@@ -118,7 +118,7 @@ describe('an assignment in the metadata', () => {
     assert.deepEqual([record().assignment, moveOf(record()), record().config.replicas], [[], null, 2])
   })
 
-  it('is refused, whole, for what makes no sense, and at another version of the topic', () => {
+  it('is refused as a whole if it is invalid or has a stale topic version', () => {
     const { topicId } = partition
     const refusal = (more: object) => {
       const command = { do: 'assignReplicas', topicId, version: version(), assignments: [], ...more } as const
@@ -136,7 +136,7 @@ describe('an assignment in the metadata', () => {
     assert.equal(record(), before)
   })
 
-  it('keeps a node from leaving for good', () => {
+  it('prevents the removal of a node that it names', () => {
     const home = record().chain[0]?.replicas.map(({ nodeId }) => nodeId) as NodeId[]
     const [other] = nodes(1, 2, 3, 4, 5).filter(nodeId => !home.includes(nodeId)) as [NodeId]
     send(other)
@@ -144,7 +144,7 @@ describe('an assignment in the metadata', () => {
     assert.ok(!leave.ok && leave.message.includes('is to have copies'))
   })
 
-  it('can come with a topic and with later partitions; the first segments are there, its first node writes', () => {
+  it('can be given for a new topic or new partitions, and its first node is the writer', () => {
     const topicId = id(7)
     const replication = { replicas: 2, minInsync: 1, flush: 'sync', uncleanSeal: false } as const
     const topic = { topicId, partitions: 2, replication, assignments: [nodes(4, 2), nodes(5, 1)] }
@@ -174,13 +174,13 @@ describe('an assignment in the metadata', () => {
   })
 })
 
-describe('what programs without assignments see', () => {
+describe('compatibility with releases that have no assignments', () => {
   const replication = { replicas: 1, minInsync: 1, flush: 'sync', uncleanSeal: false } as const
   const create = { do: 'createTopic', topicId: id(5), name: 'a', partitions: 1, configs: [], nowMs: 1 } as const
   const grow = { do: 'createPartitions', topicId: id(5), version: 0, total: 2, placements: [], nowMs: 1 } as const
   const assignments = [{ partition: 0, nodes: nodes(1) }]
 
-  it('commands are as they were, but for those that have some: these need the level', () => {
+  it('only commands with assignments use a new version and need the feature level', () => {
     const envelopeOf = (encoded: Buffer) => [encoded.readInt8(0), encoded.readInt16BE(1)]
     assert.deepEqual(envelopeOf(encodeCommand({ ...create, replication }, id(1))), [2, 1])
     assert.deepEqual(envelopeOf(encodeCommand(grow, id(1))), [22, 0])
@@ -196,7 +196,7 @@ describe('what programs without assignments see', () => {
     }
   })
 
-  it('a state without any is byte for byte what it was, and has the same checksum', () => {
+  it('a snapshot without assignments keeps its bytes and its checksum', () => {
     const saved = Buffer.from(unassignedState, 'base64')
     const metadata = decodeMetadata(saved)
     const [topic] = [...metadata.topics.values()] as [Topic]
@@ -208,7 +208,7 @@ describe('what programs without assignments see', () => {
     assert.equal(metadata.checksum(), unassignedChecksum)
   })
 
-  it('a state that has some comes back whole', () => {
+  it('a snapshot with assignments restores them, and its checksum covers them', () => {
     start(5)
     send(5, 4)
     const restored = decodeMetadata(encodeMetadata(cluster.metadata))
@@ -238,9 +238,9 @@ describe('the next segment of an assigned partition', () => {
     return placed?.replicas.map(({ nodeId }) => nodeId as number)
   }
 
-  it('goes to its nodes, the first of them writing', () => assert.deepEqual(next(), [b, a]))
+  it('is placed on the assigned nodes, with the first as the writer', () => assert.deepEqual(next(), [b, a]))
 
-  it('has others stand in for those that are down', () => {
+  it('uses other nodes in place of assigned nodes that are down', () => {
     cluster.dead.add(b)
     const placed = next() ?? []
     assert.deepEqual([placed.length, placed[0]], [2, a])
@@ -248,7 +248,7 @@ describe('the next segment of an assigned partition', () => {
     assert.equal(next()?.length, 2)
   })
 
-  it('is written by who recovers, and by turns only among its nodes', () => {
+  it('is written by the recovering node after a recovery, and otherwise by an assigned node', () => {
     assert.deepEqual(next({ reason: 'recovery', preferred: node(c) }), [c, b])
     assert.deepEqual(next({ reason: 'size', preferred: node(c) }), [a, b])
     assert.deepEqual(next({ reason: 'size', preferred: node(a) }), [a, b])
@@ -309,7 +309,7 @@ describe('the controller', () => {
     }
   }
 
-  it('brings all copies to where a partition is sent, never with fewer than there were, and has its first node write', () => {
+  it('moves all replicas without reducing their number, and makes the first node the writer', () => {
     begin(6)
     for (let i = 0; i < 4; i++) cluster.roll(partition)
     send(6, 5, 4)
@@ -329,7 +329,7 @@ describe('the controller', () => {
     assert.equal(record().version, version, 'then it is left alone')
   })
 
-  it('raises and lowers the number of copies', () => {
+  it('raises and lowers the number of replicas', () => {
     begin(4, { replicas: 1, minInsync: 1 })
     for (let i = 0; i < 3; i++) cluster.roll(partition)
     send(1, 2, 3, 4)
@@ -341,7 +341,7 @@ describe('the controller', () => {
     assert.deepEqual([moveOf(record()), fewest], [null, 1])
   })
 
-  it('waits with surplus copies for a node that is down, and goes on when it is back', () => {
+  it('keeps the old replicas while a target node is down, and finishes when it returns', () => {
     begin(4)
     cluster.roll(partition)
     send(1, 2, 3)
@@ -361,7 +361,7 @@ describe('the controller', () => {
     assert.deepEqual([moveOf(record()), fewest], [null, 3])
   })
 
-  it('has another node stand in for one that is gone for long, until it is back', () => {
+  it('uses a substitute for an assigned node that is down for long, until it returns', () => {
     begin(4)
     send(1, 2, 3)
     run(10_000)
@@ -379,7 +379,7 @@ describe('the controller', () => {
     )
   })
 
-  it('puts a partition back when the move is called off', () => {
+  it('moves a partition back when its reassignment is cancelled', () => {
     begin(6)
     send(1, 2, 3)
     run(10_000)

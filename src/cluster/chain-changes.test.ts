@@ -143,15 +143,15 @@ function opened(settings: Partial<ReplicationConfig> = {}): Machine {
   return m
 }
 
-describe('a chain', () => {
-  it('begins with its first segment, once', () => {
+describe('a segment chain', () => {
+  it('opens its first segment only once', () => {
     const m = opened()
     assert.deepEqual(m.chain, ['1 [0, ) open w1 e1 l0 on 1,2,3'])
     assert.deepEqual([m.partition.version, m.partition.nextEpoch, m.last.ackQuorum], [1, 1, 2])
     assert.match(m.no(m.first(1, 2, 3)), /^STALE: the chain has its first segment/)
   })
 
-  it('grows when its writer seals: the same leader epoch, a higher write epoch, other replicas', () => {
+  it('keeps its leader epoch at a roll, with a higher write epoch and possibly other replicas', () => {
     const m = opened()
     assert.equal(m.ok(m.roll(10, m.place(1, 4, 5))), 2)
     assert.deepEqual(m.chain, ['1 [0, 10) sealed w1 e1 l0 on 1,2,3 complete 1,2', '2 [10, ) open w1 e2 l0 on 1,4,5'])
@@ -159,7 +159,7 @@ describe('a chain', () => {
     assert.deepEqual([sealed?.bytes, sealed?.maxTimestamp, sealed?.checksum, sealed?.sealReason], [100, 10, 10, 'size'])
   })
 
-  it('has a new leader epoch when another node writes, or the same one after a restart', () => {
+  it('gets a new leader epoch when the writer changes or restarts', () => {
     const m = opened()
     m.ok(m.roll(10, m.place(2, 1, 3)))
     assert.equal(m.last.leaderEpoch, 1)
@@ -170,7 +170,7 @@ describe('a chain', () => {
     assert.deepEqual([m.last.leaderEpoch, m.partition.leaderEpoch], [2, 2])
   })
 
-  it('goes on in a new life with a recovery: what was open has the leader epoch of the life before', () => {
+  it('needs a recovery in a new cluster generation, and the old segment keeps its leader epoch', () => {
     const m = opened()
     m.partition = { ...m.partition, leaderEpoch: 1000 as LeaderEpoch }
     assert.match(m.no(m.roll(10, m.place(1, 2, 3))), /^STALE: the segment is of an earlier life/)
@@ -180,7 +180,7 @@ describe('a chain', () => {
     m.ok(m.roll(20, m.place(1, 2, 3)))
   })
 
-  it('does not grow by an empty segment: the next takes its place, with an id and an epoch of its own', () => {
+  it('replaces an empty segment with the next one, which has a new id and epoch', () => {
     const m = opened()
     m.ok(m.roll(10, m.place(1, 2, 3)))
     m.ok(m.roll(10, m.place(1, 2, 4), []))
@@ -194,21 +194,21 @@ describe('sealAndOpen is refused', () => {
   const refusals: readonly [string, (m: Machine) => PartitionChange, RegExp][] = [
     ['for another segment', m => ({ ...m.roll(5, m.place(1, 2)), segment: 9 }) as PartitionChange, /^STALE/],
     ['with another epoch', m => ({ ...m.roll(5, m.place(1, 2)), epoch: 0 }) as PartitionChange, /^STALE/],
-    ['before the base', m => m.roll(-1, m.place(1, 2)), /^INVALID: a segment does not end before it begins/],
-    ['with fewer copies than the quorum', m => m.roll(5, m.place(1, 2), [1]), /^INVALID: fewer complete/],
-    ['with a copy counted twice', m => m.roll(5, m.place(1, 2), [1, 1]), /^INVALID: a copy counts once/],
-    ['with a stranger as a copy', m => m.roll(5, m.place(1, 2), [1, 4]), /^INVALID: only a replica/],
+    ['for an end before the base', m => m.roll(-1, m.place(1, 2)), /^INVALID: a segment does not end before it begins/],
+    ['with fewer replicas than the quorum', m => m.roll(5, m.place(1, 2), [1]), /^INVALID: fewer complete/],
+    ['with a replica counted twice', m => m.roll(5, m.place(1, 2), [1, 1]), /^INVALID: a copy counts once/],
+    ['with a non-replica as complete', m => m.roll(5, m.place(1, 2), [1, 4]), /^INVALID: only a replica/],
     ['with too few next replicas', m => m.roll(5, m.place(1)), /^INVALID: the topic wants at least 2/],
     ['with too many next replicas', m => m.roll(5, m.place(1, 2, 3, 4)), /^INVALID: the topic wants 3/],
     ['with a node twice', m => m.roll(5, { ...m.place(1, 2, 2) }), /^INVALID: a node has one copy/],
     [
-      'with a writer that has no copy',
+      'with a writer that has no replica',
       m => m.roll(5, { ...m.place(1, 2), writer: 3 as NodeId }),
       /^INVALID: the writer/,
     ],
     ['with another quorum', m => m.roll(5, { ...m.place(1, 2, 3), ackQuorum: 1 }), /^INVALID: another quorum/],
     [
-      'with a next writer that has started again',
+      'with a next writer that has restarted',
       m => {
         const next = m.place(2, 1, 3)
         m.restart(2)
@@ -241,7 +241,7 @@ describe('sealAndOpen is refused', () => {
 })
 
 describe('a recovery', () => {
-  it('begins under an epoch of its own, and ends with the next writer and leader epoch', () => {
+  it('gets its own epoch, and ends with a new writer and leader epoch', () => {
     const m = opened()
     assert.equal(m.ok(m.fence()), 2)
     assert.equal(m.last.state, 'sealing')
@@ -250,14 +250,14 @@ describe('a recovery', () => {
     assert.equal(m.partition.chain[0]?.sealReason, 'recovery')
   })
 
-  it('raises the leader epoch though the same boot of the same node goes on', () => {
+  it('raises the leader epoch even if the same process remains the writer', () => {
     const m = opened()
     m.ok(m.fence())
     m.ok(m.recovered(2, 7, [m.replica(1), m.replica(3)], m.place(1, 3)))
     assert.equal(m.last.leaderEpoch, 1)
   })
 
-  it('that began later makes one before it void', () => {
+  it('is invalidated by a later recovery', () => {
     const m = opened()
     m.ok(m.fence())
     assert.equal(m.ok(m.fence()), 3)
@@ -267,7 +267,7 @@ describe('a recovery', () => {
     assert.match(m.no(m.recovered(3, 7, complete, m.place(2, 3))), /^STALE: no recovery has begun/)
   })
 
-  it('does not begin for a segment that is sealed by now, nor for another epoch', () => {
+  it('is refused for a segment that is already sealed, or with a wrong epoch', () => {
     const m = opened()
     const late = m.fence()
     assert.match(m.no(m.fence(9)), /^STALE/)
@@ -275,7 +275,7 @@ describe('a recovery', () => {
     assert.match(m.no(late), /^STALE: it is not the segment/)
   })
 
-  it('ends with copies that still are what answered: same disk, same boot', () => {
+  it('completes only with a quorum of replicas that have not restarted or changed their disk', () => {
     const m = opened()
     m.ok(m.fence())
     const [two, three] = [m.replica(2), m.replica(3)]
@@ -286,7 +286,7 @@ describe('a recovery', () => {
     assert.match(m.no(m.recovered(2, 7, [m.replica(2)], m.place(2, 4))), /^INVALID: fewer complete/)
   })
 
-  it('may copy to nodes that take the place of lost ones, and to the new disk of an old one', () => {
+  it('may copy the segment to substitute nodes, and to the new disk of a former replica', () => {
     const m = opened()
     m.wipe(3)
     m.ok(m.fence())
@@ -299,7 +299,7 @@ describe('a recovery', () => {
     )
   })
 
-  it('of the only copy waits for it, unless the topic would rather lose it', () => {
+  it('cannot complete without the only replica, unless unclean leader election is enabled', () => {
     for (const uncleanSeal of [false, true]) {
       const m = new Machine({ replicas: 1, minInsync: 1, uncleanSeal })
       m.ok(m.first(1))
@@ -316,7 +316,7 @@ describe('a recovery', () => {
     }
   })
 
-  it('never ends below the log start: what was deleted had been committed', () => {
+  it('never ends below the log start offset, because deleted records were committed', () => {
     const m = opened()
     m.ok({ do: 'advanceStart', version: 1, offset: at(8) })
     assert.match(m.no(m.roll(7, m.place(1, 2))), /^INVALID: records/)
@@ -327,7 +327,7 @@ describe('a recovery', () => {
   })
 })
 
-describe('copies of a sealed segment', () => {
+describe('replicas of a sealed segment', () => {
   const sealed = () => {
     const m = opened()
     m.ok(m.roll(10, m.place(1, 2, 3)))
@@ -345,7 +345,7 @@ describe('copies of a sealed segment', () => {
   })
   const copies = (m: Machine) => m.chain[0]?.replace(/.* on /, '')
 
-  it('are completed, added and taken away', () => {
+  it('can be completed, added and removed', () => {
     const m = sealed()
     m.ok(add(m, m.replica(3)))
     m.ok(add(m, m.replica(4)))
@@ -354,7 +354,7 @@ describe('copies of a sealed segment', () => {
     assert.equal(copies(m), '2,3,4 complete 2,3,4')
   })
 
-  it('that are there, or are not, are left as they are by a repetition', () => {
+  it('are unchanged by a repeated addition or the removal of a node without a replica', () => {
     const m = sealed()
     m.ok(add(m, m.replica(3)))
     const { version } = m.partition
@@ -363,7 +363,7 @@ describe('copies of a sealed segment', () => {
     assert.equal(m.partition.version, version)
   })
 
-  it('that are corrupt stop counting and stay replicas, but for the last complete one', () => {
+  it('are marked incomplete when they are corrupt, except for the last complete one', () => {
     const m = sealed()
     const mark = (replica: Replica) => ({ ...add(m, replica), do: 'markIncomplete' }) as PartitionChange
     m.ok(add(m, m.replica(3)))
@@ -375,7 +375,7 @@ describe('copies of a sealed segment', () => {
     assert.match(m.no(mark(m.replica(3))), /^INVALID: it is the last complete replica/)
   })
 
-  it('count on the disk where they were made', () => {
+  it('are not added if their node has restarted or changed its disk since the copy', () => {
     const m = sealed()
     const copied = m.replica(3)
     m.restart(3)
@@ -386,7 +386,7 @@ describe('copies of a sealed segment', () => {
     assert.equal(copies(m), '1,2,3 complete 1,2,3')
   })
 
-  it('never go with the last complete one, unless the archive has it', () => {
+  it('keep the last complete one, unless the object store has the whole segment', () => {
     const m = sealed()
     m.ok(remove(m, 1))
     assert.match(m.no(remove(m, 2)), /^INVALID: it is the last copy/)
@@ -407,7 +407,7 @@ describe('copies of a sealed segment', () => {
     assert.equal(copies(m), '3,4 complete 4')
   })
 
-  it('that are lost are taken out, though what is left is incomplete, but not the very last trace of where it was', () => {
+  it('on lost disks can be removed, but the last listed replica stays even if incomplete', () => {
     const m = sealed()
     m.wipe(1)
     m.wipe(2)
@@ -417,7 +417,7 @@ describe('copies of a sealed segment', () => {
     assert.match(m.no(remove(m, 3)), /^INVALID: it is the last copy/)
   })
 
-  it('are known by the boot that completed them last', () => {
+  it('record the incarnation of the node that completed them last', () => {
     const m = sealed()
     m.restart(1)
     const { version } = m.partition
@@ -427,7 +427,7 @@ describe('copies of a sealed segment', () => {
     assert.equal(copies(m), '1,2,3 complete 2,1')
   })
 
-  it('that are surplus are taken away down to what the topic wants, each by somebody who saw the state before', () => {
+  it('are removed as surplus only down to the replication factor, at the current version', () => {
     const m = sealed()
     const surplus = (nodeId: number, version = m.partition.version): PartitionChange => {
       const segment = m.partition.chain[0]?.id as SegmentId
@@ -449,7 +449,7 @@ describe('copies of a sealed segment', () => {
     assert.equal(m.partition.chain.length, 2, 'the last copy of a deleted segment goes with the segment')
   })
 
-  it('are not added to or taken from a segment that is not sealed', () => {
+  it('cannot be added or removed while the segment is open, nor added while it is being deleted', () => {
     const m = opened()
     assert.match(m.no(add(m, m.replica(4))), /^STALE/)
     assert.match(m.no(remove(m, 3)), /^STALE/)
@@ -459,7 +459,7 @@ describe('copies of a sealed segment', () => {
     assert.match(m.no(add(m, m.replica(4))), /^STALE: the segment is deleting/)
   })
 
-  it('of the newest sealed segment stay when all is trimmed, also while empty segments replace each other', () => {
+  it('are kept for the newest sealed segment below the log start, also after empty rolls', () => {
     const m = sealed()
     m.ok(m.roll(20, m.place(1, 2, 3)))
     m.ok({ do: 'advanceStart', version: m.partition.version, offset: at(20) })
@@ -471,7 +471,7 @@ describe('copies of a sealed segment', () => {
     )
   })
 
-  it('of deleted segments go one by one, and the segment with the last, from the front of the chain', () => {
+  it('are removed one by one after a deletion, and empty segments leave the chain oldest first', () => {
     const m = sealed()
     m.ok(m.roll(20, m.place(1, 2, 3)))
     m.ok(m.roll(30, m.place(1, 2, 3)))
@@ -492,7 +492,7 @@ describe('copies of a sealed segment', () => {
     assert.match(m.no(drop(1, second)), /^UNKNOWN/)
   })
 
-  it('of the newest sealed segment stay until the next is sealed: they know the producers at its base', () => {
+  it('are kept for their producer state until the next seal, except on a standalone broker', () => {
     const states = (m: Machine) => m.partition.chain.map(({ base, state }) => `${base} ${state}`)
     const m = sealed()
     m.ok({ do: 'advanceStart', version: m.partition.version, offset: at(12) })
@@ -528,7 +528,7 @@ describe('compaction', () => {
     compacted: { bytes: 5, maxTimestamp: 6, checksum: 7, replicas: nodes.map(id => m.replica(id)) },
   })
 
-  it('puts one segment, with another id, in the place of several', () => {
+  it('replaces several segments with one that has a new id', () => {
     const m = opened()
     for (const end of [10, 20, 30]) m.ok(m.roll(end, m.place(1, 2, 3)))
     assert.equal(m.ok(replaced(m, [2, 3])), 5)
@@ -539,7 +539,7 @@ describe('compaction', () => {
     ])
   })
 
-  it('takes an id that was taken for it before, once', () => {
+  it('may use a segment id that was reserved for it, but only once', () => {
     const m = opened()
     for (const end of [10, 20, 30]) m.ok(m.roll(end, m.place(1, 2, 3)))
     const given = m.nextSegmentId++ as SegmentId
@@ -553,7 +553,7 @@ describe('compaction', () => {
     assert.equal(m.ok(m.roll(40, m.place(1, 2, 3))), given + 1)
   })
 
-  it('is refused for what does not follow each other, is not sealed, has two leader epochs or fewer copies', () => {
+  it('is refused for non-adjacent or unsealed segments, mixed leader epochs or too few replicas', () => {
     const m = opened()
     m.ok(m.roll(10, m.place(1, 2, 3)))
     m.ok(m.roll(20, m.place(2, 1, 3)))
@@ -568,7 +568,7 @@ describe('compaction', () => {
   })
 })
 
-describe('whatever is ordered', () => {
+describe('after random commands', () => {
   type Step = { readonly what: number; readonly a: number; readonly b: number; readonly c: number }
   const anyStep = fc.record<Step>(
     { what: fc.nat(11), a: fc.nat(5), b: fc.nat(5), c: fc.nat(30) },
@@ -629,7 +629,7 @@ describe('whatever is ordered', () => {
     return { do: 'setArchived', version: m.partition.version, segment: id, archive: [...known, range] }
   }
 
-  it('the chain has no gaps, one unsealed end, rising epochs, and copies enough', () => {
+  it('the chain has no gaps, one open segment, rising epochs and enough replicas', () => {
     let done = 0
     fc.assert(
       fc.property(fc.array(anyStep, { minLength: 20, maxLength: 80 }), steps => {

@@ -27,7 +27,7 @@ const envelope = message({
 })
 const requestId = '00000000000000000000000000000001' as TopicId
 
-describe('a command', () => {
+describe('a metadata command', () => {
   it('of any kind reads back as it was written, with its request id', () => {
     fc.assert(
       fc.property(anyCommand, anyId, fc.integer({ min: -1, max: 1e9 }), (command, id, seen) => {
@@ -38,7 +38,7 @@ describe('a command', () => {
     )
   })
 
-  it('has a number of its own, for ever', () => {
+  it('has a unique type number, and the first 40 numbers have no gaps', () => {
     const types = Object.values(commandTables).map(({ type }) => type)
     assert.equal(new Set(types).size, types.length)
     assert.deepEqual(
@@ -47,7 +47,7 @@ describe('a command', () => {
     )
   })
 
-  it('of a type or version that nobody knows is told apart, with its feature level, not guessed at', () => {
+  it('of an unknown type or version is decoded as unknown, with its feature level', () => {
     for (const [type, version, level] of [
       [99, 0, 1],
       [2, 3, 1],
@@ -59,7 +59,7 @@ describe('a command', () => {
     }
   })
 
-  it('that was cut or changed is an error of the reader or another command, never anything else', () => {
+  it('that is truncated or corrupt either decodes or throws a ProtocolError', () => {
     const prng = new Prng(3)
     fc.assert(
       fc.property(anyCommand, anyId, (command, id) => {
@@ -77,7 +77,7 @@ describe('a command', () => {
   })
 })
 
-describe('what the chain proposes', () => {
+describe('a command that the chain proposes', () => {
   const partition = { topicId: requestId, index: 3 }
   const replica = { nodeId: 2 as NodeId, diskId: 'd'.repeat(32) as DiskId, incarnation: 4 }
   const next = { writer: replica.nodeId, writerIncarnation: 4, replicas: [replica], ackQuorum: 1 }
@@ -91,7 +91,7 @@ describe('what the chain proposes', () => {
     { do: 'removeReplica', ...about, nodeId: replica.nodeId },
   ]
   for (const command of commands) {
-    it(`comes through as it is: ${command.do}`, () => {
+    it(`is encoded and decoded unchanged: ${command.do}`, () => {
       const decoded = decodeCommand(encodeCommand(fromChain(command, 77), requestId))
       assert.ok('command' in decoded)
       const { partition: id, ...fields } = command

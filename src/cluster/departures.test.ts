@@ -67,7 +67,7 @@ class Cluster extends TestCluster {
 }
 
 describe('a drain', () => {
-  it('is refused where too few nodes would be left, also by two drains together', () => {
+  it('is refused if too few nodes would remain, counting other draining nodes', () => {
     const cluster = new Cluster('', '', '', '')
     cluster.topic(1, 3)
     cluster.topic(2, 2)
@@ -81,7 +81,7 @@ describe('a drain', () => {
     assert.equal(cluster.set(9, 'draining'), 'there is no node 9')
   })
 
-  it('outlives a restart of the node and a snapshot', () => {
+  it('survives a restart of the node and a snapshot', () => {
     const cluster = new Cluster('', '')
     cluster.set(2, 'draining')
     cluster.start(2)
@@ -92,7 +92,7 @@ describe('a drain', () => {
     )
   })
 
-  it('gives assignments another node, on a rack that they lack', () => {
+  it('replaces the node in assignments with one from a rack that they lack', () => {
     const cluster = new Cluster('a', 'b', 'a', 'b')
     const partition = cluster.topic(1, 2)
     const assignments = [{ partition: 0, nodes: [2, 1].map(node) }]
@@ -102,7 +102,7 @@ describe('a drain', () => {
   })
 })
 
-describe('a removal', () => {
+describe('the removal of a node', () => {
   it('waits for the open segment and for the replicas that the object store lacks', () => {
     const cluster = new Cluster('', '')
     const partition = cluster.topic(1, 1)
@@ -133,7 +133,7 @@ describe('a removal', () => {
     assert.deepEqual([isReleased(chain[0] as Segment), chain[1]?.complete], [true, [3 - writer]])
   })
 
-  it('bars the disk for good, is no recovery, and leaves the id to a replacement', () => {
+  it('needs a drain, bars the old disk, and lets a new disk reuse the node id', () => {
     const cluster = new Cluster('', '')
     assert.equal(cluster.set(2, 'removed'), 'node 2 is not draining')
     cluster.set(2, 'draining')
@@ -155,8 +155,8 @@ describe('a removal', () => {
   })
 })
 
-describe('a dead node', () => {
-  it('must be down, and takes its only replicas along only when that is accepted', () => {
+describe('declaring a node lost', () => {
+  it('requires that it is down, and --accept-data-loss if it has the only replica', () => {
     const cluster = new Cluster('', '', '')
     const [single, safe] = [cluster.topic(1, 1), cluster.topic(2, 3)]
     for (const partition of [single, single, safe]) cluster.roll(partition)
@@ -175,7 +175,7 @@ describe('a dead node', () => {
     assert.match(cluster.set(writer, 'active'), /is lost/)
   })
 
-  it('is the last of an open segment’s quorum when another is lost already', () => {
+  it('is refused as data loss for the second of three replicas of an open segment', () => {
     const cluster = new Cluster('', '', '', '', '')
     const partition = { topicId: cluster.createTopic(1, 1), index: 0 }
     const [first = 0, second = 0] = cluster.last(partition).replicas.map(({ nodeId }) => nodeId)

@@ -38,8 +38,8 @@ function assertHigher(metadata: Metadata, partition: PartitionId, before: readon
   )
 }
 
-describe('a new life', () => {
-  it('leaves out every number that a life of the same state has come to, also where nobody claims an era', () => {
+describe('a new cluster generation', () => {
+  it('skips the ids and epochs that an earlier generation may have used, even without an era', () => {
     const { cluster, partition } = oldState()
     const first = lifeOf(cluster, 0, nowMs)
     assertHigher(first, partition, numbersOf(cluster.metadata, partition))
@@ -49,7 +49,7 @@ describe('a new life', () => {
     assert.ok((second.partition(partition)?.leaderEpoch ?? 0) > epochs)
   })
 
-  it('has its own in each era, also where several begin in one moment, or by a clock that stands still', () => {
+  it('has higher ids and epochs in each later era, even if the clock stands still', () => {
     for (const atMs of [0, nowMs, Date.UTC(3000, 0)]) {
       const { cluster, partition } = oldState()
       let before = numbersOf(cluster.metadata, partition)
@@ -62,7 +62,7 @@ describe('a new life', () => {
     }
   })
 
-  it('is begun by the first of several nodes that take over together', () => {
+  it('is begun only once when several nodes take over at the same time', () => {
     const { cluster, partition } = oldState()
     const [one, other] = [
       beginGenerationCommand(cluster.metadata, 2, nowMs),

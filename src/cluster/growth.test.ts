@@ -196,7 +196,7 @@ const wanted = (replicas: number, minInsync: number): ReplicationConfig => ({
 })
 
 describe('a topic of release 0.1.0', () => {
-  it('goes on with one copy, gets three on three nodes, and one again', () => {
+  it('keeps working with one replica, grows to three on three nodes, and shrinks to one again', () => {
     const cluster = new SmallCluster()
     const { metadata } = cluster
     const leaderEpoch = cluster.record.leaderEpoch

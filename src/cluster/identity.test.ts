@@ -16,7 +16,7 @@ async function withIdentity(saves = 1): Promise<{ disk: MemoryDisk; identity: No
 }
 
 describe('the identity of a node', () => {
-  it('is read back as it was saved last; before the first start there is none', async () => {
+  it('reads back as it was last saved, and is absent before the first start', async () => {
     assert.equal(await loadIdentity(new MemoryDisk()), null)
     for (const saves of [1, 2, 3, 4]) {
       const { disk, identity } = await withIdentity(saves)
@@ -26,12 +26,12 @@ describe('the identity of a node', () => {
     }
   })
 
-  it('is never the id that stands for none', () => {
+  it('never gets the all-zero id', () => {
     assert.notEqual(randomId(zeros), '0'.repeat(32) as TopicId)
     assert.match(randomId(random), /^[0-9a-f]{32}$/)
   })
 
-  it('survives a crash at any operation of a save: the one before or the new one, never neither', async () => {
+  it('is the old or the new one after a crash at any operation of a save', async () => {
     for (const saves of [1, 2, 3]) {
       for (const end of ['kill', 'losePower'] as const) {
         for (let last = 1, isOver = false; !isOver; last++) {
@@ -60,14 +60,14 @@ describe('the identity of a node', () => {
     }
   })
 
-  it('needs no room to be saved again: a node starts on a full disk', async () => {
+  it('can be saved again on a full disk', async () => {
     const { disk, identity } = await withIdentity(2)
     disk.files.capacityBytes = disk.files.usedBytes
     const saved = await saveIdentity(disk, { ...identity, attempted: 50 })
     assert.deepEqual(await loadIdentity(disk), saved)
   })
 
-  it('with any bit flipped is the other copy, and with both damaged an error, never another identity', async () => {
+  it('falls back to its second copy if one is corrupt, and fails to load if both are', async () => {
     const { disk, identity } = await withIdentity(3)
     const older = (await withIdentity(2)).identity
     const { size } = disk.files.file('identity')
@@ -84,7 +84,7 @@ describe('the identity of a node', () => {
     await assert.rejects(loadIdentity(disk), { code: 'CORRUPT' })
   })
 
-  it('that cannot be synced is a failure of the disk', async () => {
+  it('reports DISK_FAILED if its sync fails', async () => {
     const { disk, identity } = await withIdentity(2)
     const fault = ({ kind }: Operation): Fault | null => (kind === 'sync' ? { error: 'EIO' } : null)
     await assert.rejects(saveIdentity(disk.kill({ fault }), identity), { code: 'DISK_FAILED' })

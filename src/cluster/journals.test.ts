@@ -28,7 +28,7 @@ function withJournal() {
   return { cluster, metadata: cluster.metadata, first, second, journal, refusalOf, takeIn }
 }
 
-test('the stored segments of a writer share one journal and have one replica, whatever the replication factor', () => {
+test('the diskless segments of a writer share one journal and have one replica each', () => {
   const { cluster, metadata, second, journal } = withJournal()
   assert.deepEqual([...metadata.journals.records.keys()], [journal])
   assert.deepEqual([cluster.last(second).journal, cluster.last(second).replicas.length], [journal, 1])
@@ -47,7 +47,7 @@ test('a restart closes the journal: no cache copy is trusted, no segment is resu
   assert.equal(refusalOf(trim(1)), 'STALE')
 })
 
-test('numbered objects are condemned with the last takeIn, and shared ones with the last range', () => {
+test('numbered objects are marked for deletion at the last takeIn, shared ones with the last range', () => {
   const { cluster, metadata, first, second, journal, refusalOf, takeIn } = withJournal()
   const [sealed, open] = cluster.partition(first).chain as [Segment, Segment]
   assert.equal(refusalOf(takeIn(first, sealed, 10)), 'INVALID')

@@ -55,7 +55,7 @@ class Loss extends TestCluster {
 }
 
 describe('recoverCluster', () => {
-  it('keeps of each segment what the survivor has', () => {
+  it('keeps the part of each segment that the surviving node has', () => {
     const c = new Loss()
     c.recover(c.remnant(0, 10, 3), c.remnant(1, 14, 3), c.remnant(3, 32, 3))
     assert.deepEqual(c.chain, [
@@ -67,13 +67,13 @@ describe('recoverCluster', () => {
     ])
   })
 
-  it('removes an open segment of which nothing is left', () => {
+  it('removes an open segment of which no record survives', () => {
     const c = new Loss()
     c.recover(c.remnant(3, 30))
     assert.equal(c.last(c.id).end, 30)
   })
 
-  it('raises the level past the lost nodes, and refuses their disks for good', () => {
+  it('raises the feature level despite the lost nodes, and refuses their disks permanently', () => {
     const c = new Loss()
     const old = c.replica(1)
     c.recover()
@@ -90,7 +90,7 @@ describe('recoverCluster', () => {
 })
 
 describe('forceFeatureLevel', () => {
-  it('passes over the nodes that it names and no others', () => {
+  it('ignores only the outdated nodes that it names', () => {
     const c = new Loss()
     c.start(3)
     const force = (...nodeIds: number[]) =>
@@ -115,7 +115,7 @@ describe('keepLongestReplica', () => {
 })
 
 describe('shortenReplica', () => {
-  it('gives records up only with the last complete replica', () => {
+  it('gives up records only when it shortens the last complete replica', () => {
     const c = new Loss()
     c.apply({ do: 'forceFeatureLevel', level: repairs, passedOver: [1, 2, 3].map(node) })
     const shorten = (nodeId: number, end: number) =>

@@ -36,7 +36,7 @@ class Chain extends TestCluster {
 }
 
 describe('a sealed segment', () => {
-  it('is lost with the last disk that has all of it, and not while that node is only down', () => {
+  it('is lost when the last disk with a complete replica is replaced, not while its node is down', () => {
     const c = new Chain()
     c.wipe(1)
     c.apply({ do: 'setNodeUp', nodeId: node(2), incarnation: 1, isUp: false })
@@ -46,7 +46,7 @@ describe('a sealed segment', () => {
     assert.deepEqual(c.lost, [10])
   })
 
-  it('is given up only with others that are lost too, and then keeps its offsets and takes no replica', () => {
+  it('can be given up only if it is lost, and then keeps its offsets and accepts no replica', () => {
     const c = new Chain()
     c.wipe(1)
     c.wipe(2)
@@ -60,7 +60,7 @@ describe('a sealed segment', () => {
     assert.equal(decodeMetadata(encodeMetadata(c.metadata)).checksum(), c.metadata.checksum())
   })
 
-  it('is not given up where a replica has become complete since the operator looked', () => {
+  it('is not given up if a replica has become complete in the meantime', () => {
     const c = new Chain()
     c.wipe(1)
     c.wipe(2)
@@ -69,7 +69,7 @@ describe('a sealed segment', () => {
     assert.equal(c.metadata.apply(command, id(1)).ok, false)
   })
 
-  it('is not lost where the object store has all of it, and keeps the part that the store has', () => {
+  it('is not lost if the object store has all of it, and keeps its uploaded part when given up', () => {
     const c = new Chain()
     const archive = (at: number, end: number) => {
       const { id: segment, base } = c.segment(at)

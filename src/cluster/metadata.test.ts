@@ -142,7 +142,7 @@ const register = (confirmed: number, attempted: number, incarnation: number, mor
 })
 
 describe('createTopic', () => {
-  it('opens the first segment of each partition that has a placement; others wait for theirs', () => {
+  it('opens the first segment of each partition that has a placement, and the others later', () => {
     const m = new Machine().withNodes(3)
     m.ok(createReplicated(m))
     const [first] = m.partition(0).chain
@@ -158,7 +158,7 @@ describe('createTopic', () => {
     assert.deepEqual([m.chain(0), m.chain(1)], [['1: [0, ) open'], ['2: [0, ) open']])
   })
 
-  it('is refused whole when one placement is, and for a replication that makes no sense', () => {
+  it('is refused as a whole for one invalid placement or for invalid replication settings', () => {
     const m = new Machine().withNodes(3)
     const wrong = { ...m.place(1, 2, 3), ackQuorum: 1 }
     const command = createReplicated(m) as Extract<Command, { do: 'createTopic' }>
@@ -172,7 +172,7 @@ describe('createTopic', () => {
     assert.equal(m.refused(alone), 'INVALID', 'one copy, at nobody’s')
   })
 
-  it('without a replication is of one copy, as a node by itself makes it', () => {
+  it('without replication settings creates one replica, as on a standalone broker', () => {
     const m = new Machine()
     m.ok(create())
     m.ok(create('other', id(0xbb)))
@@ -184,7 +184,7 @@ describe('createTopic', () => {
     assert.deepEqual([...(m.metadata.topics.get(orders)?.configs ?? [])], [['retention.ms', '5']])
   })
 
-  it('is refused for a name or an id that is taken, and for no partitions at all', () => {
+  it('is refused for a name or id in use, and for zero or too many partitions', () => {
     const m = new Machine()
     m.ok(create())
     assert.equal(m.refused(create('orders', id(0xbb))), 'EXISTS')
@@ -193,7 +193,7 @@ describe('createTopic', () => {
     assert.equal(m.refused(create('other', id(0xbb), 100_001)), 'INVALID')
   })
 
-  it('does not come back from the dead: a retry of what was made, deleted and forgotten is refused', () => {
+  it('refuses a very late retry, which would recreate a deleted topic', () => {
     const m = new Machine()
     m.metadata.apply(create(), id(0xf00), 0)
     m.ok({ do: 'deleteTopic', topicId: orders })
@@ -213,7 +213,7 @@ describe('createPartitions', () => {
     return m
   }
 
-  it('lets a topic grow; a new partition without a placement waits for its own', () => {
+  it('adds partitions, and those without a placement are opened later', () => {
     const m = withTopic()
     m.metadata.takeTouched()
     const before = [m.partition(0), m.partition(1)]
@@ -232,7 +232,7 @@ describe('createPartitions', () => {
     assert.equal(m.metadata.loads.get(node(2))?.writers, 2)
   })
 
-  it('is not done twice, by a retry or by another who saw the same', () => {
+  it('is applied once, despite a retry or another request for the same topic version', () => {
     const m = withTopic()
     const request = id(0xf00)
     const first = m.metadata.apply(grow(0, 4), request)
@@ -242,7 +242,7 @@ describe('createPartitions', () => {
     assert.equal(m.metadata.topics.get(orders)?.partitions.length, 6)
   })
 
-  it('is refused, whole, where it would not grow, for too many, and with a placement that is refused', () => {
+  it('is refused as a whole if it adds no partitions or too many, or has an invalid placement', () => {
     const m = withTopic()
     for (const total of [2, 1, 0, -1, 100_001]) assert.equal(m.refused(grow(0, total)), 'INVALID')
     assert.equal(m.refused({ ...grow(0, 3), topicId: id(9) }), 'UNKNOWN')
@@ -254,7 +254,7 @@ describe('createPartitions', () => {
 })
 
 describe('configureTopic', () => {
-  it('changes the configs of a topic and what its partitions want, at the version that was seen', () => {
+  it('changes the configs and the replication settings, only at the current topic version', () => {
     const m = new Machine().withNodes(3)
     m.ok(createReplicated(m))
     const command: Command = {
@@ -274,7 +274,7 @@ describe('configureTopic', () => {
 })
 
 describe('deleteTopic', () => {
-  it('frees the name at once and the topic with its purge', () => {
+  it('frees the name at once, and the topic id when the topic is purged', () => {
     const m = new Machine()
     m.ok(create())
     m.ok({ do: 'deleteTopic', topicId: orders })
@@ -287,7 +287,7 @@ describe('deleteTopic', () => {
     assert.equal(m.metadata.topicNamed('orders')?.id, id(0xbb), 'the name is the new topic’s')
   })
 
-  it('is refused twice and for what is not there; only what was deleted is purged', () => {
+  it('is refused for an unknown or deleted topic, and only a deleted topic can be purged', () => {
     const m = new Machine()
     m.ok(create())
     assert.equal(m.refused({ do: 'deleteTopic', topicId: id(9) }), 'UNKNOWN')
@@ -298,8 +298,8 @@ describe('deleteTopic', () => {
   })
 })
 
-describe('rollOneCopy, as a node by itself did it', () => {
-  it('ends the open segment where it says and opens the next there', () => {
+describe('rollOneCopy, the old roll command of a standalone broker,', () => {
+  it('seals the open segment at the given offset and opens the next one there', () => {
     const m = new Machine()
     m.ok(create())
     m.ok(seal(1, 10))
@@ -331,7 +331,7 @@ describe('rollOneCopy, as a node by itself did it', () => {
     )
   })
 
-  it('is refused for an empty segment, a stale version and what is not there', () => {
+  it('is refused for an empty segment, a stale version and an unknown partition', () => {
     const m = new Machine()
     m.ok(create())
     assert.equal(m.refused(seal(1, 0)), 'INVALID')
@@ -345,7 +345,7 @@ describe('rollOneCopy, as a node by itself did it', () => {
 })
 
 describe('advanceStart and dropSegments', () => {
-  it('mark what lies wholly below the log start, and take it out once its files are gone', () => {
+  it('mark the segments below the log start offset for deletion, and then remove them', () => {
     const m = new Machine()
     m.ok(create())
     for (const [version, end] of [
@@ -365,7 +365,7 @@ describe('advanceStart and dropSegments', () => {
     assert.deepEqual(m.chain(), ['5: [30, ) open'], 'the open segment stays')
   })
 
-  it('are refused when they would go back, or drop what is not below the log start', () => {
+  it('refuse to lower the log start offset or to drop a segment above it', () => {
     const m = new Machine()
     m.ok(create())
     m.ok(seal(1, 10))
@@ -380,7 +380,7 @@ describe('advanceStart and dropSegments', () => {
 })
 
 describe('allocateProducerIds', () => {
-  it('gives each block once, one behind the other', () => {
+  it('hands out consecutive blocks that do not overlap', () => {
     const m = new Machine()
     const take = (count: number) => m.ok({ do: 'allocateProducerIds', nodeId: node(1), count })
     assert.deepEqual([take(1000), take(10), take(1)], [1, 1001, 1011])
@@ -389,7 +389,7 @@ describe('allocateProducerIds', () => {
 })
 
 describe('registerNode', () => {
-  it('takes a node whose record lies between what it confirmed and what it attempted, however it crashed', () => {
+  it('accepts a node after a crash at any step of its previous registration', () => {
     const m = new Machine()
     m.ok(register(0, 0, 1))
     m.ok(register(1, 1, 2))
@@ -403,7 +403,7 @@ describe('registerNode', () => {
     assert.equal(m.metadata.nodes.get(node(1))?.incarnation, 8)
   })
 
-  it('notes what the node says of itself', () => {
+  it('records the rack, addresses and feature level of the node', () => {
     const m = new Machine()
     const addresses = [{ name: 'peer', host: 'n1', port: 9 }]
     m.ok(register(0, 0, 1, { rack: 'a', addresses, wasClean: true, featureLevel: 3 }))
@@ -420,7 +420,7 @@ describe('registerNode', () => {
     })
   })
 
-  it('gives a node that resumes the open segments of which its disk has the only copy, under a new epoch', () => {
+  it('lets a resuming node continue its single-replica open segments under a new write epoch', () => {
     const m = new Machine().withNodes(3)
     const single = { ...config, replicas: 1, minInsync: 1 }
     const next = { ...m.place(1), ackQuorum: 1 }
@@ -442,7 +442,7 @@ describe('registerNode', () => {
     assert.equal(m.metadata.checksum(), decodeMetadata(encodeMetadata(m.metadata)).checksum())
   })
 
-  it('refuses an old copy of the disk, another disk, and an incarnation that was', () => {
+  it('refuses an old copy of the disk, another disk, and an incarnation that was already used', () => {
     const m = new Machine()
     for (let i = 0; i < 5; i++) m.ok(register(i, i, i + 1))
     assert.equal(m.refused(register(3, 3, 6)), 'STALE')
@@ -453,7 +453,7 @@ describe('registerNode', () => {
     assert.equal(m.refused(register(1, 1, 2, { nodeId: node(2) })), 'STALE', 'of another cluster')
   })
 
-  it('takes a fresh disk for a node that lost its own, once the node is down', () => {
+  it('accepts a new disk for a node only once that node is down', () => {
     const m = new Machine()
     for (let i = 0; i < 5; i++) m.ok(register(i, i, i + 1))
     const fresh = register(0, 0, 6, { diskId: disk(0xe) })
@@ -466,7 +466,7 @@ describe('registerNode', () => {
     assert.equal(m.refused(register(5, 5, 8)), 'STALE', 'the old disk is gone for good')
   })
 
-  it('is done once, even for a retry that comes when its outcome is forgotten', () => {
+  it('is applied once, even if a retry comes after its outcome is forgotten', () => {
     const m = new Machine()
     m.metadata.apply(register(0, 0, 1), id(0xf00))
     for (let i = 0; i < rememberedOutcomesMax; i++) m.ok({ do: 'allocateProducerIds', nodeId: node(1), count: 1 })
@@ -476,7 +476,7 @@ describe('registerNode', () => {
 })
 
 describe('a node', () => {
-  it('goes down when its lease is over, and comes back with a renewal or a registration of its own', () => {
+  it('is marked down and up only for its current incarnation, and is up after a registration', () => {
     const m = new Machine().withNodes(1)
     const up = (isUp: boolean, incarnation = 1): Command => ({ do: 'setNodeUp', nodeId: node(1), incarnation, isUp })
     const isUp = () => m.metadata.nodes.get(node(1))?.isUp
@@ -490,7 +490,7 @@ describe('a node', () => {
     assert.equal(m.refused({ do: 'setNodeUp', nodeId: node(9), incarnation: 1, isUp: true }), 'UNKNOWN')
   })
 
-  it('leaves when it has no copies any more, and its id goes to a later boot only', () => {
+  it('can be removed once it has no replicas, and only a later incarnation can reuse its id', () => {
     const m = new Machine().withNodes(4)
     m.ok(createReplicated(m))
     m.ok({ do: 'removeNode', nodeId: node(4), incarnation: 1 })
@@ -520,7 +520,7 @@ describe('the feature level', () => {
     encodeRecord(envelope, { type: 77, version: 0, requestId, body: Buffer.from('news'), level })
   const isFormat = (error: unknown) => error instanceof TidelogError && error.code === 'FORMAT'
 
-  it('makes a newer command an outcome that is remembered, like any other, while it is not finalised', () => {
+  it('refuses a command of a higher level, and remembers that outcome like any other', () => {
     const m = new Metadata()
     const outcome = m.applyEncoded(unknown(2))
     assert.ok(!outcome.ok && outcome.error === 'FEATURE')
@@ -532,13 +532,13 @@ describe('the feature level', () => {
     assert.deepEqual(known, outcome)
   })
 
-  it('makes a program that does not know a command of a finalised level stop, with a sentence', () => {
+  it('stops a program that does not know a command of the finalized level', () => {
     const m = new Metadata()
     assert.throws(() => m.applyEncoded(unknown(1)), isFormat)
     assert.equal(m.applied, 0)
   })
 
-  it('is raised only when every node knows it, and by programs that do', () => {
+  it('is raised only if every node and the running program support it', () => {
     const m = new Machine()
     const next = newestFeatureLevel + 1
     m.ok(register(0, 0, 1, { featureLevel: next }))
@@ -553,8 +553,8 @@ describe('the feature level', () => {
   })
 })
 
-describe('what has changed', () => {
-  it('is told partition by partition, once; after a restore it is all there is', () => {
+describe('changed partitions', () => {
+  it('are each reported once, and all are reported after a restore', () => {
     const m = new Machine().withNodes(3)
     assert.deepEqual(m.metadata.takeTouched(), [])
     m.ok(createReplicated(m))
@@ -582,8 +582,8 @@ describe('what has changed', () => {
   })
 })
 
-describe('the state machine', () => {
-  it('gives a retry the outcome of the first, and changes nothing by it', () => {
+describe('the metadata state machine', () => {
+  it('returns the original outcome for a retry, and changes nothing', () => {
     const machine = new Metadata()
     const request = id(1)
     const block: Command = { do: 'allocateProducerIds', nodeId: node(1), count: 10 }
@@ -597,7 +597,7 @@ describe('the state machine', () => {
     assert.deepEqual(machine.apply({ do: 'deleteTopic', topicId: orders }, id(3)), refusal, 'a refusal stays one')
   })
 
-  it('remembers a bounded number of outcomes, the newest', () => {
+  it('remembers only a limited number of the newest outcomes', () => {
     const machine = new Metadata()
     const take = (request: number) =>
       machine.apply({ do: 'allocateProducerIds', nodeId: node(1), count: 1 }, id(request))
@@ -639,7 +639,7 @@ describe('the state machine', () => {
     assert.equal(m.metadata.apply(create('newer', id(10)), id(0xf00000), 0).ok, false)
   })
 
-  it('keeps its promises over random histories: chains without gaps, ids given once, names of what is there', () => {
+  it('keeps chains without gaps, ids unique and topic names consistent, for random commands', () => {
     fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 80 }), steps => {
         const m = new Machine()
@@ -691,7 +691,7 @@ describe('the state machine', () => {
     })
   }
 
-  it('never throws, whatever commands come', () => {
+  it('never throws on random commands', () => {
     fc.assert(
       fc.property(fc.array(anyCommand, { maxLength: 20 }), commands => {
         const m = new Machine()

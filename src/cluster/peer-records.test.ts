@@ -18,13 +18,13 @@ function clusterOfTwo() {
 }
 
 describe('node ids', () => {
-  it('are given once for each disk, above those of founders that have never registered', () => {
+  it('are assigned once per disk, above those of founding nodes that never registered', () => {
     const { metadata, take } = clusterOfTwo()
     assert.deepEqual([take(1, -1, [1, 2, 7]), take(2), take(1), take(2)], [8, 9, 8, 9])
     assert.deepEqual(decodeMetadata(encodeMetadata(metadata)).peers, metadata.peers)
   })
 
-  it('of removed nodes are given again only on request', () => {
+  it('of removed nodes are reused only on request', () => {
     const { cluster, take } = clusterOfTwo()
     assert.throws(() => take(1, 2), /node 2 is up/)
     for (const state of ['draining', 'removed']) cluster.apply({ do: 'setNodeState', nodeId: node(2), state })
@@ -34,7 +34,7 @@ describe('node ids', () => {
 })
 
 describe('an inter-node address', () => {
-  it('is set by the registered process only, and forgotten in a new life', () => {
+  it('is set only by the current incarnation, and cleared in a new cluster generation', () => {
     const { cluster, metadata, take } = clusterOfTwo()
     const hosts = () => [1, 2].map(nodeId => metadata.peers.get(node(nodeId))?.host)
     const move = { do: 'setPeerAddress', nodeId: node(1), incarnation: 1, host: 'moved', port: 9093 } as const

@@ -103,20 +103,20 @@ async function start(disk: MemoryDisk) {
   }
 }
 
-describe('what Raft finds when a node starts', () => {
-  it('is nothing at first', async () => {
+describe('the Raft state that a node loads at its start', () => {
+  it('is empty at the first start', async () => {
     const { hardState, snapshot, log } = await load([])
     assert.deepEqual({ hardState, snapshot, log }, { hardState: { term: 0, votedFor: null }, snapshot: null, log: [] })
   })
 
-  it('is the newest term and vote, of one term the last', async () => {
+  it('has the newest term and its last vote, from the journal or the snapshot', async () => {
     assert.deepEqual((await load([state(1, 1), state(3, null), state(3, 2)])).hardState, { term: 3, votedFor: 2 })
     const disk = await withSnapshot()
     assert.deepEqual((await load([state(3, 2)], disk)).hardState, { term: 4, votedFor: 1 }, 'the file’s is newer')
     assert.deepEqual((await load([state(5, 2)], disk)).hardState, { term: 5, votedFor: 2 })
   })
 
-  it('is the entries behind the snapshot, each as it was written last', async () => {
+  it('has the entries after the snapshot, each in its last written version', async () => {
     const found = [entry(4, 2, 'd'), entry(5, 3, 'e'), entry(6, 3, 'f'), entry(7, 3, 'g'), entry(8, 3, 'h')]
     const disk = await withSnapshot()
     assert.deepEqual((await load([...found, state(4, 2)], disk)).log, ['6.3 f', '7.3 g', '8.3 h'])
@@ -126,19 +126,19 @@ describe('what Raft finds when a node starts', () => {
     assert.deepEqual((await load(shorter, disk)).log, ['6.5 F'], 'what was behind it is cut off')
   })
 
-  it('has no gap, or the node does not start', async () => {
+  it('is rejected as corrupt if entries are missing', async () => {
     const gap = { code: 'CORRUPT', message: /metadata entries 7 to 8 are missing/ }
     await assert.rejects(load([entry(6, 3, 'f'), entry(9, 3, 'i')], await withSnapshot()), gap)
     await assert.rejects(load([entry(2, 1, 'b')]), /metadata entries 1 to 1 are missing/)
   })
 
-  it('tells of a term whose record was lost: its vote is this node’s own', async () => {
+  it('takes a lost term from the newest entry, and assumes a vote for this node', async () => {
     const { hardState } = await load([state(1, 1), entry(1, 1, 'a'), entry(2, 6, 'b')])
     assert.deepEqual(hardState, { term: 6, votedFor: 1 })
     assert.deepEqual((await load([state(6, 3), entry(1, 6, 'a')])).hardState, { term: 6, votedFor: 3 })
   })
 
-  it('holds the journal for every record, until a snapshot stands for it', async () => {
+  it('pins the journal for every record that was found', async () => {
     const { pins } = await load([state(4, 1), entry(5, 3, 'e'), entry(6, 4, 'f')], await withSnapshot())
     assert.deepEqual(
       pins.map(({ index }) => index),
@@ -146,7 +146,7 @@ describe('what Raft finds when a node starts', () => {
     )
   })
 
-  it('names the members that the snapshot names', async () => {
+  it('has the members from the snapshot', async () => {
     const two: Membership = [...alone, { nodeId: 2 as NodeId, diskId: '2'.repeat(32) as DiskId, role: 'learner' }]
     assert.deepEqual((await load([], await withSnapshot(two))).snapshot?.membership, two)
   })
@@ -163,8 +163,8 @@ async function goesOnFromNothing(disk: MemoryDisk): Promise<void> {
   await again.stop()
 }
 
-describe('what Raft keeps of a log that a new leader has cut off', () => {
-  it('is nothing, neither at a start nor of the journal, once a snapshot stands for what came in its place', async () => {
+describe('Raft entries that a new leader has truncated', () => {
+  it('do not return at a start or pin the journal once a snapshot covers their replacements', async () => {
     const disk = new MemoryDisk()
     const member = await start(disk)
     await member.write(1, 1, 5)
@@ -176,7 +176,7 @@ describe('what Raft keeps of a log that a new leader has cut off', () => {
     await goesOnFromNothing(disk)
   })
 
-  it('is nothing in a directory that an earlier version left so, which did not start from it', async () => {
+  it('do not return in a data directory that an earlier release left', async () => {
     const old = [entry(4, 2, 'd'), entry(5, 2, 'e'), entry(6, 2, 'f'), entry(7, 2, 'g')]
     const found = [...old, state(3, 2), entry(4, 3, 'D'), entry(5, 3, 'E')]
     const disk = await withSnapshot()
@@ -184,12 +184,12 @@ describe('what Raft keeps of a log that a new leader has cut off', () => {
     assert.deepEqual((await load([...found, entry(6, 3, 'F')], disk)).log, ['6.3 F'])
   })
 
-  it('may begin anywhere, where the journal has let go of files', async () => {
+  it('are ignored even if the journal has already freed the entries before them', async () => {
     const found = [entry(8, 2, 'h'), entry(9, 2, 'i'), entry(6, 3, 'F'), entry(7, 3, 'G')]
     assert.deepEqual((await load(found, await withSnapshot())).log, ['6.3 F', '7.3 G'])
   })
 
-  it('holds the journal no longer than the next snapshot, where the leader’s stood for it', async () => {
+  it('do not return after a snapshot from the leader, and pin the journal only until the next', async () => {
     const disk = new MemoryDisk()
     const member = await start(disk)
     await member.write(1, 1, 5)
@@ -202,8 +202,8 @@ describe('what Raft keeps of a log that a new leader has cut off', () => {
   })
 })
 
-describe('what Raft writes after a leader’s snapshot', () => {
-  it('is found, also when a crash took batches that were being written at that time', async () => {
+describe('a Raft entry that is written after a snapshot from the leader', () => {
+  it('is found at a start, even if an earlier crash lost batches that were being written', async () => {
     const gate = new Gate()
     const disk = new MemoryDisk({ schedule: gate.schedule })
     const member = await start(disk)
@@ -223,7 +223,7 @@ describe('what Raft writes after a leader’s snapshot', () => {
 })
 
 describe('a snapshot that is saved late', () => {
-  it('has the vote that was given meanwhile', async () => {
+  it('includes a vote that was cast in the meantime', async () => {
     const disk = new MemoryDisk()
     const member = await start(disk)
     await member.write(5, 1, 1)

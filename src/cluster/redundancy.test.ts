@@ -39,7 +39,7 @@ class Chain extends TestCluster {
 }
 
 describe('a replica', () => {
-  it('on a disk that was replaced does not exist, in the open segment or in a sealed one', () => {
+  it('on a replaced disk does not count, in the open segment or in a sealed one', () => {
     const c = new Chain()
     c.roll(c.id)
     c.wipe(3)
@@ -51,7 +51,7 @@ describe('a replica', () => {
     assert.deepEqual([c.at().inSync, c.at().missingBytes], [[1, 2, 3], 0])
   })
 
-  it('that a roll has left behind counts for a moment, and only beside a complete quorum', () => {
+  it('that is incomplete at a roll stays in the ISR briefly, if a quorum is complete', () => {
     const c = new Chain()
     c.roll(c.id, [1, 2])
     assert.deepEqual([c.at(1).inSync, c.at(1).untilMs, c.at().inSync], [[1, 2, 3], sealSettlesMs, [1, 2]])
@@ -59,7 +59,7 @@ describe('a replica', () => {
     assert.deepEqual(c.at(1).inSync, [2])
   })
 
-  it('on any node will do where there are more nodes than replicas', () => {
+  it('of a sealed segment counts on any node if there are more nodes than replicas', () => {
     const c = new Chain(5)
     c.roll(c.id, [1, 2])
     c.addReplica(c.id, c.segment(0), node(5))
@@ -69,7 +69,7 @@ describe('a replica', () => {
     assert.deepEqual([c.at().inSync.length, c.at().lacking], [2, [[5, 100]]])
   })
 
-  it('is not needed of what the object store has whole, or of what is below the log start', () => {
+  it('is not needed for a segment that is fully uploaded or below the log start offset', () => {
     const c = new Chain()
     for (let i = 0; i < 3; i++) c.roll(c.id, [1, 2])
     c.apply({ do: 'advanceStart', ...c.ref, offset: 10 as Offset })
@@ -82,8 +82,8 @@ describe('a replica', () => {
   })
 })
 
-describe('records that cannot be read', () => {
-  it('are on nodes that are down, or lost; neighbours are one range, and the open segment is one of its own', () => {
+describe('unreadable records', () => {
+  it('are listed as merged ranges with their nodes, and the open segment as a separate range', () => {
     const c = new Chain()
     for (const complete of [[1, 2], [1, 2], undefined]) c.roll(c.id, complete)
     const ranges = () => c.at().unreadable.map(({ base, end, holders }) => `${base}..${end} on [${holders}]`)

@@ -46,7 +46,7 @@ function clusterOf(roles: readonly NodeRole[], level = elastic) {
 
 const layoutOf = (next: Placement | null) => next && [next.writer, next.replicas.map(({ nodeId }) => nodeId).sort()]
 
-test('a role needs feature level 10, and outlives a snapshot', () => {
+test('a role needs feature level 10, and survives a snapshot', () => {
   assert.equal(clusterOf(['broker'], elastic - 1).metadata.nodes.size, 0)
   const { metadata } = clusterOf(['broker', 'storage', 'both'])
   const restored = decodeMetadata(encodeMetadata(metadata))
@@ -69,12 +69,12 @@ test('a writer with both roles does not take the place of an assigned storage no
   assert.equal(create(place(2, [2, 3]), [2, 3]).ok, true)
 })
 
-test('no assignment names a broker', () => {
+test('an assignment cannot name a broker-only node', () => {
   const outcome = clusterOf(['broker', 'storage']).create(null, [1])
   assert.match(outcome.ok ? '' : outcome.message, /node 1 is only a broker/)
 })
 
-test('the only replica does not become the writer when it restarts, and compacts', () => {
+test('a storage node that restarts with both roles compacts its partition, but does not write it', () => {
   const { metadata, register, place, create } = clusterOf(['broker', 'storage'])
   assert.equal(create(place(1)).ok, true)
   assert.equal(register(2, 'both').ok, true)
@@ -82,7 +82,7 @@ test('the only replica does not become the writer when it restarts, and compacts
   assert.deepEqual([record?.chain[0]?.writer, record && compactingNode(metadata, record)], [1, 2])
 })
 
-test('a node with replicas is refused as a broker, and stays what it was', () => {
+test('a node with replicas cannot register as broker-only, and keeps its role', () => {
   const { metadata, register, place, create } = clusterOf(['both'])
   create(place(1))
   const before = metadata.nodes.get(1 as NodeId)

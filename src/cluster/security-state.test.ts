@@ -52,14 +52,14 @@ const rule = {
   permission: 3,
 }
 
-test('users wait for the feature level', () => {
+test('users cannot be created before the feature level is raised', () => {
   const { apply } = machine()
   assert.equal(apply(give('alice')), 'FEATURE')
   assert.equal(apply({ do: 'setFeatureLevel', level: newestFeatureLevel }), 0)
   assert.equal(apply(give('alice')), 0)
 })
 
-test('the first user is a super user, and the last of those stays', () => {
+test('the first user is a super user, and the last super user cannot be removed', () => {
   const { metadata, apply } = machine()
   const { users } = metadata.security
   apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
@@ -83,7 +83,7 @@ test('the first user is a super user, and the last of those stays', () => {
   )
 })
 
-test('a user is there as long as he has credentials', () => {
+test('a user exists until its last credential is removed', () => {
   const { metadata, apply } = machine()
   apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
   apply(give('alice'))
@@ -95,7 +95,7 @@ test('a user is there as long as he has credentials', () => {
   assert.equal(metadata.security.users.has('bob'), false)
 })
 
-test('a rule and a quota are there once, and what is restored is the same', () => {
+test('duplicate ACLs and quotas are stored once, and survive a snapshot', () => {
   const { metadata, apply } = machine()
   apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
   assert.equal(apply({ do: 'changeAcls', removals: [], additions: [rule, rule] }), 1)
@@ -135,7 +135,7 @@ const topic = (name: string, n: number, partitions: number): Command => ({
   replication: { replicas: 1, minInsync: 1, flush: 'sync', uncleanSeal: false },
 })
 
-test("a tenant's first user is its super user, leaves last, and is never the cluster's", () => {
+test("a tenant's first user is its super user, is removed last, and is no super user of the cluster", () => {
   const { metadata, apply } = machine()
   assert.equal(apply(tenant('add', 'acme')), 'FEATURE')
   apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
@@ -150,7 +150,7 @@ test("a tenant's first user is its super user, leaves last, and is never the clu
   assert.deepEqual([apply(take('acme/bob')), apply(take('acme/alice'))], [0, 0])
 })
 
-test('a tenant is refused a bad name, bad limits and a prefix in use, and is removed only when it is empty', () => {
+test('a tenant needs a valid name, valid limits and a free prefix, and can be removed only when empty', () => {
   const { metadata, apply } = machine()
   apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
   const allow = (principal: string) => apply({ do: 'changeAcls', removals: [], additions: [{ ...rule, principal }] })
@@ -217,7 +217,7 @@ test('the order of two passwords is stored only from its feature level, and surv
   assert.equal(earlier(), undefined)
 })
 
-test('a subnet matches only if it was added at its feature level, also after a snapshot', () => {
+test('an ACL for a subnet matches only if it was added at its feature level, also after a snapshot', () => {
   const { metadata, apply } = machine()
   const common = {
     resourceType: 2,

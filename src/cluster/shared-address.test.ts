@@ -20,12 +20,12 @@ test('a listener is shared when all brokers advertise one address, also while on
   assert.deepEqual(sharedListeners(nodes), [{ listener: 'kafka', host: 'lb', port: 9092, nodeIds: [1, 2], others: [] }])
 })
 
-test('one broker shares nothing, nor do brokers at different ports of one host', () => {
+test('a listener is not shared with only one broker, or with different ports on one host', () => {
   assert.deepEqual(sharedListeners([node(1, 'kafka=lb:9092'), node(2, '')]), [])
   assert.deepEqual(sharedListeners([node(1, 'kafka=:9092'), node(2, 'kafka=:9192')]), [])
 })
 
-test('of two listeners only the one with a common address is shared; a new one is until a second address appears', () => {
+test('a listener with a common address is shared, and so is a new one until a second address appears', () => {
   const first = node(1, 'kafka=a:1 IN=a:1 OUT=lb:2')
   const names = (second: string) => sharedListeners([first, node(2, second)]).map(({ listener }) => listener)
   assert.deepEqual(names('kafka=b:1 IN=b:1 OUT=lb:2'), ['OUT'])
@@ -33,7 +33,7 @@ test('of two listeners only the one with a common address is shared; a new one i
   assert.deepEqual(names('kafka=b:1 IN=b:1 OUT=b:2'), [])
 })
 
-test('two live brokers at one address make the listener shared, and the others are named', () => {
+test('a listener is shared if two live brokers have one address, and the other brokers are listed', () => {
   const shared = sharedListener('kafka', [node(1, 'kafka=a:1'), node(2, 'kafka=lb:1'), node(3, 'kafka=lb:1')])
   assert.deepEqual([shared?.nodeIds, shared?.others], [[2, 3], [1]])
 })

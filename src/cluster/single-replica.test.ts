@@ -18,8 +18,8 @@ function replayed(count: number): Metadata {
 
 const fromOldFile = () => fromFile(decodeWhole(Buffer.from(oneNodeFile, 'base64'), 'metadata', metadataFile))
 
-describe('what a node by itself wrote before there were clusters', () => {
-  it('is read, command by command', () => {
+describe('metadata from a release without clusters', () => {
+  it('is decoded command by command', () => {
     const names = commands.map(command => {
       const decoded = decodeCommand(command)
       return 'command' in decoded ? decoded.command.do : 'unknown'
@@ -40,7 +40,7 @@ describe('what a node by itself wrote before there were clusters', () => {
     ])
   })
 
-  it('comes to the chain that it came to then, of one copy each', () => {
+  it('replays to the same single-replica chain as in that release', () => {
     const metadata = replayed(oneNodeCommandsInFile)
     const topic = metadata.topicNamed('orders')
     assert.deepEqual([...metadata.outcomes.values()].map(outcome => outcome.ok).indexOf(false), 6, 'the stale one')
@@ -65,7 +65,7 @@ describe('what a node by itself wrote before there were clusters', () => {
     assert.equal(metadata.nodes.get(1 as NodeId)?.incarnation, 2)
   })
 
-  it('is restored from its file, with Raft’s place, and goes on with the commands behind it', () => {
+  it('is restored from its file with the Raft state, and continues with the later commands', () => {
     const saved = fromOldFile()
     const { lastIndex, lastTerm, hardState, membership } = saved
     assert.deepEqual(
@@ -97,7 +97,7 @@ describe('what a node by itself wrote before there were clusters', () => {
     assert.deepEqual(again.topics, metadata.topics)
   })
 
-  it('goes on with segments of a cluster: the open one is sealed by the node’s next boot, as a new writer', () => {
+  it('accepts a sealAndOpen from the restarted node, with a new leader epoch', () => {
     const metadata = decodeMetadata(fromOldFile().state)
     const known = metadata.nodes.get(1 as NodeId)
     assert.ok(known !== undefined)

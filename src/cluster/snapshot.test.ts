@@ -24,8 +24,8 @@ function machineAfter(steps: readonly Parameters<typeof commandFor>[1][]): Metad
 
 const history = (maxLength: number) => fc.array(anyStep, { maxLength })
 
-describe('a snapshot', () => {
-  it('of a newer program is refused with what to do', () => {
+describe('a metadata snapshot', () => {
+  it('of a newer release is refused with instructions for the operator', () => {
     const metadata = new Metadata()
     metadata.featureLevel = newestFeatureLevel + 1
     assert.throws(() => decodeMetadata(encodeMetadata(metadata)), {
@@ -34,7 +34,7 @@ describe('a snapshot', () => {
     })
   })
 
-  it('restored is equal to what was saved, byte for byte, and goes on alike', () => {
+  it('restores the same state byte for byte, which then handles commands identically', () => {
     let sealed = 0
     fc.assert(
       fc.property(history(80), history(30), (steps, later) => {
@@ -61,7 +61,7 @@ describe('a snapshot', () => {
     assert.ok(sealed > 100, `only ${sealed} sealed segments`)
   })
 
-  it('read twice makes two states, of which one does not follow the other', () => {
+  it('that is decoded twice gives two independent states', () => {
     fc.assert(
       fc.property(history(40), history(20), (steps, later) => {
         const saved = encodeMetadata(machineAfter(steps))
@@ -76,7 +76,7 @@ describe('a snapshot', () => {
     )
   })
 
-  it('says how often a node has started, without a look at its topics', () => {
+  it('gives the incarnation of a node without being fully decoded', () => {
     fc.assert(
       fc.property(history(40), steps => {
         const metadata = machineAfter(steps)
@@ -88,7 +88,7 @@ describe('a snapshot', () => {
     )
   })
 
-  it('taken at any point and replayed from there leads to the same state as all commands do', () => {
+  it('taken at any point, plus the later commands, gives the same state as all commands', () => {
     fc.assert(
       fc.property(history(60), fc.nat(), (later, at) => {
         const steps = [...prelude, ...later]
@@ -123,7 +123,7 @@ describe('a snapshot', () => {
     assert.throws(() => decodeMetadata(saved.subarray(0, -1)), { code: 'CORRUPT' })
   })
 
-  it('lies in its file with Raft’s place, vote and members', () => {
+  it('is stored with the Raft index, term, vote and members', () => {
     const data = encodeMetadata(machineAfter([]))
     const membership: Membership = [
       { nodeId: 1 as NodeId, diskId: id(0xd1) as never, role: 'voter' },
@@ -140,7 +140,7 @@ describe('a snapshot', () => {
 })
 
 describe('the checksum', () => {
-  it('is that of the state, however often it was taken on the way there', () => {
+  it('depends only on the state, not on how often it was computed before', () => {
     fc.assert(
       fc.property(history(60), fc.nat(7), (steps, every) => {
         const [often, once] = [new Metadata(), new Metadata()]

@@ -59,8 +59,8 @@ class Tiering extends TestCluster {
 const folder = `p/${id(0xaa)}-0/`
 const object = (base: number, name: string) => `${folder}${String(base).padStart(20, '0')}.${name}`
 
-describe('what is archived of a segment', () => {
-  it('follows from its base on without a gap, and only grows', () => {
+describe('the uploaded ranges of a segment', () => {
+  it('start at its base offset, have no gaps, and only grow', () => {
     const c = new Tiering()
     assert.match(c.no(c.archived(0, c.range(1, 10))), /^INVALID: ranges follow each other/)
     assert.match(c.no(c.archived(0, c.range(0, 4), c.range(5, 10))), /^INVALID: ranges follow each other/)
@@ -74,13 +74,13 @@ describe('what is archived of a segment', () => {
     assert.deepEqual(c.condemned, [])
   })
 
-  it('may be the beginning of an open segment, which then does not end before it', () => {
+  it('may cover part of an open segment, which then cannot be sealed before their end', () => {
     const c = new Tiering()
     c.apply(c.archived(3, c.range(30, 45)))
     assert.throws(() => c.roll(c.partition0), /only what is committed was archived/)
   })
 
-  it('needs its feature level', () => {
+  it('need the feature level of tiered storage', () => {
     const c = new TestCluster().withNodes('')
     const topicId = c.createTopic(1, 1, { replicas: 1, minInsync: 1 })
     const at = { topicId, partition: 0, version: 1, segment: 1 as SegmentId }
@@ -97,8 +97,8 @@ describe('what is archived of a segment', () => {
   })
 })
 
-describe('released copies', () => {
-  it('are given up where the archive has the whole sealed segment, and never come back', () => {
+describe('the local replicas of a segment', () => {
+  it('can be released only if it is sealed and fully uploaded, and cannot be added again', () => {
     const c = new Tiering()
     assert.match(c.no(c.release(0)), /^INVALID: the archive does not have all of it/)
     assert.match(c.no(c.release(3)), /^STALE: the segment is open/)
@@ -111,7 +111,7 @@ describe('released copies', () => {
     assert.throws(() => c.addReplica(c.partition0, c.segment(0), 1 as never), /no node has to keep/)
   })
 
-  it('leave nothing to wait for when the log start passes them', () => {
+  it('are not waited for once released: the segment is dropped when the log start passes it', () => {
     const c = new Tiering()
     for (const at of [0, 1]) {
       c.apply(c.archived(at, c.range(at * 10, at * 10 + 10)))
@@ -123,8 +123,8 @@ describe('released copies', () => {
   })
 })
 
-describe('an archive that is given up', () => {
-  it('goes where nodes have copies enough of the sealed segment, and its objects are condemned', () => {
+describe('forgetArchive', () => {
+  it('needs enough local replicas of the sealed segment, and marks its objects for deletion', () => {
     const c = new Tiering()
     c.apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
     const forget = (at: number): Command => ({ do: 'forgetArchive', ...c.ref, segment: c.segment(at).id })
@@ -142,8 +142,8 @@ describe('an archive that is given up', () => {
   })
 })
 
-describe('an object that no record names', () => {
-  it('is condemned when another takes its place, with the state from which on that is so', () => {
+describe('an object in the object store', () => {
+  it('is marked for deletion, with the metadata index, when another object replaces it', () => {
     const c = new Tiering()
     c.apply(c.archived(0, c.range(0, 4), c.range(4, 10)))
     c.apply(c.archived(0, c.range(0, 10)))
@@ -159,7 +159,7 @@ describe('an object that no record names', () => {
     assert.deepEqual(c.condemned, [object(4, '1-1-1')])
   })
 
-  it('is condemned with the segment that compaction replaces; the archive may have the new one', () => {
+  it('is marked for deletion when compaction replaces its segment with an uploaded one', () => {
     const c = new Tiering()
     c.apply(c.archived(0, c.range(0, 10)))
     const [first, second] = [c.segment(0), c.segment(1)]
@@ -174,7 +174,7 @@ describe('an object that no record names', () => {
     assert.deepEqual(c.condemned, [object(0, '1-1-0')])
   })
 
-  it('goes with all others of its partition when the topic is deleted', () => {
+  it('is marked for deletion with the folder of its partition when the topic is purged', () => {
     const c = new Tiering()
     c.apply(c.archived(0, c.range(0, 4), c.range(4, 10)))
     const empty = c.createTopic(0xbb, 1)
@@ -187,8 +187,8 @@ describe('an object that no record names', () => {
   })
 })
 
-describe('the cluster’s store', () => {
-  it('is kept with its era, which never goes back; ids may be left out', () => {
+describe('the object store of a cluster', () => {
+  it('is recorded with an era that never decreases, and the command may skip ids', () => {
     const c = new Tiering()
     c.apply({ do: 'setStore', url: 's3://logs/tide', era: 2 })
     assert.match(c.no({ do: 'setStore', url: 's3://other', era: 1 }), /^STALE: the cluster is in era 2/)
@@ -199,18 +199,18 @@ describe('the cluster’s store', () => {
     assert.deepEqual([restored.nextSegmentId, restored.nextProducerId], [nextSegmentId + 1000, nextProducerId + 1000])
   })
 
-  it('is not written of while older programs may have to read the state', () => {
+  it('changes the snapshot version only from its feature level, so older releases can read it', () => {
     assert.equal(encodeMetadata(new TestCluster().withNodes('').metadata).readUInt16BE(0), 1)
     assert.equal(encodeMetadata(new Tiering().metadata).readUInt16BE(0), 2)
   })
 })
 
-describe('a partition that was restored from its archive', () => {
+describe('a partition that was restored from the object store', () => {
   for (const [start, base] of [
     [0, 10],
     [25, 25],
   ] as const) {
-    it(`goes on where it ended, or at its log start: ${base}`, () => {
+    it(`continues at its uploaded end or its log start offset, whichever is higher: ${base}`, () => {
       const c = new Tiering(1)
       c.apply(c.archived(0, c.range(0, 10)))
       const topic = c.metadata.topics.get(c.topicId)

@@ -108,7 +108,7 @@ class World {
 }
 
 describe('the balancer', () => {
-  it('gives a new node its share of the bytes, at most 256 rolls at a time, and leaves the history and the ISR whole', () => {
+  it('gives a new node its share of the load, 256 rolls at a time, with a full ISR and no copying', () => {
     const world = new World(3, 1000)
     world.rates.fill(0.1 * mb)
     world.run(10_000)
@@ -153,7 +153,7 @@ describe('the balancer', () => {
     assert.deepEqual(world.moves.slice(length), [])
   })
 
-  it('moves partitions to the zone of their producers as far as the balance allows, and then rests', () => {
+  it('moves leaders to the zone of their producers as far as the balance allows, and then stops', () => {
     const racks = ['a', 'b', 'c', 'a', 'b', 'c']
     for (const [zones, atHome] of [
       ['abc', 60],
@@ -173,7 +173,7 @@ describe('the balancer', () => {
     }
   })
 
-  it('leaves a partition that is too hot for any node, and its quiet neighbours', () => {
+  it('moves nothing if one partition is too busy for any node and the others are quiet', () => {
     const world = new World(3, 30)
     world.rates.fill(10_000)
     world.rates[0] = 100 * mb
@@ -181,7 +181,7 @@ describe('the balancer', () => {
     assert.deepEqual(world.moves, [])
   })
 
-  it('does not chase load that jumps from node to node', () => {
+  it('ignores load that moves to another node every few seconds', () => {
     const world = new World(3, 30)
     world.run(10_000)
     for (let jump = 0; jump < 30; jump++) {
@@ -192,7 +192,7 @@ describe('the balancer', () => {
     assert.deepEqual(world.moves, [])
   })
 
-  it('follows load that jumps and stays, and moves a writer once in five minutes at most', () => {
+  it('follows lasting shifts of load, and moves each writer at most once in five minutes', () => {
     const world = new World(3, 60)
     for (let jump = 0; jump < 12; jump++) {
       world.rates.fill(mb)
@@ -207,7 +207,7 @@ describe('the balancer', () => {
     assert.ok(gaps.length > 0 && Math.min(...gaps) >= coolDownMs, `${gaps}`)
   })
 
-  it('leaves assigned partitions where they are, whether or not leaders go back to their preferred nodes', () => {
+  it('keeps assigned partitions on their nodes, with or without a return to preferred leaders', () => {
     for (const leadsBack of [true, false]) {
       const world = new World(3, 12, { leadsBack })
       const { cluster, partitions } = world
@@ -221,7 +221,7 @@ describe('the balancer', () => {
     }
   })
 
-  it('gives a node its share of a topic whose assignments were removed, though no count has changed', () => {
+  it('rebalances a topic when its assignments are removed', () => {
     const world = new World(3, 12)
     const { cluster, partitions } = world
     const { topicId } = partitions[0]!

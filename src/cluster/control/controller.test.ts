@@ -111,7 +111,7 @@ beforeEach(() => {
 })
 
 describe('a healthy cluster', () => {
-  it('is left alone', () => {
+  it('gets no orders from the controller', () => {
     start(['', '', ''])
     const { partition } = topic()
     cluster.roll(partition)
@@ -120,7 +120,7 @@ describe('a healthy cluster', () => {
 })
 
 describe('an assigned node that relapses', () => {
-  it('causes no roll until it is well', () => {
+  it('causes no roll until it is healthy', () => {
     start(['', '', '', ''])
     const { partition, writer, others } = topic()
     const spare = [1, 2, 3, 4].find(nodeId => nodeId !== writer && !others.includes(nodeId))!
@@ -134,7 +134,7 @@ describe('an assigned node that relapses', () => {
   })
 })
 
-describe('a node that is cut off from all complete replicas of the last sealed segment', () => {
+describe('a node that cannot reach any complete replica of the last sealed segment', () => {
   function cutOff(isWriter: boolean): { orders: string; writer: number; follower: number } {
     start(['', '', '', ''])
     const { partition, writer, others } = topic()
@@ -146,7 +146,7 @@ describe('a node that is cut off from all complete replicas of the last sealed s
     return { orders: orders.join(), writer, follower }
   }
 
-  it('hands over if it is the writer', () => {
+  it('is told to roll if it is the writer', () => {
     const { orders, writer } = cutOff(true)
     assert.match(orders, new RegExp(`${writer}: placement`))
   })
@@ -157,8 +157,8 @@ describe('a node that is cut off from all complete replicas of the last sealed s
   })
 })
 
-describe('partitions that need nothing', () => {
-  it('are not looked at again until something changes', () => {
+describe('healthy partitions', () => {
+  it('are not checked again until something changes', () => {
     start(['', '', ''])
     const { partition, writer } = topic()
     run(300)
@@ -188,14 +188,14 @@ describe('many partitions', () => {
     controller = createController({ ...settings, inProgressMax })
   })
 
-  it('are recovered a few at a time, and all get a turn although none finishes', () => {
+  it('are recovered a few at a time, and each is tried even if none finishes', () => {
     cluster.createTopic(1, 90)
     kill(1)
     assert.equal(new Set(recoveriesIn(run(3000)).map(({ segment }) => segment)).size, inProgressMax.leaderless)
     assert.equal(new Set(recoveriesIn(run(30_000)).map(({ segment }) => segment)).size, 30)
   })
 
-  it('wait while those of coordinators and of waiting clients go first', () => {
+  it('are recovered after those of coordinators and those that clients wait for', () => {
     cluster.createTopic(1, 90)
     const awaited = cluster.createTopic(2, 3)
     const offsets = cluster.createTopic(3, 3, {}, offsetsTopicName)
@@ -207,7 +207,7 @@ describe('many partitions', () => {
     assert.ok(topicsOf(run(100)).includes(awaited))
   })
 
-  it('stay with a recoverer that is finishing others', () => {
+  it('keep their recovering node while it is finishing other recoveries', () => {
     cluster.createTopic(1, 90)
     kill(1)
     const all = recoveriesIn(run(1000))
@@ -247,7 +247,7 @@ describe('many partitions', () => {
 })
 
 describe('recovery', () => {
-  it('ends what was open when a new life began, though its writer lives', () => {
+  it('is ordered for a segment from an earlier cluster generation, even if its writer is up', () => {
     start(['', '', ''])
     const { segment, partition } = topic()
     assert.deepEqual(run(1000), [])
@@ -257,7 +257,7 @@ describe('recovery', () => {
     assert.ok(cluster.partition(partition).leaderEpoch > segment.leaderEpoch)
   })
 
-  it('is ordered at once of a copy that lives, when the writer is lost', () => {
+  it('is assigned to a live replica as soon as the writer is lost', () => {
     start(['', '', '', ''])
     const { writer, others } = topic()
     run(200)
@@ -274,7 +274,7 @@ describe('recovery', () => {
     assert.ok(!order.event.next.replicas.some(({ nodeId }) => nodeId === writer))
   })
 
-  it('is repeated, left to its node for a time, and then given to another', () => {
+  it('is ordered repeatedly from one node, and after a while from another', () => {
     start(['', '', ''])
     const { writer } = topic()
     kill(writer)
@@ -293,7 +293,7 @@ describe('recovery', () => {
     assert.ok(recoverers.length > 12 && recoverers.every(nodeId => nodeId === others[0]), `${recoverers}`)
   })
 
-  it('is called off when the writer is back before anybody has begun it', () => {
+  it('is cancelled if the writer returns before it has begun', () => {
     start(['', '', ''])
     const { writer } = topic()
     kill(writer)
@@ -304,7 +304,7 @@ describe('recovery', () => {
     assert.equal(controller.recoveries.size, 0)
   })
 
-  it('is given to another at once when the recoverer dies', () => {
+  it('moves to another node when the recovering node dies, once enough replicas are up', () => {
     start(['', '', '', ''])
     const { writer, others } = topic({ minInsync: 1 })
     run(100)
@@ -321,7 +321,7 @@ describe('recovery', () => {
     assert.ok([writer, ...others].includes(second.to) && second.to !== first.to)
   })
 
-  it('is also for a writer that has started again, and for a recovery that nobody is known to carry on', () => {
+  it('is ordered when the writer has restarted, and a new controller orders it again', () => {
     start(['', '', ''])
     const { partition, segment, writer } = topic()
     cluster.start(writer)
@@ -343,7 +343,7 @@ describe('recovery', () => {
     )
   })
 
-  it('is also for a writer that lives, but has lost so many disks that it can neither commit nor seal', () => {
+  it('is ordered for a live writer that has lost too many replicas to commit or seal', () => {
     start(['', '', ''])
     const { writer, others } = topic({ minInsync: 3 })
     const [lost, other] = others as [number, number]
@@ -364,7 +364,7 @@ describe('recovery', () => {
     assert.deepEqual(run(2000), [], 'its writer goes on with the others, and replaces what is lost by a roll')
   })
 
-  it('waits when too few copies live to tell where the segment ends, or too few nodes for the next', () => {
+  it('waits while two of three nodes are down', () => {
     start(['', '', ''])
     const { writer, others } = topic()
     run(100)
@@ -386,7 +386,7 @@ describe('recovery', () => {
     }
   })
 
-  it('of many partitions is shared among those that live', () => {
+  it('of many partitions is spread evenly over the live nodes', () => {
     start(['', '', '', ''])
     const topicId = cluster.createTopic(1, 40)
     run(100)
@@ -401,10 +401,10 @@ describe('recovery', () => {
   })
 })
 
-describe('copies of sealed segments', () => {
+describe('replicas of sealed segments', () => {
   const sealed = (partition: PartitionId) => cluster.partition(partition).chain[0] as Segment
 
-  it('that lack their end are completed by their own node', () => {
+  it('that are incomplete are repaired by their own node, and the order is repeated', () => {
     start(['', '', '', ''])
     const { partition, writer, others } = topic()
     cluster.roll(partition, [writer, others[0] as number])
@@ -424,7 +424,7 @@ describe('copies of sealed segments', () => {
     assert.equal(controller.repairs.underWay.size, 0)
   })
 
-  it('of segments that were released are not made again; of those that are archived, too, they are', () => {
+  it('are replaced if the segment is uploaded, but not once its local replicas are released', () => {
     start(['', '', '', ''])
     cluster.apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
     const topicId = cluster.createTopic(1, 1)
@@ -444,7 +444,7 @@ describe('copies of sealed segments', () => {
     assert.deepEqual([...new Set(repairs)].sort(), [uploaded.id, uploaded.id + 1])
   })
 
-  it('on a lost disk are made elsewhere at once, and the lost one is taken out afterwards', () => {
+  it('on a lost disk are replaced at once, and the lost one is removed afterwards', () => {
     start(['', '', '', ''])
     const { partition, others } = topic()
     cluster.roll(partition)
@@ -464,7 +464,7 @@ describe('copies of sealed segments', () => {
     }
   })
 
-  it('of a node that is away are waited for a while, then made elsewhere', () => {
+  it('on a node that is down are replaced after a delay', () => {
     start(['', '', '', ''])
     const { partition, segment, writer, others } = topic()
     cluster.roll(partition)
@@ -482,7 +482,7 @@ describe('copies of sealed segments', () => {
     assert.ok(removal?.do === 'removeSurplus' && removal.nodeId === away && removal.segment === segment.id)
   })
 
-  it('that are fewest are made first, and not too many at a time', () => {
+  it('are repaired first where the fewest remain, and only a limited number at a time', () => {
     start(['', '', '', '', '', ''])
     const topicId = cluster.createTopic(1, 30, { minInsync: 1 })
     for (let index = 0; index < 30; index++) cluster.roll({ topicId, index })
@@ -500,7 +500,7 @@ describe('copies of sealed segments', () => {
     assert.equal(counts[0], 1)
   })
 
-  it('come to a node in small numbers, by bytes and by count, and large ones as far as the free space allows', () => {
+  it('are copied to a node within limits on bytes, count and free space', () => {
     for (const [bytesMax, countMax, free, expected] of [
       [550, 30, 10_000, 5],
       [1000, 6, 10_000, 6],
@@ -522,7 +522,7 @@ describe('copies of sealed segments', () => {
     }
   })
 
-  it('cannot be made of nothing', () => {
+  it('are repaired from an incomplete replica as a last resort, and not at all without one', () => {
     start(['', '', '', ''])
     const { partition, writer, others } = topic()
     cluster.roll(partition, [writer, others[0] as number])
@@ -534,7 +534,7 @@ describe('copies of sealed segments', () => {
     assert.deepEqual(repairs(), [])
   })
 
-  it('are ordered of another node when the first one is lost, or takes too long', () => {
+  it('are ordered again when the target node dies, restarts or takes too long', () => {
     start(['', '', '', '', '', ''])
     const { partition, others } = topic()
     cluster.roll(partition)
@@ -554,7 +554,7 @@ describe('copies of sealed segments', () => {
     assert.ok(later >= sinceMs + settings.repairMs)
   })
 
-  it('have longer when they are large', () => {
+  it('get more time for their repair if they are large', () => {
     start(['', '', '', ''])
     const { partition, others } = topic()
     cluster.roll(partition, undefined, 1 << 30)
@@ -566,7 +566,7 @@ describe('copies of sealed segments', () => {
     assert.ok(before !== undefined && sinceMs() === before)
   })
 
-  it('share their time when several large ones come to a node', () => {
+  it('get more time for their repair if several large ones go to the same node', () => {
     start(['', '', ''])
     const topicId = cluster.createTopic(1, 4)
     for (let index = 0; index < 4; index++) cluster.roll({ topicId, index }, undefined, 1 << 20)
@@ -591,7 +591,7 @@ describe('copies of sealed segments', () => {
     cluster.apply({ do: 'configureBrokers', scope: -1, version: metadata.brokerConfigs.version, configs })
   }
 
-  it('are not given up while a throttle holds them back, and are when it is lifted and they still do not end', () => {
+  it('do not time out while their repair is throttled, but do after the throttle is lifted', () => {
     start(['', '', '', '', '', ''])
     const { partition, others } = topic()
     cluster.roll(partition)
@@ -611,7 +611,7 @@ describe('copies of sealed segments', () => {
     assert.notEqual(copying()?.target ?? target, target)
   })
 
-  it('do not wait behind throttled copies of another topic', () => {
+  it('do not wait behind throttled repairs of another topic', () => {
     start(['', '', ''])
     const [slow, urgent] = [1, 2].map(n => ({ topicId: cluster.createTopic(n, 1), index: 0 })) as [
       PartitionId,
@@ -630,7 +630,7 @@ describe('copies of sealed segments', () => {
     assert.ok(controller.repairs.underWay.has(segment))
   })
 
-  it('are looked after in turns when there are many', () => {
+  it('are all checked over several rounds if there are many', () => {
     start(['', '', '', ''])
     const topicIds = [cluster.createTopic(1, 5), cluster.createTopic(2, 5), cluster.createTopic(3, 5)]
     for (const topicId of topicIds) for (let index = 0; index < 5; index++) cluster.roll({ topicId, index }, undefined)
@@ -656,7 +656,7 @@ describe('copies of sealed segments', () => {
     assert.deepEqual([...seen].sort(), expected.sort())
   })
 
-  it('that are more than wanted are given up one at a time, never a wanted one', () => {
+  it('are removed one at a time if there are too many, never below the replication factor', () => {
     start(['a', 'a', 'b', 'c'])
     const { partition } = topic()
     cluster.roll(partition)
@@ -675,7 +675,7 @@ describe('copies of sealed segments', () => {
     assert.ok(!outcome.ok, 'the machine itself refuses to go below what is wanted')
   })
 
-  it('of deleted segments on lost disks are taken out: nobody else will', () => {
+  it('are removed by the controller if the segment is deleted and their disk is lost', () => {
     start(['', '', ''])
     const { partition, others } = topic()
     cluster.roll(partition)
@@ -693,8 +693,8 @@ describe('copies of sealed segments', () => {
   })
 })
 
-describe('what else there is to do', () => {
-  it('an open segment with too few copies grows when nodes are there again', () => {
+describe('other duties of the controller', () => {
+  it('an open segment with too few replicas is rolled when another node is available', () => {
     start(['', '', ''])
     cluster.dead.add(3)
     const { writer } = topic()
@@ -704,7 +704,7 @@ describe('what else there is to do', () => {
     assert.equal(run(400).length, 1)
   })
 
-  it('an open segment stays as it is while there are no nodes for more copies', () => {
+  it('an open segment with too few replicas is not rolled while no other node is available', () => {
     start(['', '', ''])
     kill(3)
     topic()
@@ -714,7 +714,7 @@ describe('what else there is to do', () => {
     )
   })
 
-  it('a writer whose disk is full gives way to one with room, with one copy or several, while there is one', () => {
+  it('a writer with a full disk is replaced, as long as another node has free space', () => {
     for (const replication of [
       { replicas: 1, minInsync: 1 },
       { replicas: 3, minInsync: 2 },
@@ -733,7 +733,7 @@ describe('what else there is to do', () => {
     }
   })
 
-  it('a node with room gets a copy also where there are too few such nodes to write without the full ones', () => {
+  it('a node with free space gets a replica even if the quorum still needs full nodes', () => {
     start(['', '', ''])
     cluster.dead.add(3)
     topic({ replicas: 3, minInsync: 2 })
@@ -742,7 +742,7 @@ describe('what else there is to do', () => {
     assert.match(run(1000).map(show).join(), /: replica joined, next on \d,\d,\d$/)
   })
 
-  it('a writer whose disk is full gives way also to nodes that lately had no room themselves', () => {
+  it('a writer with a full disk is also replaced by nodes whose disks were recently full', () => {
     start(['', '', ''])
     const { writer, others } = topic({ replicas: 3, minInsync: 2 })
     full.add(writer)
@@ -752,7 +752,7 @@ describe('what else there is to do', () => {
     assert.deepEqual(order.event.next?.replicas.map(({ nodeId }) => nodeId).toSorted(), others.toSorted())
   })
 
-  it('no copy is ordered again and again to a full disk', () => {
+  it('no replica is added on a node with a full disk', () => {
     start(['', '', ''])
     cluster.dead.add(1)
     topic({ replicas: 3, minInsync: 2 })
@@ -761,7 +761,7 @@ describe('what else there is to do', () => {
     assert.deepEqual(run(10_000), [])
   })
 
-  it('what no order makes better is not looked at again until nodes change', () => {
+  it('a partition that no order can improve leaves the work queue', () => {
     for (const isDead of [true, false]) {
       start(['', '', ''])
       const { partition, segment } = topic({ replicas: 3, minInsync: 2 })
@@ -774,7 +774,7 @@ describe('what else there is to do', () => {
     }
   })
 
-  it('writers stay where they are when a move would only change who has more', () => {
+  it('writers are not moved if that would not improve the balance', () => {
     start(['', '', ''])
     cluster.createTopic(1, 4)
     const counts = [1, 2, 3].map(nodeId => loadOf(cluster.metadata.loads, node(nodeId)).writers)
@@ -782,7 +782,7 @@ describe('what else there is to do', () => {
     assert.deepEqual(run(20_000), [])
   })
 
-  it('writers move to where a copy is already, of topics that stay, and not while there is something to recover', () => {
+  it('writers are rebalanced, but not for deleted topics or during a recovery', () => {
     start(['', '', '', ''])
     for (const nodeId of [3, 4]) cluster.dead.add(nodeId)
     const gone = cluster.createTopic(1, 2, { replicas: 1, minInsync: 1 })
@@ -813,7 +813,7 @@ describe('what else there is to do', () => {
     assert.ok(!during.some(order => order.do === 'order' && order.event.type === 'placement'))
   })
 
-  it('writers move from a node that has two more than another, each once', () => {
+  it('writers move, each once, from a node that has at least two more than another', () => {
     start(['', '', ''])
     cluster.dead.add(3)
     cluster.createTopic(1, 8, { minInsync: 1, replicas: 2 })
@@ -832,7 +832,7 @@ describe('what else there is to do', () => {
     )
   })
 
-  it('writers that take turns are moved by nobody besides', () => {
+  it('the balancer does not move the writers of topics that rotate them', () => {
     const rotations = (configs: readonly { name: string; value: string }[], segmentWriter: 'sticky' | 'rotate') => {
       start(['', '', ''])
       cluster.dead.add(3)
@@ -849,7 +849,7 @@ describe('what else there is to do', () => {
     assert.deepEqual([rotations([], 'rotate'), rotations(config('rotate'), 'sticky')], [0, 0])
   })
 
-  it('first segments are opened when there are nodes for them', () => {
+  it('the first segment of a partition is opened once enough nodes are up', () => {
     start(['', '', ''])
     for (const nodeId of [2, 3]) cluster.dead.add(nodeId)
     for (const nodeId of [2, 3]) kill(nodeId)
@@ -874,7 +874,7 @@ describe('what else there is to do', () => {
     )
   })
 
-  it('partitions that a topic got later are opened like its first ones, and belong to the balance', () => {
+  it('added partitions are opened, balanced and recovered like the original ones', () => {
     start(['', '', ''])
     const topicId = cluster.createTopic(1, 3)
     run(100)
@@ -891,7 +891,7 @@ describe('what else there is to do', () => {
     assert.equal(recovered.length, 2)
   })
 
-  it('nodes are told to be down and up as their leases are, until the metadata says so', () => {
+  it('a node is proposed as down or up by its lease, until the metadata records that', () => {
     start(['', ''])
     run(1000)
     kill(2)
@@ -906,7 +906,7 @@ describe('what else there is to do', () => {
     assert.ok(up?.do === 'propose' && up.command.do === 'setNodeUp' && up.command.isUp)
   })
 
-  it('deleted topics are forgotten after a while', () => {
+  it('deleted topics are purged after a delay', () => {
     start(['', '', ''])
     const { partition } = topic()
     cluster.apply({ do: 'deleteTopic', topicId: partition.topicId })
@@ -915,7 +915,7 @@ describe('what else there is to do', () => {
     assert.deepEqual(run(100).map(show), ['propose purgeTopic'])
   })
 
-  it('a new leader comes to the same orders', () => {
+  it('a new controller gives the same orders', () => {
     start(['', '', '', ''])
     const { writer } = topic()
     run(100)

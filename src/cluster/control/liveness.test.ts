@@ -20,7 +20,7 @@ const { sessionMs } = settings
 const graceMs = grantedMs(settings)
 
 describe('the holder of a lease', () => {
-  it('asks for it every tenth of a second, and counts from when it asked', () => {
+  it('renews it every 100 ms, and counts its duration from the request', () => {
     const holder = createHolder(settings)
     assert.deepEqual(holderStep(holder, { type: 'tick', nowMs: 1000 }), [{ do: 'renew', sentAtMs: 1000 }])
     assert.deepEqual(holderStep(holder, { type: 'tick', nowMs: 1050 }), [])
@@ -31,7 +31,7 @@ describe('the holder of a lease', () => {
     ])
   })
 
-  it('is not impressed by answers that are doubled, late, or to what it never asked', () => {
+  it('ignores duplicate, late and unsolicited grants', () => {
     const holder = createHolder(settings)
     assert.deepEqual(holderStep(holder, { type: 'granted', sentAtMs: 0, knownThrough: 0 }), [], 'it has not asked yet')
     for (const nowMs of [0, 100, 200]) holderStep(holder, { type: 'tick', nowMs })
@@ -42,7 +42,7 @@ describe('the holder of a lease', () => {
     assert.equal(holder.untilMs, 200 + sessionMs)
   })
 
-  it('waits until it knows what the leader knew: it may have been replaced meanwhile', () => {
+  it('uses a grant only after it has applied the metadata that the grantor had', () => {
     const holder = createHolder(settings)
     for (const nowMs of [0, 100, 200, 300]) holderStep(holder, { type: 'tick', nowMs })
     const grant = (sentAtMs: number, knownThrough: number) =>
@@ -60,7 +60,7 @@ describe('the holder of a lease', () => {
     assert.equal(holder.waiting.length, 16)
   })
 
-  it('gives the lease up when its clock jumps back: it cannot tell how long it is', () => {
+  it('gives up the lease when its clock jumps back', () => {
     const holder = createHolder(settings)
     holderStep(holder, { type: 'tick', nowMs: 5000 })
     holderStep(holder, { type: 'granted', sentAtMs: 5000, knownThrough: 0 })
@@ -95,7 +95,7 @@ function tickTo(grantor: Grantor, fromMs: number, toMs: number) {
 }
 
 describe('the grantor of leases', () => {
-  it('gives everybody a full session when it begins to lead', () => {
+  it('gives every node a full session when it becomes the leader', () => {
     const grantor = leader()
     assert.ok(isLive(grantor, one) && isLive(grantor, two))
     renewal(grantor, one, 1000)
@@ -105,7 +105,7 @@ describe('the grantor of leases', () => {
     assert.ok(isLive(grantor, one))
   })
 
-  it('tells once that a lease is over, and that its node has come back', () => {
+  it('reports once that a lease has expired, and reports when its node returns', () => {
     const grantor = leader()
     renewal(grantor, one, 1000, 3)
     renewal(grantor, two, 3000)
@@ -116,7 +116,7 @@ describe('the grantor of leases', () => {
     assert.ok(isLive(grantor, one))
   })
 
-  it('suspects a node at once when its connection breaks, but leaves it its lease', () => {
+  it('suspects a node as soon as its connection breaks, but does not end its lease', () => {
     const grantor = leader()
     renewal(grantor, one, 100)
     assert.deepEqual(grantorStep(grantor, { type: 'peerDown', nodeId: one, nowMs: 110 }), [])
@@ -125,7 +125,7 @@ describe('the grantor of leases', () => {
     assert.equal(isLive(grantor, one), true)
   })
 
-  it('does not count the time in which it stalled itself', () => {
+  it('does not count its own stall against the leases', () => {
     const grantor = leader()
     renewal(grantor, one, 900)
     renewal(grantor, two, 900)
@@ -145,7 +145,7 @@ describe('the grantor of leases', () => {
     assert.equal(tickTo(grantor, 0, graceMs + 100).length, 2)
   })
 
-  it('hears of a boot by its registration as well as by its renewals, and not of boots before', () => {
+  it('accepts the registration of a new incarnation, and ignores renewals of older ones', () => {
     const grantor = leader()
     renewal(grantor, one, 100, 2)
     tickTo(grantor, 0, 3000)
@@ -160,7 +160,7 @@ describe('the grantor of leases', () => {
     assert.equal(isLive(grantor, 7 as NodeId), true)
   })
 
-  it('gives a session to a boot that registers after the election, once, though it has not renewed yet', () => {
+  it('gives one session to an incarnation that registers after the election and never renews', () => {
     const grantor = leader()
     // Registered when the leader looks first: it has the session that everybody got.
     watch(grantor, one, 3, 50)
@@ -175,7 +175,7 @@ describe('the grantor of leases', () => {
     assert.equal(grantor.nodes.get(one)?.untilMs, 3300 + graceMs, 'looking is no renewal')
   })
 
-  it('minds a lost connection only of whom it knows, and a stall only of more than a few ticks', () => {
+  it('ignores a lost connection of an unknown node, and extends leases only for a long stall', () => {
     const grantor = leader()
     grantorStep(grantor, { type: 'peerDown', nodeId: 9 as NodeId, nowMs: 10 })
     assert.equal(isLive(grantor, 9 as NodeId), false)
@@ -185,7 +185,7 @@ describe('the grantor of leases', () => {
     assert.equal(grantor.nodes.get(one)?.untilMs, graceMs + settings.stallMs + 1)
   })
 
-  it('knows nothing while it does not lead', () => {
+  it('ignores renewals and registrations while it is not the leader', () => {
     const grantor = leader()
     grantorStep(grantor, { type: 'retire' })
     assert.deepEqual(renewal(grantor, one, 10), [])
@@ -195,7 +195,7 @@ describe('the grantor of leases', () => {
 })
 
 describe('a lease', () => {
-  it('is over for its holder before the grantor acts on it, with clocks that drift within the bound and any delays', () => {
+  it('expires at its holder before it does at the grantor, despite clock drift and delays', () => {
     const drift = fc.double({ min: 1 - settings.driftMax, max: 1 + settings.driftMax, noNaN: true })
     fc.assert(
       fc.property(

@@ -20,7 +20,7 @@ function withTopic(cluster: TestCluster, replication = {}) {
 }
 
 describe('the next segment', () => {
-  it('stays where it is as long as nothing speaks against it', () => {
+  it('keeps the writer and the replicas by default', () => {
     const cluster = new TestCluster().withNodes('a', 'b', 'c', 'd', 'e')
     const { partition, next } = withTopic(cluster)
     const { writer, replicas } = cluster.last(partition)
@@ -28,7 +28,7 @@ describe('the next segment', () => {
     assert.deepEqual(nodesOf(next())?.sort(), replicas.map(({ nodeId }) => nodeId).sort())
   })
 
-  it('leaves nodes that are dead or to be avoided, and says as which boot its writer is meant', () => {
+  it('skips dead and excluded nodes, and names the current incarnation of its writer', () => {
     const cluster = new TestCluster().withNodes('', '', '', '')
     const { partition, next } = withTopic(cluster)
     const { writer } = cluster.last(partition)
@@ -41,7 +41,7 @@ describe('the next segment', () => {
     assert.deepEqual([avoided?.replicas.length, nodesOf(avoided)?.includes(other.writer)], [2, false])
   })
 
-  it('has fewer copies, and a quorum of their own, when there are fewer nodes; none below the minimum in sync', () => {
+  it('has fewer replicas if nodes are down, but never fewer than min.insync.replicas', () => {
     const cluster = new TestCluster().withNodes('', '', '')
     const { next } = withTopic(cluster)
     assert.deepEqual([next()?.replicas.length, next()?.ackQuorum], [3, 2])
@@ -56,7 +56,7 @@ describe('the next segment', () => {
     assert.deepEqual([nodesOf(last), last?.ackQuorum], [[2], 1])
   })
 
-  it('has copies on as many machines as there are, where some have several nodes', () => {
+  it('spreads its replicas over machines when a machine has several nodes', () => {
     const cluster = new TestCluster()
     for (let nodeId = 1; nodeId <= 6; nodeId++) cluster.hosts.set(nodeId, 'abc'[nodeId % 3] as string)
     cluster.withNodes('', '', '', '', '', '')
@@ -86,7 +86,7 @@ describe('the next segment', () => {
     }
   })
 
-  it('changes the writer in a rotation, to who writes least, while there is another', () => {
+  it('gets another writer in a rotation, if there is another node', () => {
     const cluster = new TestCluster().withNodes('', '', '')
     const { partition, next } = withTopic(cluster)
     const { writer } = cluster.last(partition)
@@ -97,7 +97,7 @@ describe('the next segment', () => {
     assert.equal(withTopic(single, { replicas: 1, minInsync: 1 }).next({ reason: 'rotation' })?.writer, 1)
   })
 
-  it('is written by who is wished for, if that one lives', () => {
+  it('is written by the preferred node if that node is up', () => {
     const cluster = new TestCluster().withNodes('', '', '', '')
     const { next } = withTopic(cluster)
     for (const preferred of [1, 2, 3, 4]) assert.equal(next({ preferred: node(preferred) })?.writer, preferred)
@@ -116,7 +116,7 @@ describe('the next segment', () => {
     assert.deepEqual(nodesOf(next({ freeSpaceOf, preferred: node(1) })), [1, 2])
   })
 
-  it('goes to nodes that lately had no room before it goes to those that have none', () => {
+  it('prefers nodes that were recently full to nodes that are full now', () => {
     const cluster = new TestCluster().withNodes('', '', '', '')
     const { next } = withTopic(cluster)
     const rooms = ['lasting', 'passing', 'none', 'none'] as const
@@ -124,14 +124,14 @@ describe('the next segment', () => {
     assert.deepEqual(nodesOf(next({ freeSpaceOf, preferred: node(3) }))?.toSorted(), [1, 2])
   })
 
-  it('of what is not there is nowhere', () => {
+  it('has no placement for an unknown partition', () => {
     const cluster = new TestCluster().withNodes('')
     const wish = { metadata: cluster.metadata, isLive: cluster.isLive, avoid: [], reason: 'size' } as const
     assert.equal(placeNext({ ...wish, partition: { topicId: id(9), index: 0 } }), null)
   })
 })
 
-describe('whatever the cluster looks like', () => {
+describe('the placement of partitions', () => {
   const shape = fc.record({
     racks: fc.array(fc.constantFrom('a', 'b', 'c', ''), { minLength: 1, maxLength: 9 }),
     dead: fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 4 }),
@@ -140,7 +140,7 @@ describe('whatever the cluster looks like', () => {
     partitions: fc.integer({ min: 1, max: 40 }),
   })
 
-  it('placements are of live nodes, spread over racks, balanced, the same again, and accepted by the metadata', () => {
+  it('uses live nodes, spreads over racks, and is balanced, deterministic and valid, in any cluster', () => {
     fc.assert(
       fc.property(shape, ({ racks, dead, replicas, minInsync, partitions }) => {
         const cluster = new TestCluster().withNodes(...racks)
@@ -172,7 +172,7 @@ describe('whatever the cluster looks like', () => {
     )
   })
 
-  it('what nodes have to do is counted with every change, and again after a restore', () => {
+  it('uses load counts that follow every change and are rebuilt from a snapshot', () => {
     const cluster = new TestCluster().withNodes('', '', '', '')
     const topicId = cluster.createTopic(1, 8)
     for (let index = 0; index < 8; index++) cluster.roll({ topicId, index })
@@ -216,7 +216,7 @@ describe('a relapsing node', () => {
 })
 
 describe('a new writer', () => {
-  it('is not cut off from all complete replicas of the last sealed segment', () => {
+  it('must be able to reach a complete replica of the last sealed segment', () => {
     const cluster = new TestCluster().withNodes('', '', '', '', '')
     const { partition, next } = withTopic(cluster)
     const { writer, replicas } = cluster.last(partition)

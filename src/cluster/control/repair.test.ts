@@ -77,7 +77,7 @@ class Audited extends TestCluster {
 }
 
 describe('an absent node', () => {
-  it('is waited for five minutes', () => {
+  it('has its replicas replaced after five minutes', () => {
     const cluster = new Audited('', '', '', '', '').fill(5, 4)
     const held = cluster.segmentsOn(1)
     cluster.dead.add(1)
@@ -87,7 +87,7 @@ describe('an absent node', () => {
     assert.deepEqual([cluster.copies.length, cluster.segmentsOn(1)], [held, 0])
   })
 
-  it('is waited for ten seconds by segments that are down to one replica, and these get one more', () => {
+  it('has one replica replaced after ten seconds for segments with only one left', () => {
     const cluster = new Audited('', '', '', '', '').fill(1, 4)
     for (const { nodeId } of cluster.sealed[0]?.replicas.slice(1) ?? []) cluster.dead.add(nodeId)
     cluster.run(9000)
@@ -98,7 +98,7 @@ describe('an absent node', () => {
 })
 
 describe('draining nodes', () => {
-  it('get no replica, and each of theirs is copied once, unless the object store has it', () => {
+  it('get no replicas, and each of theirs is copied once, unless the object store has it', () => {
     const cluster = new Audited('', '', '', '', '').fill(10, 5)
     for (const { topicId, index } of cluster.partitions) {
       const { version, chain } = cluster.partition({ topicId, index })
@@ -123,13 +123,13 @@ describe('draining nodes', () => {
   })
 })
 
-describe('racks', () => {
+describe('the spread of replicas over racks', () => {
   const racksOf = (cluster: Audited) =>
     cluster.sealed.map(
       ({ replicas }) => new Set(replicas.map(one => cluster.metadata.nodes.get(one.nodeId)?.rack)).size,
     )
 
-  it('are put right after one was cut off for an hour', () => {
+  it('is restored after a rack was unreachable for an hour', () => {
     const cluster = new Audited('a', 'a', 'b', 'b', 'c', 'c').fill(6, 3)
     for (const nodeId of [5, 6]) cluster.dead.add(nodeId)
     cluster.run(3_600_000)
@@ -140,7 +140,7 @@ describe('racks', () => {
     assert.ok(cluster.sealed.every(({ replicas }) => replicas.length === 3))
   })
 
-  it('move nothing while only some nodes name theirs', () => {
+  it('moves nothing while only some nodes have a rack', () => {
     const cluster = new Audited('', '', '', '', '').fill(5, 2)
     cluster.start(1, 'a')
     cluster.run(5000)
@@ -158,23 +158,23 @@ describe('a disk', () => {
     return cluster
   }
 
-  it('above 85 % is brought down to 80 %, once', () => {
+  it('that is over 85 % full is reduced to 80 %, once', () => {
     const cluster = withCapacities(10_010, 10_400, 20_000, 20_000)
     assert.deepEqual([cluster.copies.length, ...[1, 2, 3, 4].map(one => cluster.segmentsOn(one))], [6, 80, 86, 86, 6])
   })
 
-  it('below that keeps its segments', () => {
+  it('that is under 85 % full keeps its segments', () => {
     assert.deepEqual(withCapacities(10_200, 10_200, 10_200, 20_000).copies, [])
   })
 
-  it('is not filled beyond 75 % for another', () => {
+  it('is not filled beyond 75 % to relieve another disk', () => {
     const cluster = withCapacities(9000, 9000, 9000, 1000)
     assert.deepEqual([cluster.copies.length, cluster.segmentsOn(4)], [7, 7])
   })
 })
 
 describe('the auditor', () => {
-  it('looks at what has changed, and at everything after a change of a node, over several rounds', () => {
+  it('checks only changed partitions, and all of them over several rounds after a node changes', () => {
     const cluster = new Audited('', '', '').fill(1500, 1)
     const partition = cluster.metadata.partition.bind(cluster.metadata)
     const checks = (rounds: number) => {

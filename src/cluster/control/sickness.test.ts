@@ -32,18 +32,18 @@ test('a slow disk makes a node sick only if it lags behind others', () => {
   assert.deepEqual(sickOf(5, 'disk 2', 'disk 3', 'lag 1 2', 'lag 1 3'), [2, 3])
 })
 
-test('nothing moves if most nodes are slow', () => {
+test('no node is sick if most nodes are slow', () => {
   assert.deepEqual(sickOf(3, 'cpu 1', 'lag 1 3', 'lag 2 3'), [])
   assert.deepEqual(sickOf(3, 'disk 1', 'disk 2', 'lag 3 2'), [])
 })
 
-test("silences are the link's, unless one of its ends stalls", () => {
+test('silences count against a link, unless one of its ends stalls', () => {
   assert.deepEqual(sickOf(3, 'silences 1 3', 'silences 3 2'), [3])
   assert.deepEqual(sickOf(3, 'silences 1 3', 'silences 2 3', 'cpu 3'), [])
   assert.deepEqual(sickOf(3, 'silences 3 1', 'silences 3 2', 'cpu 3'), [])
 })
 
-test('one end of a cut link is sick, if both report it and neither leads last already', () => {
+test('one end of a cut link is sick, if both ends report it and DNS does not explain it', () => {
   assert.deepEqual(sickOf(3, ...cut(3, 2)), [3])
   assert.deepEqual(sickOf(3, 'cut 2 1', 'cut 3 1'), [])
   assert.deepEqual(sickOf(5, ...cut(2, 3), ...cut(2, 4)), [2])
@@ -55,19 +55,19 @@ test('a cut counts although most nodes are slow', () => {
   assert.deepEqual(sickOf(3, ...cut(2, 3), 'cpu 1', 'cpu 2', 'cpu 3'), [3])
 })
 
-test('crashes count against the nodes that crashed, unless hardly another is left', () => {
+test('nodes that crashed are sick, unless too few other nodes would remain', () => {
   assert.deepEqual(sickOf(3, 'crashes 2 1', 'crashes 2 3'), [1, 3])
   assert.deepEqual(sickOf(3, 'crashes 2 1', 'cpu 2', 'cpu 3'), [1])
   assert.deepEqual(sickOf(5, ...[1, 2, 3, 4].map(id => `crashes 5 ${id}`)), [])
 })
 
-test('load explains the lags of a node, but neither its breaks nor the lags of a follower', () => {
+test('high load excuses the lags that a node reports, but not broken connections or a slow follower', () => {
   assert.deepEqual(sickOf(3, 'lag 1 2', 'lag 1 3', 'load 1'), [])
   assert.deepEqual(sickOf(3, 'breaks 1 2', 'breaks 1 3', 'load 1'), [1])
   assert.deepEqual(sickOf(3, 'lag 1 3', 'lag 2 3', 'load 1'), [3])
 })
 
-test('a node is overloaded only if no node with better links serves as much', () => {
+test('a node is overloaded only if no node with better links has as much traffic', () => {
   const overloaded = (kilobytes: number[], before: number[] = []) => {
     const traffic = new Map(kilobytes.map((size, at) => [(at + 1) as NodeId, size << 10]))
     return overloadedNodes(['lag 3 1', 'lag 3 2'].map(symptomOf), traffic, new Set(before as NodeId[]))

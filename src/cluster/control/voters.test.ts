@@ -78,7 +78,7 @@ function settled(nodes: number | readonly string[], level?: number): Quorum {
   return quorum
 }
 
-describe('the voters', () => {
+describe('the voters of the metadata quorum', () => {
   it('are one, three or five, and all other nodes are learners', () => {
     const quorums = [1, 2, 3, 4, 5, 6, 9].map(nodes => settled(nodes))
     assert.deepEqual(
@@ -136,11 +136,11 @@ describe('the voters', () => {
     assert.deepEqual(quorum.racks, 'abc')
   })
 
-  it('are five in two racks, where no choice survives the loss of either', () => {
+  it('are five with two racks, although one rack then has a majority', () => {
     assert.equal(settled(['a', 'a', 'a', 'a', 'b']).racks, 'aaaab')
   })
 
-  it('return to their racks when a disk was replaced', () => {
+  it('are spread over all racks again after a disk is replaced', () => {
     const quorum = settled(['a', 'b', 'c', 'a', 'a'])
     quorum.cluster.wipe(2)
     quorum.set(2, { rack: 'b' })
@@ -148,7 +148,7 @@ describe('the voters', () => {
     assert.equal(quorum.racks, 'abc')
   })
 
-  it('include one broker, where only it is in a third rack', () => {
+  it('include a broker-only node if a third rack has no other node', () => {
     const quorum = settled(['a', 'b', 'c'])
     quorum.set(3, { role: 'broker' })
     quorum.cluster.start(4, 'a')
@@ -191,7 +191,7 @@ describe('the voters', () => {
     assert.deepEqual(quorum.voters, [4, 5, 6])
   })
 
-  it('replace one that is absent, and not one that is down for a moment', () => {
+  it('replace a voter that is absent for long, but not one that is briefly down', () => {
     const quorum = settled(4)
     quorum.cluster.dead.add(2)
     assert.deepEqual(quorum.settle(), [])
@@ -199,13 +199,13 @@ describe('the voters', () => {
     assert.deepEqual(quorum.settle(), ['promote 4', 'demote 2'])
   })
 
-  it('replace a leader that drains after it has handed over', () => {
+  it('replace a draining leader after it has transferred the leadership', () => {
     const quorum = settled(4)
     quorum.set(1, { state: 'draining' })
     assert.deepEqual(quorum.settle(), ['transfer 2', 'promote 4', 'demote 1'])
   })
 
-  it('demote the voter that dies after a promotion, and not the one that was to go', () => {
+  it('demote a voter that dies during a replacement before they demote the draining one', () => {
     const quorum = settled(4)
     quorum.set(3, { state: 'draining' })
     assert.deepEqual(quorum.settle(1), ['promote 4'])
@@ -215,7 +215,7 @@ describe('the voters', () => {
     assert.deepEqual(quorum.settle(), ['promote 2', 'demote 3'])
   })
 
-  it('shrink to one as nodes drain and are removed, and a removed node has no seat', () => {
+  it('shrink to one as nodes are drained and removed, and removed nodes leave the quorum', () => {
     const quorum = settled(6)
     const sizes = [1, 2, 3, 4, 5].map(nodeId => {
       quorum.set(nodeId, { state: 'draining' })
@@ -259,8 +259,8 @@ describe('the voters', () => {
   })
 })
 
-describe('health', () => {
-  it('accepts a learner only beside enough voters', () => {
+describe('the health check of the quorum', () => {
+  it('accepts a learner only while there are enough voters', () => {
     const quorum = settled(4)
     const { metadata } = quorum.cluster
     const seated = () => [1, 2, 3, 4].filter(nodeId => isSeated(metadata, quorum.membership, node(nodeId)))

@@ -37,7 +37,7 @@ function withTable() {
   }
 }
 
-test('a table outlives its topic, belongs to its tenant, and is not listed again by a late size', () => {
+test('a table outlives its topic, counts for its tenant, and a late resize does not recreate it', () => {
   const { apply, record, tenants, change, tenant } = withTable()
   assert.equal(change('resize', 5000), 'ok')
   assert.equal(apply({ do: 'deleteTopic', topicId }), 'ok')
@@ -52,7 +52,7 @@ test('a table outlives its topic, belongs to its tenant, and is not listed again
   assert.equal(tenant('remove'), 'ok')
 })
 
-test('a removal needs the config off, and a config that returns meanwhile gets a new table afterwards', () => {
+test('removing a table needs tidelog.table=false, and turning it on again creates a new table', () => {
   const { record, change, turn } = withTable()
   change('resize', 5000)
   assert.match(change('beginRemoval'), /tidelog\.table=true/)
