@@ -65,7 +65,7 @@ it('health names each config in which the nodes differ, and the nodes', async ()
   assert.match((await notes(first, 'CONFIGS_DIFFER')).join(), /audit\.topic\.enable [^:]* on node 4/)
 })
 
-it("the audit topic's retention has a minimum, and its change is an event", async t => {
+it("the audit topic's retention has a minimum, and a change of it is audited", async t => {
   const start = (ms: number) =>
     startBroker({
       storage: { dir: join(dir.path, 'retention') },
@@ -84,7 +84,7 @@ it("the audit topic's retention has a minimum, and its change is an event", asyn
   )
 })
 
-it("a client's topic with the audit topic's name is left alone, until the operator deletes it", async () => {
+it("a client's topic with the audit topic's name is not written to until the operator deletes it", async () => {
   const storage = { dir: join(dir.path, 'foreign') }
   {
     await using earlier = await startBroker({ storage })
@@ -99,7 +99,7 @@ it("a client's topic with the audit topic's name is left alone, until the operat
   assert.deepEqual([topic()?.internal, await notes(broker, 'AUDIT_TOPIC_BEHIND')], [true, []])
 })
 
-it('a deny for a name that the prefix rules out has a warning, unless a certificate may have that name', async () => {
+it('warns of a deny ACL for a name that the token prefix rules out, unless a certificate could have it', async () => {
   const denied = ['sso:acme/al', 'ada', 'acme/sso:al', 'sso:ada', 'bob', 'ANONYMOUS', '*']
   for (const [tls, count] of [
     [false, 2],
@@ -115,7 +115,7 @@ it('a deny for a name that the prefix rules out has a warning, unless a certific
   }
 })
 
-it('our tools give no password to a name from a token, and health reports one that is stored', async () => {
+it('tidelog tools refuse a password for a name with the token prefix, and health reports a stored one', async () => {
   await using broker = await startBroker({ ...common, configs })
   const [password, file] = [join(dir.path, 'password'), join(dir.path, 'users.yaml')]
   await writeFile(password, 'secret')
@@ -130,7 +130,7 @@ it('our tools give no password to a name from a token, and health reports one th
   assert.equal((await notes(broker, 'USER_HAS_PREFIX')).length, 1)
 })
 
-it('user add says where a name with a colon cannot log in', async () => {
+it('user add warns that a name with a colon cannot authenticate over HTTP', async () => {
   await using broker = await startBroker(common)
   const password = join(dir.path, 'password')
   await writeFile(password, 'secret')
@@ -138,7 +138,7 @@ it('user add says where a name with a colon cannot log in', async () => {
   assert.deepEqual([code, /colon.*HTTP/.test(stderr)], [0, true])
 })
 
-it('health reports keys that cannot be loaded', async t => {
+it('health reports OAuth token keys that cannot be loaded', async t => {
   const provider = createServer((_, response) => response.writeHead(404).end())
   await once(provider.listen(0, '127.0.0.1'), 'listening')
   t.after(() => provider.close().closeAllConnections())

@@ -12,7 +12,7 @@ import { Tidelog } from '../support/tidelog.ts'
 
 const { TOPIC } = kafkajsModule.ConfigResourceTypes
 
-describe('administration', () => {
+describe('topic administration', () => {
   let dir: TempDir
   let tidelog: Tidelog
   /** What kafkajs has to say that is not fine. */
@@ -72,7 +72,7 @@ describe('administration', () => {
       return places.sort()
     })
 
-  it('a change is answered when it is done, however little time the client allows', async () => {
+  it("a change succeeds even if the request's timeout is 0, 1 or -1 ms", async () => {
     await using client = await KafkaClient.connect(tidelog.port)
     const records = buildBatch([{ value: 'a' }], { baseTimestamp: Date.now() })
     for (const timeoutMs of [0, 1, -1]) {
@@ -101,7 +101,7 @@ describe('administration', () => {
     return Object.fromEntries(described.resources[0]!.configEntries.map(entry => [entry.configName, entry]))
   }
 
-  it('kafkajs lets a topic grow, uses the new partitions and deletes records', async () => {
+  it('kafkajs adds partitions, produces to a new one and deletes records', async () => {
     await withKafkajs(async admin => {
       await admin.createTopics({ topics: [{ topic: 'grown', numPartitions: 1 }] })
       await admin.createPartitions({ topicPartitions: [{ topic: 'grown', count: 3 }] })
@@ -116,7 +116,7 @@ describe('administration', () => {
     })
   })
 
-  it('kafkajs reads configs with their synonyms, replaces them, and is told what is wrong', async () => {
+  it('kafkajs reads configs with their synonyms, replaces them, and gets an error for an invalid value', async () => {
     await withKafkajs(async admin => {
       const configEntries = [{ name: 'retention.ms', value: '5000' }]
       await admin.createTopics({ topics: [{ topic: 'configured', configEntries }] })
@@ -151,7 +151,7 @@ describe('administration', () => {
     })
   })
 
-  it('@platformatic/kafka reads the configs of the broker as they are in fact', async () => {
+  it("@platformatic/kafka reads the broker's effective configs", async () => {
     await withPlatformatic(async admin => {
       const resources = [{ resourceType: ConfigResourceTypes.BROKER, resourceName: '1', configurationKeys: null }]
       const [broker] = await admin.describeConfigs({ resources, includeDocumentation: true })
@@ -166,7 +166,7 @@ describe('administration', () => {
     })
   })
 
-  it('@platformatic/kafka grows topics, alters single configs and deletes records, for good', async () => {
+  it('@platformatic/kafka adds partitions, alters configs and deletes records, and this survives a kill', async () => {
     const { SET, APPEND } = IncrementalAlterConfigOperationTypes
     await withPlatformatic(async admin => {
       await admin.createTopics({ topics: ['kept'], partitions: 1, replicas: 1 })
@@ -197,7 +197,7 @@ describe('administration', () => {
     })
   })
 
-  it('left nothing to complain about', () => {
+  it('kafkajs logged no unexpected warnings or errors', () => {
     const isExpected = (text: string) => /Response (AlterConfigs|CreatePartitions)\(/.test(text)
     assert.deepEqual(
       complaints.filter(text => !isExpected(text)),

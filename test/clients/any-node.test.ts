@@ -8,14 +8,14 @@ import { eventually } from '../support/waiting.ts'
 
 const ids = [1, 2, 3]
 
-describe('any node of three', () => {
+describe('each node of a three-node cluster', () => {
   let cluster: Cluster
   before(async () => {
     cluster = await Cluster.start([], 0)
   })
   after(() => cluster[Symbol.asyncDispose]())
 
-  it('has ports that the system gives to nobody while it is away', () => {
+  it('listens on ports below the ephemeral range, so that they stay free while it is down', () => {
     for (const id of ids) for (const port of Object.values(portsOf(id))) assert.ok(port > 0 && port < 32_768, `${port}`)
   })
 
@@ -32,7 +32,7 @@ describe('any node of three', () => {
     return (await answer.json()) as { readonly groups?: unknown; readonly lag?: number }
   }
 
-  it('takes what is said to it, and knows at once what was said to the others', async () => {
+  it('serves text commands, and sees at once what was written through the other nodes', async () => {
     assert.equal(await say(2, 'REGISTER tides'), 'OK')
     for (const id of ids) assert.equal(await say(id, `PUT tides from ${id}`), 'OK')
     for (const id of [3, 2, 1]) assert.equal(await say(id, 'GET tides'), `OK from ${4 - id}`)
@@ -46,7 +46,7 @@ describe('any node of three', () => {
     }
   })
 
-  it('is enough for a command, also to follow a topic while another node dies', async () => {
+  it('suffices as the address for consume --follow, also while the partition leader is killed', async () => {
     const leader = Number(JSON.parse(await say(1, 'STATE tides')).leader_node)
     const other = (leader % 3) + 1
     const cli = new Cli(`localhost:${cluster.node(other).kafka}`)

@@ -18,7 +18,7 @@ interface Made {
   readonly newBytes: number
 }
 
-describe('a broker that is backed up', () => {
+describe('backup and restore', () => {
   let dir: TempDir
   let tidelog: Tidelog
   let cli: Cli
@@ -57,7 +57,7 @@ describe('a broker that is backed up', () => {
     return contents
   }
 
-  it('gives out all of one moment, while records come', async () => {
+  it('a backup is a consistent snapshot of all topics while a client produces', async () => {
     await client.createTopic('causes')
     await client.createTopic('effects')
     let isOver = false
@@ -83,7 +83,7 @@ describe('a broker that is backed up', () => {
     assert.equal(topics['sealed']?.partitions[0]?.end, 3000)
   })
 
-  it('copies only what is new the next time, and all of it is there', async () => {
+  it('a second backup copies only new data, and restores completely', async () => {
     const first = await backUp()
     await send('causes', 'more')
     const second = await backUp()
@@ -94,7 +94,7 @@ describe('a broker that is backed up', () => {
     assert.deepEqual(await restored(at('backups'), at('second')), await contentsOf(client))
   })
 
-  it('leaves the backups before whole when one is interrupted, and the next goes on', async () => {
+  it('an interrupted backup keeps the earlier backups, and the next backup succeeds', async () => {
     const had = backups()
     const killed = cli.start(['backup', at('backups')])
     await eventually(30_000, 'a backup that has begun', () => existsSync(at('backups', 'unfinished')))
@@ -107,18 +107,18 @@ describe('a broker that is backed up', () => {
     assert.equal(backups().length, left.length + 1)
   })
 
-  it('says so where no broker is', async () => {
+  it('backup exits with 3 if no broker responds', async () => {
     const { code, stderr } = await cli.run(['backup', at('none'), '--brokers', `127.0.0.1:${await steadyPort()}`])
     assert.deepEqual([code, /^tidelog: no broker responds at/.test(stderr)], [3, true], stderr)
   })
 
-  it('keeps as many as are wanted', async () => {
+  it('backup --keep retains only that many backups', async () => {
     const { path } = await backUp('--keep', '2')
     assert.equal(backups().length, 2)
     assert.ok(path.endsWith(backups().at(-1) as string))
   })
 
-  it('is put back only where nothing is, and whole', async () => {
+  it('restore refuses a directory that is in use or not empty, and a missing or corrupt backup', async () => {
     const refusal = async (from: string, dataDir: string) => {
       const { code, stderr } = await cli.run(['restore', from, '--data-dir', dataDir])
       assert.equal(code === 0, false)

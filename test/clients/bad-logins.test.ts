@@ -70,7 +70,7 @@ describe('a broker with users', () => {
       retry: { retries: 1 },
     })
 
-  it('ends the connections of a user who is removed, and lets him in no more', async () => {
+  it('closes the connections of a removed user, and rejects new ones', async () => {
     await addUser(admin, 'bob')
     const producer = clientOf('bob').producer()
     await producer.connect()
@@ -85,7 +85,7 @@ describe('a broker with users', () => {
     await within(soonMs, 'the end of the producer', isGone)
   })
 
-  it('lets its rules lock out who made them, and super users mend that', async () => {
+  it('lets a user lock themselves out with a deny ACL, and a super user remove that ACL', async () => {
     await addUser(admin, 'carol')
     const cluster = {
       resourceType: resourceTypes.CLUSTER,
@@ -120,7 +120,7 @@ describe('a broker with users', () => {
     assert.equal(await create(carol, allow), 'NONE')
   })
 
-  it('takes no login that somebody has recorded', async () => {
+  it('rejects a SCRAM nonce that is replayed from another connection', async () => {
     const begin = async (client: KafkaClient) => {
       await client.call(apis.saslHandshake, 1, { mechanism: 'SCRAM-SHA-256' })
       const { authBytes } = await client.call(apis.saslAuthenticate, 2, { authBytes: Buffer.from('n,,n=admin,r=same') })
@@ -136,7 +136,7 @@ describe('a broker with users', () => {
     await within(soonMs, 'the end of the connection', second.closed)
   })
 
-  it('lets an address open as many connections as its quota says', { skip: !isLinux }, async () => {
+  it('limits new connections from an address to its connection_creation_rate', { skip: !isLinux }, async () => {
     const entity = [{ entityType: 'ip', entityName: '127.0.0.5' }]
     const ops = [{ key: 'connection_creation_rate', value: 1, remove: false }]
     const { entries } = await admin.call(apis.alterClientQuotas, 1, { entries: [{ entity, ops }], validateOnly: false })
@@ -157,7 +157,7 @@ describe('a broker with users', () => {
   })
 })
 
-describe('a broker that is flooded with logins', { skip: !isLinux }, () => {
+describe('a broker under a flood of SASL attempts', { skip: !isLinux }, () => {
   let dir: TempDir
   let tidelog: Tidelog
   let admin: KafkaClient
@@ -207,7 +207,7 @@ describe('a broker that is flooded with logins', { skip: !isLinux }, () => {
     ['scram', '127.0.0.3', 1],
     ['scram', '127.0.1.1', 200],
   ] as const) {
-    it(`takes none of 10,000 wrong passwords by ${kind} from ${addresses}, and says so to those it looks at`, async () => {
+    it(`rejects 10,000 wrong ${kind} passwords from ${addresses} address(es), and still serves other clients`, async () => {
       const linesBefore = tidelog.logged('warn').length
       await using logins = flood({ kind, address, addresses, count: 10_000, openMax: 1_000 })
       await assertServesOthers(logins.over)
@@ -222,7 +222,7 @@ describe('a broker that is flooded with logins', { skip: !isLinux }, () => {
     })
   }
 
-  it('lets in some of 10,000 with the right password, closes the others, and takes them when they come again', async () => {
+  it('accepts some of 10,000 valid attempts, closes the others, and accepts a later retry', async () => {
     const right = { kind: 'plain', password, address: '127.0.0.6' } as const
     await using logins = flood({ ...right, count: 10_000, openMax: 1_000 })
     await assertServesOthers(logins.over)
@@ -243,7 +243,7 @@ describe('a broker that is flooded with logins', { skip: !isLinux }, () => {
     while (!(await comeAgain())) await sleep(100)
   })
 
-  it('ends logins that are begun and never go on', async () => {
+  it('closes connections that begin to authenticate and never finish', async () => {
     await using logins = flood({ kind: 'half-open', address: '127.0.0.4', count: 6_000, openMax: 6_000 })
     await assertServesOthers(logins.over)
     const { refused, closed } = await logins.over
@@ -252,7 +252,7 @@ describe('a broker that is flooded with logins', { skip: !isLinux }, () => {
   })
 })
 
-it('secrets of the configuration are neither logged nor described', async () => {
+it('secrets in configs appear neither in the log nor in DescribeConfigs', async () => {
   await using dir = await tempDir()
   const secret = 'tell-nobody'
   const set = { 'ssl.key.password': secret, 'ssl.keystore.key': secret }

@@ -29,7 +29,7 @@ async function makeTopic(tidelog: Tidelog, topic: string): Promise<void> {
   await admin.disconnect()
 }
 
-describe('a store that makes no sense', { timeout: 200_000 }, () => {
+describe('a misconfigured object store', { timeout: 200_000 }, () => {
   let dir: TempDir
   before(async () => {
     dir = await tempDir()
@@ -38,7 +38,7 @@ describe('a store that makes no sense', { timeout: 200_000 }, () => {
   const refused = (store: string, env = {}) =>
     refusal({ dataDir: join(dir.path, 'data'), flags: ['--store', store], env })
 
-  it('is refused with the part that is wrong, and without the secrets in it', async () => {
+  it('is refused with an error that names the wrong part of the URL and omits its credentials', async () => {
     const said = await refused('s3://someone:hush7hush@logs/tide?region=eu-west-1')
     assert.match(said, /--store: the store's URL holds credentials \(the part before @\)/)
     assert.doesNotMatch(said, /hush7hush|someone/)
@@ -49,7 +49,9 @@ describe('a store that makes no sense', { timeout: 200_000 }, () => {
     )
   })
 
-  it('is refused at the first start with it, in its own words', { skip: skipWithoutS3 }, async () => {
+  it("is refused at the first start with the S3 server's error, and no access key is printed", {
+    skip: skipWithoutS3,
+  }, async () => {
     await using server = await S3Server.start(join(dir.path, 's3'))
     const noBucket = server.storeUrl().replace('//tide/', '//another/')
     assert.match(await refused(noBucket, s3Environment), /the object store cannot be used: .*NoSuchBucket/)
@@ -64,7 +66,7 @@ describe('a store that makes no sense', { timeout: 200_000 }, () => {
     assert.doesNotMatch(told, keys)
   })
 
-  it('is refused again by the next start, as one that was refused has made nothing of it', async () => {
+  it('is refused again at the next start if it is read-only', async () => {
     await using server = await CarelessS3.start()
     server.isReadOnly = true
     const env = { ...s3Environment, TIDELOG_FIRST_USER: 'admin:open sesame' }
@@ -73,7 +75,7 @@ describe('a store that makes no sense', { timeout: 200_000 }, () => {
   })
 })
 
-it('a folder that is new is made without a complaint, but for one that would be lost with the data directory', async () => {
+it('a new store directory causes no warning, unless it is inside the data directory', async () => {
   await using dir = await tempDir()
   const complaints = async (dataDir: string, store: string) => {
     await using tidelog = await Tidelog.start({ dataDir, set: quick, flags: ['--store', store] })
@@ -88,7 +90,7 @@ it('a folder that is new is made without a complaint, but for one that would be 
   assert.deepEqual(more, [])
 })
 
-describe('a store in trouble', { skip: skipWithoutS3, timeout: 200_000 }, () => {
+describe('a failing object store', { skip: skipWithoutS3, timeout: 200_000 }, () => {
   let dir: TempDir
   let server: S3Server
   let store: string
@@ -109,7 +111,7 @@ describe('a store in trouble', { skip: skipWithoutS3, timeout: 200_000 }, () => 
     env: s3Environment,
   })
 
-  it('is killed, silent and slow while kafkajs and kcat go on, gets everything in the end, and its keys are nowhere', async () => {
+  it('blocks no producer when killed, frozen or slow, gets all records later, and its keys never leak', async () => {
     await using tidelog = await Tidelog.start(options())
     await makeTopic(tidelog, 'clicks')
     await send(tidelog, 'clicks', ['before'])
@@ -154,7 +156,7 @@ describe('a store in trouble', { skip: skipWithoutS3, timeout: 200_000 }, () => 
     assert.doesNotMatch(tidelog.stderr + tidelog.stdout, keys)
   })
 
-  it('does not keep a broker down that has used it before', async () => {
+  it('does not prevent the restart of a broker that has used it before', async () => {
     await server.kill()
     await using tidelog = await Tidelog.start(options())
     await tidelog.logs(/the object store is not working, so nothing is uploaded for now/)
@@ -172,8 +174,8 @@ describe('a store in trouble', { skip: skipWithoutS3, timeout: 200_000 }, () => 
   })
 })
 
-describe('a full store', { skip: withoutSmallDisk, timeout: 200_000 }, () => {
-  it('holds up no producer, and gets what waited when it has room again', async () => {
+describe('a full object store', { skip: withoutSmallDisk, timeout: 200_000 }, () => {
+  it('blocks no producer, and receives the pending uploads once it has free space', async () => {
     await using dir = await tempDir()
     await using volume = await smallDisk(8 << 20)
     await using tidelog = await Tidelog.start({

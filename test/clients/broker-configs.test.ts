@@ -25,7 +25,7 @@ async function servedOf(tidelog: Tidelog, count: number): Promise<number> {
 
 const adminOf = (client: KafkaClient) => ({ ask: client.call.bind(client) })
 
-it('connection limits hold from the moment that they are changed, and after a kill', async () => {
+it('a change of the connection limits applies at once, and survives a kill', async () => {
   await using dir = await tempDir()
   const options = { dataDir: dir.path, textPort: 0, set: { 'max.connections': 100 } }
   {

@@ -12,7 +12,7 @@ import { Cli } from '../support/cli.ts'
 import { type TempDir, tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 
-describe('a broker with a certificate for names only', () => {
+describe('a broker whose certificate has host names but no IP address', () => {
   let dir: TempDir
   let authority: TestAuthority
   let tidelog: Tidelog
@@ -57,7 +57,7 @@ describe('a broker with a certificate for names only', () => {
     assert.equal(code, 0, stderr)
   })
 
-  it('is told to a command as a mismatch of names, at the address of --brokers or its variable', async () => {
+  it('makes a command report a host name mismatch if --brokers or its variable has an IP address', async () => {
     const [named, numeric] = [`localhost:${tidelog.port}`, `127.0.0.1:${tidelog.port}`]
     for (const { code, stderr } of [
       await run(named, ['topic', 'ls', '-b', numeric]),
@@ -74,7 +74,7 @@ describe('a broker with a certificate for names only', () => {
       assert.equal((await ask('/readyz', { headers: { host } })).status, 403, host)
   })
 
-  it('says in a 401 why the certificate of a client does not count', async () => {
+  it("explains in a 401 that no mapping rule matches the client's certificate", async () => {
     const { certificate: cert, key } = authority.issue('alice', { hosts: [] })
     const { status, body } = await ask('/api/v1/topics', { cert, key })
     assert.equal(status, 401)

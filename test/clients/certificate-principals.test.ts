@@ -89,7 +89,7 @@ describe('principals of certificates', () => {
   }
   const everywhere = (isAllowed: boolean) => Array.from({ length: 5 }, () => isAllowed)
 
-  it('a super user in the spelling of earlier releases stays one', async () => {
+  it('a super user whose name is spelled as in earlier releases stays a super user', async () => {
     assert.deepEqual(await allowed(admin), everywhere(true))
   })
 
@@ -109,7 +109,7 @@ describe('principals of certificates', () => {
     })
   }
 
-  it('a subject that no rule matches is refused, except where the certificate does not name the client', async () => {
+  it('a subject that no mapping rule matches is refused, except with SASL and on the peer port', async () => {
     const tls = issue(o('guests'), cn('eve'))
     assert.equal(await probeKafka(tidelog.port, { tls }), false)
     await tidelog.logs(/no rule of ssl\.principal\.mapping\.rules matches its subject 'CN=eve,O=guests'/)
@@ -118,7 +118,7 @@ describe('principals of certificates', () => {
     assert.equal(await probePeer(peerPort, { tls }), true)
   })
 
-  it('the issuing CA vouches neither for its root, nor for a sibling, nor for what a client has signed', async () => {
+  it('trusting the issuing CA admits no certificate signed by its root, a sibling CA or a client', async () => {
     const sibling = customCa('sibling', root)
     for (const by of [root, sibling, admin]) {
       const { cert, key } = customCertificate([o('shop'), cn('admin')], { by })
@@ -128,7 +128,7 @@ describe('principals of certificates', () => {
     }
   })
 
-  it('the command line trusts the issuing CA, and shows its certificate to the HTTP port', async () => {
+  it('the command line trusts the issuing CA, and presents its own certificate at the HTTP port', async () => {
     assert.match(await (await cliOf('admin', admin)).text(['cluster', 'info']), /1 node/)
   })
 

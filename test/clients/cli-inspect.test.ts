@@ -23,7 +23,7 @@ import { type TempDir, tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
-describe('a data directory', () => {
+describe('tidelog inspect', () => {
   let dir: TempDir
   let dataDir: string
   let cli: Cli
@@ -67,7 +67,7 @@ describe('a data directory', () => {
     return copy
   }
 
-  it('is sound, and the same afterwards', async () => {
+  it('finds no problem in an intact data directory, and changes no file', async () => {
     const before = files().map(path => [path, statSync(path).mtimeMs, readFileSync(path).toString('base64')])
     for (const [path] of before) chmodSync(path as string, 0o444)
     const { code, stdout } = await cli.run(['inspect', '--check', ...files()])
@@ -82,7 +82,7 @@ describe('a data directory', () => {
     )
   })
 
-  it('can be read', async () => {
+  it('prints the contents of identity, segment, seal and journal files', async () => {
     const [identity, segment, seal, journal] = await Promise.all([
       cli.text(['inspect', fileLike(/identity$/)]),
       cli.json(['inspect', fileLike(/00000\.\d+\.log$/), '-o', 'json', '--records', '-n', '1']) as Promise<
@@ -110,7 +110,7 @@ describe('a data directory', () => {
     })
   })
 
-  it('that is damaged says where: every byte of a segment, a seal and a journal counts', () => {
+  it('detects a flipped bit at positions throughout a segment, a seal file and a journal', () => {
     const journal = fileLike(/000001\.journal$/)
     const { position: lastEntryAt = 0 } = findingsIn(journal).findLast(finding => finding.is === 'entry')!.values
     const cases = [
@@ -131,7 +131,7 @@ describe('a data directory', () => {
     }
   })
 
-  it('that is damaged ends with exit code 1', async () => {
+  it('exits with 1 for a corrupt segment, and names the position', async () => {
     const path = damaged(fileLike(/00000\.\d+\.log$/), 5000)
     const { code, stdout, stderr } = await cli.run(['inspect', '--check', path])
     assert.equal(code, 1)
@@ -142,7 +142,7 @@ describe('a data directory', () => {
     )
   })
 
-  it('is not sound when half of a log is missing', async () => {
+  it('reports a segment file that is truncated by half', async () => {
     const whole = readFileSync(fileLike(/00000\.\d+\.log$/))
     const half = join(dir.path, '00000000000000000000.log')
     writeFileSync(half, whole.subarray(0, whole.length / 2))
@@ -151,7 +151,7 @@ describe('a data directory', () => {
     assert.match(stderr, /truncated: \d+ of \d+ bytes of it are here/)
   })
 
-  it('is sound when a file goes while others are read', async () => {
+  it('ignores a file that disappears during the check', async () => {
     const copy = join(dir.path, 'copy')
     cpSync(dataDir, copy, { recursive: true })
     // It is there when the folder is listed, and not when it is opened.
@@ -162,7 +162,7 @@ describe('a data directory', () => {
     )
   })
 
-  it('has files that are none of its own', async () => {
+  it('refuses an unknown file format, a directory and a missing file, each with one line', async () => {
     const strange = join(dir.path, 'strange')
     writeFileSync(strange, 'nothing of ours, and long enough to be looked at as if it were a record batch')
     const refusals = [

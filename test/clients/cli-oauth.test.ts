@@ -62,7 +62,7 @@ for (const words of [
   ['cluster', 'info'],
   ['backup', join(dir.path, 'backup')],
 ]) {
-  it(`${words[0]} logs in with a token, or says why not`, async () => {
+  it(`${words[0]} authenticates with an OAuth token, or reports why it cannot`, async () => {
     const run = (lines: string) => new Cli(broker.address).run([...words, '--client-config', fileWith(lines)])
     saved('token', `${tokenFor(600)}\n`)
     assert.partialDeepStrictEqual(await run('sasl.oauthbearer.token.endpoint.url=file:token'), { code: 0 })
@@ -77,7 +77,7 @@ for (const words of [
   })
 }
 
-it('a link, a producer and a group outlast their tokens, and the link also an outage of the provider', async () => {
+it('a link, a producer and a consumer outlast token expiry, and the link also a provider outage', async () => {
   let [isDown, user] = [false, 'admin']
   using provider = await tokenEndpoint(() =>
     isDown ? [503, {}] : [200, { access_token: tokenFor(4, 'tidelog', user) }],

@@ -18,7 +18,7 @@ interface Info {
 
 const waitMs = 60_000
 
-describe('the command line at one address', () => {
+describe('the command line at a shared listener', () => {
   const cleanups = new AsyncDisposableStack()
   let cluster: Cluster
   let dir: string
@@ -75,7 +75,7 @@ describe('the command line at one address', () => {
     await run('topic rm ebb --yes')
   })
 
-  it('lists, describes, moves and deletes the groups of all coordinators', async () => {
+  it('lists, describes, seeks and deletes the groups of all coordinators', async () => {
     const ids = ['a', 'b', 'c']
     for (const id of ids) await run(`consume tides --group ${id} -n 60`)
     assert.equal(await run('group ls -o name'), 'a\nb\nc\n')
@@ -105,7 +105,7 @@ describe('the command line at one address', () => {
     assert.equal(await run('queue ls -o name'), '')
   })
 
-  it('counts the requests of all nodes to the store, and asks the controller about the sweep', async () => {
+  it('store cost covers all nodes, and store sweep also works through a node that is not the controller', async () => {
     const { brokers, missing } = await json<{ brokers: number; missing: string[] }>('store cost')
     assert.deepEqual([brokers, missing], [3, []])
     await run('store sweep')
@@ -137,7 +137,7 @@ describe('the command line at one address', () => {
     assert.equal((await json<{ node: number }>(`backup ${folder} -b localhost:${cluster.node(2).kafka}`)).node, 2)
   })
 
-  it('finds nothing to give up or recover, and goes on after a kill', async () => {
+  it('has nothing to give up or recover in a healthy cluster, and still works after a node is killed', async () => {
     await run('cluster give-up')
     assert.match(await refusal('cluster recover'), /^1 .*controller/)
     process.kill(cluster.node(3).pid, 'SIGKILL')

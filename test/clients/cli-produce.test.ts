@@ -19,7 +19,7 @@ it('tidelog consume follows a leader that moves before the first offset is looke
 })
 
 describe('tidelog produce', { concurrency: true }, () => {
-  it('retries refused records beyond its notice, and writes them once', async () => {
+  it('warns after 5 s of refusals, keeps retrying, and writes the record once', async () => {
     await using broker = await startBroker()
     const cli = new Cli(broker.bootstrap)
     const rule = broker.faults.always('Produce', refusal)
@@ -82,7 +82,7 @@ async function recordsOf(broker: EmbeddedBroker, topic: string) {
 }
 
 describe('tidelog produce --input json', () => {
-  it('restores what consume prints, and keeps partitions and timestamps only if asked', async () => {
+  it('restores the JSON output of consume, and keeps partitions and timestamps only if asked', async () => {
     await using broker = await startBroker()
     const cli = new Cli(broker.bootstrap)
     for (const topic of ['from', 'copy', 'exact']) await broker.createTopic(topic, { partitions: 3 })
@@ -149,7 +149,7 @@ it('tidelog produce --schema encodes JSON up to the first line that does not fit
   assert.equal(await cli.text(['consume', 't', '--decode', '-f', '%k=%s\\n']), 'a={"id":9007199254740993}\nb=\n')
 })
 
-it("a deletion in the spelling of Kafka's tools fails without --yes, and a preview in our own does not", async () => {
+it('a Kafka-style --delete fails without --yes, while rm without --yes is a successful preview', async () => {
   await using broker = await startBroker()
   const cli = new Cli(broker.bootstrap)
   await broker.createTopic('t')

@@ -132,7 +132,7 @@ describe('the command line', () => {
     assert.match(stderr, /topic print .*--delete-config tidelog.retention.share.groups'/)
   })
 
-  it('refuses to change an internal topic before it shows any effect', async () => {
+  it('refuses to trim, delete or benchmark an internal topic, and prints no preview', async () => {
     for (const args of [
       ['topic', 'trim', '__consumer_offsets', '--before', 'end', '--yes'],
       ['topic', 'rm', '__consumer_offsets'],
@@ -144,7 +144,7 @@ describe('the command line', () => {
     }
   })
 
-  it('shows the members of share and streams groups, and says what does not apply to them', async () => {
+  it('shows the members of share and streams groups, and refuses queue commands that do not apply', async () => {
     await cluster.createTopic('tides', { partitions: 2 })
     const leader = await cluster.writerOf('__consumer_offsets', 0)
     await using client = await KafkaClient.connect(Number(cluster.broker(leader).bootstrap.split(':')[1]))
@@ -255,7 +255,7 @@ it('queue ls and group ls fail while groups have no coordinator', async () => {
   }
 })
 
-it('queue discard needs --yes, and takes one job, the older ones or all', async () => {
+it('queue discard needs --yes, and discards one dead job, those older than a time, or all', async () => {
   await using broker = await startBroker()
   const queue = await broker.queue('mail', { deadLetters: 'dlq.mail' })
   await queue.add(['a', 'b', 'c'].map(id => ({ id, value: id })))

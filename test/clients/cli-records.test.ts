@@ -27,8 +27,8 @@ const recordTests = () => {
     await dir[Symbol.asyncDispose]()
   })
 
-  describe('of one topic', { concurrency: 1 }, () => {
-    it('come out as they went in, with keys, headers and tombstones', async () => {
+  describe('with one shared topic', { concurrency: 1 }, () => {
+    it('consume prints what produce sent, with keys, headers and tombstones', async () => {
       const keyed = await cli.run(
         ['produce', 'tides', '--create', '-K', ':', '-Z', '-H', 'from=sea', '-z', 'zstd'],
         'dover:high\ncalais:\n',
@@ -55,7 +55,7 @@ const recordTests = () => {
       )
     })
 
-    it('are read from any place, so many, in the documented shape', async () => {
+    it('consume starts at an offset or a time, stops after -n records, and prints the documented JSON', async () => {
       const read = (...words: string[]) => cli.text(['consume', 'tides', ...words])
       assert.deepEqual(
         await Promise.all([
@@ -79,7 +79,7 @@ const recordTests = () => {
       })
     })
 
-    it('are committed as far as they were printed, and Ctrl-C ends following in order', async () => {
+    it('consume -g commits what it has printed, and Ctrl-C stops --follow gracefully', async () => {
       assert.equal((await cli.text(['consume', 'tides', '-g', 'harbour', '-n', '2'])).split('\n').length, 3)
       const following = cli.start(['consume', 'tides', '-g', 'harbour', '--follow', '-f', '%o\\n'])
       await eventually(30_000, 'the rest', () => following.stdout.includes('6\n'))
@@ -95,7 +95,7 @@ const recordTests = () => {
       assert.equal(await cli.text(['consume', 'tides', '-g', 'harbour']), '')
     })
 
-    it('interrupted while they are sent: what was acknowledged is told', async () => {
+    it('an interrupted produce reports which records were acknowledged', async () => {
       const sending = cli.start(['produce', 'tides'])
       sending.child.stdin.write('one more\n')
       await eventually(
@@ -110,7 +110,7 @@ const recordTests = () => {
       assert.equal(stderr, 'tidelog: interrupted; 1 record acknowledged: tides [0] offset 8, nothing after that\n')
     })
 
-    it('that cannot be taken stop it, and what was acknowledged before is told', async () => {
+    it('produce stops at an oversized or keyless line, and reports what was acknowledged before', async () => {
       const large = 'x'.repeat(2 << 20)
       const { code, stderr } = await cli.run(['produce', 'tides'], `small\n${large}\nafter\n`)
       assert.equal(code, 1)
@@ -121,7 +121,7 @@ const recordTests = () => {
       assert.match(keys.stderr, /line 1 of standard input has no '=' between key and value; 0 records acknowledged/)
     })
 
-    describe('are not asked for', () => {
+    describe('invalid arguments', () => {
       async function assertRefused(words: readonly string[], code: number, message: RegExp): Promise<void> {
         const ended: Ended = await cli.run(words)
         assert.equal(ended.code, code, ended.stderr)
@@ -130,7 +130,7 @@ const recordTests = () => {
         assert.equal(ended.stdout, '')
       }
 
-      it('where the words contradict each other or name what there is not', async () => {
+      it('are refused with one line of error, as are unknown topics, partitions and files', async () => {
         await Promise.all([
           assertRefused(['consume', 'tidse'], 5, /no topic 'tidse' .*did you mean 'tides'\?/),
           assertRefused(['produce', 'tidse'], 5, /did you mean 'tides'\?; add --create to create it/),
@@ -148,8 +148,8 @@ const recordTests = () => {
     })
   })
 
-  describe('of topics of their own', { concurrency: 1 }, () => {
-    it('come out of batches that are compressed in several parts', async () => {
+  describe('with separate topics', { concurrency: 1 }, () => {
+    it('consume reads batches that are compressed in several frames', async () => {
       await using client = await KafkaClient.connect(tidelog.port)
       const records = ['first', 'second'].map(value => ({ value: value.repeat(20), timestampMs: Date.now() }))
       const halves = (plain: Buffer) => [plain.subarray(0, 40), plain.subarray(40)]
@@ -170,7 +170,7 @@ const recordTests = () => {
       }
     })
 
-    it('are the lines of a file from Windows, keyed by what stands before a tab', async () => {
+    it('produce reads a UTF-16 file with CRLF and tab-separated keys, and warns of invalid UTF-8', async () => {
       const file = join(dir.path, 'windows.tsv')
       await writeFile(file, Buffer.from('\ufeffid\tname\r\n1\tanna\r\n', 'utf16le'))
       await cli.text(['produce', 'windows', file, '--create', '-K', '\\t'])
@@ -180,7 +180,7 @@ const recordTests = () => {
       assert.match(legacy.stderr, /^line 2 of standard input is not UTF-8; such lines are sent byte for byte/)
     })
 
-    it('end quietly when nobody reads any more', async () => {
+    it('consume exits quietly when its output pipe is closed', async () => {
       await cli.text(['produce', 'many', '--create', '-q', '-v', 'x{{.Count}} {{Random 900 900}}', '--count', '5000'])
       const command = cli.start(['consume', 'many'])
       command.child.stdout.once('data', () => command.child.stdout.destroy())
@@ -188,7 +188,7 @@ const recordTests = () => {
       assert.deepEqual({ code, stderr }, { code: 0, stderr: '' })
     })
 
-    it('that a closed pipe took last come again to their group', async () => {
+    it('consume -g does not commit the last records that it wrote to a closed pipe', async () => {
       await cli.text(['produce', 'short', '--create', '-q', '-v', 'm{{.Count}}', '--count', '20000'])
       const command = cli.start(['consume', 'short', '-g', 'hasty'])
       command.child.stdout.once('data', () => command.child.stdout.destroy())
@@ -196,7 +196,7 @@ const recordTests = () => {
       assert.equal(await cli.text(['consume', 'short', '-g', 'hasty', '-n', '1']), 'm1\n')
     })
 
-    it('are all read by a group, however many there are', async () => {
+    it('consume -g reads all 5,000 records of a topic in order', async () => {
       const numbers = (await cli.text(['consume', 'many', '-g', 'crowd'])).split('\n').map(line => line.split(' ')[0])
       assert.deepEqual(numbers, [...Array.from({ length: 5000 }, (_, i) => `x${i + 1}`), ''])
     })
@@ -204,10 +204,10 @@ const recordTests = () => {
 }
 
 // Side by side: the full disk is mostly waited for, and so are commands that start.
-describe('records at the command line', { concurrency: 2 }, () => {
-  describe('that a broker takes', { concurrency: 2 }, recordTests)
+describe('tidelog produce and consume', { concurrency: 2 }, () => {
+  describe('against a healthy broker', { concurrency: 2 }, recordTests)
 
-  it('of which a broker with a full disk takes no more: exactly those are there that were acknowledged', {
+  it('when the disk fills up, the log ends at the last record that produce reports as acknowledged', {
     skip: withoutSmallDisk,
   }, async () => {
     await using disk = await smallDisk(40 << 20)

@@ -28,13 +28,13 @@ async function importer() {
 const numbered = (length: number) => Array.from({ length }, (_, n) => ({ id: `s${n}` }))
 
 for (const release of [2, 3] as const) {
-  it(`Apicurio ${release}: brings the subjects beyond the end of its list`, async () => {
+  it(`Apicurio ${release}: imports the subjects that its truncated subject list omits`, async () => {
     using source = await apicurio(release, [{ id: 'api', type: 'OPENAPI' }, ...numbered(9)], { subjectsMax: 5 })
     await using target = await importer()
     assert.match(await target.from(source.url), /^0 1 schema in 9 subjects/)
   })
 
-  it(`Apicurio ${release}: brings the levels in effect, and corrects those of an earlier import`, async () => {
+  it(`Apicurio ${release}: imports the effective compatibility levels, also over an earlier import`, async () => {
     using source = await apicurio(release, [
       { id: 'inherits' },
       { id: 'free', rules: { COMPATIBILITY: 'NONE' } },
@@ -50,7 +50,7 @@ for (const release of [2, 3] as const) {
   })
 }
 
-it('Apicurio: names other groups, disabled subjects and cut lists of versions, and imports the rest', async () => {
+it('Apicurio: reports other groups, disabled subjects and truncated version lists, and imports the rest', async () => {
   using source = await apicurio(3, [
     { id: 'long', groupId: 'team' },
     { id: 'gone', isDisabled: true },
@@ -68,7 +68,7 @@ it('Apicurio: names other groups, disabled subjects and cut lists of versions, a
     assert.match(said, part)
 })
 
-it("Apicurio: brings a group's level if subjects have the names of their groups", async () => {
+it("Apicurio: imports a group's compatibility level if subject names include the group", async () => {
   const artifacts = ['strict', 'other'].map(groupId => ({ groupId, id: 'a' }))
   using source = await apicurio(3, artifacts, { concatenates: true })
   await using target = await importer()
@@ -76,7 +76,7 @@ it("Apicurio: brings a group's level if subjects have the names of their groups"
   assert.deepEqual(await target.levels('strict:a', 'other:a'), ['FULL_TRANSITIVE', 'FULL'])
 })
 
-it('Apicurio: fails behind a proxy that hides its own API, and its advice leads on', async () => {
+it('Apicurio: fails behind a proxy that hides its native API, and succeeds at the advised URL', async () => {
   using source = await apicurio(2, numbered(3), { subjectsMax: 2 })
   await using target = await importer()
   assert.match(await target.from(source.proxied), /^1 .*\/apis\/ccompat\/v7/)
@@ -84,7 +84,7 @@ it('Apicurio: fails behind a proxy that hides its own API, and its advice leads 
   assert.match(await target.from(source.url), /^0 1 schema in 1 subject/)
 })
 
-it('fails if an unknown registry lists just 1,000 subjects and has no next page', async () => {
+it('import fails if an unknown registry lists exactly 1,000 subjects and has no next page', async () => {
   const artifacts = numbered(1001).map(one => ({ ...one, groupId: 'g' }))
   using source = await apicurio(3, artifacts, { concatenates: true })
   await using target = await importer()
@@ -92,7 +92,7 @@ it('fails if an unknown registry lists just 1,000 subjects and has no next page'
   assert.deepEqual(await target.levels('g:s0'), ['FULL'])
 })
 
-it('names the settings that it cannot bring or read, and a level that stays different', async () => {
+it('import reports settings that it cannot copy or read, and a compatibility level that still differs', async () => {
   const routes: Record<string, unknown> = {
     '/subjects': ['s'],
     '/subjects/s/versions': [1],

@@ -12,7 +12,7 @@ import { basic } from '../support/openapi.ts'
 import { avroOf, framed, longMax, referring, registryAt, served } from '../support/registry.ts'
 import { tempDir } from '../support/temp-dir.ts'
 
-it('registers, checks and prints schema files however they were saved, without an HTTP port', async () => {
+it('schema add, check and get handle files in UTF-8 or UTF-16, and need no HTTP port', async () => {
   await using dir = await tempDir()
   await using broker = await startBroker()
   const cli = new Cli(broker.bootstrap)
@@ -41,7 +41,7 @@ it('registers, checks and prints schema files however they were saved, without a
   for (const words of [['s'], ['--id', '1']]) assert.equal(await cli.text(['schema', 'get', ...words]), `${schema}\n`)
 })
 
-it('consume prints records as JSON, and keeps their bytes for scripts', async () => {
+it('consume decodes records with a schema as JSON, and keeps the raw bytes available to scripts', async () => {
   await using broker = await startBroker({ http: true })
   await registryAt(broker.schemaRegistry).add('t-value', avroOf('a'))
   await broker.createTopic('t')
@@ -97,7 +97,7 @@ it('imports a registry with its ids, reports conflicts, and can be repeated', as
   assert.deepEqual(await own.ok(`GET /schemas/ids/${late}`), served(avroOf('late')))
 })
 
-it("imports from a registry that throttles and cuts lists, and does not take a proxy's 404 for a deletion", async () => {
+it("imports from a registry that throttles and pages, and does not mistake a proxy's 404 for a deletion", async () => {
   const subjects = Array.from({ length: 120 }, (_, n) => `s${n + 1}`)
   const sloppy = JSON.stringify({ type: 'record', name: 'Old', fields: [{ name: 'a', type: 'int', default: null }] })
   let [count, isProxyConfused] = [0, true]
@@ -131,7 +131,7 @@ it("imports from a registry that throttles and cuts lists, and does not take a p
   assert.deepEqual([await own.add('s1', { schema: ` ${sloppy}` }), await own.add('s9', { schema: '"int"' })], [1, 9])
 })
 
-it('two registries that import each other issue different ids, and read all of them', async () => {
+it('two registries that import from each other issue distinct ids, and each serves all of them', async () => {
   await using east = await startBroker({ http: true })
   await using west = await startBroker({ http: true })
   const both = [east, west].map(one => registryAt(one.schemaRegistry))
@@ -158,7 +158,7 @@ it('two registries that import each other issue different ids, and read all of t
   assert.match(await copy(east, west), /^0 schemas/)
 })
 
-it('refuses an import that does not fit before it begins, and names a capacity that is enough', async () => {
+it('refuses an import that exceeds tidelog.schemas.bytes before it begins, and names a sufficient value', async () => {
   await using source = await startBroker({ http: true })
   await using dir = await tempDir()
   const large = (n: number) => ({ schema: JSON.stringify({ type: 'long', note: String(n).repeat(400_000) }) })

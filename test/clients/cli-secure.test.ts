@@ -15,7 +15,7 @@ ssl.truststore.type=PEM
 ssl.truststore.location=authority.pem
 `
 
-describe('commands', () => {
+describe('commands against a broker with TLS and SASL', () => {
   let dir: TempDir
   let tidelog: Tidelog
   let cli: Cli
@@ -37,7 +37,7 @@ describe('commands', () => {
     return ['--client-config', path]
   }
 
-  it('do all that they do without', async () => {
+  it('manage topics and users, produce and consume with --client-config', async () => {
     const login = await config(good)
     const run = (words: string[], input = '') => cli.text([...words, ...login], input)
     await run(['topic', 'create', 'tides'])
@@ -51,7 +51,7 @@ describe('commands', () => {
     assert.match(await run(['user', 'ls']), /admin.*alice/s)
   })
 
-  it('ask for health on this machine without a login or a certificate', async () => {
+  it("check the local broker's health without credentials or a certificate", async () => {
     const { code, stdout } = await cli.run(['health', '--http', `localhost:${tidelog.httpPort}`])
     assert.deepEqual([code, stdout], [0, 'ready\n'])
   })
@@ -62,13 +62,17 @@ describe('commands', () => {
       4,
       /the broker rejected the credentials: Authentication failed/,
     ],
-    'an authority that is not named': [good.replace(/^ssl.*\n/gm, ''), 4, /its certificate is not trusted/],
-    'a file that says nothing of TLS': ['', 3, /if it uses TLS, add --client-config FILE/],
-    'TLS and no login': [good.replace('SASL_SSL', 'SSL'), 3, /if it requires authentication, add --client-config FILE/],
-    'half a login': [good.replace(/^sasl\.jaas.*\n/m, 'sasl.username=admin\n'), 2, /needs a user and a password/],
+    'a missing truststore': [good.replace(/^ssl.*\n/gm, ''), 4, /its certificate is not trusted/],
+    'a client config without TLS': ['', 3, /if it uses TLS, add --client-config FILE/],
+    'TLS without SASL': [good.replace('SASL_SSL', 'SSL'), 3, /if it requires authentication, add --client-config FILE/],
+    'a user name without a password': [
+      good.replace(/^sasl\.jaas.*\n/m, 'sasl.username=admin\n'),
+      2,
+      /needs a user and a password/,
+    ],
   }
   for (const [name, [text, exitCode, message]] of Object.entries(refusals)) {
-    it(`say what is wrong with ${name}`, async () => {
+    it(`explain the failure caused by ${name}`, async () => {
       const { code, stderr } = await cli.run(['topic', 'ls', ...(await config(text))])
       assert.match(stderr, message)
       assert.equal(code, exitCode)

@@ -20,11 +20,11 @@ const sessions: readonly Session[] = ['docs/cli.md', 'README.md'].flatMap(page =
     .filter(({ text }) => text.includes('bin/tidelog topic')),
 )
 
-describe('sessions at the command line', () => {
-  it('there are some', () => assert.ok(sessions.some(({ page }) => page === 'docs/cli.md')))
+describe('the example shell sessions in the docs', () => {
+  it('include at least one in docs/cli.md', () => assert.ok(sessions.some(({ page }) => page === 'docs/cli.md')))
 
   for (const { page, text } of sessions) {
-    it(`of ${page} do what they say, line by line`, async () => {
+    it(`print exactly the output that ${page} shows`, async () => {
       await using dir = await tempDir()
       await using tidelog = await Tidelog.start({ dataDir: dir.path })
       for (const step of text.split(/^\$ /m).slice(1)) {

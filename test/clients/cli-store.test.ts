@@ -25,7 +25,7 @@ interface Cost {
 }
 
 describe('tidelog store', { timeout: 180_000 }, () => {
-  it('says what a folder can do, and what a mistake is', async () => {
+  it('check passes for a directory, and refuses a URL with credentials without printing them', async () => {
     await using dir = await tempDir()
     const cli = new Cli('localhost:1')
     const { stdout, code } = await cli.run(['store', 'check', dir.path, '--races', '10', '-o', 'json'])
@@ -40,7 +40,7 @@ describe('tidelog store', { timeout: 180_000 }, () => {
     assert.doesNotMatch(wrong.stderr, /hush/)
   })
 
-  it('fails for credentials that may not delete, which a broker reports in its log and a metric', async () => {
+  it('check fails for credentials that may not delete, which a broker reports in its log and a metric', async () => {
     await using s3 = await CarelessS3.start()
     Object.assign(s3, { deletes: 'denied per key', sendsVersionIds: true })
     const { stderr, code } = await new Cli('localhost:1', s3Environment).run([
@@ -66,7 +66,7 @@ describe('tidelog store', { timeout: 180_000 }, () => {
     await tidelog.logs(/keeps deleted objects as noncurrent versions/)
   })
 
-  it('finds out a server that is not atomic, which does for all that a broker needs today', async () => {
+  it('check detects a server without atomic puts, which still works for tiered storage', async () => {
     await using s3 = await CarelessS3.start()
     const { stdout, code } = await new Cli('localhost:1', s3Environment).run([
       'store',
@@ -95,7 +95,7 @@ describe('tidelog store', { timeout: 180_000 }, () => {
     await whenStored(s3.storeUrl, { clicks: 1 })
   })
 
-  it('counts the partitions of every leader of a cluster', async () => {
+  it('cost counts the partitions of every leader in a cluster once', async () => {
     await using dir = await tempDir()
     const set = Object.entries(quick).flatMap(([name, value]) => ['--set', `${name}=${value}`])
     await using cluster = await Cluster.start(['--store', dir.path, ...set])
@@ -109,7 +109,7 @@ describe('tidelog store', { timeout: 180_000 }, () => {
     })
   })
 
-  it('says what a broker spends', async () => {
+  it('cost reports the bytes, requests and dollars of a broker, by topic and in total', async () => {
     await using dir = await tempDir()
     const store = join(dir.path, 'store')
     await using tidelog = await Tidelog.start({
@@ -144,7 +144,7 @@ describe('tidelog store', { timeout: 180_000 }, () => {
     assert.ok(put !== undefined && put.perDay > 0 && Math.abs(put.dollarsPerDay - put.perDay / 1000) < 0.01)
   })
 
-  it('lets the sweep go on where it has stopped, which takes what belongs to nobody and nothing else', async () => {
+  it('sweep --yes resumes a sweep that stopped at too many orphans, and deletes only those', async () => {
     await using dir = await tempDir()
     const store = join(dir.path, 'store')
     // The rounds are as short as what they wait for.

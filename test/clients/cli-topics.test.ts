@@ -41,11 +41,11 @@ async function assertRefused(cli: Cli, words: readonly string[], code: number, m
 }
 
 // Side by side, each with a broker of its own: most of the time goes into starting commands.
-describe('at the command line', { concurrency: 2 }, () => {
+describe('the command line', { concurrency: 2 }, () => {
   describe('topics and groups', { concurrency: 1 }, () => {
     const at = served()
 
-    it('make a topic, describe it, configure it', async () => {
+    it('creates, lists, describes and configures a topic', async () => {
       const create = [
         'topic',
         'create',
@@ -108,7 +108,7 @@ describe('at the command line', { concurrency: 2 }, () => {
       )
     })
 
-    it('draw its chain of segments', async () => {
+    it('topic segments draws the segment chain of each partition', async () => {
       const [drawn, told] = await Promise.all([
         at.cli.text(['topic', 'segments', 'tides', ...at.http]),
         at.cli.json(['topic', 'segments', 'tides', ...at.http, '-o', 'json']) as Promise<{
@@ -123,7 +123,7 @@ describe('at the command line', { concurrency: 2 }, () => {
       assert.ok(told.partitions[1]?.segments[0] !== undefined && 'sealReason' in told.partitions[1].segments[0])
     })
 
-    it('show what a seek would do, and do it when that is wanted', async () => {
+    it('group seek previews the new offsets, and commits them only with --yes', async () => {
       await at.cli.text(['consume', 'tides', '-g', 'harbour', '-n', '4'])
       const list = await at.cli.json(['group', 'ls', '-o', 'json'])
       assert.deepEqual(list, [{ id: 'harbour', state: 'Empty', protocolType: 'consumer', type: 'classic' }])
@@ -154,7 +154,7 @@ describe('at the command line', { concurrency: 2 }, () => {
       assert.deepEqual(await position(), { offsets: [moved(0)], lag: 10 })
     })
 
-    it('say that they do not know the lag of a group that has committed nothing', async () => {
+    it('group info shows an unknown lag for a group without committed offsets', async () => {
       // It sends no heartbeats, and commands take their time to start.
       const options = { group: 'newcomer', topics: ['tides'], sessionTimeoutMs: 120_000 }
       await using member = await GroupMember.connect(at.tidelog.port, options)
@@ -166,7 +166,7 @@ describe('at the command line', { concurrency: 2 }, () => {
       await at.cli.text(['group', 'rm', 'newcomer', '--yes'])
     })
 
-    it('are left alone while a group has members', async () => {
+    it('group seek and group rm refuse a group that has members', async () => {
       const member = at.cli.start(['consume', 'tides', '-g', 'busy', '--follow'])
       member.child.stdin.end()
       while (!member.stdout.includes('v10')) await new Promise(resolve => member.child.stdout.once('data', resolve))
@@ -183,7 +183,7 @@ describe('at the command line', { concurrency: 2 }, () => {
       assert.equal((await member.ended()).code, 0)
     })
 
-    it('go only when that is said', async () => {
+    it('topic trim, topic rm and group rm delete only with --yes', async () => {
       await assertRefused(
         at.cli,
         ['topic', 'trim', 'tides', '--before', '11', '--yes'],
@@ -211,10 +211,10 @@ describe('at the command line', { concurrency: 2 }, () => {
     })
   })
 
-  describe('topics, the cluster and mistakes', { concurrency: 1 }, () => {
+  describe('topics, the cluster and errors', { concurrency: 1 }, () => {
     const at = served()
 
-    it('grow, and never shrink', async () => {
+    it('topic --alter adds partitions, and refuses to remove any', async () => {
       await at.cli.text(['topic', 'create', 'small'])
       const grow = (count: string) => at.cli.run(['topic', '--alter', '--topic', 'small', '--partitions', count])
       assert.deepEqual(await grow('3'), { code: 0, stdout: '', stderr: 'topic small: 3 partitions instead of 1\n' })
@@ -223,7 +223,7 @@ describe('at the command line', { concurrency: 2 }, () => {
       await at.cli.text(['topic', 'rm', 'small', '--yes'])
     })
 
-    it('are measured, in a topic that is gone afterwards', async () => {
+    it('bench measures producing, consuming and latency, and then deletes its topic', async () => {
       const words = ['bench', '--records', '2000', '--duration', '1s', '--rate', '50', '-o', 'json']
       const { results } = (await at.cli.json(words)) as {
         results: { part: string; records: number; latencyMs: { p99: number } | null }[]
@@ -240,7 +240,7 @@ describe('at the command line', { concurrency: 2 }, () => {
       assert.equal(await at.cli.text(['topic', 'ls', '-o', 'name']), '')
     })
 
-    it('describe the cluster, which is one node', async () => {
+    it('cluster health reports one healthy node, and fails if min.insync.replicas cannot be met', async () => {
       assert.match(await at.cli.text(['cluster', 'info']), /^healthy {2}1 node, .*\n\nNODE .*\n +1 {2}up +leader /)
       assert.equal(await at.cli.text(['cluster', 'health', '-o', 'name']), 'healthy\n')
       const strict = ['topic', 'create', 'strict', '--config', 'min.insync.replicas=2']
@@ -258,14 +258,14 @@ describe('at the command line', { concurrency: 2 }, () => {
       await at.cli.run(['topic', 'rm', 'strict', '--yes'])
     })
 
-    it('know whether the broker is ready', async () => {
+    it('health reports a ready broker, and exits with 3 if nothing listens at the address', async () => {
       assert.equal(await at.cli.text(['health', ...at.http]), 'ready\n')
       // The broker says itself where its HTTP port is.
       assert.equal(await at.cli.text(['health']), 'ready\n')
       await assertRefused(at.cli, ['health', '--http', '127.0.0.1:1025'], 3, /nothing is listening .*--http HOST:PORT/)
     })
 
-    it('say in one line what is wrong, where, and what to do', async () => {
+    it('an error is one line that says what is wrong and what to do', async () => {
       const nobody = new Cli('127.0.0.1:1')
       const noKafka = createServer(socket => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n')).listen(0, '127.0.0.1')
       await once(noKafka, 'listening')

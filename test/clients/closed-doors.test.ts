@@ -17,14 +17,14 @@ const env = { TIDELOG_FIRST_USER: 'admin:open sesame' }
 const basic = (login: string) => ({ authorization: `Basic ${Buffer.from(login).toString('base64')}` })
 const admin = basic('admin:open sesame')
 
-describe('without TLS', () => {
+describe('the text and HTTP listeners of a broker with a user, without TLS', () => {
   let tidelog: Tidelog
   before(async () => {
     tidelog = await Tidelog.start({ dataDir: (await tempDir()).path, env, textPort: 0, httpPort: 0 })
   })
   after(() => tidelog[Symbol.asyncDispose]())
 
-  it('the text protocol begins with a login', async () => {
+  it('the text protocol requires AUTH before other commands', async () => {
     await using client = await TextClient.connect(tidelog.textPort)
     assert.equal(await client.say('REGISTER t'), 'ERR log in first: AUTH user password')
     assert.match(await client.say('AUTH admin open barley'), /^ERR Authentication failed/)
@@ -36,7 +36,7 @@ describe('without TLS', () => {
     assert.equal(await client.say('GET t'), 'OK x')
   })
 
-  it('HTTP asks for a login, and tells everybody whether the node is well, in codes', async () => {
+  it('HTTP requires credentials, except for /livez and /readyz', async () => {
     const refused = await ask(tidelog.httpPort, '/api/v1/topics')
     assert.equal(refused.status, 401)
     assert.match(refused.headers['www-authenticate'] ?? '', /^Basic realm=/)
@@ -48,7 +48,7 @@ describe('without TLS', () => {
     assert.equal((await ask(tidelog.httpPort, '/livez')).status, 200)
   })
 
-  it('a WebSocket is opened with a login, or begins with one', async () => {
+  it('a WebSocket authenticates in its upgrade request or with AUTH', async () => {
     const url = `ws://127.0.0.1:${tidelog.httpPort}/text`
     const say = async (headers: Record<string, string>, ...commands: string[]) => {
       const socket = new WebSocket(url, { headers })
@@ -74,7 +74,7 @@ describe('without TLS', () => {
   })
 
   // The last one: its user has to be quiet for a while.
-  it('what one has used by one door counts at the others, and over HTTP no bytes do', async () => {
+  it("HTTP is throttled by a user's request quota, but not by a byte quota used up at the text listener", async () => {
     await using client = await KafkaClient.connect(tidelog.port)
     await client.call(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
     await client.call(apis.saslAuthenticate, 2, { authBytes: Buffer.from('\0admin\0open sesame') })
@@ -98,7 +98,7 @@ describe('without TLS', () => {
   })
 })
 
-describe('inside TLS', () => {
+describe('the text and HTTP listeners of a broker with a user, with TLS', () => {
   let dir: TempDir
   let authority: TestAuthority
   let tidelog: Tidelog
@@ -130,19 +130,19 @@ describe('inside TLS', () => {
       asked.on('error', reject).end()
     })
 
-  it('HTTP tells health without a certificate, and the rest to who has one', async () => {
+  it('HTTP serves /readyz without a client certificate, and the API only with one', async () => {
     assert.equal((await get('/readyz')).status, 200)
     assert.equal((await get('/api/v1/topics')).status, 401)
     const { certificate: cert, key } = authority.issue('alice', { hosts: [] })
     assert.equal((await get('/api/v1/topics', { cert, key })).status, 200)
   })
 
-  it('HTTP in clear text is turned away, in a line of the log', async () => {
+  it('plaintext HTTP is rejected and logged', async () => {
     await assert.rejects(ask(tidelog.httpPort, '/livez'))
     await tidelog.logs(/rejected a connection: it does not use TLS/)
   })
 
-  it('the text protocol takes a certificate for a login', async () => {
+  it('the text protocol accepts a client certificate instead of AUTH', async () => {
     const { certificate: cert, key } = authority.issue('alice', { hosts: [] })
     const socket = tls.connect({ host: '127.0.0.1', port: tidelog.textPort, ca: authority.certificate, cert, key })
     const reply = new Promise<string>((resolve, reject) => {

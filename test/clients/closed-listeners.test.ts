@@ -66,7 +66,9 @@ const ways: Readonly<Record<string, Way>> = {
     set: { ...required, 'ssl.principal.mapping.rules': 'RULE:^CN=(.*),O=staff$/$1/' },
     member: { tls: node },
     moreStrangers: {
-      'whom no rule matches': { tls: customCertificate([o('guests'), cn('eve')], { by: ca, extensions: [] }) },
+      'whose subject matches no mapping rule': {
+        tls: customCertificate([o('guests'), cn('eve')], { by: ca, extensions: [] }),
+      },
     },
   },
   'client certificates and users': {
@@ -133,7 +135,7 @@ async function start(name: string, { set, hasUser, hasTokens, member }: Way) {
 }
 
 for (const [name, way] of Object.entries(ways)) {
-  describe(`a broker that is closed by ${name}`, () => {
+  describe(`a broker that is secured by ${name}`, () => {
     let broker: Awaited<ReturnType<typeof start>>
     before(async () => {
       broker = await start(name, way)
@@ -142,10 +144,10 @@ for (const [name, way] of Object.entries(ways)) {
 
     const strangers = { ...(way.member.tls ? guessesInTls : guesses), ...way.moreStrangers }
     for (const [how, stranger] of Object.entries(strangers)) {
-      it(`serves a stranger ${how} on no listener`, async () => assert.deepEqual(await broker.serving(stranger), []))
+      it(`refuses a client ${how} on every listener`, async () => assert.deepEqual(await broker.serving(stranger), []))
     }
 
-    it('serves a member on every listener', async () => {
+    it('serves an authenticated client on every listener', async () => {
       // The text protocol has no command for a token.
       const expected = broker.all.filter(name => !(way.hasTokens && name === 'text'))
       assert.deepEqual(await broker.serving(way.member), expected)
@@ -168,11 +170,11 @@ describe('unusual certificates', () => {
   })
   after(() => broker.tidelog[Symbol.asyncDispose]())
 
-  it('one without a subject is served on every listener', async () => {
+  it('a certificate without a subject is accepted on every listener', async () => {
     assert.deepEqual(await broker.serving({ tls: customCertificate([], { by: ca }) }), broker.all)
   })
 
-  it('a client without one is told what it lacks, on every path', async () => {
+  it('a client without a certificate gets a 401 that says so, on every path', async () => {
     for (const path of ['/', '/nothing', '/api/v1/cluster']) {
       const { status, text } = await askHttp(broker.tidelog.httpPort, { tls: {} }, path)
       assert.equal(status, 401, path)
@@ -180,7 +182,7 @@ describe('unusual certificates', () => {
     }
   })
 
-  it('generated ones are served only if our CA has signed them, and none ends the broker', async () => {
+  it('random certificates are accepted only if the trusted CA signed them, and none crashes the broker', async () => {
     const text = fc.oneof(fc.string(), fc.string({ unit: 'binary' }), fc.constantFrom('', '\0', ' + ', '\n', '*'))
     const bytes = text.map(each => Buffer.from(each))
     const type = fc.constantFrom('2.5.4.3', '2.5.4.5', '2.5.4.10', '1.2.840.113549.1.9.1', '1.3.6.1.4.1.99999.1')

@@ -10,14 +10,14 @@ import { leave } from '../support/kafkajs.ts'
 import { root } from '../support/source.ts'
 import { eventually } from '../support/waiting.ts'
 
-describe('kafkajs at a cluster inside', () => {
+describe('kafkajs with an embedded cluster', () => {
   let cluster: TestCluster
   before(async () => {
     cluster = await startCluster()
   })
   after(() => cluster.close())
 
-  it('writes and reads on when the writer dies, and again when the next one does', async t => {
+  it('keeps producing and consuming while the partition leader is killed three times', async t => {
     await cluster.createTopic('t', { partitions: 3 })
     const retry = { initialRetryTime: 50, maxRetryTime: 500, retries: 30 }
     const kafka = new kafkajs.Kafka({ brokers: cluster.brokers, logLevel: kafkajs.logLevel.NOTHING, retry })
@@ -51,7 +51,7 @@ describe('kafkajs at a cluster inside', () => {
   })
 })
 
-it('a program with a cluster ends by itself when that is closed, and prints nothing by it', () => {
+it('a program exits once its embedded cluster is closed, and the cluster prints nothing', () => {
   const testing = pathToFileURL(join(root, 'src', 'testing.ts')).href
   const program = `
     import { startCluster } from '${testing}'

@@ -45,7 +45,7 @@ async function threeNodes(dir: string): Promise<Place> {
 }
 
 for (const [where, start] of Object.entries({ 'on one node': oneNode, 'on three nodes': threeNodes })) {
-  test(`the same records are left as in Apache Kafka, and clients get all of them, ${where}`, async t => {
+  test(`compaction leaves the same records as in Apache Kafka, and clients read all of them, ${where}`, async t => {
     await using dir = await tempDir()
     await using place = await start(dir.path)
     const left = await playCompaction(place.port, 'compacted', place.portOf)
@@ -61,7 +61,7 @@ for (const [where, start] of Object.entries({ 'on one node': oneNode, 'on three 
     }
   })
 
-  test(`kafkajs goes over offsets of which nothing is left, at the start and between segments, ${where}`, async () => {
+  test(`kafkajs reads past compacted offsets at the log start and between segments, ${where}`, async () => {
     await using dir = await tempDir()
     await using place = await start(dir.path)
     const topic = 'gaps'
@@ -112,7 +112,7 @@ async function readWithKafkajs(address: string, topic: string, count: number): P
   return found
 }
 
-test('the same batches of producers stay as in Apache Kafka, emptied or not, and their sequences go on after a restart', async () => {
+test('compaction keeps the same producer batches as Apache Kafka, and sequence numbers survive a restart', async () => {
   await using dir = await tempDir()
   const options = { dataDir: dir.path, set: { ...set, 'log.segment.delete.delay.ms': 0 } }
   await using first = await Tidelog.start(options)

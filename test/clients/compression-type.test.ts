@@ -33,7 +33,7 @@ describe('compression.type', { skip: withoutKcat }, () => {
     Array.from({ length: 50 }, (_, i) => `${name} ${'a value that compresses well '.repeat(10)}${i}`)
 
   for (const type of ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'] as const) {
-    it(`${type}: batches of every codec are stored like that, in order`, async () => {
+    it(`${type}: batches of every codec are converted to it, and keep their order`, async () => {
       const topic = `stored-${type}`
       await client.createTopic(topic, 1, { 'compression.type': type })
       for (const codec of codecs) {
@@ -52,7 +52,7 @@ describe('compression.type', { skip: withoutKcat }, () => {
   }
 
   for (const codec of ['snappy', 'lz4'] as const) {
-    it(`${codec}: records inside a batch are found by their time`, async () => {
+    it(`${codec}: a lookup by timestamp finds the first record of a compressed batch`, async () => {
       const topic = `timed-${codec}`
       await client.createTopic(topic)
       await quietly(['-P', '-t', topic, '-z', codec], `${valuesOf(codec).join('\n')}\n`)

@@ -17,7 +17,7 @@ const count = 10_000
 const place = { topic: 'many', partitions: 1 }
 
 for (const program of language.agents(folders)) {
-  it(`${program.client} counts each stored record once when a fetch finds another leader`, async () => {
+  it(`the ${program.client} agent counts each stored record once after NOT_LEADER_OR_FOLLOWER`, async () => {
     await using broker = await startBroker()
     await broker.createTopic(place.topic)
     await using agent = await Agent.start(program, folders.source, broker.bootstrap)
@@ -81,7 +81,7 @@ for (const program of language.agents(folders)) {
   }
 }
 
-it('the harness reads the log again when its fetch finds another leader', async () => {
+it('the conformance harness retries a fetch that gets NOT_LEADER_OR_FOLLOWER', async () => {
   await using broker = await startBroker()
   await broker.createTopic(topic)
   const running = runningBroker(broker.bootstrap)

@@ -30,7 +30,7 @@ const records = [
 ] as const
 
 for (const limitMib of [0, 256]) {
-  it(`a costly schema or record fails alone${limitMib > 0 ? `, in ${limitMib} MiB` : ''}`, async t => {
+  it(`a costly schema or record fails without affecting others${limitMib > 0 ? `, in ${limitMib} MiB` : ''}`, async t => {
     await using group = limitMib > 0 ? MemoryGroup.make(limitMib << 20) : null
     if (limitMib > 0 && group === null) return t.skip('this user may not make a memory cgroup')
     await using dir = await tempDir()

@@ -68,7 +68,7 @@ const fetchAt = (tidelog: Tidelog, offset: number): Promise<Told> =>
 
 const good = [kafkaErrors.NONE, true] as const
 
-describe('objects that cannot be read', { timeout: 200_000 }, () => {
+describe('unreadable objects in the object store', { timeout: 200_000 }, () => {
   let dir: TempDir
   let store: string
   let options: TidelogOptions
@@ -92,7 +92,7 @@ describe('objects that cannot be read', { timeout: 200_000 }, () => {
   })
   after(() => dir[Symbol.asyncDispose]())
 
-  it('are told of, with topic and offsets; what lies behind them is read, and they stay where they are', async () => {
+  it('cause fetch errors and log lines with topic and offsets, are not deleted, and leave later offsets readable', async () => {
     const pathOf = (base: number) => objects().find(one => one.base === base)?.path ?? assert.fail(`there is ${base}`)
     const change = (base: number, edit: (bytes: Buffer) => void) => {
       const bytes = readFileSync(pathOf(base))
@@ -130,7 +130,7 @@ describe('objects that cannot be read', { timeout: 200_000 }, () => {
     await tidelog.stop()
   })
 
-  it('are those of a store that is switched off, too, and nothing of them is deleted', async () => {
+  it('with --store off, fetches of tiered records fail, and DeleteRecords deletes no object', async () => {
     const before = objects()
     await using tidelog = await Tidelog.start({ ...options, flags: ['--store', 'off'] })
     assert.deepEqual(await fetchAt(tidelog, 0), [kafkaErrors.KAFKA_STORAGE_ERROR, false])
@@ -145,7 +145,7 @@ describe('objects that cannot be read', { timeout: 200_000 }, () => {
     assert.deepEqual(objects(), before)
   })
 
-  it('are all that there were when the store was emptied: nothing goes there, and what the disk has is served', async () => {
+  it('after the store was emptied, the broker uploads nothing and still serves its local records', async () => {
     // As `rm -r store/*` does. Without its hidden folder it is a mount point.
     for (const name of readdirSync(store)) if (!name.startsWith('.')) rmSync(join(store, name), { recursive: true })
     await using tidelog = await Tidelog.start(options)
@@ -157,7 +157,7 @@ describe('objects that cannot be read', { timeout: 200_000 }, () => {
     assert.deepEqual(objects(), [])
   })
 
-  it('are given up with --accept-data-loss: an emptied store gets what the disk has, and is used again', async () => {
+  it('with --accept-data-loss, the broker uploads its local records to the emptied store and uses it again', async () => {
     await using tidelog = await Tidelog.start({ ...options, flags: ['--store', store, '--accept-data-loss'] })
     await tidelog.logs(/the object store was emptied: records on disk are uploaded again/)
     await tidelog.logs(/offsets 4 to 4 of clicks-0 were corrupt in the object store; they were repaired from a replica/)
@@ -171,7 +171,7 @@ describe('objects that cannot be read', { timeout: 200_000 }, () => {
   })
 })
 
-it('old records of a store that is away are waited for, and after a minute refused with an error that clients retry', async () => {
+it('while the object store is unreachable, fetches of tiered records are empty, and later get a retriable error', async () => {
   await using dir = await tempDir()
   const store = join(dir.path, 'store')
   const options = {

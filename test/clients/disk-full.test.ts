@@ -22,7 +22,7 @@ for (const { name, setting, skip } of ways) {
 }
 
 function fullDiskTests(set: NonNullable<TidelogOptions['set']>): void {
-  it('refuses what does not fit, serves what is there, and goes on by itself, again and again', async () => {
+  it('refuses produce requests, serves stored records, and resumes whenever space is freed', async () => {
     await using disk = await smallDisk(96 * mib)
     await using tidelog = await Tidelog.start({ dataDir: `${disk.path}/data`, set })
     await using client = await KafkaClient.connect(tidelog.port)
@@ -45,7 +45,7 @@ function fullDiskTests(set: NonNullable<TidelogOptions['set']>): void {
     await sent.assertAllThere(reader)
   })
 
-  it('is no reason not to start after a kill, nor to lose anything', async () => {
+  it('does not prevent a restart after a kill, and loses no acknowledged record', async () => {
     await using disk = await smallDisk(96 * mib)
     const dataDir = `${disk.path}/data`
     const sent = new Sent()
@@ -67,7 +67,7 @@ function fullDiskTests(set: NonNullable<TidelogOptions['set']>): void {
     await sent.assertAllThere(client)
   })
 
-  it('is said in one line by a first start, which has nothing to serve', async () => {
+  it('makes a first start exit with 70 and one line of error', async () => {
     await using disk = await smallDisk(3 * mib)
     await using tidelog = Tidelog.spawn({ dataDir: `${disk.path}/data`, set })
     assert.deepEqual(await tidelog.ended(), { code: 70, signal: null })
@@ -80,7 +80,7 @@ function fullDiskTests(set: NonNullable<TidelogOptions['set']>): void {
     assert.match(withoutAnySpace.stderr, /the disk is full; free some space, then start again/)
   })
 
-  it('lets groups join and commit, and is named by health and metrics all the time', async () => {
+  it('lets groups join and commit, and is reported by health and metrics throughout', async () => {
     await using disk = await smallDisk(96 * mib)
     await using tidelog = await Tidelog.start({ dataDir: `${disk.path}/data`, set, httpPort: 0 })
     await using client = await KafkaClient.connect(tidelog.port)
@@ -135,7 +135,7 @@ function fullDiskTests(set: NonNullable<TidelogOptions['set']>): void {
     })
   })
 
-  it('is freed by the object store that was away until nothing fitted any more', { skip: skipWithoutS3 }, async () => {
+  it('is freed by tiered storage when the object store returns after an outage', { skip: skipWithoutS3 }, async () => {
     await using disk = await smallDisk(48 * mib)
     await using dir = await tempDir()
     await using store = await S3Server.start(dir.path)

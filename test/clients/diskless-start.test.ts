@@ -24,7 +24,7 @@ it('a stateless broker starts with a first user and the users of a JAAS config',
   assert.doesNotMatch(broker.stderr, /has not confirmed/)
 })
 
-it('a restarted broker has taken over its journal when it says that it is ready', async () => {
+it('a restarted diskless broker takes over its journal before it reports that it is ready', async () => {
   await using dir = await tempDir()
   const options = { dataDir: join(dir.path, 'data'), flags: ['--store', join(dir.path, 'store')] }
   {

@@ -84,7 +84,7 @@ it('a machine with two disks joins a cluster, and each disk is a node of it', as
   assert.match(await refusal({ dataDir: a, flags: ['--data-dir', b] }), /start with --join/)
 })
 
-it('a command line whose last --data-dir has the data keeps using only that one', async () => {
+it("of several --data-dir flags, only the last is used if it already has a standalone broker's data", async () => {
   await using folder = await tempDir()
   const dataDir = join(folder.path, 'used')
   await using first = await Tidelog.start({ dataDir, flags: ['--rack', 'cellar'] })

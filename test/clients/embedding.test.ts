@@ -26,8 +26,8 @@ function run(program: string): string {
   return stdout + stderr
 }
 
-describe('a program with brokers inside', () => {
-  it('has fifty at a time, prints nothing by them, and ends by itself when they are closed', () => {
+describe('a program with embedded brokers', () => {
+  it('runs fifty at once without any output from them, and exits when they are closed', () => {
     const output = run(`
       const brokers = await Promise.all(Array.from({ length: 50 }, () => startBroker()))
       await Promise.all(brokers.map(async (broker, i) => {
@@ -43,7 +43,7 @@ describe('a program with brokers inside', () => {
     assert.equal(output, '50 true\n')
   })
 
-  it('ends by itself when a log is closed, however short the program is', () => {
+  it('exits as soon as its embedded log is closed', () => {
     const output = run(`
       import { mkdtempSync, rmSync } from 'node:fs'
       import { tmpdir } from 'node:os'
@@ -60,7 +60,7 @@ describe('a program with brokers inside', () => {
     assert.equal(output, 'done\n')
   })
 
-  it('hears of a broker that was not closed: nothing is lost from a directory', () => {
+  it('loses no acknowledged record in its directory when it is killed without closing the broker', () => {
     const output = run(`
       import { mkdtempSync, rmSync } from 'node:fs'
       import { tmpdir } from 'node:os'
@@ -80,8 +80,8 @@ describe('a program with brokers inside', () => {
   })
 })
 
-describe('the other doors of a broker inside', () => {
-  it('are open when they are asked for, stay through a reset, and close with it', async () => {
+describe('the text and HTTP listeners of an embedded broker', () => {
+  it('open on request, stay open through a reset, and close with the broker', async () => {
     await using broker = await startBroker({ text: true, http: true })
     const [host = '', port] = (broker.text ?? '').split(':')
     const socket = connect(Number(port), host)
@@ -151,7 +151,7 @@ describe('the documentation', () => {
     const programs = blocks.map(([, text = '']) => text).filter(text => /from 'tidelog(?:\/testing)?'/.test(text))
     for (const [i, program] of programs.entries()) {
       if (program.includes('globalThis')) continue
-      it(`${page}: program ${i + 1} runs as it stands`, async () => {
+      it(`${page}: example program ${i + 1} runs as written`, async () => {
         await using dir = await tempDir()
         const source = program.replace("'tidelog'", `'${index}'`).replace("'tidelog/testing'", `'${testing}'`)
         const args = ['--input-type=module', '--eval', source]
@@ -172,7 +172,7 @@ describe('clients of a broker that is reset', () => {
   })
   after(() => broker.close())
 
-  it('kafkajs goes on to produce and to consume in its group', async t => {
+  it('kafkajs keeps producing and consuming in its group', async t => {
     const kafka = new kafkajs.Kafka({ brokers: [broker.bootstrap], logLevel: kafkajs.logLevel.NOTHING })
     const producer = kafka.producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner, idempotent: true })
     const consumer = kafka.consumer({ groupId: 'kafkajs', maxWaitTimeInMs: 100, retry: { retries: 20 } })
@@ -196,7 +196,7 @@ describe('clients of a broker that is reset', () => {
     assert.deepEqual(stored, ['before', 'after another'])
   })
 
-  it('kafkajs stops as it comes: it waits for its last fetch, and that does not wait long', async () => {
+  it('a kafkajs consumer disconnects without waiting out the maximum wait of its fetch', async () => {
     await broker.reset()
     await broker.createTopic('t')
     const kafka = new kafkajs.Kafka({ brokers: [broker.bootstrap], logLevel: kafkajs.logLevel.NOTHING })
@@ -213,7 +213,7 @@ describe('clients of a broker that is reset', () => {
     await within(15_000, 'the end of the consumer', consumer.disconnect())
   })
 
-  it('@platformatic/kafka goes on to produce and to consume', async t => {
+  it('@platformatic/kafka keeps producing and consuming', async t => {
     await broker.reset()
     await broker.createTopic('t')
     const connection = { clientId: 'platformatic', bootstrapBrokers: [broker.bootstrap], retries: 20, retryDelay: 50 }

@@ -6,8 +6,8 @@ import { cliAt, healthy, numbers, refusalOf, site, waitMs } from '../support/thr
 import { steadyPort } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
-describe('an empty node', () => {
-  it('joins the cluster that calls it, although all of its --peers are empty', async () => {
+describe('a node with an empty data directory', () => {
+  it('joins the recovered cluster that contacts it, although all of its --peers are empty too', async () => {
     await using at = await site()
     const [fourth, fifth] = [await at.joiner('fourth', 1), await at.joiner('fifth', 1)]
     await Promise.all([fourth.ready(), fifth.ready()])
@@ -23,7 +23,7 @@ describe('an empty node', () => {
     assert.equal(await cliAt(at.first).text(['consume', 'safe']), numbers(0, 50))
   })
 
-  it('keeps the id of the joined node whose address it has', async () => {
+  it('takes the id of the node that had joined at the same address', async () => {
     await using at = await site()
     const port = await steadyPort()
     for (const disk of ['old', 'new']) {
@@ -34,7 +34,7 @@ describe('an empty node', () => {
     }
   })
 
-  it('keeps its place when the frozen node that it has replaced wakes up while it restarts', async () => {
+  it('stays a member when the frozen node that it replaced wakes up during its restart', async () => {
     await using at = await site()
     const { first, third } = at
     third.process.signal('SIGSTOP')

@@ -51,7 +51,7 @@ class Silent implements Disposable {
   }
 }
 
-describe('a broker whose doors are full of people who do not log in', { skip: process.platform !== 'linux' }, () => {
+describe('a broker with many connections that never authenticate', { skip: process.platform !== 'linux' }, () => {
   let dir: TempDir
   let tidelog: Tidelog
   let closed: Tidelog
@@ -67,7 +67,7 @@ describe('a broker whose doors are full of people who do not log in', { skip: pr
     await dir[Symbol.asyncDispose]()
   })
 
-  it('ends a login that has more rounds than any', async () => {
+  it('closes a connection after 16 requests without authentication', async () => {
     await using client = await KafkaClient.connect(tidelog.port)
     let rounds = 0
     const goOn = async () => {
@@ -81,7 +81,7 @@ describe('a broker whose doors are full of people who do not log in', { skip: pr
     await tidelog.logs(/it sent too many requests without authenticating/)
   })
 
-  it('serves those who are in, and lets in others', async () => {
+  it('keeps serving authenticated clients, and authenticates new ones', async () => {
     await using neighbour = await Neighbour.moveIn(tidelog.port, 'neighbour', logIn)
     // The length of a request, and its first byte.
     using _kafka = await Silent.open(tidelog.port, 1_000, '\0\0\0\x20\0')
@@ -92,7 +92,7 @@ describe('a broker whose doors are full of people who do not log in', { skip: pr
     assert.ok(slowestMs < loginMsMax, `${slowestMs} ms`)
   })
 
-  it('says whether it is well while WebSockets are opened and nobody logs in there', async () => {
+  it('responds to /livez while 300 WebSockets stay unauthenticated', async () => {
     const key = 'Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ=='
     const upgrade = `GET /text HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n${key}\r\n\r\n`
     using _sockets = await Silent.open(tidelog.httpPort, 300, upgrade)
@@ -100,7 +100,7 @@ describe('a broker whose doors are full of people who do not log in', { skip: pr
     assert.equal((await ask(tidelog.httpPort, '/livez')).status, 200)
   })
 
-  it('says so over TLS, too, while others never finish their handshake', async () => {
+  it('responds to /livez over TLS while 300 connections never finish their handshake', async () => {
     using _sockets = await Silent.open(closed.httpPort, 300)
     const status = new Promise((resolve, reject) => {
       const options = { port: closed.httpPort, host: '127.0.0.1', path: '/livez', rejectUnauthorized: false }

@@ -126,7 +126,7 @@ test('a job, its result, its errors and its dead letter are erased after their r
 
 const commit = '1db316c'
 
-test('what release 0.6.0 left is erased, and it opens the directory afterwards', {
+test('deleted records that release 0.6.0 left on disk are erased, and 0.6.0 can still open the directory', {
   skip: isHistoryMissing(commit),
 }, async () => {
   await using source = await tempDir()

@@ -21,7 +21,7 @@ describe('a failed sync', { skip: withoutStrace }, () => {
     commits = await lookAtCommits()
   })
 
-  it('at the start is exit 70 as well', async () => {
+  it('during startup makes the process exit with 70', async () => {
     await using dir = await tempDir()
     await using tidelog = spawnTraced(dir, 'fdatasync', ['fdatasync:error=EIO:when=2+'])
     assert.deepEqual(await tidelog.ended(), { code: 70, signal: null })
@@ -31,7 +31,7 @@ describe('a failed sync', { skip: withoutStrace }, () => {
 
   // Number -1 is the start's last commit, and 0 the mark that follows it.
   for (const nth of [-1, 0, 1, 2, 10, 50]) {
-    it(`(number ${nth} after the start) ends the process with exit 70 and one line, and nothing false was acknowledged`, async () => {
+    it(`(number ${nth} after startup) causes exit 70 and one fatal line, and loses no acknowledged record`, async () => {
       await using dir = await tempDir()
       await using tidelog = spawnFailing(dir, commits, 'EIO', [nth])
       const client = await connect(tidelog).catch(error => {

@@ -51,7 +51,7 @@ describe('fetch', () => {
     return baseOffset
   }
 
-  it('gives the whole batch for an offset inside it', async () => {
+  it('returns the whole batch for an offset inside it', async () => {
     await client.createTopic('inside')
     await put('inside', batchOf(numbered(0, 10)))
     await put('inside', batchOf(numbered(10, 10)))
@@ -63,7 +63,7 @@ describe('fetch', () => {
     assert.deepEqual(valuesOf(batches), numbered(10, 10))
   })
 
-  it('gives batches as the producer sent them, but for their offset and epoch', async () => {
+  it('returns batches as the producer sent them, except for base offset and leader epoch', async () => {
     await client.createTopic('untouched')
     const compression = { codec: 'gzip', compress: (records: Buffer) => gzipSync(records) } as const
     const sent = [batchOf(['a', 'b']), batchOf(['c'], { compression }), batchOf(['d'])]
@@ -83,7 +83,7 @@ describe('fetch', () => {
     )
   })
 
-  it('at the end is empty, beyond it and before the start is out of range', async () => {
+  it('is empty at the log end offset, and out of range beyond it or before the log start', async () => {
     await client.createTopic('bounds')
     await put('bounds', batchOf(numbered(0, 5)))
     const end = await client.fetch('bounds', 0, 5)
@@ -94,7 +94,7 @@ describe('fetch', () => {
     assert.equal((await client.fetch('nowhere', 0, 0)).error, 'UNKNOWN_TOPIC_OR_PARTITION')
   })
 
-  it('waits for records that come, and is answered with them at once', async () => {
+  it('waits for records, and returns as soon as they arrive', async () => {
     await client.createTopic('awaited')
     const waiting = client.fetch('awaited', 0, 0, { maxWaitMs })
     await put('awaited', batchOf(['here']))
@@ -102,7 +102,7 @@ describe('fetch', () => {
     assert.deepEqual(valuesOf(batches), ['here'])
   })
 
-  it('waits as long as it was asked to for records that do not come', async () => {
+  it('waits for maxWaitMs if no records arrive', async () => {
     await client.createTopic('silent')
     const startedMs = performance.now()
     const { error, batches } = await client.fetch('silent', 0, 0, { maxWaitMs: 300 })
@@ -111,7 +111,7 @@ describe('fetch', () => {
     assert.ok(tookMs >= 295 && tookMs < soonMs, `took ${tookMs} ms`)
   })
 
-  it('waits for as many bytes as it was asked to', async () => {
+  it('waits until minBytes are available', async () => {
     await client.createTopic('enough')
     const waiting = client.fetch('enough', 0, 0, { maxWaitMs, minBytes: 5_000 })
     for (let i = 0; i < 6; i++) await put('enough', batchOf([`${i}`.repeat(1000)]))
@@ -119,7 +119,7 @@ describe('fetch', () => {
     assert.ok(bytes.length >= 5_000, `${bytes.length} bytes`)
   })
 
-  it('waits for as many bytes as it was asked to, however they are cut', async () => {
+  it('waits until minBytes are available, also if they arrive as a burst of small batches', async () => {
     await client.createTopic('burst')
     const waiting = client.fetch('burst', 0, 0, { maxWaitMs, minBytes: 680 })
     await Promise.all(Array.from({ length: 10 }, () => put('burst', batchOf(['x']))))
@@ -127,7 +127,7 @@ describe('fetch', () => {
     assert.equal(bytes.length, 690)
   })
 
-  it('Q10: keeps within its limits, but gives the first batch however large', async () => {
+  it('Q10: respects its byte limits, but returns the first batch whatever its size', async () => {
     await client.createTopic('limits', 2)
     for (let i = 0; i < 10; i++) await put('limits', batchOf(['x'.repeat(10_000)]))
     const all = await client.fetch('limits', 0, 0)
@@ -167,7 +167,7 @@ describe('fetch', () => {
   })
 
   for (const version of [4, 5, 7, 11, 12]) {
-    it(`is answered in version ${version}`, async () => {
+    it(`is served in version ${version}`, async () => {
       const topic = `version-${version}`
       await client.createTopic(topic)
       await put(topic, batchOf(['x']))
@@ -183,7 +183,7 @@ describe('fetch', () => {
   }
 
   for (const version of [13, 16, 18]) {
-    it(`Q7: takes topic ids in version ${version}, and knows which it does not know`, async () => {
+    it(`Q7: accepts topic ids in version ${version}, and returns UNKNOWN_TOPIC_ID for an unknown one`, async () => {
       const name = `by-id-${version}`
       const topicId = await client.createTopic(name)
       await put(name, batchOf(['x']))
@@ -201,7 +201,7 @@ describe('fetch', () => {
     })
   }
 
-  it('Q9: follows a session: only what changed is said, and nothing that changed is left out', async () => {
+  it('Q9: in a session, returns exactly the partitions that have changed', async () => {
     await client.createTopic('session', 3)
     const fetch = (sessionId: number, sessionEpoch: number, partitions: readonly (readonly [number, number])[]) =>
       client.call(apis.fetch, 12, {
@@ -261,7 +261,7 @@ describe('fetch', () => {
     assert.equal(gone.errorCode, kafkaErrors.FETCH_SESSION_ID_NOT_FOUND)
   })
 
-  it('Q9: a fetch in a session waits, and wakes for a partition that was said long ago', async () => {
+  it('Q9: in a session, wakes up for a partition that only an earlier request listed', async () => {
     await client.createTopic('session-wait', 2)
     const topics = [
       {
@@ -308,7 +308,7 @@ describe('fetch', () => {
     assert.deepEqual([await client.earliest('by-time', 0), await client.latest('by-time', 0)], [0, 10])
   })
 
-  it('ends with an error when the topic is deleted, also one that waits', async () => {
+  it('fails when the topic is deleted, even if it is already waiting', async () => {
     await client.createTopic('doomed')
     await put('doomed', batchOf(['x']))
     const waiting = client.fetch('doomed', 0, 1, { maxWaitMs })
@@ -344,7 +344,7 @@ describe('fetch', () => {
     }
   })
 
-  it('left no line of trouble in the log', () => {
+  it('the broker logged no errors', () => {
     assert.deepEqual([...tidelog.logged('error'), ...tidelog.logged('fatal')], [])
   })
 })

@@ -42,7 +42,7 @@ async function createTopic(cluster: Machines, name: string): Promise<void> {
   await client.createTopic(name)
 }
 
-it('nodes with TLS and 300 ms of round trip found a cluster, outlive the controller, and take it back', async () => {
+it("nodes with TLS and a 300 ms round trip form a cluster, survive the controller's death, and readmit it", async () => {
   await using dir = await tempDir()
   const authority = await TestAuthority.make(dir.path)
   const flags = tlsFlags(await authority.files('nodes', { hosts: ['127.0.0.1'] }), authority)
@@ -67,7 +67,7 @@ it('nodes with TLS and 300 ms of round trip found a cluster, outlive the control
   for (const { said } of cluster.nodes) assert.doesNotMatch(said, /is not a tidelog node/)
 })
 
-it('nodes that are short of CPU find each other again while clients keep dialling with TLS', async () => {
+it('nodes that are short of CPU reconnect to each other while clients keep opening TLS connections', async () => {
   await using dir = await tempDir()
   const authority = await TestAuthority.make(dir.path)
   const flags = tlsFlags(await authority.files('nodes', { hosts: ['127.0.0.1'] }), authority)

@@ -12,7 +12,7 @@ import { Tidelog } from '../support/tidelog.ts'
 const count = 40
 const set = { 'offsets.topic.num.partitions': 2, 'group.initial.rebalance.delay.ms': 0 }
 
-it('a node by itself is joined by two others, and what it had alone survives it', async () => {
+it('a standalone broker is joined by two nodes, and its records and group offsets survive its death', async () => {
   await using dir = await tempDir()
   await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false, set })
   const [first, second, third] = cluster.nodes

@@ -42,7 +42,7 @@ describe('consumer groups of real clients', () => {
     return rows.sort((a, b) => a.partitionIndex - b.partitionIndex).map(({ committedOffset }) => committedOffset)
   }
 
-  it('kafkajs: two members share the partitions, and each goes on where the other left off', async () => {
+  it('kafkajs: two members share the partitions, and one takes over all of them when the other leaves', async () => {
     await client.createTopic('shared', 4)
     const kafka = new Kafka({ brokers: [tidelog.address], clientId: 'kafkajs-test', logLevel: logLevel.NOTHING })
     // A record may come twice where a share changes hands before its commit.
@@ -117,7 +117,7 @@ describe('consumer groups of real clients', () => {
     await admin.disconnect()
   })
 
-  it('@platformatic/kafka: two members, one of which goes', async () => {
+  it('@platformatic/kafka: every record is consumed while a second member joins and leaves', async () => {
     await client.createTopic('platformatic', 2)
     const seen = new Set<string>()
     const start = async (clientId: string) => {
@@ -164,7 +164,7 @@ describe('consumer groups of real clients', () => {
     assert.equal((await stateOf('platformatic')).groupState, 'Empty')
   })
 
-  it('kcat -G: reads everything once, and goes on there the next time', { skip: withoutKcat }, async () => {
+  it('kcat -G: reads every record once, and resumes at its committed offsets', { skip: withoutKcat }, async () => {
     await client.createTopic('kcat', 3)
     for (const partition of [0, 1, 2]) await send('kcat', partition, [`first ${partition}`])
     const args = ['-G', 'kcat', '-X', 'auto.offset.reset=earliest', '-e', '-q', 'kcat']
@@ -175,7 +175,7 @@ describe('consumer groups of real clients', () => {
     assert.deepEqual(await read(), ['second 0', 'second 1', 'second 2'])
   })
 
-  it('kcat -G: a member that is killed is missed, and the other goes on without it', {
+  it('kcat -G: a killed member times out, and the other takes over its partitions', {
     skip: withoutKcat,
   }, async () => {
     await client.createTopic('missed', 2)
@@ -214,7 +214,7 @@ describe('consumer groups of real clients', () => {
     await eventually(30_000, 'an empty group', async () => (await stateOf('missed')).groupState === 'Empty')
   })
 
-  it('a connection whose member waits for the others is not idle, and a stop does not wait for them', async () => {
+  it('a connection with a pending JoinGroup is not closed as idle, and does not delay a shutdown', async () => {
     await using other = await tempDir()
     await using quick = await Tidelog.start({ dataDir: other.path, set: { 'connections.max.idle.ms': 5_000 } })
     const options = { group: 'held', topics: ['t'], sessionTimeoutMs: 60_000, rebalanceTimeoutMs: 60_000 }
@@ -231,7 +231,7 @@ describe('consumer groups of real clients', () => {
     if (answer !== null) assert.equal(answer.errorCode, 15, 'COORDINATOR_NOT_AVAILABLE')
   })
 
-  it('what is asked behind a join that waits is answered after it, in order', async () => {
+  it('requests behind a pending JoinGroup get their responses after it, in order', async () => {
     const options = { group: 'behind', topics: ['t'], sessionTimeoutMs: 60_000, rebalanceTimeoutMs: 60_000 }
     await using first = await GroupMember.connect(tidelog.port, options)
     await first.enter()
@@ -249,7 +249,7 @@ describe('consumer groups of real clients', () => {
     await Promise.all([held, ...others])
   })
 
-  it('left no line of trouble in the log', () => {
+  it('the broker logged no warnings or errors', () => {
     assert.deepEqual([...tidelog.logged('warn'), ...tidelog.logged('error'), ...tidelog.logged('fatal')], [])
   })
 })

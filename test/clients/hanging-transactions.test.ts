@@ -109,7 +109,7 @@ for (const version of [1, 2] as const) {
   })
 }
 
-test("cluster recover gives up the coordinator's log: its transaction is aborted", async context => {
+test("a transaction is aborted when cluster recover gives up its coordinator's log", async context => {
   const at = await scene(context, false)
   const { run, ground } = at
   await at.begin()
@@ -130,7 +130,7 @@ test("cluster recover gives up the coordinator's log: its transaction is aborted
   assert.deepEqual(await at.committed(), ['before', 'after'])
 })
 
-test("the coordinator's backup is older than a transaction in another node's: it is aborted", async context => {
+test("a transaction is aborted after a restore if its coordinator's backup predates it", async context => {
   const at = await scene(context, false)
   const { run, ground } = at
   const backUp = async (nodeId: NodeId) =>
@@ -145,7 +145,7 @@ test("the coordinator's backup is older than a transaction in another node's: it
   assert.deepEqual(await at.committed(), ['before', 'after'])
 })
 
-test('health names a transaction whose coordinator is down, which alone may end it', async context => {
+test('health reports a stuck transaction while its coordinator is down, and it is aborted after the restart', async context => {
   const at = await scene(context, false)
   const stuck = async () => (await at.health()).problems.find(({ code }) => code === 'TRANSACTION_STUCK')?.message
   await at.begin()

@@ -52,28 +52,28 @@ const closing: Readonly<Record<string, Buffer>> = {
   'a frame of length 0': int32(0),
   'a frame of length 3': Buffer.concat([int32(3), hex('000000')]),
   'a frame of length -1': int32(-1),
-  'a frame of the least length there is': int32(-0x8000_0000),
+  'a frame of the most negative length': int32(-0x8000_0000),
   'a frame of length 0x7fffffff': int32(0x7fff_ffff),
   'a frame one byte longer than socket.request.max.bytes': int32(104_857_601),
-  'a request of HTTP': Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'),
-  'the hello of TLS': hex('16030102000100 01fc0303'),
-  'a line of SSH': Buffer.from('SSH-2.0-OpenSSH_9.2\r\n'),
+  'an HTTP request': Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'),
+  'a TLS ClientHello': hex('16030102000100 01fc0303'),
+  'an SSH banner': Buffer.from('SSH-2.0-OpenSSH_9.2\r\n'),
   'ten kilobytes of 0xff': Buffer.alloc(10_240, 0xff),
-  'a header cut short': framed(hex('0000 0009 00')),
+  'a truncated header': framed(hex('0000 0009 00')),
   'a client id longer than the frame': framed(int16(3), int16(9), int32(1), int16(0x7fff)),
   'a client id of length -2': framed(int16(3), int16(9), int32(1), int16(-2)),
   'an unknown API': framed(header1(999, 0)),
   'an unknown version': framed(header1(3, 99), Buffer.alloc(8)),
-  'a body cut short': framed(validProduce.subarray(4, -20)),
+  'a truncated body': framed(validProduce.subarray(4, -20)),
   'an array of 0x7fffffff elements': framed(header1(3, 1), int32(0x7fff_ffff)),
-  'a compact array of as many as a varint says': framed(header2(3, 9), hex('ffffffff0f')),
+  'a compact array of the maximum varint length': framed(header2(3, 9), hex('ffffffff0f')),
   'an array of -2 elements': framed(header1(3, 1), int32(-2)),
-  'a varint without end': framed(header2(3, 9), hex('ffffffffffffffffffff')),
+  'an unterminated varint': framed(header2(3, 9), hex('ffffffffffffffffffff')),
   'a string of length -2': framed(header1(3, 1), int32(1), int16(-2)),
   'a string longer than the frame': framed(header1(3, 1), int32(1), int16(0x7ff0), Buffer.from('short')),
-  'a null where none may be': framed(header1(3, 1), int32(1), int16(-1)),
-  'a name that is no UTF-8': framed(header1(3, 1), int32(1), int16(2), hex('c328')),
-  'tagged fields without end': framed(header1(3, 9), hex('ffffffff0f')),
+  'a null in a non-nullable field': framed(header1(3, 1), int32(1), int16(-1)),
+  'a name that is not UTF-8': framed(header1(3, 1), int32(1), int16(2), hex('c328')),
+  'a huge count of tagged fields': framed(header1(3, 9), hex('ffffffff0f')),
   'a tagged field longer than the frame': framed(header1(3, 9), hex('01 05 ff7f')),
   'tagged fields out of order': framed(header1(3, 9), hex('02 05 01 00 05 01 00')),
   'records longer than the frame': framed(
@@ -135,7 +135,7 @@ describe('hostile clients', () => {
     })
   }
 
-  it('a bad frame behind good ones is preceded by their answers', async () => {
+  it('valid requests before a malformed frame get their responses before the connection closes', async () => {
     await using client = await KafkaClient.connect(tidelog.port)
     const answers = [client.latest('victim', 0), client.call(apis.metadata, 9, { topics: [] })]
     client.write(int32(-1))
@@ -143,14 +143,14 @@ describe('hostile clients', () => {
     await within(soonMs, 'the end of the connection', client.closed)
   })
 
-  it('of all that, the log has a few lines, and the neighbour noticed nothing', async () => {
+  it('the malformed requests cause at most five warnings, and do not delay another client', async () => {
     await assertGoodNeighbourhood()
     const lines = tidelog.logged('warn').length
     assert.ok(lines >= 1 && lines <= 5, `${lines} lines`)
     assertGrownLessThan(64 * mib)
   })
 
-  it('a hundred frames that declare 100 MB and send 64 KB cost what they send', async () => {
+  it('100 frames that declare 100 MB and send 64 KB do not allocate the declared size', async () => {
     const clients = await connectMany(100)
     for (const client of clients) {
       client.write(Buffer.concat([int32(104_857_600), header1(0, 9), Buffer.alloc(65_536)]))
@@ -161,7 +161,7 @@ describe('hostile clients', () => {
     await hangUp(clients)
   })
 
-  it('arrays as large as a request may have cost no multiple of their bytes', async () => {
+  it('requests with arrays of 60,000 elements use bounded memory', async () => {
     const count = 60_000
     const names = Buffer.alloc(count * 3)
     for (let i = 0; i < count; i++) names.write(`\x02${String.fromCharCode(97 + (i % 26))}\0`, i * 3, 'latin1')
@@ -177,7 +177,7 @@ describe('hostile clients', () => {
     assertGrownLessThan(128 * mib)
   })
 
-  it('ten thousand requests whose answers nobody reads are not begun all at once', async () => {
+  it('10,000 requests whose responses are never read use bounded memory', async () => {
     await using maker = await KafkaClient.connect(tidelog.port)
     for (let i = 0; i < 200; i++) await maker.createTopic(`one-of-many-${i}`, 5)
     await neighbour.noticed()
@@ -193,7 +193,7 @@ describe('hostile clients', () => {
     await hangUp(clients)
   })
 
-  it('fetches of megabytes that nobody reads are not read ahead', async () => {
+  it('large fetches whose responses are never read use bounded memory', async () => {
     await using maker = await KafkaClient.connect(tidelog.port)
     const batch = buildBatch([{ value: Buffer.alloc(900_000) }], { baseTimestamp: Date.now() })
     await maker.createTopic('bulk')
@@ -213,7 +213,7 @@ describe('hostile clients', () => {
     await hangUp(clients)
   })
 
-  it('a thousand silent connections cost little and are no trouble', async () => {
+  it('1,000 idle connections use little memory, and do not delay another client', async () => {
     await neighbour.noticed()
     const clients = await connectMany(1_000)
     await assertGoodNeighbourhood()
@@ -234,7 +234,7 @@ describe('hostile clients', () => {
     }),
   }
   for (const [what, make] of Object.entries(bombs)) {
-    it(`a bomb of ${what} is not unfolded, whatever is asked about it`, async () => {
+    it(`a decompression bomb (${what}) uses bounded memory in lookups by timestamp`, async () => {
       await using client = await KafkaClient.connect(tidelog.port)
       const topic = `bomb-${what.replaceAll(/[^a-z0-9]/g, '-')}`
       await client.createTopic(topic, 1, { 'max.message.bytes': 20_000_000 })
@@ -262,7 +262,7 @@ describe('hostile clients', () => {
     })
   }
 
-  it('half a request that drips is closed within ten seconds of its first byte', async () => {
+  it('a connection that sends its request byte by byte is closed after 5 to 20 seconds', async () => {
     const clients = await connectMany(100)
     const startedMs = performance.now()
     let dripping = true
@@ -280,7 +280,7 @@ describe('hostile clients', () => {
     await assertGoodNeighbourhood()
   })
 
-  it('a hundred who ask for all there is and read nothing of it leave memory and records for others', async () => {
+  it('100 clients that fetch everything and never read use bounded memory, and another client can still fetch', async () => {
     await using ownDir = await tempDir()
     // What is read lies in files: most of it is not in memory any more.
     const set = { 'tidelog.log.cache.bytes': 8 * mib, 'tidelog.request.budget.bytes': 16 * mib }
@@ -309,7 +309,7 @@ describe('hostile clients', () => {
     await hangUp(clients)
   })
 
-  it('after all of them, the process is not much larger than it began, and goes on', async () => {
+  it('after all these tests, the broker has grown by less than 600 MiB and has logged no errors', async () => {
     await assertGoodNeighbourhood()
     const grown = tidelog.residentBytes - firstBytes
     assert.ok(grown < 600 * mib, `the process has grown by ${(grown / mib).toFixed(0)} MiB`)

@@ -40,7 +40,7 @@ describe('health', () => {
     }
   })
 
-  it('is not ready from the first moment of the end, when what is in flight is still being finished', async () => {
+  it('is not ready as soon as a shutdown begins, while responses are still in flight', async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path, httpPort: 0 })
     await using client = await KafkaClient.connect(tidelog.port)
@@ -70,7 +70,7 @@ describe('health', () => {
   })
 })
 
-describe('the HTTP door', () => {
+describe('the HTTP listener', () => {
   let dir: TempDir
   let tidelog: Tidelog
   let client: KafkaClient
@@ -99,8 +99,8 @@ describe('the HTTP door', () => {
     await dir[Symbol.asyncDispose]()
   })
 
-  describe('as JSON', () => {
-    it('tells of topics, page by page', async () => {
+  describe('the JSON API', () => {
+    it('lists topics page by page', async () => {
       for (const name of ['tides', 'harbour', 'winds']) await client.createTopic(name, 3)
       await client.produce('tides', 1, batchOf(['high', 'low']))
       type Page = {
@@ -115,7 +115,7 @@ describe('the HTTP door', () => {
       assert.deepEqual([second.topics.map(({ name }) => name), second.next], [['winds'], null])
     })
 
-    it('tells of a topic, its configs and partitions', async () => {
+    it('describes a topic with its configs and partitions', async () => {
       await client.createTopic('logbook', 2, { 'retention.ms': 60_000 })
       await client.produce('logbook', 1, batchOf(['a', 'b', 'c']))
       const topic = await json<Record<string, unknown>>(port, '/api/v1/topics/logbook')
@@ -137,7 +137,7 @@ describe('the HTTP door', () => {
       assert.deepEqual([page.partitions[0]?.partition, page.next], [1, null])
     })
 
-    it('tells of the chain of segments behind each partition', async () => {
+    it('lists the segment chain of each partition', async () => {
       await client.createTopic('chain', 1, { 'tidelog.segment.records': 2 })
       const timestampMs = Date.now() - 5_000
       for (const value of ['1', '2', '3', '4', '5']) await client.produce('chain', 0, batchOf([value], timestampMs))
@@ -172,7 +172,7 @@ describe('the HTTP door', () => {
       assert.deepEqual([segments[0]?.sealReason, segments[2]?.sealReason], ['size', null])
     })
 
-    it('tells of groups, their members, and how far behind they are', async () => {
+    it('describes groups with their members and lag', async () => {
       await client.createTopic('catch')
       await client.produce('catch', 0, batchOf(['old'], Date.now() - 60_000))
       await client.produce('catch', 0, batchOf(['new'], Date.now() - 20_000))
@@ -211,7 +211,7 @@ describe('the HTTP door', () => {
       assert.deepEqual(members, [{ id: member.id, instanceId: null, clientId: 'test', clientHost, assignment }])
     })
 
-    it('does not know how far a group is behind that has committed nothing', async () => {
+    it('reports no lag value for a group without committed offsets', async () => {
       await client.createTopic('unread')
       await client.produce('unread', 0, batchOf(['a']))
       await using member = await GroupMember.connect(tidelog.port, {
@@ -230,7 +230,7 @@ describe('the HTTP door', () => {
       assert.deepEqual(text.match(/^\w*_(lag|offset)\w*\{.*"newcomer".*$/gm), null)
     })
 
-    it('tells of the node', async () => {
+    it('describes the node', async () => {
       type Node = {
         id: number
         clusterId: string
@@ -253,7 +253,7 @@ describe('the HTTP door', () => {
       assert.ok(cache.bytes > 0 && cache.bytes <= cache.bytesMax)
     })
 
-    it('says what is wrong with a question, and what was meant', async () => {
+    it('rejects a bad request with an error code, a hint, and the closest valid name', async () => {
       const refused = async (path: string) => {
         const { status, text } = await ask(port, path)
         const { code, hint, message } = JSON.parse(text)
@@ -275,8 +275,8 @@ describe('the HTTP door', () => {
     })
   })
 
-  describe('for Prometheus', () => {
-    it('has every metric, with its help and type', async () => {
+  describe('the Prometheus metrics', () => {
+    it('all have a HELP and a TYPE line', async () => {
       const { text, headers } = await ask(port, '/metrics')
       assert.equal(headers['content-type'], 'text/plain; version=0.0.4; charset=utf-8')
       for (const { name, type, help } of [...nodeMetrics, ...exporterMetrics]) {
@@ -290,7 +290,7 @@ describe('the HTTP door', () => {
       }
     })
 
-    it('has the figures that kafka_exporter would have, under its names', async () => {
+    it('include the metrics of kafka_exporter under the same names', async () => {
       await client.createTopic('lagging', 2)
       await client.produce('lagging', 0, batchOf(['a', 'b', 'c', 'd'], Date.now() - 30_000))
       await commit(client, 'slow "ones"', 'lagging', 1)
@@ -317,7 +317,7 @@ describe('the HTTP door', () => {
       assert.ok(lagSeconds >= 30 && lagSeconds < 60, `${lagSeconds}`)
     })
 
-    it('tells of every group, packed for who can read that, and of those that the operator wants', async () => {
+    it('cover all of 600 groups, and are compressed for a client that accepts gzip', async () => {
       await client.createTopic('many', 10)
       const partitions = Array.from({ length: 10 }, (_, partitionIndex) => ({
         partitionIndex,
@@ -340,7 +340,7 @@ describe('the HTTP door', () => {
       assert.ok(((await groups.json()) as { groups: object[] }).groups.length >= 600)
     })
 
-    it('counts requests with their time, errors, syncs, and what goes in and out', async () => {
+    it('count requests, latencies, errors, syncs, and bytes in and out', async () => {
       await client.createTopic('counted')
       for (let i = 0; i < 3; i++) await client.produce('counted', 0, batchOf(['a', 'b']))
       assert.equal((await client.produce('counted', 7, batchOf(['a']))).error, 'UNKNOWN_TOPIC_OR_PARTITION')
@@ -369,8 +369,8 @@ describe('the HTTP door', () => {
     })
   })
 
-  describe('answers nobody', () => {
-    it('who means another host: a page that was made to ask under a name of its own', async () => {
+  describe('refuses', () => {
+    it('a request whose Host header names another host, as in DNS rebinding', async () => {
       const status = async (host: string) => (await ask(port, '/livez', { headers: { host } })).status
       for (const host of ['localhost', `localhost:${port}`, 'LOCALHOST.', 'x.localhost', '127.0.0.1:1', '[::1]:8080']) {
         assert.equal(await status(host), 200, host)
@@ -385,7 +385,7 @@ describe('the HTTP door', () => {
       }
     })
 
-    it('of another origin: there is no CORS', async () => {
+    it('cross-origin reads, by sending no CORS headers', async () => {
       const { headers } = await ask(port, '/api/v1/topics', { headers: { origin: 'http://evil.example' } })
       assert.deepEqual(
         Object.keys(headers).filter(name => name.startsWith('access-control')),
@@ -394,7 +394,7 @@ describe('the HTTP door', () => {
       assert.equal(headers['x-content-type-options'], 'nosniff')
     })
 
-    it('who wants to change something, or sends a body', async () => {
+    it('a writing method on a read-only route, and an unexpected body', async () => {
       const refused = async (method: string, body?: string, headers: Record<string, string> = {}) => {
         const answer = await ask(port, '/api/v1/groups', { method, headers, ...(body === undefined ? {} : { body }) })
         return [answer.status, JSON.parse(answer.text).code]
@@ -410,7 +410,7 @@ describe('the HTTP door', () => {
       assert.match(await talk(port, endless), /^HTTP\/1\.1 413 /)
     })
 
-    it('who speaks something else', async () => {
+    it('malformed HTTP and other protocols', async () => {
       for (const [bytes, status] of [
         ['\x00\x00\x00\x10\x00\x12\x00\x03', 400],
         ['PUT topic 5\r\n\r\n', 400],
@@ -445,14 +445,14 @@ describe('the HTTP door', () => {
       assert.equal(odd.status, 403)
     })
 
-    it('who asks on and on without taking an answer', async () => {
+    it('more than four pipelined requests on a connection', async () => {
       const answered = (text: string) => text.match(/200 OK/g)?.length ?? 0
       assert.ok(answered(await talk(port, get('/api/v1/node').repeat(200))) <= 4)
       const few = `${get('/api/v1/node').repeat(3)}GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n`
       assert.equal(answered(await talk(port, few)), 4)
     })
 
-    it('who opens a WebSocket where there is none, or from elsewhere', async () => {
+    it('a WebSocket upgrade at an unknown path, or with a foreign Host or Origin', async () => {
       const upgrade = (path: string, headers: string) =>
         `GET ${path} HTTP/1.1\r\n${headers}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n` +
         'Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n'
@@ -465,13 +465,13 @@ describe('the HTTP door', () => {
     })
   })
 
-  it('says what there is to whoever looks around', async () => {
+  it('lists its paths at /, and serves each one that has no parameter', async () => {
     const { paths } = await json<{ paths: string[] }>(port, '/')
     for (const path of paths.filter(each => !each.includes(':')))
       assert.equal((await ask(port, path)).status, 200, path)
   })
 
-  it('answers HEAD and OPTIONS as it should', async () => {
+  it('responds to HEAD without a body, and to OPTIONS with the allowed methods', async () => {
     for (const path of ['/livez', '/readyz', '/metrics', '/api/v1/topics']) {
       const { status, text, headers } = await ask(port, path, { method: 'HEAD' })
       assert.deepEqual([status, text, Number(headers['content-length']) > 0], [200, '', true], path)
@@ -480,12 +480,12 @@ describe('the HTTP door', () => {
     assert.deepEqual([status, headers.allow], [204, 'GET, HEAD, OPTIONS'])
   })
 
-  it('gives up whoever does not finish a request', async () => {
+  it('responds with 408 to a client that does not finish its request', async () => {
     const text = await within(20_000, 'the end of the slow client', dawdler.ended)
     assert.match(text, /^HTTP\/1\.1 408 [\s\S]*"code":"TOO_SLOW"/)
   })
 
-  it('does not keep producers waiting, nor whoever asks whether all is well, however many bad clients it has', async () => {
+  it('delays neither producers nor /readyz with 400 misbehaving connections', async () => {
     await client.createTopic('busy')
     const acknowledgements = async (count: number) => {
       const tookMs: number[] = []
@@ -524,7 +524,7 @@ describe('the HTTP door', () => {
     for (const socket of sockets) socket.destroy()
   })
 
-  it('answers whoever asks in an endless loop no more than a little', async () => {
+  it('limits the request rate of clients that poll in a tight loop', async () => {
     await client.createTopic('calm')
     let answers = 0
     const sockets = await Promise.all(Array.from({ length: 16 }, () => open(port)))

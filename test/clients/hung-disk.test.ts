@@ -27,7 +27,7 @@ describe('a hung disk', { skip: withoutFailingDrive, concurrency: true }, () => 
     { name: 'the data disk beside a journal disk', disk: 'data', isApart: true },
   ]
   for (const { name, disk, isApart } of layouts) {
-    it(`is named by a standalone broker, which stays ready and recovers: ${name}`, async () => {
+    it(`is reported by a standalone broker, which stays ready and recovers: ${name}`, async () => {
       using drive = new FailingDrive()
       await using other = await tempDir()
       const [data, journal] = disk === 'data' ? [drive, other] : [other, drive]

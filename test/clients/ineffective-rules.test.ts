@@ -43,7 +43,7 @@ async function store(...changes: Partial<Acl>[]): Promise<void> {
 
 const account = 'system:serviceaccount:shop:billing'
 
-it('a name with colons is a user, and the form that was stored earlier is still found', async () => {
+it('an ACL name with colons gets the User: prefix, and removal also finds the old form without it', async () => {
   await store({ principal: 'User:*', permission: permissions.ALLOW }, { principal: account })
   const decision = `acls/decision?principal=${account}&operation=read&resourceType=topic&resourceName=salaries`
   assert.equal((await http(decision)).json.allowed, true, 'the earlier form denies nothing')
@@ -63,7 +63,7 @@ it('a name with colons is a user, and the form that was stored earlier is still 
   }
 })
 
-it('the earlier form can be removed alone, also twice', async () => {
+it('an ACL in the old form without User: can be removed alone, and a repeat removes nothing more', async () => {
   const exactly = () => http('acls/delete', { acls: [{ ...inJson, principal: account }], exact: true })
   for (const remove of [() => cli.text(['acl', 'rm', '--user', account, '--ineffective', '--yes']), exactly]) {
     await store({ principal: account }, { principal: `User:${account}` })
@@ -73,7 +73,7 @@ it('the earlier form can be removed alone, also twice', async () => {
   }
 })
 
-it('our tools refuse a host that is no address or subnet, and store an address as clients have it', async () => {
+it('tidelog tools refuse an ACL host that is no IP address or subnet, and normalize a valid one', async () => {
   await store()
   const add = (host: string) => cli.run(['acl', 'add', 'a', 'read', '--deny', '--topic', 'salaries', '--host', host])
   const { code, stderr } = await add('10.1.0.0/33')
@@ -117,7 +117,7 @@ it('user rm, user add and apply name the ACLs that a name already has', async ()
   assert.doesNotMatch(stderr, /without permissions/)
 })
 
-it('HTTP goes by the password that was set last, and user ls names the mechanism that has the earlier one', async () => {
+it('HTTP accepts only the latest password, and user ls names the mechanism that has an earlier one', async () => {
   await broker.addUser('ada', 'leaked')
   const levelBefore = broker.engine.node.metadata.featureLevel
   await using client = await KafkaClient.connect(portOf(broker.bootstrap))

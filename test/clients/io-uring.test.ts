@@ -16,7 +16,7 @@ const setTo = (value: string) => ({ set: { 'tidelog.io.uring': value } })
 const linesOf = (tidelog: Tidelog) => tidelog.stderr.split('\n').filter(line => line.includes('io_uring'))
 
 describe('io_uring', { skip: withoutRing }, () => {
-  it('comes by itself while records are written, and takes the journal’s commits from then on', async () => {
+  it('with auto, is enabled while records are written, and then performs the journal commits', async () => {
     await keepsAll(setTo('auto'), async (tidelog, send) => {
       let hasCome = false
       const coming = tidelog.logs(isOn).finally(() => {
@@ -31,14 +31,14 @@ describe('io_uring', { skip: withoutRing }, () => {
     })
   })
 
-  it('is there before recovery where that is asked for', async () => {
+  it('with on, is enabled before storage is opened', async () => {
     await keepsAll(setTo('on'), async (tidelog, send) => {
       await tidelog.logs(/through io_uring.*storage is open/s)
       await send(3)
     })
   })
 
-  it('is left alone where it is off', async () => {
+  it('with off, is not used', async () => {
     await keepsAll(setTo('off'), async (tidelog, send) => {
       await tidelog.logs(/not in use: io_uring \(tidelog\.io\.uring=off\)/)
       await send(20)
@@ -49,11 +49,11 @@ describe('io_uring', { skip: withoutRing }, () => {
   const refusals = {
     'a kernel without it': ['io_uring_setup:error=ENOSYS', /io_uring_setup: Function not implemented/],
     'a system that forbids it': ['io_uring_setup:error=EPERM', /io_uring_setup: Operation not permitted/],
-    'a filter that ends who registers anything': ['io_uring_register:signal=SIGSYS', /ended with SIGSYS/],
-    'a kernel that keeps no files for it': ['io_uring_register:error=EMFILE', /io_uring_register: Too many open/],
+    'seccomp kills io_uring_register': ['io_uring_register:signal=SIGSYS', /ended with SIGSYS/],
+    'io_uring_register fails with EMFILE': ['io_uring_register:error=EMFILE', /io_uring_register: Too many open/],
   } as const
   for (const [machine, [inject, why]] of Object.entries(refusals)) {
-    it(`${machine}: threads do the work, and one line says why`, { skip: withoutStrace }, async () => {
+    it(`${machine}: the broker falls back to threads, and logs one warning`, { skip: withoutStrace }, async () => {
       const trace = ['-e', 'trace=io_uring_setup,io_uring_register', '-e', `inject=${inject}`]
       const under = ['strace', '-D', '-f', '-qq', '-o', '/dev/null', ...trace]
       await keepsAll({ ...setTo('on'), under }, async (tidelog, send) => {
@@ -63,7 +63,7 @@ describe('io_uring', { skip: withoutRing }, () => {
     })
   }
 
-  it('no compiler: threads do the work, and one line says why', async () => {
+  it('no C compiler: the broker falls back to threads, and logs one warning', async () => {
     await using dir = await tempDir()
     symlinkSync(process.execPath, join(dir.path, 'node'))
     symlinkSync(findTool('find') as string, join(dir.path, 'find'))

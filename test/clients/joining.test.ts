@@ -56,7 +56,7 @@ async function metadataAt(node: Tidelog) {
 }
 
 describe('--join', () => {
-  it('makes three nodes of a standalone one, which are replaced and move while their command lines stay', async () => {
+  it('grows a standalone broker to three nodes, which can be replaced and change addresses with the same --join', async () => {
     await using at = await site()
     const [a, b, c, d, e] = await ports()
     const first = await at.start('first', a)
@@ -197,7 +197,7 @@ describe('--join', () => {
     assert.match(await refusalOf(misnamed), /its certificate does not name localhost/)
   })
 
-  it('waits where no node responds, and is refused with the reason; no refusal uses up an id', async () => {
+  it('waits while no node responds, gives the reason for each refusal, and uses no node id for a refused node', async () => {
     await using at = await site()
     const [a, b, c, d, e] = await ports()
     const early = at.spawn('early', b, via(a))

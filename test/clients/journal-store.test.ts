@@ -36,7 +36,7 @@ const objectsIn = async (folder: string) =>
   (await readdir(folder, { recursive: true })).filter(name => /\/j\/\d+\/\d{16}$/.test(name))
 
 describe('--journal-store', () => {
-  it('has the records of a wiped node; an empty mount point is waited at; a graceful stop needs the volume no more', async () => {
+  it("restores a wiped node's records, waits at an empty mount point, and is not needed after a graceful stop", async () => {
     await using at = await site()
     const volume = at.pathOf('volume')
     const first = await at.start('--journal-store', volume)

@@ -64,7 +64,7 @@ describe('kafkajs', () => {
       .flatMap(batch => batch.records)
       .map(({ value }) => value?.toString() ?? null)
 
-  it('Q11: makes a topic by its first send, and has nothing to complain of', async () => {
+  it('Q11: auto-creates a topic with its first send, and logs no warning', async () => {
     const before = complaints.length
     const answers = await withProducer({}, producer =>
       producer.send({ topic: 'made-by-sending', messages: [{ value: 'one' }, { value: 'two' }] }),
@@ -166,7 +166,7 @@ describe('kafkajs', () => {
     assert.equal((await valuesOf('several-b', 1)).length, 15)
   })
 
-  it('is told when a message is too large', async () => {
+  it('gets MESSAGE_TOO_LARGE for an oversized message', async () => {
     await client.createTopic('small', 1, { 'max.message.bytes': 1000 })
     await withProducer({ retry: { retries: 0 } }, producer =>
       assert.rejects(producer.send({ topic: 'small', messages: [{ value: 'x'.repeat(2000) }] }), {
@@ -176,7 +176,7 @@ describe('kafkajs', () => {
     complaints.length = 0
   })
 
-  it('makes, lists and deletes topics, and asks for their offsets', async () => {
+  it('creates, lists and deletes topics, and fetches their offsets', async () => {
     await withAdmin(async admin => {
       const made = await admin.createTopics({
         topics: [{ topic: 'by-admin', numPartitions: 2, configEntries: [{ name: 'retention.ms', value: '3600000' }] }],
@@ -224,7 +224,7 @@ describe('kafkajs', () => {
     assert.match(clusterId, /^[\w-]{22}$/)
   })
 
-  it('had nothing to complain of, and neither had the broker', () => {
+  it('logged no warnings, and the broker logged no errors', () => {
     assert.deepEqual(complaints, [])
     assert.deepEqual([...tidelog.logged('error'), ...tidelog.logged('fatal')], [])
   })

@@ -33,7 +33,7 @@ describe('kcat', { skip: withoutKcat }, () => {
   const lines = (text: string) => text.split('\n').slice(0, -1)
   const consume = (topic: string, ...args: string[]) => quietly(['-C', '-t', topic, '-e', '-q', ...args])
 
-  it('produces to a topic that nobody has made, without a word of trouble, and reads it back', async () => {
+  it('produces to a topic that does not exist yet without a warning, and reads it back', async () => {
     await quietly(['-P', '-t', 'first'], 'one\ntwo\nthree\n')
     assert.equal(await consume('first'), 'one\ntwo\nthree\n')
   })
@@ -75,7 +75,7 @@ describe('kcat', { skip: withoutKcat }, () => {
     )
   })
 
-  it('puts a key always in the same partition, and every record in one', async () => {
+  it('sends all records with the same key to one partition, and loses none', async () => {
     await client.createTopic('spread', 6)
     const input = Array.from({ length: 300 }, (_, i) => `key ${i % 30}:value ${i}\n`).join('')
     await quietly(['-P', '-t', 'spread', '-K', ':'], input)
@@ -86,7 +86,7 @@ describe('kcat', { skip: withoutKcat }, () => {
     assert.ok(new Set(seen.map(([, , partition]) => partition)).size > 3)
   })
 
-  it('reads from the beginning, the end, an offset and so many before the end', async () => {
+  it('reads from the beginning, the end, an absolute offset and an offset relative to the end', async () => {
     await client.createTopic('placed')
     await quietly(['-P', '-t', 'placed'], Array.from({ length: 10 }, (_, i) => `${i}\n`).join(''))
     const from = async (place: string) => lines(await consume('placed', '-p', '0', '-o', place))
@@ -127,7 +127,7 @@ describe('kcat', { skip: withoutKcat }, () => {
     )
   })
 
-  it('takes a message as large as the limit, and says which limit a larger one met', async () => {
+  it('produces a message just under max.message.bytes, and gets an error for a larger one', async () => {
     await client.createTopic('large', 1, { 'max.message.bytes': 100_000 })
     // The batch header and the lengths of the record take some of it.
     const fitting = 'x'.repeat(100_000 - 100)
@@ -139,7 +139,7 @@ describe('kcat', { skip: withoutKcat }, () => {
     assert.equal(await client.latest('large', 0), 1)
   })
 
-  it('takes a megabyte by default, and 20 MB where the topic allows it', async () => {
+  it('produces and consumes 1 MB by default, and 20 MB if the topic allows it', async () => {
     const megabyte = 'm'.repeat(999_000)
     await client.createTopic('megabyte')
     await quietly(['-P', '-t', 'megabyte'], `${megabyte}\n`)
@@ -153,7 +153,7 @@ describe('kcat', { skip: withoutKcat }, () => {
     assert.equal((await consume('huge')).length, huge.length + 1)
   })
 
-  it('refuses names that are none', async () => {
+  it('fails to produce to an invalid topic name', async () => {
     for (const name of ['../x', 'a b', '..']) {
       const run = await kcat(tidelog.address, ['-P', '-t', name, '-X', 'message.timeout.ms=3000'], { input: 'x\n' })
       assert.notEqual(run.code, 0, name)
@@ -194,7 +194,7 @@ describe('kcat', { skip: withoutKcat }, () => {
     assert.equal((await reading).stdout, 'one\ntwo\nthree\n')
   })
 
-  it('left no line of trouble in the log', () => {
+  it('the broker logged no errors', () => {
     assert.deepEqual([...tidelog.logged('error'), ...tidelog.logged('fatal')], [])
   })
 })

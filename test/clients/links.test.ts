@@ -45,7 +45,7 @@ async function readWithKcat(bootstrap: string): Promise<string[]> {
   return stdout.split('\n').slice(0, -1)
 }
 
-it('groups continue behind one address, after failovers on both sides and past a gap at the end', {
+it('groups resume at a promoted copy behind one address, despite failovers and a gap at the end of the log', {
   skip: withoutKcat,
 }, async () => {
   await using source = await startCluster({ configs })
@@ -110,7 +110,7 @@ it('groups continue behind one address, after failovers on both sides and past a
   }
 })
 
-it('a promotion warns and refuses before it promotes, as its dry run does, and its advice leads on', async () => {
+it('link promote refuses stale copies, warns as its dry run does, and succeeds once its advice is followed', async () => {
   await using dir = await tempDir()
   await using source = await Tidelog.start({ dataDir: join(dir.path, 'source') })
   await using target = await Tidelog.start({ dataDir: join(dir.path, 'target') })
@@ -154,7 +154,7 @@ it('a promotion warns and refuses before it promotes, as its dry run does, and i
   }
 })
 
-it('verify and promote name a value that the copy inherits from this cluster', async () => {
+it("link verify and promote report a config that differs because the copy inherits the target's default", async () => {
   await using dir = await tempDir()
   await using source = await Tidelog.start({ dataDir: join(dir.path, 'source') })
   await using target = await Tidelog.start({ dataDir: join(dir.path, 'target'), set: { 'message.max.bytes': 5000 } })

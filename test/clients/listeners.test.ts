@@ -16,8 +16,8 @@ const set = {
   'listener.security.protocol.map': 'INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT',
 }
 
-describe('several listeners', () => {
-  it('tell each client the address that it came by', async () => {
+describe('several listeners of one broker', () => {
+  it('each advertise their own address in Metadata', async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path, set })
     const ports = [tidelog.port, tidelog.portOf('OUTSIDE')]
@@ -32,7 +32,7 @@ describe('several listeners', () => {
     }
   })
 
-  it('lead to the same records', { skip: withoutKcat }, async () => {
+  it('serve the same records', { skip: withoutKcat }, async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path, set })
     await kcat(tidelog.address, ['-P', '-t', 'shared'], { input: 'through one\n' })
@@ -40,7 +40,7 @@ describe('several listeners', () => {
     assert.equal(read.stdout, 'through one\n')
   })
 
-  it('have certificates and ways to log in of their own', async () => {
+  it('each have their own certificate and authentication settings', async () => {
     await using dir = await tempDir()
     const authority = await TestAuthority.make(dir.path)
     const [inside, outside] = [await authority.files('inside'), await authority.files('outside')]

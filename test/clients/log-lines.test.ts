@@ -18,7 +18,7 @@ interface Fields {
   readonly member?: string
 }
 
-describe('the log', () => {
+describe('the broker log', () => {
   let dir: TempDir
   let tidelog: Tidelog
   let client: KafkaClient
@@ -59,7 +59,7 @@ describe('the log', () => {
     assert.equal(outcome.error, 'NONE')
   }
 
-  it('says who made a topic, let it grow, configured it, and deleted it with what was in it', async () => {
+  it('names the client that created, expanded, configured or deleted a topic, and the records deleted with it', async () => {
     await client.createTopic('orders', 1, { 'retention.ms': 60_000 })
     await client.call(apis.createPartitions, 3, {
       topics: [{ name: 'orders', count: 3, assignments: null }],
@@ -85,13 +85,13 @@ describe('the log', () => {
     assert.ok(Number(bytes) > 61)
   })
 
-  it('says of a topic that was made by being asked for whose client that was', async () => {
+  it('names the client whose Metadata request auto-created a topic', async () => {
     await client.call(apis.metadata, 9, { topics: [{ name: 'typo' }] })
     const made = await line('topic created', 'typo')
     assert.deepEqual(made, { component: 'topics', topic: 'typo', partitions: 1, configs: {}, client: 'test' })
   })
 
-  it('says which records went, by whom or by which rule', async () => {
+  it('reports deleted records, with the client or the retention config that deleted them', async () => {
     await client.createTopic('cut')
     await produce('cut')
     const topics = [{ name: 'cut', partitions: [{ partitionIndex: 0, offset: 1 }] }]
@@ -107,7 +107,7 @@ describe('the log', () => {
     assert.ok(Number(bytes) > 61)
   })
 
-  it('says which silent producers are forgotten', async () => {
+  it('reports the expiry of inactive producers', async () => {
     await client.createTopic('sequenced')
     const { producerId } = await client.call(apis.initProducerId, 4, { transactionalId: null, transactionTimeoutMs: 0 })
     await produce('sequenced', Date.now(), { producerId, producerEpoch: 0, baseSequence: 0 })
@@ -115,7 +115,7 @@ describe('the log', () => {
     assert.deepEqual(await line('the state of inactive producers expired', 'sequenced'), expected)
   })
 
-  it('says who joined a group, who left it and why, and what was deleted of it', async () => {
+  it('reports members that join, leave or time out, rebalances, and the deletion of a group', async () => {
     await client.createTopic('read')
     const options = { group: 'readers', topics: ['read'] }
     await using first = await GroupMember.connect(tidelog.port, options)

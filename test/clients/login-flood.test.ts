@@ -20,7 +20,7 @@ async function logIn(port: number): Promise<KafkaClient> {
   return client
 }
 
-it('every one of 10,000 wrong logins is refused in words, while who has the password comes in and writes', {
+it('10,000 wrong passwords each get SASL_AUTHENTICATION_FAILED, while a valid client connects and produces', {
   skip: process.platform !== 'linux',
 }, async () => {
   await using dir = await tempDir()

@@ -38,7 +38,7 @@ describe('a broker with a user', () => {
   after(() => tidelog[Symbol.asyncDispose]())
 
   for (const mechanism of ['plain', 'scram-sha-256', 'scram-sha-512'] as const) {
-    it(`lets kafkajs in by ${mechanism}, and nobody with another password`, async () => {
+    it(`authenticates kafkajs with ${mechanism}, and rejects a wrong password`, async () => {
       const clientOf = (word: string) => {
         const sasl = { mechanism, username: 'admin', password: word } as KafkaConfig['sasl'] & object
         return new Kafka({ brokers: [tidelog.address], sasl, logLevel: logLevel.NOTHING, retry: { retries: 0 } })
@@ -52,7 +52,7 @@ describe('a broker with a user', () => {
     })
   }
 
-  it('lets librdkafka in', { skip: withoutKcat }, async () => {
+  it('authenticates librdkafka, and rejects a wrong password', { skip: withoutKcat }, async () => {
     const login = (word: string) =>
       [
         'security.protocol=sasl_plaintext',
@@ -68,7 +68,7 @@ describe('a broker with a user', () => {
     assert.match(wrong.stderr, /uthentication failed/)
   })
 
-  it('answers nothing but ApiVersions before a login, in a line of the log', async () => {
+  it('serves ApiVersions before authentication, and closes the connection with a log line at Metadata', async () => {
     await using client = await KafkaClient.connect(tidelog.port)
     assert.equal((await client.call(apis.apiVersions, 0, {})).errorCode, 0)
     client.tell(apis.metadata, 9, { topics: null })
@@ -76,7 +76,7 @@ describe('a broker with a user', () => {
     await tidelog.logs(/closed a connection: it sent a request before authenticating/)
   })
 
-  it('closes a connection whose login failed, soon', async () => {
+  it('closes a connection soon after its authentication fails', async () => {
     await using client = await KafkaClient.connect(tidelog.port)
     const { error, errorMessage } = await logIn(client, 'admin', 'wrong')
     assert.deepEqual(
@@ -86,13 +86,13 @@ describe('a broker with a user', () => {
     await within(soonMs, 'the end of the connection', client.closed)
   })
 
-  it('takes no long requests from somebody who has not logged in', async () => {
+  it('closes an unauthenticated connection that announces a request over 64 KiB', async () => {
     await using client = await KafkaClient.connect(tidelog.port)
     client.write(Buffer.from('00010001', 'hex'))
     await within(soonMs, 'the end of the connection', client.closed)
   })
 
-  it('names the mechanisms that there are', async () => {
+  it('lists the enabled mechanisms when a client asks for an unsupported one', async () => {
     await using client = await KafkaClient.connect(tidelog.port)
     const { errorCode, mechanisms } = await client.call(apis.saslHandshake, 1, { mechanism: 'GSSAPI' })
     assert.equal(kafkaErrorName(errorCode), 'UNSUPPORTED_SASL_MECHANISM')
@@ -100,8 +100,8 @@ describe('a broker with a user', () => {
   })
 })
 
-describe('a session', () => {
-  it('ends where it is not renewed, and goes on where it is', async () => {
+describe('a SASL session', () => {
+  it('continues after reauthentication, and expires without it', async () => {
     await using tidelog = await started([], { 'connections.max.reauth.ms': sessionMs })
     await using client = await KafkaClient.connect(tidelog.port)
     assert.equal((await logIn(client)).sessionLifetimeMs, sessionMs)
@@ -115,14 +115,14 @@ describe('a session', () => {
   })
 })
 
-describe('TLS and logins together', () => {
+describe('TLS and SASL on one listener', () => {
   let dir: TempDir
   before(async () => {
     dir = await tempDir()
   })
   after(() => dir[Symbol.asyncDispose]())
 
-  it('take either a certificate or a password, where certificates are asked for', { skip: withoutKcat }, async () => {
+  it('accept either a certificate or a password with ssl.client.auth=requested', { skip: withoutKcat }, async () => {
     const authority = await TestAuthority.make(dir.path)
     const node = await authority.files('node')
     const alice = await authority.files('alice', { hosts: [] })

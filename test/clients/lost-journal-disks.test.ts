@@ -15,7 +15,7 @@ describe('the disk of --journal-dir', () => {
     addFlags(node, '--accept-data-loss')
   }
 
-  it('of one node is lost while all are down: it rejoins by itself, and no record is lost', async () => {
+  it('is lost on one node while all are down: with --accept-data-loss the node rejoins, and no record is lost', async () => {
     await using at = await site(true)
     const { cluster, first, second } = at
     for (const node of cluster.nodes) await node.kill()
@@ -28,7 +28,7 @@ describe('the disk of --journal-dir', () => {
     assert.equal(await cliAt(first).text(['consume', 'safe']), numbers(0, 51))
   })
 
-  it('has a file that is cut off: without the journal the node rejoins, and no record is lost', async () => {
+  it('has truncated files: the node rejoins once they are moved away, and no record is lost', async () => {
     await using at = await site(true)
     const { first } = at
     const folder = join(at.journalOf(first), 'journal')
@@ -50,7 +50,7 @@ describe('the disk of --journal-dir', () => {
     for (const { options } of cluster.nodes) assert.ok((await readdir(options.dataDir)).includes('metadata'))
   }
 
-  it('of every node is lost: they go on as from backups', async () => {
+  it('is lost on every node: the cluster continues from its data directories', async () => {
     await using at = await site(true)
     await fillJournals(at)
     for (const node of at.cluster.nodes) await lose(node, at.journalOf(node))
@@ -60,7 +60,7 @@ describe('the disk of --journal-dir', () => {
     assert.equal(await cliAt(at.first).text(['consume', 'safe']), numbers(0, 51))
   })
 
-  it('of the last node is lost: it waits for the others, until an operator says that it is the last', async () => {
+  it('is lost on the only surviving node: the node waits for the others until tidelog rejoin --last', async () => {
     await using at = await site(true)
     const { first, second, third } = at
     await fillJournals(at)

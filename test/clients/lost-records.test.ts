@@ -14,7 +14,7 @@ interface Segments {
   readonly partitions: readonly { readonly segments: readonly { readonly base: number; readonly copies: number[] }[] }[]
 }
 
-it('a new disk is filled before its node has caught up; what only the old one had is named, and given up on request', async () => {
+it('a replaced disk gets its replicas back, and records without a replica are reported and given up on request', async () => {
   await using dir = await tempDir()
   await using cluster = await Machines.start({ dir: dir.path, canBeCut: false })
   const cli = new Cli(cluster.address)

@@ -46,7 +46,7 @@ async function check(consume: (bootstrap: string, count: number) => Promise<read
   assert.deepEqual(await consuming, [...Array(history + 2).keys()])
 }
 
-it('librdkafka', { skip: withoutKcat }, () =>
+it('librdkafka fetches from the follower in its rack until that replica moves', { skip: withoutKcat }, () =>
   check(async (bootstrap, count) => {
     const words = ['-C', '-t', 't', '-o', 'beginning', '-c', String(count), '-f', '%o\\n', '-X', 'client.rack=b']
     return String((await kcat(bootstrap, words)).stdout)
@@ -61,7 +61,10 @@ for (const [folder, client] of [
   ['go', 'franz-go'],
 ] as const) {
   const { language, folders } = await loadLanguage(folder)
-  it(client, { skip: reasonAgainst(language) ?? false, timeout: prepareMsMax + 2 * timeoutMs }, async () => {
+  it(`${client} fetches from the follower in its rack until that replica moves`, {
+    skip: reasonAgainst(language) ?? false,
+    timeout: prepareMsMax + 2 * timeoutMs,
+  }, async () => {
     assert.equal(await prepare(language, folders, prepareMsMax), null)
     const program = language.agents(folders).find(one => one.client === client)!
     await check(async (bootstrap, count) => {

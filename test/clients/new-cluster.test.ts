@@ -7,7 +7,7 @@ import { tempDir } from '../support/temp-dir.ts'
 
 const rounds = 3
 
-it('outlives its founder from the moment in which its nodes say that they are ready', async () => {
+it('a new cluster survives a kill of its first node as soon as all nodes are ready', async () => {
   for (let round = 0; round < rounds; round++) {
     await using dir = await tempDir()
     await using cluster = await Machines.start({ dir: dir.path, canBeCut: false })

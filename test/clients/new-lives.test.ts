@@ -58,7 +58,7 @@ async function assertNoticed(tidelog: Tidelog, epochBefore: number): Promise<voi
   assert.deepEqual(await readAs(tidelog, `after ${epoch}`, topic, 18), all.sort())
 }
 
-describe('clients notice a new life', () => {
+describe('clients detect a rollback by the leader epoch', () => {
   let dir: TempDir
   const at = (name: string, ...flags: string[]): TidelogOptions => ({
     dataDir: join(dir.path, name),
@@ -76,7 +76,7 @@ describe('clients notice a new life', () => {
   })
   after(() => dir[Symbol.asyncDispose]())
 
-  it('of a directory that takes over from whoever restored it meanwhile', async () => {
+  it('when the original directory takes over from a broker that was restored meanwhile', async () => {
     await using heir = await Tidelog.start(at('heir', '--restore'))
     await whenReady(heir)
     await send(heir, topic, numbered('heir', 5))
@@ -93,7 +93,7 @@ describe('clients notice a new life', () => {
     assert.equal(await leaderEpoch(again), now, 'the flag may stay in the command')
   })
 
-  it('of an older copy of the directory that is accepted', async () => {
+  it('when an older copy of the directory is started with --accept-data-loss', async () => {
     const store = ['--store', join(dir.path, 'other store')]
     await using newer = await Tidelog.start({ ...at('newer'), flags: store })
     await make(newer, true)
@@ -111,7 +111,7 @@ describe('clients notice a new life', () => {
     await whenReady(accepted)
   })
 
-  it('of a backup that is put back, without any store', async () => {
+  it('when a backup is restored, without an object store', async () => {
     const plain = { dataDir: join(dir.path, 'plain'), set: quick }
     await using tidelog = await Tidelog.start(plain)
     await make(tidelog, false)

@@ -68,14 +68,14 @@ async function run(store: string, folder: string, credentials: Record<string, st
 }
 
 describe('docs/object-storage.md', { timeout: 200_000 }, () => {
-  it('has a session', () => assert.ok(steps.length >= 10))
+  it('has an example shell session of at least ten commands', () => assert.ok(steps.length >= 10))
 
-  it('brings a lost disk back from a folder', async () => {
+  it('its example restores a lost disk from a directory', async () => {
     await using folder = await tempDir()
     await run('./store', folder.path)
   })
 
-  it('brings a lost disk back from an S3 server', { skip: skipWithoutS3 }, async () => {
+  it('its example restores a lost disk from an S3 server', { skip: skipWithoutS3 }, async () => {
     await using folder = await tempDir()
     await using files = await tempDir()
     await using server = await S3Server.start(files.path)

@@ -9,9 +9,9 @@ import { lookAtCommits, spawnFailing, spawnTraced, withoutStrace } from '../supp
 import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 
-describe('a file system that syncs no folders', { skip: withoutStrace }, () => {
+describe('a file system that cannot sync directories', { skip: withoutStrace }, () => {
   for (const error of ['EINVAL', 'EOPNOTSUPP', 'EPERM']) {
-    it(`(${error}) is used all the same, and the log says once what that means`, async () => {
+    it(`(${error}) is still used, with one warning in the log`, async () => {
       await using dir = await tempDir()
       // Files are synced by fdatasync, folders by fsync.
       await using tidelog = spawnTraced(dir, 'fsync', [`fsync:error=${error}`])
@@ -27,7 +27,7 @@ describe('a file system that syncs no folders', { skip: withoutStrace }, () => {
 })
 
 describe('a file system without O_DIRECT and fallocate', { skip: withoutSmallDisk }, () => {
-  it('takes small and large batches, keeps them over a kill, and the log says once what that means', async () => {
+  it('stores small and large batches, keeps them through a kill, and causes one warning in the log', async () => {
     await using disk = await smallDisk(0, 'ramfs')
     const options = { dataDir: join(disk.path, 'data') }
     const values = Array.from({ length: 60 }, (_, i) => Buffer.alloc(i % 3 === 0 ? 900_000 : 100, `tide ${i} `))
@@ -49,7 +49,7 @@ describe('a file system without O_DIRECT and fallocate', { skip: withoutSmallDis
   })
 })
 
-describe('a disk that says only at the sync that it is full', { skip: withoutStrace }, () => {
+describe('a disk that reports being full only at sync time', { skip: withoutStrace }, () => {
   const send = async (client: KafkaClient, value: string) => {
     const batch = buildBatch([{ value, timestampMs: Date.now() }])
     const { error } = await client.produce('tides', 0, batch, { timeoutMs: 30_000 })
@@ -59,7 +59,7 @@ describe('a disk that says only at the sync that it is full', { skip: withoutStr
   const read = async (client: KafkaClient) =>
     (await client.readAll('tides', 0)).flatMap(batch => batch.records).map(({ value }) => String(value))
 
-  it('makes producers wait, and keeps what it acknowledges; nobody has to start it again', async () => {
+  it('makes producers wait, loses no acknowledged record, and needs no restart', async () => {
     await using dir = await tempDir()
     const sent: string[] = []
     {

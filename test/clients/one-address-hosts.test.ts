@@ -49,7 +49,7 @@ describe('nodes on several hosts behind one address', {
   })
   after(() => cleanups.disposeAsync())
 
-  it('are linked to at their own hosts', async () => {
+  it('are listed by the HTTP API with their own hosts', async () => {
     const get = async (path: string) => (await fetch(`http://${hostOf(1)}:${httpPort}/api/v1/${path}`)).json()
     await cli.text(['cluster', 'health', '--wait', '1m'])
     assert.deepEqual(
@@ -62,7 +62,7 @@ describe('nodes on several hosts behind one address', {
     )
   })
 
-  it('are not mistaken for another broker that has the HTTP port on the host of the address', async () => {
+  it('are not confused with another broker that listens on their HTTP port at the shared host', async () => {
     await using _ = await Tidelog.start({ dataDir: join(dir, 'other'), httpPort, flags: ['--host', '127.0.0.1'] })
     assert.match(await cli.text(['cluster', 'health', '--wait', '1m']), /^healthy +3 nodes/)
   })
@@ -74,7 +74,7 @@ describe('nodes on several hosts behind one address', {
     leadTo(...ids)
   })
 
-  it('report it when only some share the address, until that is corrected', async () => {
+  it('report an error while only some of them advertise the shared address', async () => {
     await start(3, `${hostOf(3)}:${port}`)
     const problem = `nodes 1 and 2 advertise the Kafka listener at ${address}, and node 3 at another address`
     const { code, stdout } = await cli.run(['cluster', 'health'])
@@ -108,7 +108,7 @@ describe('nodes on several hosts behind one address', {
     })
   })
 
-  it('say so when the majority is lost, and plan the recovery', async () => {
+  it('report a lost majority in cluster health, and get a plan from cluster recover', async () => {
     await cli.text(['cluster', 'health', '--wait', '1m'])
     await Promise.all([1, 2].map(id => nodes.get(id)?.kill()))
     const says = (words: string, text: RegExp) =>

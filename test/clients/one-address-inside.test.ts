@@ -10,7 +10,7 @@ import { parseBrokers } from '../../src/cli/client/brokers.ts'
 import { sharedBrokerId } from '../../src/cluster/shared-address.ts'
 import { startCluster } from '../../src/testing.ts'
 
-it('a cluster in a program has one address for the brokers that can serve, also for added ones', async () => {
+it('the shared address of an embedded cluster leads only to brokers that can serve, including added ones', async () => {
   await using cluster = await startCluster({ oneAddress: true })
   const address = cluster.oneAddress ?? assert.fail()
   const reached = async () => {
@@ -32,7 +32,7 @@ it('a cluster in a program has one address for the brokers that can serve, also 
   await assert.rejects(reached(), { code: 'ECONNREFUSED' })
 })
 
-it('kafkajs sees one broker there, and loses no record while each broker is killed', async () => {
+it('kafkajs sees one broker at the shared address, and loses no record while each broker is killed', async () => {
   await using cluster = await startCluster({ oneAddress: true })
   await cluster.createTopic('orders', { partitions: 6 })
   const retry = { retries: 50, initialRetryTime: 20, maxRetryTime: 200 }
@@ -61,7 +61,7 @@ it('kafkajs sees one broker there, and loses no record while each broker is kill
   assert.deepEqual(read, sent)
 })
 
-it('the option is off by default, and a wrong or taken port is refused', async () => {
+it('oneAddress is off by default, and refuses a port that is invalid or in use', async () => {
   await using plain = await startCluster({ brokers: 1 })
   assert.equal(plain.oneAddress, null)
   await assert.rejects(startCluster({ oneAddress: 70_000 }), /oneAddress must be a whole number/)

@@ -37,7 +37,7 @@ it('users of an inline JAAS line authenticate, with the passwords of the latest 
   await second.logs(/not in the JAAS config can still authenticate: bob;/)
 })
 
-it('the users of a JAAS file count in a cluster that began with them, and in no other', async () => {
+it('the users of a JAAS file apply only to a cluster that had the file configured at its first start', async () => {
   await using dir = await tempDir()
   const [jaas, client] = [join(dir.path, 'jaas.conf'), join(dir.path, 'client.properties')]
   const env = { ...image, KAFKA_OPTS: `-Xmx1g -Djava.security.auth.login.config=${jaas}` }
@@ -71,13 +71,13 @@ it('the users of a JAAS file count in a cluster that began with them, and in no 
   assert.equal(await createAsAda(broker, 'second', 'third'), 0, 'the users keep their rights without the file')
 })
 
-it('a SASL listener without users is warned of', async () => {
+it('the broker warns of a SASL listener without users', async () => {
   await using dir = await tempDir()
   await using broker = await Tidelog.start({ dataDir: dir.path, env: image })
   await broker.logs(/no client can authenticate at the listener SASL_PLAINTEXT: there are no users/)
 })
 
-it('a request that is not served is logged once, with the client id, what is served and the remedy', async () => {
+it('an unsupported request is logged once, with the client id, the supported versions and the remedy', async () => {
   await using dir = await tempDir()
   await using broker = await Tidelog.start({ dataDir: dir.path })
   const ask = async (key: number, version: number, clientId: string) => {

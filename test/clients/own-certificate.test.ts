@@ -11,7 +11,7 @@ const password = 'open sesame'
 /** Loopback, which the broker does not know: nobody else shall reach a test. */
 const host = ['--host', '127.1']
 
-it('a user is all that a node needs to be reached from elsewhere, and clients trust one file', async () => {
+it('a node with a user on a non-loopback address generates a CA for clients to trust, and keeps it on restart', async () => {
   await using dir = await tempDir()
   const options = { dataDir: dir.path, flags: host, httpPort: 0, textPort: 0 } as const
   const topicsOf = async (tidelog: Tidelog, ca: string, word = password) => {
@@ -43,7 +43,7 @@ it('a user is all that a node needs to be reached from elsewhere, and clients tr
   assert.deepEqual(await topicsOf(second, trusted), [])
 })
 
-it('without a user such a node does not start, and says what it lacks', async () => {
+it('a node without a user refuses to start on a non-loopback address, and suggests --first-user-file', async () => {
   await using dir = await tempDir()
   const { code, stderr } = await runTidelog(['start', '--data-dir', dir.path, '--port', '0', ...host])
   assert.equal(code, 78)

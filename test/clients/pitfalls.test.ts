@@ -39,7 +39,7 @@ function batchOf(records: readonly (string | RecordDraft)[], options: BatchOptio
 const valuesOf = (batches: readonly { readonly records: readonly { readonly value: Buffer | null }[] }[]) =>
   batches.flatMap(({ records }) => records.map(({ value }) => String(value)))
 
-describe('pitfalls', () => {
+describe('pitfalls of other Kafka-compatible brokers', () => {
   let dir: TempDir
   let tidelog: Tidelog
   let client: KafkaClient
@@ -66,14 +66,14 @@ describe('pitfalls', () => {
     return [offset, found]
   }
 
-  it('pitfall 1: a fetch from inside a batch gives that batch whole', async () => {
+  it('pitfall 1: a fetch from an offset inside a batch returns the whole batch', async () => {
     await client.createTopic('p1')
     await client.produce('p1', 0, batchOf(['a', 'b', 'c']))
     const { batches } = await client.fetch('p1', 0, 2)
     assert.deepEqual([batches[0]?.baseOffset, valuesOf(batches)], [0, ['a', 'b', 'c']])
   })
 
-  it('pitfall 2: the offset of a time is of the first record as late, else -1, in both isolation levels', async () => {
+  it('pitfall 2: ListOffsets finds the first record at or after a time, or -1, in both isolation levels', async () => {
     await client.createTopic('p2')
     const at = (ms: number) => ({ value: 'x', timestampMs: now + ms })
     await client.produce('p2', 0, batchOf([at(10), at(30)]))
@@ -94,7 +94,7 @@ describe('pitfalls', () => {
     await within(soonMs, 'the end of the connection', other.closed)
   })
 
-  it('pitfall 4: the times with a meaning of their own: highest timestamp, earliest local, tiered, waiting for upload', async () => {
+  it('pitfall 4: ListOffsets serves the special timestamps: max, earliest local, latest tiered, pending upload', async () => {
     await client.createTopic('p4')
     await client.produce('p4', 0, batchOf([30, 50, 40].map(ms => ({ value: 'x', timestampMs: now + ms }))))
     assert.deepEqual(await timeOf('p4', -3), [1, now + 50])
@@ -113,7 +113,7 @@ describe('pitfalls', () => {
     assert.equal((await send(0, 1)).error, 'INVALID_PRODUCER_EPOCH')
   })
 
-  it('pitfall 20: a batch that is sent again after a kill gets the offset it had, as do the last five', async () => {
+  it('pitfall 20: after a kill, a retry of any of the last five batches gets its original offset', async () => {
     await using own = await tempDir()
     const sent = (producerId: number, baseSequence: number) =>
       batchOf([`s${baseSequence}`], { producerId, producerEpoch: 0, baseSequence })
@@ -144,7 +144,7 @@ describe('pitfalls', () => {
     )
   })
 
-  it('pitfall 21: no acknowledged write is lost in a healthy run, and no answer invents offset 0', async () => {
+  it('pitfall 21: concurrent writes all get their real offsets, and a refused batch gets offset -1, not 0', async () => {
     await client.createTopic('p21')
     const answers = await Promise.all(
       Array.from({ length: 200 }, (_, i) => client.produce('p21', 0, batchOf([`v${i}`]))),
@@ -184,7 +184,7 @@ describe('pitfalls', () => {
     )
   })
 
-  it('pitfall 24: a record without a key is refused on a compacted topic, by its index', async () => {
+  it('pitfall 24: a compacted topic refuses a record without a key, and the error has its index', async () => {
     await client.createTopic('p24', 1, { 'cleanup.policy': 'compact' })
     const records = ropeOf(batchOf([{ key: 'k', value: 'v' }, { value: 'no key' }, { key: 'k', value: null }]))
     const topicData = [{ name: 'p24', partitionData: [{ index: 0, records }] }]
@@ -198,7 +198,7 @@ describe('pitfalls', () => {
     assert.equal((await client.produce('p24', 0, batchOf([{ key: 'k', value: 'v' }]))).error, 'NONE')
   })
 
-  it('pitfall 25: errors of single records say which', async () => {
+  it('pitfall 25: a produce error lists the index of each invalid record', async () => {
     await client.createTopic('p25')
     const late = { value: 'x', timestampMs: now + 2 * 3_600_000 }
     const records = ropeOf(batchOf(['a', late, 'b', late]))
@@ -265,7 +265,7 @@ describe('pitfalls', () => {
     )
   })
 
-  it('pitfall 28: CreatePartitions answers for each topic, with INVALID_PARTITIONS for what does not grow', async () => {
+  it('pitfall 28: CreatePartitions has a result per topic, and INVALID_PARTITIONS if the count does not grow', async () => {
     for (const [name, partitions] of Object.entries({ p28a: 1, p28b: 3, p28c: 2 }))
       await client.createTopic(name, partitions)
     const topics = ['p28a', 'p28b', 'p28c', 'p28d'].map(name => ({ name, count: 2, assignments: null }))
@@ -279,7 +279,7 @@ describe('pitfalls', () => {
     assert.equal((await client.produce('p28a', 1, batchOf(['x']))).error, 'NONE')
   })
 
-  it('pitfall 29: CreateTopics with defaults, by assignment, only to validate, and mixed with bad ones', async () => {
+  it('pitfall 29: CreateTopics handles defaults, assignments, validateOnly, and invalid topics among valid ones', async () => {
     const topic = (name: string, more: object = {}) => ({
       ...{ name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] },
       ...more,
@@ -309,7 +309,7 @@ describe('pitfalls', () => {
     }
   })
 
-  it('pitfall 30: Metadata makes a topic when client and broker both allow it', async () => {
+  it('pitfall 30: Metadata auto-creates a topic only if client and broker both allow it', async () => {
     const ask = async (name: string, allowAutoTopicCreation: boolean) => {
       const { topics } = await client.call(apis.metadata, 9, { topics: [{ name }], allowAutoTopicCreation })
       return kafkaErrorName(topics[0]!.errorCode)
@@ -323,7 +323,7 @@ describe('pitfalls', () => {
     assert.equal(kafkaErrorName(topics[0]!.errorCode), 'UNKNOWN_TOPIC_OR_PARTITION')
   })
 
-  it('pitfall 31: whoever races to make a topic gets the topic or an error to try again on, and one id', async () => {
+  it('pitfall 31: clients that race to auto-create a topic get the same topic id or a retriable error', async () => {
     const clients = await Promise.all(Array.from({ length: 10 }, () => KafkaClient.connect(tidelog.port)))
     try {
       const answers = await Promise.all(
@@ -340,7 +340,7 @@ describe('pitfalls', () => {
     }
   })
 
-  it('pitfall 32: a topic that was made is known to every connection at once', async () => {
+  it('pitfall 32: a new topic is visible on other connections at once', async () => {
     await using other = await KafkaClient.connect(tidelog.port)
     for (let i = 0; i < 20; i++) {
       await client.createTopic(`p32-${i}`)
@@ -353,7 +353,7 @@ describe('pitfalls', () => {
     }
   })
 
-  it('pitfall 33: an unknown version of ApiVersions is answered, and the connection goes on', async () => {
+  it('pitfall 33: an unknown ApiVersions version gets UNSUPPORTED_VERSION, and the connection stays open', async () => {
     await using other = await KafkaClient.connect(tidelog.port)
     other.write(Buffer.from([0, 0, 0, 11, 0, 18, 0, 90, 0, 0, 0, 5, 0xff, 0xff, 0]))
     const { body } = decodeResponse(apis.apiVersions, 0, await within(30_000, 'an answer', other.expectAnswer(5)))
@@ -384,7 +384,7 @@ describe('pitfalls', () => {
     await within(20_000, 'the end of the idle connection', there.closed)
   })
 
-  it('pitfall 38: every codec is taken and given back, byte for byte', async () => {
+  it('pitfall 38: batches of every codec are accepted and returned byte for byte', async () => {
     await client.createTopic('p38')
     const codecs: Record<Exclude<Codec, 'none'>, (bytes: Buffer) => Buffer> = {
       gzip: gzipSync,
@@ -420,7 +420,7 @@ describe('pitfalls', () => {
     assert.equal(await client.earliest('p39', 0), 4)
   })
 
-  it('pitfall 41: a fetch session says every partition that changed', async () => {
+  it('pitfall 41: a fetch session returns every partition that changed', async () => {
     const topicId = await client.createTopic('p41', 3)
     const ask = async (sessionId: number, sessionEpoch: number, from: readonly number[]) => {
       const partitions = from.map((fetchOffset, partition) => ({
@@ -444,7 +444,7 @@ describe('pitfalls', () => {
     assert.deepEqual((await ask(sessionId, 3, [])).changed, [0, 1, 2], 'what was not read on is said again')
   })
 
-  it('pitfall 43: FindCoordinator takes many keys at once, and finds', async () => {
+  it('pitfall 43: FindCoordinator resolves several keys in one request', async () => {
     const coordinatorKeys = ['a', 'b', 'c']
     const { coordinators } = await client.call(apis.findCoordinator, 4, { keyType: 0, coordinatorKeys })
     assert.deepEqual(
@@ -453,7 +453,7 @@ describe('pitfalls', () => {
     )
   })
 
-  it('pitfall 46: a topic made anew has another id, and the old one is unknown', async () => {
+  it('pitfall 46: a recreated topic has a new id, and the old id is unknown', async () => {
     const before = await client.createTopic('p46')
     await client.produce('p46', 0, batchOf(['old']))
     await client.deleteTopic('p46')
@@ -468,7 +468,7 @@ describe('pitfalls', () => {
     assert.deepEqual([await fetchOf(before), await fetchOf(after)], ['UNKNOWN_TOPIC_ID', 'NONE'])
   })
 
-  it('pitfall 47: LogAppendTime is in the answer, in the batch, and under a right checksum', async () => {
+  it('pitfall 47: LogAppendTime is set in the produce response and in the batch, with a valid checksum', async () => {
     await client.createTopic('p47', 1, { 'message.timestamp.type': 'LogAppendTime' })
     const records = ropeOf(batchOf(['a'], { baseTimestamp: 5 }))
     const topicData = [{ name: 'p47', partitionData: [{ index: 0, records }] }]
@@ -486,7 +486,7 @@ describe('pitfalls', () => {
     }
   })
 
-  it('are all tested, or have a reason why not', () => {
+  it('each of the 50 has a test or a listed reason for having none', () => {
     const files = ['pitfalls.test.ts', 'group-pitfalls.test.ts', 'transactional-producers.test.ts']
     const tested = files.flatMap(file => {
       const text = readFileSync(new URL(file, import.meta.url), 'utf8')
@@ -499,7 +499,7 @@ describe('pitfalls', () => {
     )
   })
 
-  it('left no line of trouble in the log', () => {
+  it('the broker logged no errors', () => {
     assert.deepEqual([...tidelog.logged('error'), ...tidelog.logged('fatal')], [])
   })
 })

@@ -12,7 +12,7 @@ const bulk = { key: Buffer.alloc(900_000), value: 'bulk' }
 const bulkEveryMs = 450
 
 it(
-  'producers notice nothing when the balancer moves a busy partition',
+  'producers are not disturbed when the balancer moves a busy partition',
   repeatAfterStall(async t => {
     await using dir = await tempDir()
     await using cluster = await startNodes(dir.path)

@@ -51,7 +51,7 @@ async function reassign(cluster: Machines, round: number): Promise<void> {
 }
 
 it(
-  `producers notice nothing of ${moves} reassignments`,
+  `producers are not disturbed by ${moves} reassignments`,
   repeatAfterStall(async t => {
     await using dir = await tempDir()
     await using cluster = await startNodes(dir.path)
@@ -67,7 +67,7 @@ it(
 )
 
 it(
-  `producers notice nothing of ${moves} rotations`,
+  `producers are not disturbed by ${moves} leader rotations`,
   repeatAfterStall(async t => {
     await using dir = await tempDir()
     await using cluster = await startNodes(dir.path)
@@ -79,7 +79,7 @@ it(
 )
 
 it(
-  'producers notice nothing of a node that joins and of another that is drained',
+  'producers are not disturbed when one node joins and another is drained',
   repeatAfterStall(async t => {
     await using dir = await tempDir()
     await using cluster = await startNodes(dir.path)
@@ -99,7 +99,7 @@ it(
   }),
 )
 
-it('the same reassignments cause faults with tidelog.produce.forward=false', async t => {
+it('reassignments do disturb producers with tidelog.produce.forward=false', async t => {
   await using dir = await tempDir()
   await using cluster = await startNodes(dir.path, { 'tidelog.produce.forward': 'false' })
   await createTopic(cluster)

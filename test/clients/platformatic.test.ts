@@ -56,7 +56,7 @@ describe('@platformatic/kafka', () => {
   const valuesOf = async (topic: string, partition = 0) =>
     (await recordsOf(topic, partition)).map(({ value }) => value?.toString() ?? null)
 
-  it('Q11: makes a topic by its first send', async () => {
+  it('Q11: auto-creates a topic with its first send', async () => {
     const { offsets } = await withProducer({ autocreateTopics: true }, producer =>
       producer.send({ messages: [{ topic: 'made-by-sending', value: 'one' }] }),
     )
@@ -128,7 +128,7 @@ describe('@platformatic/kafka', () => {
     }
   })
 
-  it('makes and deletes topics, and asks for their offsets', async () => {
+  it('creates and deletes topics, and fetches their offsets', async () => {
     await withAdmin(async admin => {
       const [made] = await admin.createTopics({ topics: ['by-admin'], partitions: 3, replicas: 1 })
       assert.deepEqual([made?.name, made?.partitions], ['by-admin', 3])
@@ -162,7 +162,7 @@ describe('@platformatic/kafka', () => {
     })
   })
 
-  it('left no line of trouble in the log', () => {
+  it('the broker logged no errors', () => {
     assert.deepEqual([...tidelog.logged('error'), ...tidelog.logged('fatal')], [])
   })
 })

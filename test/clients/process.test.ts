@@ -18,8 +18,8 @@ const fairPolicies = [0, 3]
 
 const batchOf = (...values: string[]) => buildBatch(values.map(value => ({ value, timestampMs: Date.now() })))
 
-describe('a start', () => {
-  it('says in one line what listens where, and nothing else on standard output', async () => {
+describe('a starting broker', () => {
+  it('prints one line with its listeners, and nothing else, on standard output', async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path })
     await tidelog.stop()
@@ -28,7 +28,9 @@ describe('a start', () => {
 
   // A process that is killed keeps its connections and its lock until its last thread has had the processor, and collections wait for
   // threads that have a part in them: on a busy machine an idle one gets none for many seconds.
-  it('has no thread that a busy machine would starve', { skip: process.platform !== 'linux' }, async () => {
+  it('has no thread with a priority so low that a busy machine would starve it', {
+    skip: process.platform !== 'linux',
+  }, async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path })
     await using client = await KafkaClient.connect(tidelog.port)
@@ -47,7 +49,7 @@ describe('a start', () => {
     assert.deepEqual(starving, [])
   })
 
-  it('names the doors that are open, and leaves out those that are not', async () => {
+  it('lists only the enabled listeners in its ready line', async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path, httpPort: 0 })
     const { port, httpPort } = tidelog
@@ -55,7 +57,7 @@ describe('a start', () => {
     assert.equal((await fetch(`http://localhost:${httpPort}/livez`)).status, 200)
   })
 
-  it('goes without a door whose default port is taken, and says so', async () => {
+  it('disables a listener whose default port is in use, and logs a warning', async () => {
     await using dir = await tempDir()
     // Whoever has the port already will do.
     const squatter = createServer().on('error', () => undefined)
@@ -70,7 +72,7 @@ describe('a start', () => {
     )
   })
 
-  it('listens on both families of localhost, and tells each client the address that it came by', async () => {
+  it('listens on IPv4 and IPv6 localhost, and advertises the address that each client connected to', async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path })
     for (const host of ['127.0.0.1', '::1']) {
@@ -94,7 +96,7 @@ describe('a start', () => {
     )
   })
 
-  it('logs one JSON object a line where no person watches', async () => {
+  it('logs one JSON object per line if standard error is not a terminal', async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path })
     await tidelog.stop()
@@ -103,7 +105,7 @@ describe('a start', () => {
     for (const line of lines) assert.ok('msg' in JSON.parse(line), line)
   })
 
-  it('takes settings from flags before the environment before a file', async () => {
+  it('prefers flags to environment variables, and those to the config file', async () => {
     await using dir = await tempDir()
     const file = join(dir.path, 'tidelog.conf')
     await writeFile(file, '# three partitions\nnum.partitions=3\nlog.retention.hours=1\n')
@@ -122,9 +124,9 @@ describe('a start', () => {
   })
 })
 
-describe('an end', () => {
+describe('a shutdown', () => {
   for (const signal of ['SIGTERM', 'SIGINT'] as const) {
-    it(`by ${signal} finishes what is in flight, and is exit 0`, async () => {
+    it(`by ${signal} with requests in flight keeps all acknowledged records, and exits with 0`, async () => {
       await using dir = await tempDir()
       await using tidelog = await Tidelog.start({ dataDir: dir.path })
       await using client = await KafkaClient.connect(tidelog.port)
@@ -180,13 +182,13 @@ describe('an end', () => {
   })
 })
 
-describe('a refusal is one line and an exit code', () => {
+describe('a refused start prints one line of error', () => {
   const assertOneLine = (stderr: string, pattern: RegExp) => {
     assert.match(stderr, pattern)
     assert.equal(stderr.trimEnd().split('\n').length, 1, stderr)
   }
 
-  it('78 for a data directory in use', async () => {
+  it('and exits with 78 for a data directory in use', async () => {
     await using dir = await tempDir()
     await using first = await Tidelog.start({ dataDir: dir.path })
     const { code, stderr, stdout } = await runTidelog(['start', '--port', '0', '--data-dir', dir.path])
@@ -198,7 +200,7 @@ describe('a refusal is one line and an exit code', () => {
     await client.createTopic('the-first-goes-on')
   })
 
-  it('78 for a data directory that a broker in another container uses', {
+  it('and exits with 78 for a data directory that a broker in another container uses', {
     skip: withoutNetworks(),
   }, async () => {
     await using dir = await tempDir()
@@ -213,7 +215,7 @@ describe('a refusal is one line and an exit code', () => {
     assert.ok(third.port > 0)
   })
 
-  it('and the directory is free again the moment that its process is killed', async () => {
+  it('but a data directory is free again as soon as its process is killed', async () => {
     await using dir = await tempDir()
     for (let i = 0; i < 3; i++) {
       await using tidelog = await Tidelog.start({ dataDir: dir.path })
@@ -221,7 +223,7 @@ describe('a refusal is one line and an exit code', () => {
     }
   })
 
-  it('1 for a port in use', async () => {
+  it('and exits with 1 for a port in use', async () => {
     await using dir = await tempDir()
     await using server = createServer()
     await new Promise<void>(resolve => server.listen({ port: 0, host: '127.0.0.1' }, resolve))
@@ -236,7 +238,7 @@ describe('a refusal is one line and an exit code', () => {
     }
   })
 
-  it('78 for settings that nothing knows, with the nearest that is known', async () => {
+  it('and exits with 78 for an unknown or invalid setting, suggesting the closest name', async () => {
     await using dir = await tempDir()
     const start = ['start', '--port', '0', '--data-dir', join(dir.path, 'data')]
     const config = await runTidelog([...start, '--set', 'log.retention.m=1'])
@@ -254,7 +256,7 @@ describe('a refusal is one line and an exit code', () => {
     assert.deepEqual(await readdir(dir.path), [], 'a refused start leaves nothing behind')
   })
 
-  it('for a data directory that is not whole, or not ours, which stays as it was', async () => {
+  it('and leaves an incomplete data directory, or one of Apache Kafka, unchanged', async () => {
     await using dir = await tempDir()
     await mkdir(join(dir.path, 'topics/0123-0'), { recursive: true })
     const start = ['start', '--port', '0', '--text-port', 'off', '--http-port', 'off', '--data-dir', dir.path]
@@ -268,7 +270,7 @@ describe('a refusal is one line and an exit code', () => {
     assert.deepEqual((await readdir(dir.path)).sort(), ['.lock', 'meta.properties', 'topics'])
   })
 
-  it('78 for a data directory on a read-only mount', { skip: withoutSmallDisk }, async () => {
+  it('and exits with 78 for a data directory on a read-only mount', { skip: withoutSmallDisk }, async () => {
     await using disk = await smallDisk(1 << 20)
     assert.equal(spawnSync('mount', ['-o', 'remount,ro', disk.path]).status, 0)
     for (const path of [disk.path, join(disk.path, 'data')]) {
@@ -278,7 +280,7 @@ describe('a refusal is one line and an exit code', () => {
     }
   })
 
-  it('78 for a host that others can reach, unless that is meant', async () => {
+  it('and exits with 78 for a non-loopback host without --insecure-listen', async () => {
     await using dir = await tempDir()
     const { code, stderr } = await runTidelog(['start', '--port', '0', '--data-dir', dir.path, '--host', '0.0.0.0'])
     assert.equal(code, 78)

@@ -11,7 +11,7 @@ import { tempDir } from '../support/temp-dir.ts'
 /** Far more than its leader changes here, and what a new life raises the epoch by at least. */
 const lifeEpochs = 1000
 
-it('a cluster that is put back begins one new life, and its last node joins that', async () => {
+it('a cluster restored from backups raises its leader epochs once, and not again when its last node starts', async () => {
   await using dir = await tempDir()
   await using cluster = await Machines.start({ dir: dir.path, canBeCut: false, set: quick })
   const [first, second, third] = cluster.nodes

@@ -23,10 +23,10 @@ async function post({ http }: Pick<EmbeddedBroker, 'http'>, path: string, body: 
   return { status: response.status, ...((await response.json()) as object) }
 }
 
-describe('an add over HTTP', () => {
+describe('adding jobs over HTTP', () => {
   const produce = 'topics/jobs/records'
 
-  it('is stored once by its name or its id, and a worker sees only the id', async () => {
+  it('stores a job once by its once field or its id, and shows a worker only the id', async () => {
     await using broker = await startBroker({ http: true })
     assert.equal(
       (await post(broker, 'groups/g/setup', { topic: 'jobs', partitions: 1, idWindowMs: 60_000 })).status,
@@ -61,7 +61,7 @@ describe('an add over HTTP', () => {
     assert.match(JSON.stringify(topic.configs), /tidelog\.id\.window\.ms\D+60000/)
   })
 
-  it("has a result by its id, until the broker's reset", async () => {
+  it("makes a job's result available by its id, until the broker is reset", async () => {
     await using broker = await startBroker({ http: true })
     const call = (name: string, body = {}) => post(broker, `groups/g/${name}`, { topic: 'jobs', ...body })
     for (const result of ['1', '2']) {
@@ -75,7 +75,7 @@ describe('an add over HTTP', () => {
     }
   })
 
-  it('is refused with its cause if an id or its name is wrong', async () => {
+  it('fails with the cause for an invalid id or once field, and stores nothing', async () => {
     await using broker = await startBroker({ http: true })
     await post(broker, 'groups/g/setup', { topic: 'jobs' })
     const once = { client: 'a-client-of-the-test', sequence: 1, sinceMs: Date.now(), partitions: 1, isRetry: true }

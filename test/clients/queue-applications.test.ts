@@ -12,7 +12,7 @@ const untilCount = <T>(queue: Queue<T>, name: 'locked' | 'completed', count: num
   eventually(waitMs, `${count} ${name} jobs`, async () => (await queue.info())[name] === count)
 
 for (const way of ['in the program', 'over HTTP']) {
-  describe(`the queue layer, ${way}, of`, () => {
+  describe(`the queue usage of real applications, ${way}`, () => {
     const owned = new AsyncDisposableStack()
     let server: Pick<Connection, 'queue'>
     let workers: typeof server
@@ -23,7 +23,7 @@ for (const way of ['in the program', 'over HTTP']) {
     })
     after(() => owned.disposeAsync())
 
-    it('immich: one scan at a time, an urgent thumbnail, and an admin who pauses, empties and widens the queue', async () => {
+    it('immich: one scan at a time, a priority job, and an admin who pauses, empties and raises concurrency', async () => {
       await using queue = await server.queue<string>('media')
       const scan = async () => (await queue.add({ id: 'scan', value: 'scan', ifUnfinished: 'skip' })).isStored
       await queue.pause()
@@ -51,7 +51,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.partialDeepStrictEqual(await queue.info(), { ready: 0, delayed: 1, dead: 0, isPaused: false })
     })
 
-    it('immich: one delayed mail for many changes of an album, to all their recipients', async () => {
+    it('immich: several changes of an album become one delayed mail to all recipients', async () => {
       await using queue = await server.queue<string[]>('albums')
       for (const recipient of ['ada', 'bob', 'eve']) {
         const earlier = (await queue.get('album-1'))?.value ?? []
@@ -63,7 +63,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([job?.value, await queue.get('album-1')], [['ada', 'bob', 'eve'], null])
     })
 
-    it('outline: tasks with four priorities and their own attempts, a cleanup at the last one, and results', async () => {
+    it('outline: tasks with four priorities, attempts per job, a cleanup at the last attempt, and results', async () => {
       const settings = { attempts: 2, backoffMs: hourMs, keepResultsMs: hourMs, deadLetters: 'dlq.tasks' }
       await using queue = await server.queue<string>('tasks', settings)
       const priorities = { background: -2, low: -1, normal: 0, high: 1 }
@@ -101,7 +101,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual(dead, ['once: Error: no space', 'often: Error: no space'])
     })
 
-    it('twenty: progress and errors for the user, the jobs in flight, and their removal', async () => {
+    it("twenty: reading a job's progress and error, listing unfinished jobs, and cancelling one", async () => {
       await using queue = await server.queue<number>('imports', { partitions: 3, keepResultsMs: hourMs })
       await queue.add({ id: 'first', value: -1 }, { attempts: 3, backoffMs: hourMs })
       const [job] = await (await workers.queue('imports')).take({ waitMs })

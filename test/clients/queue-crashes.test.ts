@@ -19,7 +19,7 @@ async function firstUnfinished(queue: Queue<number>): Promise<number> {
   return Math.min(...lists.flatMap(list => list.jobs.map(({ offset }) => offset)))
 }
 
-it('a job that kills its worker repeats no finished job', async () => {
+it('when a job kills its worker, all jobs before it stay finished', async () => {
   await using dir = await tempDir()
   await using broker = await Tidelog.start({ dataDir: dir.path, httpPort: 0 })
   await using connection = connect(urlOf(broker))

@@ -26,7 +26,7 @@ const handlers: Record<string, (job: Job<unknown>) => unknown> = {
 }
 
 for (const way of ['in the program', 'over HTTP']) {
-  describe(way, () => {
+  describe(`how jobs end, ${way}`, () => {
     let broker: Awaited<ReturnType<typeof startBroker>>
     let connection: Connection
     let open: Connection['queue']
@@ -54,7 +54,7 @@ for (const way of ['in the program', 'over HTTP']) {
       return { queue, worker, started, dead }
     }
 
-    it('a stop that times out gives the jobs back that have not failed', async () => {
+    it('a worker stop that times out returns the jobs that have not failed, without using an attempt', async () => {
       const { queue, worker, dead } = await running(Object.keys(handlers))
       await worker.stop({ timeoutMs: 0 })
       await worker.idle()
@@ -66,7 +66,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.partialDeepStrictEqual(await queue.info(), { dead: 1, completed: 1 })
     })
 
-    it("the worker's signal gives them back too", async () => {
+    it("aborting the worker's signal also returns the jobs that have not failed", async () => {
       const deployment = new AbortController()
       const { queue, worker } = await running(['sleeps', 'fails'], {}, { signal: deployment.signal })
       deployment.abort('SIGTERM')
@@ -103,7 +103,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.partialDeepStrictEqual(await counts, { completed: 2, locked: 0, ready: 1 })
     })
 
-    it('a job that dies with its worker is dead everywhere, with the reason', async () => {
+    it('a job whose last lock expires is dead in result, get, history and info, with the reason', async () => {
       for (const letters of [{}, { deadLetters: 'dlq.jobs' }]) {
         const queue = await open(`jobs-${letters.deadLetters}`, { attempts: 2, lockMs: 1_000, ...history, ...letters })
         await queue.add({ id: 'a', value: 7 })
@@ -121,7 +121,7 @@ for (const way of ['in the program', 'over HTTP']) {
       }
     })
 
-    it("a queue discards only its own dead jobs, and the group's others can still be retried", async () => {
+    it('discardDead affects only its own queue, and other dead jobs of the group can still be retried', async () => {
       const settings = { group: 'shop', deadLetters: 'dlq.shop', partitions: 2 }
       const [mail, payments] = [await open('mail', settings), await open('payments', settings)]
       const workers = [mail, payments].map(queue => queue.work(job => job.reject()))
@@ -140,7 +140,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([await mail.retryDead(), (await mail.info()).ready], [{ retried: 8, skipped: 0 }, 0])
     })
 
-    it('every dead job with an id is discarded', async () => {
+    it('discardDead with an id discards every dead job that has the id', async () => {
       const queue = await open('jobs', { deadLetters: 'dlq.jobs' })
       const worker = queue.work(job => job.reject())
       for (const id of ['twice', 'twice', 'other', ...Array(20).fill('often')]) {
@@ -152,7 +152,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual(await queue.retryDead(), { retried: 1, skipped: 0 })
     })
 
-    it("a backoff of -1 is reported, and the queue's applies", async () => {
+    it("a backoff of -1 is reported as an error, and the queue's backoff applies instead", async () => {
       const queue = await open<number>('jobs', { attempts: 2, backoffMs: 600_000, onError })
       await queue.add([-1, -2, -0.5].map(value => ({ value })))
       queue.work(() => Promise.reject('failed'), { backoff: job => job.value })
@@ -161,7 +161,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.match(errors.filter(error => error !== 'failed').join('|'), /^[^|]*-1[^|]*job\.reject\(\)[^|]*$/)
     })
 
-    it('a method of a class is no handler, and the report says what to write', async () => {
+    it('a class method is refused as a handler, and the error says what to write instead', async () => {
       class Methods {
         resize = () => {}
         remove() {
@@ -193,7 +193,7 @@ for (const way of ['in the program', 'over HTTP']) {
         await assert.rejects(open('jobs', { partitionConcurrency }), /partitionConcurrency must be/)
     })
 
-    it("a job's name tells the type of its value everywhere", async () => {
+    it("a job's name narrows the TypeScript type of its value in every call and hook", async () => {
       type Jobs = { count: number; shout: string; ping: undefined }
       const seen = new Set<number>()
       const queue = await open<Jobs>('jobs', {

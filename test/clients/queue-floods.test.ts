@@ -66,7 +66,7 @@ async function besideProducer(t: TestContext, node: TestNode, work: () => Promis
   assert.ok(bytes > million && bytes < memoryBytesMax)
 }
 
-test('a million jobs fail and wait for their backoff, also over a restart', async t => {
+test('a million failed jobs wait for their backoff in bounded memory, also after a restart', async t => {
   const disk = new MemoryDisk({})
   {
     await using node = await startNode(disk, { set })
@@ -78,7 +78,7 @@ test('a million jobs fail and wait for their backoff, also over a restart', asyn
   assert.ok(node.broker.queues.loaded.memoryBytes < memoryBytesMax)
 })
 
-test('a million jobs are due in the same millisecond, and all are rejected while no letter can be written', async t => {
+test('a million jobs that are due at once and rejected without a dead-letter topic use bounded memory', async t => {
   let aheadMs = 0
   const clock = { ...machineClock, nowMs: () => Date.now() + aheadMs }
   await using node = await startNode(new MemoryDisk({}), { set, clock })

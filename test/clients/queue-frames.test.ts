@@ -49,8 +49,8 @@ async function framesTo(address: string | null, headers?: object) {
   }
 }
 
-describe('the broker', () => {
-  it('guards the upgrade like a change, and serves only queues in frames', async () => {
+describe("the broker's frame connections", () => {
+  it('are guarded like HTTP writes, and serve only queue calls', async () => {
     await using broker = await startBroker({ http: true, configs: { 'max.connections': 1 } })
     await assert.rejects(upgrade(broker.http, { host: 'other.example' }), { code: 'FOREIGN_HOST' })
     await assert.rejects(upgrade(broker.http, { origin: 'http://localhost:1' }), { code: 'FOREIGN_ORIGIN' })
@@ -64,7 +64,7 @@ describe('the broker', () => {
     assert.equal(await send('topics/t/records', job), 'LOGIN_REQUIRED')
   })
 
-  it('upgrades neither with --http-writes off nor at the port for metrics', async () => {
+  it('are refused with --http-writes off and at the metrics port', async () => {
     await using dir = await tempDir()
     const flags = ['--http-writes', 'off', '--metrics-port', '0']
     await using node = await Tidelog.start({ dataDir: dir.path, flags, httpPort: 0 })
@@ -72,7 +72,7 @@ describe('the broker', () => {
     await assert.rejects(upgrade(`127.0.0.1:${node.metricsPort}`), { code: 'UNKNOWN_PATH' })
   })
 
-  it('follows changes of ACLs, users and passwords on an open connection', async () => {
+  it('follow changes of ACLs, users and passwords while they are open', async () => {
     await using broker = await startBroker({ http: true, users: { admin: 'secret', app: 'secret' } })
     const queue = await broker.queue('t')
     await assert.rejects(upgrade(broker.http), { code: 'LOGIN_REQUIRED' })
@@ -92,7 +92,7 @@ describe('the broker', () => {
     assert.equal((await queue.take({ waitMs: waitMsMax }))[0]?.attempt, 1)
   })
 
-  it("refuses a proxy's open connection once the broker has no users", async () => {
+  it('refuse writes from a proxy once the broker has no users any more', async () => {
     await using broker = await startBroker({ http: true })
     const empty = await broker.snapshot()
     await broker.addUser('admin', 'secret')
@@ -101,7 +101,7 @@ describe('the broker', () => {
     assert.equal(await send('groups/g/setup', { topic: 't' }), 'WRITES_DISABLED')
   })
 
-  it('confines a tenant, and counts its connection', async () => {
+  it("confine a tenant's user, and count against the tenant's connection limit", async () => {
     await using broker = await startBroker({ http: true, users: { admin: 'secret' } })
     const limits = listLimits({ connections: 1 })
     await broker.engine.security.change({ do: 'changeTenant', name: 'acme', action: 'add', limits, adopts: false })
@@ -112,7 +112,7 @@ describe('the broker', () => {
     await assert.rejects(upgrade(broker.http, basic('acme/alice')), { code: 'BUSY', message: /tenant acme/ })
   })
 
-  it('applies quotas and logs changes, and ends a waiting take when it stops', async () => {
+  it('apply quotas, log changes, and end a waiting take at shutdown', async () => {
     await using dir = await tempDir()
     await using node = await Tidelog.start({ dataDir: dir.path, httpPort: 0 })
     const send = await framesTo(`127.0.0.1:${node.httpPort}`)
@@ -129,7 +129,7 @@ describe('the broker', () => {
     assert.deepEqual([await waiting, (await node.exited).code], ['OK', 0])
   })
 
-  it('keeps no lock and no memory for a client that it has disconnected', async () => {
+  it('leave no lock and no memory behind when the broker disconnects a client', async () => {
     await using broker = await startBroker({ http: true })
     const queue = await broker.queue('t')
     const socket = await upgrade(broker.http)
@@ -199,7 +199,7 @@ async function startRelay(address: string | null, way: Way = 'passes it') {
 }
 
 describe('tidelog/queue', () => {
-  it('adds, takes, renews and acknowledges in frames, and leaves large and surplus requests to HTTP', async () => {
+  it('adds, takes, renews and acknowledges in frames, and uses HTTP for large or too many requests', async () => {
     await using broker = await startBroker({ http: true })
     using relay = await startRelay(broker.http)
     await using connection = connect(relay.url)
@@ -235,7 +235,7 @@ describe('tidelog/queue', () => {
     assert.equal((await result)?.status, 200)
   })
 
-  it('says what may be wrong with a URL', async () => {
+  it('explains a URL with the wrong scheme or path', async () => {
     await using plain = await startBroker({ http: true })
     await using secure = await startBroker({ http: true, tls: true })
     for (const [url, message] of [
@@ -288,7 +288,7 @@ describe('tidelog/queue', () => {
     assert.deepEqual(relay.posts, ['setup', 'frames', 'info', 'info'])
   })
 
-  it('leaves a connection that was silently forgotten, and upgrades another', async () => {
+  it('abandons a connection that a proxy has silently dropped, and upgrades a new one', async () => {
     await using broker = await startBroker({ http: true })
     using relay = await startRelay(broker.http)
     await using connection = connect(relay.url)

@@ -11,7 +11,7 @@ const history = { keepResultsMs: 24 * hourMs, keepHistory: true }
 const idle = (queue: Pick<Queue<unknown>, 'idle'>) => queue.idle({ timeoutMs: waitMs })
 
 for (const way of ['in the program', 'over HTTP']) {
-  describe(way, () => {
+  describe(`job names, history and backoff, ${way}`, () => {
     let broker: Awaited<ReturnType<typeof startBroker>>
     let connection: Connection
     let open: Connection['queue']
@@ -25,7 +25,7 @@ for (const way of ['in the program', 'over HTTP']) {
     })
     afterEach(() => connection.close().finally(() => broker.close()))
 
-    it('each name has its handler, and the history has the jobs with and without ids until their time is over', async () => {
+    it('jobs go to the handler for their name, and history lists them, with or without ids, until they expire', async () => {
       const queue = await open<{ double: number; shout: string }>('named', { named: true, partitions: 1, ...history })
       queue.work({ double: job => job.value * 2, shout: job => job.reject(job.value.toUpperCase()) })
       const { id } = await queue.add({ name: 'double', value: 21 }, { generateId: true })
@@ -54,7 +54,7 @@ for (const way of ['in the program', 'over HTTP']) {
       await assert.rejects(queue.add({ value: 1 }), { code: 'USAGE' })
     })
 
-    it('pages of large jobs in several partitions have each job once', async () => {
+    it('history pages list each job once, with large jobs in several partitions', async () => {
       const queue = await open<string>('large', { partitions: 3, ...history })
       const ran: unknown[] = []
       await queue.add(Array.from({ length: 30 }, (_, key) => ({ key: `${key}`, value: 'x'.repeat(300_000) })))
@@ -65,7 +65,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([pages.length > 2, pages.flatMap(page => page.jobs.map(job => job.key))], [true, ran])
     })
 
-    it('a job with an unknown name, or none, waits undecoded for a newer worker and loses no attempt', async () => {
+    it('a job with an unknown or missing name waits undecoded for a newer worker, and uses no attempt', async () => {
       const queue = await open('deploy', { attempts: 1, partitions: 1 })
       const older = await open('deploy', { onError, codec: { encode: String, decode: () => assert.fail('decoded') } })
       await queue.add(['newer', 'constructor', null].map(name => ({ name, value: 0 })))
@@ -80,7 +80,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual(ran.sort(), ['constructor 1', 'newer 1', 'null 1'])
     })
 
-    it('a job whose name no worker learns is dead before retention deletes it', async () => {
+    it('a job whose name no worker handles becomes dead before retention deletes it', async () => {
       const queue = await open('typo', { retentionMs: 60_000, deadLetters: 'dlq.typo', onError })
       await queue.add({ name: 'wlecome', value: 0 })
       queue.work({ welcome: () => {} })
@@ -100,7 +100,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([seen, errors], [[1, 1, 1, 'completed'], []])
     })
 
-    it('dead jobs are discarded by the time of their death, for one group, and their letters stay', async () => {
+    it('discardDead selects by age or id, affects one group only, and leaves the dead-letter topic intact', async () => {
       const [queue, other] = [
         await open('dead', { deadLetters: 'dlq.dead' }),
         await open('dead', { group: 'other', deadLetters: 'dlq.dead' }),
@@ -121,7 +121,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([(await other.retryDead()).retried, (await (await open('dlq.dead')).info()).ready], [5, 10])
     })
 
-    it('a worker that is paused while it waits, or by its handler, starts and holds no job', async () => {
+    it('a worker that is paused while waiting, or by its handler, neither starts nor locks further jobs', async () => {
       const queue = await open('paused', { partitions: 1 })
       const ran: number[] = []
       const worker = queue.work(job => ran.push(job.attempt) && worker.pause(), { concurrency: 5 })
@@ -140,7 +140,7 @@ for (const way of ['in the program', 'over HTTP']) {
       await worker.stop()
     })
 
-    it("a function chooses the backoff, and the queue's applies if its result is of no use", async () => {
+    it("a backoff function chooses the delay, and the queue's backoff applies if its result is invalid", async () => {
       const queue = await open<string>('backoff', { backoffMs: 600_000, partitions: 1, onError })
       const waits: Record<string, number> = { chosen: 5 * hourMs, wrong: Number.NaN, endless: 1e12 }
       await queue.add(['chosen', 'none', 'wrong', 'endless'].map(value => ({ value })))
@@ -154,7 +154,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.match(errors.join(), /backoff must be a number.*Retention would delete/)
     })
 
-    it('a name or time out of range gets an error that says so', async () => {
+    it('invalid names, times and options get errors that explain them', async () => {
       const queue = await open('wrong', { deadLetters: 'dlq.wrong' })
       await queue.add({ value: 0 })
       const job = (await queue.take({ waitMs }))[0] ?? assert.fail()

@@ -15,7 +15,7 @@ const keepResultsMs = hourMs
 const takeOne = async <T>(queue: Queue<T>) => (await queue.take({ waitMs }))[0] ?? assert.fail('no job')
 
 for (const way of ['in the program', 'over HTTP']) {
-  describe(way, () => {
+  describe(`job ids, ${way}`, () => {
     let broker: Awaited<ReturnType<typeof startBroker>>
     let connection: Connection
     let open: Connection['queue']
@@ -39,7 +39,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.partialDeepStrictEqual(await queue.info(), { ready: 0, dead: 0, deadLettersWaiting: 0, completed: 2 })
     })
 
-    it("a replaced job's result does not pass for that of a replacement which waited long", async () => {
+    it('result returns the result of a long-delayed replacement, not that of the job it replaced', async () => {
       const queue = await open<string>('index', { keepResultsMs })
       await queue.add({ id: 'a', value: 'old' })
       const old = await takeOne(queue)
@@ -50,7 +50,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.equal(await queue.result('a'), 'new')
     })
 
-    it('cancel with all finds every job of an id, says that one runs, and spares a later one', async () => {
+    it('cancel with all cancels every job with the id, reports a running one, and spares one added later', async () => {
       const queue = await open<number>('reminders', { idWindowMs: 1_000, partitions: 2, lockMs: 600_000 })
       for (let value = 0; value < 50; value++) {
         await queue.add({ id: 'a', value }, { delayMs: hourMs })
@@ -67,7 +67,7 @@ for (const way of ['in the program', 'over HTTP']) {
       )
     })
 
-    it('a call sees the adds that are under way', async () => {
+    it('cancel, get, info and result see earlier adds that are still in flight', async () => {
       const queue = await open<string>('early', { keepResultsMs })
       const add = (value: string) => queue.add({ id: 'a', value, ifUnfinished: 'skip' })
       assert.equal((await Promise.all([add('cancelled'), queue.cancel('a')]))[1], 'cancelled')
@@ -78,7 +78,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.equal((await Promise.all([add('second'), queue.result('a')]))[1], 'second')
     })
 
-    it('a job behind more blocked jobs than a queue holds is replaced, and its key keeps its order', async () => {
+    it('a job behind 101,000 jobs of another key can be replaced, and the order of its key is kept', async () => {
       const queue = await open<number>('sync', { order: 'key', partitions: 1 })
       await queue.add(Array.from({ length: 101_000 }, (_, value) => ({ key: 'large', value })))
       const debounce = (value: number) =>
@@ -118,7 +118,7 @@ for (const way of ['in the program', 'over HTTP']) {
       )
     })
 
-    it('retries of many dead jobs share their sockets, and none reads all letters', async t => {
+    it('retryDead for 1,000 jobs shares few sockets, and does not scan the dead-letter topic for each', async t => {
       const queue = await open('many', { deadLetters: 'dlq.many', partitions: 1 })
       const added = await queue.add(Array.from({ length: 1_000 }, (_, value) => ({ id: `${value}`, value })))
       const worker = queue.work(job => job.reject(), { concurrency: 100 })
@@ -137,7 +137,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.ok(records.mock.callCount() < 10 * added.length && sockets.mock.callCount() <= 17)
     })
 
-    it('options win over the headers of a job that is added again', async () => {
+    it('options override the headers of a job that is added again', async () => {
       const queue = await open<string>('again', { partitions: 1 })
       await queue.add([{ value: 'plain' }, { id: 'a', value: 'again', priority: 5, delayMs: hourMs }])
       const { value = '', headers } = (await queue.get('a')) ?? assert.fail()
@@ -148,13 +148,13 @@ for (const way of ['in the program', 'over HTTP']) {
       )
     })
 
-    it('get tells ready from blocked before a worker has come', async () => {
+    it('get distinguishes ready from blocked jobs before any worker has started', async () => {
       const queue = await open('keys', { order: 'key' })
       await queue.add(['a', 'b'].map(id => ({ id, key: 'same', value: 0 })))
       assert.deepEqual([(await queue.get('b'))?.state, (await queue.get('a'))?.state], ['blocked', 'ready'])
     })
 
-    it("a test's clock waits for a hook that adds a job", async () => {
+    it('clock.advance waits for a hook that adds a job', async () => {
       const queue = await open<number>('chain')
       const ran: number[] = []
       const onCompleted = ({ value }: { value: number }) =>

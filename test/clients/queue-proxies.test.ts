@@ -122,7 +122,7 @@ for (const [name, proxy] of Object.entries(proxies)) {
     })
 
     for (const bytesMax of [undefined, 64_000]) {
-      it(`adds megabytes once and in order, with a limit of ${bytesMax ?? 'a megabyte'}`, async () => {
+      it(`adds megabytes of jobs once and in order, with a body limit of ${bytesMax ?? 'a megabyte'}`, async () => {
         await using dir = await tempDir()
         const port = await steadyPort()
         await using _ = await proxy.start(dir.path, port, address, bytesMax)
@@ -201,7 +201,7 @@ async function startGateway(
 const problem = (status: number, code: string, message: string) => [status, { code, message, hint: 'none' }] as const
 
 describe('a queue behind a gateway', () => {
-  it('takes its errors in JSON for an outage, and its refusal for a refusal', async () => {
+  it("retries after the gateway's own 404, 429, 500 and 200 responses, and fails at its 403", async () => {
     const replies = [404, 429, 500, 200, 403].map(status => [status, { code: 'NO_ROUTE', message: 'No.' }] as const)
     await using gateway = await startGateway(() => replies.shift() ?? null)
     const queue = await gateway.queue('gateway')
@@ -220,7 +220,7 @@ describe('a queue behind a gateway', () => {
     assert.deepEqual([distinct.size, (await queue.info()).ready], [bulk.length, bulk.length])
   })
 
-  it('leaves all connections to a node that is not ready or hangs, as a Service needs', async () => {
+  it('drops all its connections to a node that is not ready or hangs, as a Kubernetes Service requires', async () => {
     let bad: Parameters<typeof startGateway>[0] = () => null
     let opened = 0
     await using gateway = await startGateway(asked => {
@@ -250,7 +250,7 @@ describe('a queue behind a gateway', () => {
   })
 })
 
-describe('a broker of release 001570d', () => {
+describe('the queue client with a broker of release 001570d', () => {
   const oldFields = ['receipt', 'type', 'delayMs']
   /** Refuses what that release does not know, in its words. */
   function asOld({ action, body }: Asked) {
@@ -265,14 +265,14 @@ describe('a broker of release 001570d', () => {
     return field === undefined ? null : problem(400, 'BAD_REQUEST', `records[0] has no field '${field}'`)
   }
 
-  it('gets jobs as before, and the client says what it lacks', async () => {
+  it('adds plain jobs, and explains that the broker is too old for job ids', async () => {
     await using gateway = await startGateway(asOld)
     const queue = await gateway.queue('old-adds', { codec: 'string' })
     assert.equal((await queue.add(bulk)).at(-1)?.offset, bulk.length - 1)
     await assert.rejects(queue.add({ value: 'x', id: 'a' }), { code: 'REFUSED', message: /'id'.*earlier release/ })
   })
 
-  it('gets a failed job back without its error, and no release when the queue closes', async () => {
+  it('releases a failed job without its error text, and leaves a job locked when the queue closes', async () => {
     await using gateway = await startGateway(asOld)
     const queue = await gateway.queue('old-errors')
     await queue.add({ value: 0 })
@@ -283,7 +283,7 @@ describe('a broker of release 001570d', () => {
     assert.deepEqual([locked, lastError], [1, null])
   })
 
-  it('gets a release for each job that an aborted worker did not start', async () => {
+  it('releases each job that an aborted worker did not start', async () => {
     await using gateway = await startGateway(asOld)
     const errors: unknown[] = []
     const queue = await gateway.queue('old', { backoffMs: 60_000, onError: error => void errors.push(error) })

@@ -12,7 +12,7 @@ const keepResultsMs = 3_600_000
 const codeOf = (error: unknown) => (error as TidelogError).code
 
 for (const way of ['in the program', 'over HTTP']) {
-  describe(`a result ${way}`, () => {
+  describe(`a job's result, ${way},`, () => {
     const owned = new AsyncDisposableStack()
     let open: Connection['queue']
     before(async () => {
@@ -29,7 +29,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual(await Promise.all(results), values)
     })
 
-    it('is not awaited beyond a cancellation, a time limit, a signal or the close', async () => {
+    it('is no longer awaited after a cancellation, a timeout, an abort signal or close', async () => {
       await using queue = await open('waits', { keepResultsMs })
       await queue.add(['cancelled', 'waits'].map(id => ({ id, value: 0 })))
       const outcomes = [
@@ -56,7 +56,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.equal((await Promise.all([queue.result('one'), add('third')]))[0], 'third')
     })
 
-    it('is the only one if the same call has added its id without ifUnfinished', async () => {
+    it('follows ifUnfinished also if the same call has added the id without that option', async () => {
       await using queue = await open<string>('mixed', { keepResultsMs })
       const added = await queue.add([
         { id: 'one', value: 'replaced' },
@@ -69,7 +69,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([await queue.result('one'), await queue.result('two')], ['replacement', 'first'])
     })
 
-    it('is lost to cancelAll only if its job was added first', async () => {
+    it('is lost to cancelAll only if the job was added before that call', async () => {
       await using queue = await open<string>('cleared', { keepResultsMs })
       const add = (id: string) => queue.add({ id, value: id })
       const calls = await Promise.all([add('a'), queue.cancelAll(), add('b'), queue.cancelAll(), add('c')])
@@ -77,7 +77,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([calls[1], calls[3], await queue.result('c')], [1, 1, 'c'])
     })
 
-    it('of a later job does not keep a dead job from its retry', async () => {
+    it('does not prevent the retry of an earlier dead job with the same id', async () => {
       await using queue = await open('retried', { keepResultsMs, deadLetters: 'dlq.retried' })
       for (const end of ['reject', 'accept'] as const) {
         await queue.add({ id: 'one', value: 0, ifUnfinished: 'skip' })
@@ -87,7 +87,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.equal((await queue.retryDead('one')).retried, 1)
     })
 
-    it('reaches a hook that stops its own worker', async () => {
+    it('reaches an onCompleted hook that stops its own worker, without a deadlock', async () => {
       await using queue = await open('stopped')
       await queue.add({ value: 0 })
       const worker = queue.work(() => {}, { onCompleted: (): unknown => worker.stop() })
@@ -95,7 +95,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.equal((await queue.info()).completed, 1)
     })
 
-    it('that cannot be stored is an error at both ends, and its job runs once', async () => {
+    it('that cannot be stored is an error for the worker and the caller, and the job runs once', async () => {
       const [errors, ran]: [unknown[], string[]] = [[], []]
       await using queue = await open<string>('bad', {
         keepResultsMs,
@@ -114,7 +114,7 @@ for (const way of ['in the program', 'over HTTP']) {
       )
     })
 
-    it('is not awaited beyond a reset or the end of its broker', async () => {
+    it('is no longer awaited after the broker is reset or closed', async () => {
       await using broker = await startBroker({ http: true })
       await using connection = connect(broker.http)
       const queue = await (way === 'over HTTP' ? connection : broker).queue('reset', { keepResultsMs })

@@ -27,7 +27,7 @@ describe('a program that uses OpenTelemetry', () => {
     propagation.disable()
   })
 
-  it('gives a job nothing of the span in which its worker was started', async () => {
+  it('does not run a job in the trace in which its worker was started', async () => {
     await using broker = await startBroker()
     const queue = await broker.queue<string>('inherited', { attempts: 1 })
     const headers = { traceparent: `00-${traceIdOf('c')}-${spanId}-01` }

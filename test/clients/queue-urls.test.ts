@@ -41,7 +41,7 @@ const wrongUrls = {
 }
 
 for (const [name, wrong] of Object.entries(wrongUrls)) {
-  it(`a worker goes past a wrong ${name} at each failover, and reports it once`, async t => {
+  it(`a worker skips a URL with a wrong ${name} at each failover, and reports it once`, async t => {
     await using link = await Link.to(ports.broker)
     await using connection = connectToFirst(t, [wrong(), urlOf(link.port)])
     const [errors, ran]: [string[], unknown[]] = [[], []]
@@ -71,7 +71,7 @@ for (const [what, runMs] of [
   ['acknowledgement', 0],
   ['renewal', lockMs * 1.1],
 ] as const) {
-  it(`a job's ${what} leaves a silent node in time for the lock`, async t => {
+  it(`a job's ${what} fails over from an unresponsive node before the lock expires`, async t => {
     await using link = await Link.to(ports.broker)
     await using connection = connectToFirst(t, [urlOf(link.port), urlOf(ports.broker)])
     const queue = await connection.queue(what, { lockMs })

@@ -66,7 +66,7 @@ async function countOf(broker: EmbeddedBroker, topic: string): Promise<number> {
   return count
 }
 
-describe('HTTP', () => {
+describe('queues over HTTP', () => {
   let broker: EmbeddedBroker
   const ask = (path: string, body: unknown, options?: PostOptions) => post(broker.http, path, body, options)
   before(async () => {
@@ -74,7 +74,7 @@ describe('HTTP', () => {
   })
   after(() => broker.close())
 
-  it('produces, takes and acknowledges text and bytes, each record with its own result', async () => {
+  it('produce, take and acknowledge text and binary records, with a result for each record', async () => {
     assert.deepEqual(await ask('groups/senders/setup', { topic: 'mail', lockMs: 60_000 }), { status: 200 })
     const records = [
       { key: 'ada', value: 'hello', headers: { trace: { base64: '/w==' } } },
@@ -105,7 +105,7 @@ describe('HTTP', () => {
     )
   })
 
-  it('refuses bad input with its cause, and writes nothing of it', async () => {
+  it('refuse invalid input with its cause, and write none of it', async () => {
     await broker.createTopic('strict')
     const good = { value: 'x' }
     const bodies: readonly (readonly [unknown, number, RegExp])[] = [
@@ -157,7 +157,7 @@ describe('HTTP', () => {
     assert.equal(await countOf(broker, 'strict'), 0)
   })
 
-  it('serves more waiting clients than the port has places for monitors, and forgets one that has gone', async () => {
+  it('serve 300 waiting takes at once, and give no job to a client that has disconnected', async () => {
     await using queue = await broker.queue('many', { codec: 'string' })
     const agent = new Agent({ keepAlive: true, maxFreeSockets: 300 })
     const take = (options: PostOptions) => ask('groups/many/take', { topic: 'many', waitMs: 30_000 }, options)
@@ -177,7 +177,7 @@ describe('HTTP', () => {
     agent.destroy()
   })
 
-  it('keeps the queue commands of its WebSocket from proxies', async () => {
+  it('refuse WebSocket queue commands that come through a proxy without authentication', async () => {
     await broker.queue('pages')
     const replies = []
     for (const headers of [{ origin: 'http://localhost:3000' }, { via: '1.1 proxy' }]) {
@@ -191,8 +191,8 @@ describe('HTTP', () => {
   })
 })
 
-describe('the limits of HTTP clients', () => {
-  it('are the connections and the memory of the Kafka port', async () => {
+describe('HTTP clients are subject to', () => {
+  it('the same max.connections and request memory budget as Kafka clients', async () => {
     const configs = { 'max.connections': 2, 'tidelog.request.budget.bytes': 1 << 20 }
     await using broker = await startBroker({ http: true, configs })
     await broker.createTopic('big')
@@ -208,7 +208,7 @@ describe('the limits of HTTP clients', () => {
   })
 
   for (const upgrade of [true, false])
-    it(`are users and ACLs, over TLS, with upgrade: ${upgrade}`, async () => {
+    it(`authentication and ACLs, over TLS, with upgrade: ${upgrade}`, async () => {
       await using broker = await startBroker({ http: true, tls: true, users: { admin: 'secret-a', app: 'secret-b' } })
       const as = (user: string, password: string) =>
         connect(`https://${broker.http}`, { user, password, tls: broker.tlsFor(), upgrade })
@@ -240,7 +240,7 @@ describe('the limits of HTTP clients', () => {
       )
     })
 
-  it('are quotas, and --http-writes', async () => {
+  it('quotas and --http-writes', async () => {
     await using dir = await tempDir()
     await using open = await Tidelog.start({ dataDir: dir.path, flags: ['--http-writes', 'any'], httpPort: 0 })
     const address = `127.0.0.1:${open.httpPort}`
@@ -262,7 +262,7 @@ describe('the text protocol', () => {
   })
   after(() => broker.close())
 
-  it('delays, takes and acknowledges, on any connection, and leaves GET alone', async () => {
+  it('delays, takes and acknowledges jobs on any connection, without affecting GET', async () => {
     using client = textClient(broker)
     using other = textClient(broker)
     for (const command of ['REGISTER mail', 'LATER mail 86400000 tomorrow', 'LATER mail 20 two  words']) {
@@ -284,7 +284,7 @@ describe('the text protocol', () => {
     assert.equal(await client.say('GET mail'), 'OK tomorrow')
   })
 
-  it('names what is wrong', async () => {
+  it('explains what is wrong with an invalid queue command', async () => {
     using client = textClient(broker)
     await broker.createTopic('plain')
     await broker.produce('plain', { value: Buffer.from([0xff]) })
@@ -305,7 +305,7 @@ describe('the text protocol', () => {
     for (const [command, reply] of Object.entries(replies)) assert.match(await client.say(command), reply, command)
   })
 
-  it('waits for a client that has ended its input, and not beyond a stop', async () => {
+  it('keeps a TAKE waiting after the client has half-closed, and ends waiting takes at shutdown', async () => {
     await using own = await startBroker({ text: true, http: true })
     const queue = await own.queue('mail', { codec: 'string' })
     using piped = textClient(own)
@@ -381,7 +381,7 @@ describe('tidelog/queue', () => {
     })
   }
 
-  it('refuses options that would expose a password, without repeating it', () => {
+  it('refuses options that would expose a password, and omits the password from the error', () => {
     const wrong = [
       () => connect('http://app:hunter2@localhost:8080'),
       () => connect('http://a.example:8080', { user: 'app', password: 'hunter2' }),
@@ -391,7 +391,7 @@ describe('tidelog/queue', () => {
     for (const call of wrong) assert.throws(call, { code: 'CONFIG', message: /^(?!.*hunter2)/ })
   })
 
-  it('runs the first lines of its page', async () => {
+  it('runs the first example of docs/queues.md, which must stay short', async () => {
     const page = readFileSync(join(root, 'docs/queues.md'), 'utf8')
     const [, code = '', printed] = /^# Queues\n\n```ts\n(.*?)```.*?prints `(.*?)`/s.exec(page) ?? []
     assert.ok(code.split('\n').filter(line => line !== '').length <= 10)
@@ -404,7 +404,7 @@ describe('tidelog/queue', () => {
     assert.match(stderr, /job mail-0@0, attempt 1: Error: the mail server is down/)
   })
 
-  it('runs the other examples of its page as one program', async () => {
+  it('runs the other examples of docs/queues.md as one program', async () => {
     await using broker = await startBroker({ http: true, users: { mailer: 'secret' } })
     const [, ...examples] = blocksOf('docs/queues.md').map(({ text }) => text)
     const program =

@@ -8,7 +8,7 @@ import { KafkaClient } from '../support/kafka-client.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 
-it('a producer that wants no answers waits as well, and the broker goes on', async () => {
+it('a produce request that follows an acks=0 request over the quota is still served, in order', async () => {
   await using dir = await tempDir()
   await using tidelog = await Tidelog.start({ dataDir: dir.path })
   await using client = await KafkaClient.connect(tidelog.port)

@@ -40,7 +40,7 @@ function afterRestart(step: Step): Step {
 }
 
 describe('docs/getting-started.md', () => {
-  it('has a session whose every line does what it says, before and after a kill', async () => {
+  it('its example commands print the output shown, before and after a kill', async () => {
     await using dir = await tempDir()
     const options = { dataDir: dir.path, httpPort: 0 }
     let tidelog = await Tidelog.start(options)
@@ -66,8 +66,8 @@ describe('docs/getting-started.md', () => {
   })
 })
 
-describe('the job of the README', () => {
-  it('runs in another process with the URL of the HTTP port; with the Kafka port, both sides name the mistake', async () => {
+describe('the queue example of the README', () => {
+  it('runs in another process against the HTTP port; at the Kafka port, client and broker name the mistake', async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path, httpPort: 0 })
     const readme = readFileSync(join(root, 'README.md'), 'utf8')
@@ -85,7 +85,7 @@ describe('the job of the README', () => {
 })
 
 describe('docs/running.md', () => {
-  it('shows the ready line as it is', async () => {
+  it('shows the ready line that a broker really prints', async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path, textPort: 0, httpPort: 0 })
     const defaults = [

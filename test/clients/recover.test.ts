@@ -8,7 +8,7 @@ import { Cli } from '../support/cli.ts'
 import { Machines } from '../support/machines.ts'
 import { tempDir } from '../support/temp-dir.ts'
 
-it('a cluster that has lost two of three disks goes on with what the survivor has', async () => {
+it("cluster recover continues with the surviving node's data after two of three disks are lost", async () => {
   await using dir = await tempDir()
   const authority = await TestAuthority.make(dir.path)
   const flags = tlsFlags(await authority.files('node'), authority)

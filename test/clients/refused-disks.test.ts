@@ -45,7 +45,7 @@ async function returnTo(node: Machine, disk: string): Promise<string> {
 }
 
 describe('a node that ran once on an empty mount point', () => {
-  it('brings back the only replicas on its disk, and those on the mount point', async () => {
+  it('with tidelog rejoin, recovers the sole replicas on its real disk and those on the mount point', async () => {
     await using at = await site()
     const { first, third } = at
     await createSole(third, 'sole')
@@ -69,7 +69,7 @@ describe('a node that ran once on an empty mount point', () => {
     assert.equal(await cliAt(first).text(['consume', 'meanwhile']), numbers(0, 51))
   })
 
-  it('fills gaps that were given up, and saves records whose offsets are in use again to a file', async () => {
+  it('refills offsets that were given up, and saves records whose offsets were reused to a file', async () => {
     await using at = await site()
     const { first, third } = at
     await createSole(third, 'sole')
@@ -90,7 +90,7 @@ describe('a node that ran once on an empty mount point', () => {
 })
 
 describe('a node that is rolled back to a snapshot', () => {
-  it('is refused, also when no other node remembers any more, and rejoins', async () => {
+  it('is refused, also after all nodes were killed, and can rejoin with tidelog rejoin', async () => {
     await using at = await site()
     const { cluster, first, third } = at
     const [{ dataDir }, snapshot] = [third.options, join(at.path, 'snapshot')]

@@ -12,7 +12,7 @@ import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
-it('a broker stays ready and healthy, and names the refusal until a request succeeds', async () => {
+it('a broker whose object store refuses writes stays ready and healthy, and reports it until one succeeds', async () => {
   await using dir = await tempDir()
   await using store = await CarelessS3.start()
   const flags = ['--store', store.storeUrl]
@@ -31,7 +31,7 @@ it('a broker stays ready and healthy, and names the refusal until a request succ
   await untilReadyz(/^{"status":"ready"}/)
 })
 
-it('an http:// endpoint that speaks TLS gets a hint', async () => {
+it('store check suggests https:// if an http:// endpoint uses TLS', async () => {
   await using server = createServer({})
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const url = `s3://tide?endpoint=http://127.0.0.1:${(server.address() as AddressInfo).port}`

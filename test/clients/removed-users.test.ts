@@ -98,8 +98,8 @@ async function assertEndsAtOnce(admin: KafkaClient, nodes: readonly Ports[]): Pr
   assert.ok(Math.min(...times.slice(1)) < atOnceMs, `it took ${times.map(ms => ms.toFixed(0)).join(', ')} ms`)
 }
 
-describe('a user who is removed', () => {
-  it('is gone at once, from every door', async () => {
+describe('a removed user', () => {
+  it('is disconnected at once from every listener', async () => {
     await using dir = await tempDir()
     const env = { TIDELOG_FIRST_USER: `admin:${password}` }
     await using tidelog = await Tidelog.start({ dataDir: dir.path, env, textPort: 0, httpPort: 0 })
@@ -107,7 +107,7 @@ describe('a user who is removed', () => {
     await assertEndsAtOnce(admin, [{ kafka: tidelog.port, text: tidelog.textPort, http: tidelog.httpPort }])
   })
 
-  it('is gone at once, from every node', async () => {
+  it('is disconnected at once from every node', async () => {
     await using cluster = await Cluster.start()
     {
       await using anybody = await KafkaClient.connect(cluster.node(1).kafka)

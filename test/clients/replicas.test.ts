@@ -14,7 +14,7 @@ import { eventually } from '../support/waiting.ts'
 const topic = 'orders'
 const count = 60
 
-describe('replicas of three nodes', () => {
+describe('replicas in a three-node cluster', () => {
   let cluster: Cluster
   let kafka: Kafka
   let admin: Admin
@@ -48,7 +48,7 @@ describe('replicas of three nodes', () => {
     assert.deepEqual(await place(), expected)
   }
 
-  it('lie where a topic says, and go where they are sent; nothing is lost on the way', async () => {
+  it("follow a topic's assignment and a reassignment, and no record is lost", async () => {
     const replicaAssignment = [{ partition: 0, replicas: [1, 2] }]
     const configEntries = [{ name: 'tidelog.segment.records', value: '7' }]
     await admin.createTopics({ topics: [{ topic, replicaAssignment, configEntries }] })
@@ -82,7 +82,7 @@ describe('replicas of three nodes', () => {
       Array.from({ length: count }, (_, i) => `${i}`),
     )
   })
-  it('tell who leads where they refuse, and the preferred one leads again when it is elected', async () => {
+  it('name the new leader in NOT_LEADER_OR_FOLLOWER, and ElectLeaders restores the preferred leader', async () => {
     cluster.kill(3)
     // The admin client may have asked the node that was killed.
     const placeNow = () => place().catch(() => ({ isr: [] as number[], leader: -1 }))

@@ -52,7 +52,7 @@ it('a topic that was given more replicas is balanced when a node joins, and can 
   assert.equal(await cli.text(words('consume orders')), 'one\n')
 })
 
-it('health names assignments that leave a node out, and --unassign frees their topic', async () => {
+it('health reports assignments that leave a node unused, and --unassign lets the balancer move the topic', async () => {
   await using cluster = await startCluster({ brokers: 4 })
   const cli = new Cli(cluster.bootstrap)
   await cluster.createTopic('orders', { partitions: 12 })

@@ -136,7 +136,7 @@ describe('requests', () => {
     assert.match(clusterId, /^[\w-]{22}$/)
   })
 
-  it('Q3: an unknown version of ApiVersions is answered as version 0, and the connection stays', async () => {
+  it('Q3: an unknown ApiVersions version gets a version 0 error response, and the connection stays open', async () => {
     await using fresh = await KafkaClient.connect(tidelog.port)
     const body = Buffer.from('whatever a future version says')
     const header = Buffer.from([0, 18, 0, 99, 0, 0, 0, 77, 0, 1, 0x61])
@@ -152,7 +152,7 @@ describe('requests', () => {
     assert.equal((await fresh.call(apis.apiVersions, 4, software)).errorCode, 0)
   })
 
-  it('Q4: a client whose software has no proper name is refused', async () => {
+  it('Q4: ApiVersions with an invalid client software name gets INVALID_REQUEST', async () => {
     for (const name of ['', '-', 'a b', 'käfka']) {
       const body = { ...software, clientSoftwareName: name }
       assert.equal((await client.call(apis.apiVersions, 3, body)).errorCode, kafkaErrors.INVALID_REQUEST, name)
@@ -223,7 +223,7 @@ describe('requests', () => {
     assert.ok((await names(13, null)).includes('listed'))
   })
 
-  it('Q11: asking for a topic makes it, with a leader in the first answer, unless the client forbids it', async () => {
+  it('Q11: Metadata auto-creates a topic with a leader in the first response, unless the client forbids it', async () => {
     const ask = (name: string, allowAutoTopicCreation: boolean) =>
       client.call(apis.metadata, 9, { topics: [{ name }], allowAutoTopicCreation })
     const { topics } = await ask('asked-for', true)
@@ -235,7 +235,7 @@ describe('requests', () => {
     assert.equal((await ask('not-asked-for', false)).topics[0]?.errorCode, kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION)
   })
 
-  it('Q11: a hundred clients that ask for the same new topic at once all get the same one', async () => {
+  it('Q11: a hundred Metadata requests for the same new topic all get the same topic id', async () => {
     const asks = Array.from({ length: 100 }, () => client.call(apis.metadata, 12, { topics: [{ name: 'raced-for' }] }))
     const answers = await Promise.all(asks)
     assert.deepEqual([...new Set(answers.map(({ topics }) => topics[0]?.errorCode))], [0])
@@ -281,7 +281,7 @@ describe('requests', () => {
     await assert.rejects(client.createTopic('a_b'), /collides/)
   })
 
-  it('Q15: answers come in the order of the requests, however long each takes', async () => {
+  it('Q15: responses come in the order of the requests, however long each takes', async () => {
     await client.createTopic('pipelined')
     const answered: string[] = []
     const ask = async <A extends Api>(api: A, version: number, body: Draft<A['request']>) => {
@@ -312,7 +312,7 @@ describe('requests', () => {
     )
   })
 
-  it('Q15: requests cut into single bytes are answered like any other', async () => {
+  it('Q15: a request that arrives byte by byte gets a normal response', async () => {
     await using fresh = await KafkaClient.connect(tidelog.port)
     const request = encodeRequest(apis.metadata, 9, { correlationId: 5, clientId: 'drip' }, { topics: [] })
     for (let i = 0; i < request.length; i++) fresh.write(sliceRope(request, i, i + 1))
@@ -320,7 +320,7 @@ describe('requests', () => {
     assert.equal(decodeResponse(apis.metadata, 9, frame).body.brokers.length, 1)
   })
 
-  it('Q15: acks=0 is not answered, and the next request is', async () => {
+  it('Q15: a produce request with acks=0 gets no response, and the next request gets one', async () => {
     await client.createTopic('acks-0')
     const data = (topic: string) => ({
       acks: 0,
@@ -332,7 +332,7 @@ describe('requests', () => {
     await eventually(30_000, 'all of ten records', async () => (await client.latest('acks-0', 0)) === 10)
   })
 
-  it('Q15: acks=0 for what cannot be written closes the connection', async () => {
+  it('Q15: a failed produce request with acks=0 closes the connection', async () => {
     await using fresh = await KafkaClient.connect(tidelog.port)
     fresh.tell(apis.produce, 9, {
       acks: 0,
@@ -384,7 +384,7 @@ describe('requests', () => {
       })
     }
 
-    it('of zstd before version 7 of Produce: UNSUPPORTED_COMPRESSION_TYPE', async () => {
+    it('with zstd before Produce version 7: UNSUPPORTED_COMPRESSION_TYPE', async () => {
       await client.createTopic('zstd-early')
       const compression = { codec: 'zstd', compress: (records: Buffer) => zstdCompressSync(records) } as const
       const produce = (version: number) => client.produce('zstd-early', 0, batchOf(['x'], { compression }), { version })
@@ -392,20 +392,20 @@ describe('requests', () => {
       assert.equal((await produce(7)).error, 'NONE')
     })
 
-    it('of a transaction without its id: TRANSACTIONAL_ID_AUTHORIZATION_FAILED', async () => {
+    it('in a transaction without a transactional id: TRANSACTIONAL_ID_AUTHORIZATION_FAILED', async () => {
       await client.createTopic('transactional')
       const batch = batchOf(['x'], { producerId: 5, producerEpoch: 0, baseSequence: 0, transactional: true })
       const { error } = await client.produce('transactional', 0, batch)
       assert.equal(error, 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
     })
 
-    it('with acks that mean nothing: INVALID_REQUIRED_ACKS', async () => {
+    it('with an invalid acks value: INVALID_REQUIRED_ACKS', async () => {
       await client.createTopic('acks-2')
       assert.equal((await client.produce('acks-2', 0, base(), { acks: 2 })).error, 'INVALID_REQUIRED_ACKS')
     })
   })
 
-  it('an idempotent producer’s retry gets its first offset, and a gap is refused', async () => {
+  it('an idempotent producer’s retry gets its original offset, and a sequence gap is refused', async () => {
     await client.createTopic('sequences')
     const { producerId, producerEpoch } = await client.call(apis.initProducerId, 4, {
       transactionalId: null,
@@ -431,12 +431,12 @@ describe('requests', () => {
     assert.equal((await send(9)).baseOffset, 9)
   })
 
-  it('all APIs of the table are among those tested here', () => {
+  it('the expected version ranges in this file cover every implemented API', () => {
     const keys = Object.values<Api>(apis).map(({ key }) => String(key))
     assert.deepEqual(keys.sort(), Object.keys(advertised).sort())
   })
 
-  it('left no line of trouble in the log', () => {
+  it('the broker logged no errors', () => {
     assert.deepEqual([...tidelog.logged('error'), ...tidelog.logged('fatal')], [])
   })
 })

@@ -42,7 +42,7 @@ async function storedCluster(dir: string): Promise<Machines> {
   return cluster
 }
 
-it('a cluster that is lost whole comes back as one node, which the others join', async () => {
+it('a cluster that has lost all disks is restored on one node, which the others join', async () => {
   await using dir = await tempDir()
   await using cluster = await storedCluster(dir.path)
   const [first, second, third] = cluster.nodes
@@ -75,7 +75,7 @@ async function sendInTransaction(node: Parameters<typeof clientOf>[0], value: st
   await producer.disconnect()
 }
 
-it('a standalone node that is restored from a cluster serves topics that need more replicas, and transactions', async () => {
+it('a standalone broker restored from a cluster serves reads and transactions, and keeps min.insync.replicas', async () => {
   await using dir = await tempDir()
   await using cluster = await storedCluster(dir.path)
   const store = join(dir.path, 'store')
@@ -106,7 +106,7 @@ it('a standalone node that is restored from a cluster serves topics that need mo
   await producer.disconnect()
 })
 
-it('a node is not restored beside a cluster that lives, also when the nodes speak TLS', async () => {
+it('--restore is refused while the cluster is running, also with TLS between the nodes', async () => {
   await using dir = await tempDir()
   const authority = await TestAuthority.make(dir.path)
   const store = join(dir.path, 'store')
@@ -122,7 +122,7 @@ it('a node is not restored beside a cluster that lives, also when the nodes spea
   assert.match(said, /is running and belongs to a cluster: start without --restore/)
 })
 
-it('a cluster that was stopped takes over from whoever restored it meanwhile', async () => {
+it('a stopped cluster started with --take-over fences the broker that was restored from its store meanwhile', async () => {
   await using dir = await tempDir()
   await using cluster = await storedCluster(dir.path)
   for (const node of cluster.nodes) await node.process.stop()
@@ -147,7 +147,7 @@ it('a cluster that was stopped takes over from whoever restored it meanwhile', a
   }
 })
 
-it('a cluster that is put back from backups uploads again when each node was restarted with --accept-data-loss', async () => {
+it('a cluster restored from backups uploads again once each node has restarted with --accept-data-loss', async () => {
   await using dir = await tempDir()
   await using cluster = await storedCluster(dir.path)
   const store = join(dir.path, 'store')

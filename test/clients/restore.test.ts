@@ -62,7 +62,7 @@ async function loseAndRestore(options: TidelogOptions, store: string): Promise<v
   await whenStored(store, { clicks: 1001 })
 }
 
-describe('a lost disk', () => {
+describe('restoring a lost disk from the object store', () => {
   let dir: TempDir
   let store: string
   const at = (name: string, more: Partial<TidelogOptions> = {}): TidelogOptions => ({
@@ -78,15 +78,16 @@ describe('a lost disk', () => {
   })
   after(() => dir[Symbol.asyncDispose]())
 
-  it('comes back with topics, records and groups, and goes on', () => loseAndRestore(at('first'), store))
+  it('brings back topics, records and group offsets, and the broker accepts new records', () =>
+    loseAndRestore(at('first'), store))
 
-  it('comes back from an S3 server', { skip: skipWithoutS3 }, async () => {
+  it('works with an S3 server', { skip: skipWithoutS3 }, async () => {
     await using server = await S3Server.start(join(dir.path, 's3'))
     const url = server.storeUrl()
     await loseAndRestore({ ...at('of s3'), env: s3Environment, flags: ['--store', url] }, url)
   })
 
-  it('comes back with its users and rules: nobody gets in who did not before', async () => {
+  it('brings back users and ACLs, which are enforced as before', async () => {
     const options = at('closed', { flags: ['--store', join(dir.path, 'closed store')] })
     const as = async (user: string, password: string) => {
       const path = join(dir.path, `${user}.properties`)
@@ -112,13 +113,13 @@ describe('a lost disk', () => {
     assert.notEqual((await cli.run(['consume', 'secrets'])).code, 0)
   })
 
-  it('is restored once, though the flag stays in the command', async () => {
+  it('happens only once, even if --restore stays on the command line', async () => {
     await using tidelog = await Tidelog.start(at('first', { flags: ['--restore'] }))
     assert.doesNotMatch(tidelog.stderr, /restored from its store/)
     assert.equal((await readAs(tidelog, 'again', 'clicks', 1001)).length, 1001)
   })
 
-  it('leaves a directory with data alone, and wants a store that has something', async () => {
+  it('refuses a data directory that has data, and a store directory that does not exist', async () => {
     const before = await readdir(join(dir.path, 'first'))
     await using plain = await Tidelog.start({ dataDir: join(dir.path, 'plain') })
     await plain.stop()
@@ -135,7 +136,7 @@ describe('a lost disk', () => {
     assert.deepEqual(await readdir(join(dir.path, 'first')), before)
   })
 
-  it('wants a store that has a copy of the metadata, and writes nothing without', async () => {
+  it('refuses a store without a metadata snapshot of the cluster, and writes nothing', async () => {
     const empty = join(dir.path, 'empty')
     assert.equal((await runTidelog(['store', 'check', empty, '--races', '1'])).code, 0)
     const from = (folder: string, restore: string) => ({
@@ -156,14 +157,14 @@ describe('a lost disk', () => {
     assert.deepEqual(await readdir(empty, { recursive: true }), before)
   })
 
-  it('begins a restore anew that was cut off, and nothing else does with what it left', async () => {
+  it('starts over after an interruption, and a start without --restore refuses the leftovers', async () => {
     await cp(join(dir.path, 'first', 'metadata'), join(dir.path, 'cut', 'metadata'), { recursive: true })
     assert.match(await refusal(at('cut'), 70), /no file identity, as after an interrupted restore/)
     await using tidelog = await Tidelog.start(at('cut', { flags: ['--restore'] }))
     assert.equal((await readAs(tidelog, 'cut', 'clicks', 1001)).length, 1001)
   })
 
-  it('has one heir: an old node that still runs leaves the store alone, until it takes over', async () => {
+  it('fences the old node from the store, until that node starts with --take-over', async () => {
     const old = at('cut', { httpPort: 0 })
     await using tidelog = await Tidelog.start(old)
     await using heir = await Tidelog.start(at('heir', { flags: ['--restore', '--take-over'], httpPort: 0 }))
@@ -184,7 +185,7 @@ describe('a lost disk', () => {
     assert.equal((await readAs(taken, 'taken', 'clicks', 1002)).length, 1002)
   })
 
-  it('is not restored while its node lives and writes, and of several clusters only the one that is named', async () => {
+  it('is refused while the cluster still writes, and needs a cluster id if the store has several', async () => {
     await using living = await Tidelog.start(at('living', { flags: ['--store', join(dir.path, 'shared')] }))
     await using other = await Tidelog.start(at('other', { flags: ['--store', join(dir.path, 'shared')] }))
     const names = await Promise.all(
@@ -216,7 +217,7 @@ describe('a lost disk', () => {
     assert.equal((await clientOf(heir).admin().describeCluster()).clusterId, names[1])
   })
 
-  it('is not needed to see that a start lacks the store, or has another', async () => {
+  it('afterwards, a start without --store is refused, and one with another store is not ready', async () => {
     const plain = { dataDir: join(dir.path, 'cut'), set: quick, httpPort: 0 }
     const said = await refusal(plain)
     assert.match(said, /records of .*clicks.* are in the object store .*store: add --store/)
@@ -228,7 +229,7 @@ describe('a lost disk', () => {
     await send(other, 'clicks', ['with another store'])
   })
 
-  it('is not taken for an older copy of itself, and that is found out', async () => {
+  it('afterwards, an outdated copy of the data directory is not ready without --accept-data-loss', async () => {
     const old = at('cut', { httpPort: 0 })
     await cp(join(dir.path, 'cut'), join(dir.path, 'backup'), { recursive: true })
     await using tidelog = await Tidelog.start(old)

@@ -7,7 +7,7 @@ import { clientOf, quick, readAs, whenStored } from '../support/stored.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 
-it('a transaction that the object store has without its end is aborted, and readers go on behind it', async () => {
+it('a transaction that is open in the restored data is aborted, and consumers read past it', async () => {
   await using dir = await tempDir()
   const store = join(dir.path, 'store')
   const options = { dataDir: join(dir.path, 'data'), set: quick, flags: ['--store', store] }

@@ -15,7 +15,9 @@ const topic = 'orders'
 const waitMsMax = 60_000
 const values = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => String(from + i))
 
-test('brokers serve what storage nodes hold, and lose their disks without harm', { skip: withoutKcat }, async () => {
+test('brokers serve the records that storage nodes hold, and lose none when their own disks are wiped', {
+  skip: withoutKcat,
+}, async () => {
   await using dir = await tempDir()
   const set = {
     'offsets.topic.num.partitions': 1,

@@ -51,7 +51,7 @@ async function committed(node: Served): Promise<number | undefined> {
   return (await eventually(waitMs, 'the offset', isLoaded)).topics[0]?.partitions[0]?.committedOffset
 }
 
-it('a group skips no new record after snapshots that are seconds apart, and the flag may stay', async () => {
+it('a group skips no new record after a rollback to snapshots of different ages, and --rolled-back may stay set', async () => {
   await using dir = await tempDir()
   const set = { 'tidelog.journal.bytes': 16 << 20, 'offsets.topic.num.partitions': 1 }
   await using cluster = await Machines.start({ dir: dir.path, canBeCut: false, set })
@@ -85,7 +85,7 @@ it('a group skips no new record after snapshots that are seconds apart, and the 
   for (const { said } of cluster.nodes) assert.equal(said.match(/continues from a snapshot/g)?.length, 1)
 })
 
-it('a node that is rolled back alone is refused, also where the flag has stayed, and can rejoin', async () => {
+it('a node that is rolled back alone is refused, even with --rolled-back still set, and can rejoin', async () => {
   await using at = await site()
   const { cluster, first, third } = at
   await snapshotAll(cluster)
@@ -102,7 +102,7 @@ it('a node that is rolled back alone is refused, also where the flag has stayed,
   assert.equal(await cliAt(third).text(['consume', 'safe']), numbers(0, 60))
 })
 
-it('a node that gets the flag by mistake starts again without it', async () => {
+it('a node that is refused for a mistaken --rolled-back starts again without it', async () => {
   await using at = await site()
   const { first, third } = at
   await third.process.stop()
@@ -113,7 +113,7 @@ it('a node that gets the flag by mistake starts again without it', async () => {
   await healthy(first)
 })
 
-it('a node without a snapshot starts with an empty directory, and restarts with the flag', async () => {
+it('in a rollback, a node without a snapshot starts empty, and can restart with --rolled-back', async () => {
   await using at = await site()
   const { cluster, first, third } = at
   await snapshotAll(cluster)
@@ -125,7 +125,7 @@ it('a node without a snapshot starts with an empty directory, and restarts with 
   assert.equal(await cliAt(third).text(['consume', 'safe']), numbers(0, 50))
 })
 
-it('a standalone broker moves an offset beyond the end once for each name', async () => {
+it('a standalone broker resets a committed offset beyond the log end once for each --rolled-back name', async () => {
   await using dir = await tempDir()
   const start = (name: string) => Tidelog.start({ dataDir: join(dir.path, 'data'), flags: ['--rolled-back', name] })
   const expected = [
@@ -145,7 +145,7 @@ it('a standalone broker moves an offset beyond the end once for each name', asyn
   }
 })
 
-it('a table gets the new records at the offsets that a rollback has taken', async () => {
+it('an Iceberg table gets rows for new records whose offsets are reused after a rollback', async () => {
   await using dir = await tempDir()
   const [dataDir, store] = [join(dir.path, 'data'), join(dir.path, 'store')]
   const hasRows = (rows: number) =>

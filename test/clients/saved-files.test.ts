@@ -17,7 +17,7 @@ import { Tidelog } from '../support/tidelog.ts'
 
 const onWindows = (text: string) => `\ufeff${text.replaceAll('\n', '\r\n')}`
 const ways = {
-  'UTF-8 with a mark': (text: string) => Buffer.from(onWindows(text)),
+  'UTF-8 with a BOM': (text: string) => Buffer.from(onWindows(text)),
   'UTF-16': (text: string) => Buffer.from(onWindows(text), 'utf16le'),
 }
 
@@ -29,7 +29,7 @@ function saver(folder: string, encode: (text: string) => Buffer) {
 }
 
 for (const [way, encode] of Object.entries(ways)) {
-  it(`first user, certificates, passwords and a client's settings in ${way} are what they say`, async () => {
+  it(`first-user, certificate, password and client config files in ${way} are read correctly`, async () => {
     await using dir = await tempDir()
     const save = saver(dir.path, encode)
     const authority = await TestAuthority.make(dir.path)
@@ -55,7 +55,7 @@ for (const [way, encode] of Object.entries(ways)) {
     await cli.text(['topic', 'ls', ...(await as('bob', 'lowtide'))])
   })
 
-  it(`keys of tokens and of an object store in ${way} are what they say`, async () => {
+  it(`JWKS and AWS credentials files in ${way} are read correctly`, async () => {
     await using dir = await tempDir()
     const save = saver(dir.path, encode)
     const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
@@ -80,7 +80,7 @@ for (const [way, encode] of Object.entries(ways)) {
   })
 }
 
-it('a password in an old encoding is refused with that cause, and does not become another', async () => {
+it('a password file in Latin-1 is refused as not UTF-8', async () => {
   await using dir = await tempDir()
   const save = saver(dir.path, text => Buffer.from(text, 'latin1'))
   const flags = ['--first-user-file', await save('admin', 'admin:Flut über Deich\n')]

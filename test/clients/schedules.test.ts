@@ -15,7 +15,7 @@ interface Responded {
   readonly records?: readonly { readonly headers: readonly string[][] }[]
 }
 
-it('a schedule ticks through a kill, and an operator lists and removes it', async () => {
+it('a schedule keeps adding jobs after a broker kill, and an operator can list and remove it', async () => {
   await using folder = await tempDir()
   const start = () => Tidelog.start({ dataDir: folder.path, httpPort: 0, set: { 'offsets.topic.num.partitions': '1' } })
   await using first = await start()

@@ -34,7 +34,7 @@ const isLinux = process.platform === 'linux'
 
 const isOn = /old records go to consumers by sendfile/
 
-describe('old records out of their files', { skip: isLinux ? skipWithout('cc') : 'needs Linux' }, () => {
+describe('old records that are served with sendfile', { skip: isLinux ? skipWithout('cc') : 'needs Linux' }, () => {
   let dir: TempDir
   let cache: TempDir
   let tidelog: Tidelog
@@ -181,7 +181,7 @@ describe('old records out of their files', { skip: isLinux ? skipWithout('cc') :
     closeSync(file)
   }
 
-  it('are what was read and checked the first time, in pieces of all sizes, for slow clients and beside others who go away', async () => {
+  it('match a normal read byte for byte, at any fetch size, for slow clients and while others disconnect', async () => {
     const readers = [100_000, 300_000, 700_000, mib, 3 * mib, 16 * mib].map(async (each, i) => {
       await using reader = await KafkaClient.connect(tidelog.port)
       const isSlow = i % 2 === 1
@@ -212,7 +212,7 @@ describe('old records out of their files', { skip: isLinux ? skipWithout('cc') :
     assert.equal((first?.bytes[1000] as number) ^ 1, expected[0]?.[1000])
   })
 
-  it('reach a consumer of librdkafka that checks them, and count for quotas', { skip: withoutKcat }, async () => {
+  it('pass the CRC check of librdkafka, and count against quotas', { skip: withoutKcat }, async () => {
     const quota = (entityName: string, value: number, remove = false) => {
       const entries = [
         { entity: [{ entityType: 'client-id', entityName }], ops: [{ key: 'consumer_byte_rate', value, remove }] },
@@ -237,7 +237,7 @@ describe('old records out of their files', { skip: isLinux ? skipWithout('cc') :
     assert.ok(throttleTimeMs > 1000, `quiet for ${throttleTimeMs} ms`)
   })
 
-  it('are whole when they are deleted while a client reads them', async () => {
+  it('arrive intact when their topic is deleted during the response', async () => {
     await fill('deleted')
     const all = await readAll(client, 'deleted', mib)
     const files = () => readdirSync(dir.path, { recursive: true, encoding: 'utf8' }).length
@@ -257,7 +257,7 @@ describe('old records out of their files', { skip: isLinux ? skipWithout('cc') :
     }
   })
 
-  it('are given back by clients who go away in the middle of an answer, so that the room of deleted ones is free', async () => {
+  it('leave no deleted file open after clients disconnect in the middle of a response', async () => {
     await fill('left')
     await readAll(client, 'left', mib)
     const deleted = () => openFiles(/\/topics\/.* \(deleted\)$/)
@@ -279,7 +279,7 @@ describe('old records out of their files', { skip: isLinux ? skipWithout('cc') :
     await eventually(10_000, 'the end of the files', () => deleted() === 0)
   })
 
-  it('are given back each time that a client is reset amid an answer, and others read everything right meanwhile', async () => {
+  it('leave no file open after connections are reset mid-response, and other clients read correct data', async () => {
     const topicId = await fill('reset')
     const all = await readAll(client, 'reset', mib)
     const prng = new Prng(1)
@@ -301,7 +301,7 @@ describe('old records out of their files', { skip: isLinux ? skipWithout('cc') :
     assert.deepEqual(tidelog.logged('error'), [])
   })
 
-  it('are refused where they have rotted before anybody has looked at them', async () => {
+  it('fail with CORRUPT_MESSAGE if they were corrupted before their first read', async () => {
     await fill('rotten')
     const [{ bytes }] = (await fetchAll(client, 'rotten', [0], 1)) as [Answer]
     // Of the second batch, which nobody has read.
@@ -312,7 +312,7 @@ describe('old records out of their files', { skip: isLinux ? skipWithout('cc') :
   })
 
   for (const error of ['EAGAIN', 'EPIPE', 'EIO', 'EINVAL', 'EPERM']) {
-    it(`reach their readers whole when sendfile fails with ${error}`, { skip: withoutStrace }, async () => {
+    it(`arrive intact when sendfile fails with ${error}`, { skip: withoutStrace }, async () => {
       await client[Symbol.asyncDispose]()
       await tidelog.stop()
       const trace = join(cache.path, error)

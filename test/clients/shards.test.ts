@@ -70,7 +70,7 @@ async function readUntil(tidelog: Tidelog, topic: string, wanted: Set<string>): 
   await consumer.disconnect()
 }
 
-it('a directory of one node goes on with two shards and with three; one that is killed comes back with all its records', async () => {
+it('a standalone data directory grows to two and three shards, and a killed shard restarts with all its records', async () => {
   await using dir = await tempDir()
   const options = { dataDir: dir.path, set }
   {
@@ -127,7 +127,7 @@ it('a directory of one node goes on with two shards and with three; one that is 
   assert.equal((await more.stop()).code, 0)
 })
 
-it('a machine that is lost comes back from its store with all its shards', async () => {
+it('a lost machine is restored from its object store with all its shards', async () => {
   await using dir = await tempDir()
   const store = join(dir.path, 'store')
   const start = (name: string, ...more: string[]) =>
@@ -154,7 +154,7 @@ it('a machine that is lost comes back from its store with all its shards', async
   assert.equal((await heir.stop()).code, 0)
 })
 
-it('what all shards would refuse is said once, and none is started', async () => {
+it('a startup error that applies to all shards is printed once, and no shard is started', async () => {
   await using dir = await tempDir()
   await using other = await Tidelog.start({ dataDir: join(dir.path, 'other') })
   const refused = async (words: string, exitCode: number, sentence: RegExp) => {

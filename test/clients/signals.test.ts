@@ -23,7 +23,7 @@ async function assertServes(tidelog: Tidelog): Promise<void> {
 
 describe('a broker that is told to stop', () => {
   for (const signal of ['SIGHUP', 'SIGQUIT'] as const) {
-    it(`by ${signal} finishes, says so, and is exit 0`, async () => {
+    it(`by ${signal} shuts down gracefully, logs it, and exits with 0`, async () => {
       await using dir = await tempDir()
       await using tidelog = await Tidelog.start({ dataDir: dir.path })
       tidelog.signal(signal)
@@ -32,7 +32,7 @@ describe('a broker that is told to stop', () => {
     })
   }
 
-  it('while it waits for the other nodes does not wait for them, at its first start or a later one', async () => {
+  it('while it waits for the other nodes exits gracefully, at its first start or a later one', async () => {
     await using dir = await tempDir()
     await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false })
     const stopsAlone = async (waits: RegExp) => {
@@ -49,7 +49,7 @@ describe('a broker that is told to stop', () => {
     await cluster.whole()
   })
 
-  it('while a restore waits does not restore', async () => {
+  it('while --restore is waiting exits without restoring anything', async () => {
     await using dir = await tempDir()
     const flags = ['--store', join(dir.path, 'store')]
     await using lost = await Tidelog.start({ dataDir: join(dir.path, 'lost'), set: quick, flags })
@@ -64,7 +64,7 @@ describe('a broker that is told to stop', () => {
     assert.deepEqual(readdirSync(dataDir), ['.lock'])
   })
 
-  it('by a closed terminal finishes, too', { skip: skipWithout('script') }, async () => {
+  it('by a closed terminal shuts down gracefully', { skip: skipWithout('script') }, async () => {
     await using dir = await tempDir()
     const log = join(dir.path, 'log')
     await writeFile(log, '')
@@ -85,7 +85,7 @@ describe('a broker that is told to stop', () => {
   })
 })
 
-describe('a broker goes on', () => {
+describe('a broker keeps running', () => {
   it('under nohup when its terminal closes', { skip: skipWithout('nohup') }, async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path, under: ['nohup'] })
@@ -94,7 +94,7 @@ describe('a broker goes on', () => {
     assert.deepEqual(await tidelog.stop(), orderly)
   })
 
-  it('after SIGUSR2 and SIGPIPE, which mean nothing to it', async () => {
+  it('after SIGUSR2 and SIGPIPE', async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path })
     tidelog.signal('SIGUSR2')
@@ -106,7 +106,7 @@ describe('a broker goes on', () => {
   for (const [kind, redirection] of [
     ['on a full disk', '2>/dev/full'],
     ['closed', '2>&-'],
-    ['a pipe that nobody reads', '2> >(true)'],
+    ['a pipe without a reader', '2> >(true)'],
   ]) {
     it(`when its log is ${kind}`, { skip: skipWithout('bash') }, async () => {
       await using dir = await tempDir()

@@ -68,7 +68,7 @@ async function world(options: Partial<ProviderOptions> = {}, more: Record<string
   return { provider, broker, secretFile, call, visit, finish, logIn, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
 
-it('a session has a lifetime of its own, and no permission without an ACL, also on a broker without users', async () => {
+it('a single sign-on session lasts 8 hours, and has no permission without an ACL, even on a broker without users', async () => {
   await using w = await world()
   assert.partialDeepStrictEqual(await w.call('session'), { authentication: 'required', methods: ['sso'] })
   const { user, groups, expiresAtMs, session } = await w.logIn('ada')
@@ -101,7 +101,7 @@ it('a login and a failed one are in the audit trail', async t => {
   assert.equal((await w.logIn('ada')).displayName, 'Ada Lovelace')
 })
 
-it('a code works once, and only with the secret of the browser that asked for it', async () => {
+it('an authorization code works once, and only with the secret of the browser that requested it', async () => {
   await using w = await world()
   const [own, other] = [await w.visit('ada'), await w.visit('bo')]
   assert.match((await w.finish({ ...own, query: other.query })).message, /"state"/)
@@ -133,7 +133,7 @@ for (const [place, conformIdTokenClaims] of [
   ['UserInfo', true],
   ['the ID token', false],
 ] as const) {
-  it(`the groups may be in ${place}`, async () => {
+  it(`reads a user's groups from ${place}`, async () => {
     await using w = await world({ configuration: { conformIdTokenClaims } })
     assert.deepEqual((await w.logIn('bo')).groups, ['one group'])
     assert.deepEqual((await w.logIn('many')).groups, guids)
@@ -141,7 +141,7 @@ for (const [place, conformIdTokenClaims] of [
   })
 }
 
-it('the groups may be in the access token alone, and the client may have no secret', async () => {
+it('reads groups that are only in the access token, and works without a client secret', async () => {
   const resourceIndicators = {
     defaultResource: () => 'urn:tidelog',
     useGrantedResource: () => true,
@@ -165,7 +165,7 @@ function replaceAccessToken(response: ServerResponse, access_token: string): voi
   }
 }
 
-it("the groups of an access token count only for the ID token's user, and are never dropped", async () => {
+it('groups in an access token apply only if it matches the ID token, and otherwise the login is refused', async () => {
   await using w = await world({ users: { ...users, eve: {} } })
   // Okta's access tokens have the login name in `sub`, and the ID token's `sub` in `uid`.
   const logInWith = (claims: object, userInfo = {}) => {
@@ -224,13 +224,13 @@ it("health has the provider's reason for refusing the client, and no text from a
   assert.deepEqual(notes(), [])
 })
 
-it('an e-mail address is a name only if the provider does not call it unverified', async () => {
+it('an e-mail address is accepted as the user name unless the provider marks it as unverified', async () => {
   await using w = await world({}, { 'sasl.oauthbearer.sub.claim.name': 'email' })
   assert.equal((await w.logIn('ada')).user, 'ada@example.com')
   assert.match((await w.logIn('bo')).message, /not verified/)
 })
 
-it('a wrong client secret is named but not shown, and the right one needs no restart', async () => {
+it('a wrong client secret is reported without being shown, and correcting it needs no restart', async () => {
   await using w = await world({ configuration: { clientAuthMethods: ['client_secret_basic'] } })
   await writeFile(w.secretFile, 'mistyped')
   const { message } = await w.logIn('ada')
@@ -268,7 +268,7 @@ it('an empty list of groups in the ID token does not hide those of the access to
   assert.deepEqual((await w.logIn('eve')).groups, ['contractors'])
 })
 
-it('a provider that fails gives no session without groups, and open sessions go on', async () => {
+it('logins fail while an endpoint of the provider fails, and existing sessions stay valid', async () => {
   await using w = await world()
   const { session } = await w.logIn('ada')
   for (const path of ['/token', '/jwks', '/me']) {
@@ -284,7 +284,7 @@ it('a provider that fails gives no session without groups, and open sessions go 
   assert.equal((await w.call('session', `Session ${session}`)).user, 'ada')
 })
 
-it('only so many logins wait for a provider that hangs', async () => {
+it('at most 32 logins wait for a provider that hangs', async () => {
   await using w = await world()
   const begun = await w.visit('ada')
   const held: { destroy(): void }[] = []

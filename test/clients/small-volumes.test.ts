@@ -34,7 +34,7 @@ describe('a small volume', { skip: withoutSmallDisk }, () => {
     })
   }
 
-  it('without inodes names them as the cause, and continues when there are some', async () => {
+  it('without free inodes is reported as such, and recovers once inodes are freed', async () => {
     await using disk = await smallDisk(96 * mib)
     await using tidelog = await Tidelog.start({ dataDir: `${disk.path}/data`, set: sizes, httpPort: 0 })
     await using client = await KafkaClient.connect(tidelog.port)
@@ -50,7 +50,7 @@ describe('a small volume', { skip: withoutSmallDisk }, () => {
     await sent.assertAllThere(client)
   })
 
-  it('without inodes names them at whichever step of a first start', async () => {
+  it('without free inodes is reported as such at any step of a first start', async () => {
     for (const inodes of [0, 1, 2, 5]) {
       await using disk = await smallDisk(96 * mib)
       await disk.leaveInodes(inodes)

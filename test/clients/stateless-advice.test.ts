@@ -5,8 +5,8 @@ import { describe, it } from 'node:test'
 import { cliAt, produce, ready, refusalOf, site, waitMs, whenHealthy, withOrders } from '../support/stateless-site.ts'
 import { steadyPort } from '../support/tidelog.ts'
 
-describe('a store that another cluster uses', () => {
-  it('is not taken from an idle cluster; the stray node can join it', async () => {
+describe('an object store that another cluster uses', () => {
+  it('is refused to a new node while that cluster is idle, and the node can join the cluster instead', async () => {
     await using at = await site()
     const peerPort = await steadyPort()
     const first = await at.start('first', ...at.stateless(), '--node-id', '1', '--peers', `1@localhost:${peerPort}`)
@@ -20,7 +20,7 @@ describe('a store that another cluster uses', () => {
     assert.equal((await at.objects(/-claim\./)).length, 1)
   })
 
-  it('is taken with --take-over, or when the other nodes are stopped; who loses it stands down', async () => {
+  it('is taken over with --take-over or once the other nodes have stopped, and the previous owner is fenced', async () => {
     await using at = await site()
     const [east, west] = [await at.founders('east', 1), await at.founders('west', 1)]
     const [first] = await ready(east(1))
@@ -50,8 +50,8 @@ describe('a store that another cluster uses', () => {
   })
 })
 
-describe('a start that cannot go on', () => {
-  it('with another store works when --store is corrected, or begins a new cluster', async () => {
+describe('a stateless start or restore that cannot proceed', () => {
+  it('with the wrong store works once --store is corrected, or as a new cluster', async () => {
     await using at = await site()
     const first = await withOrders(await at.start('node', ...at.stateless()), ['one'])
     const other = await at.start('other', ...at.stateless('other-store'))
@@ -64,7 +64,7 @@ describe('a start that cannot go on', () => {
     assert.deepEqual(await whenHealthy(await withOrders(await at.start('node', ...at.stateless('new')), [])), [])
   })
 
-  it('with the store of an ordinary cluster restores that, and of several clusters the one that is named', async () => {
+  it('with the store of an ordinary cluster, or of several clusters, works with the advised --restore', async () => {
     await using at = await site({ 'tidelog.store.metadata.ms': 200 })
     const flags = ['--store', at.pathOf('store')]
     await at.wipe(await withOrders(await at.start('node', ...flags), ['one'], '--config', 'tidelog.flush=store'))
@@ -83,7 +83,7 @@ describe('a start that cannot go on', () => {
     assert.deepEqual(await whenHealthy(await at.start('c', ...at.stateless('both'), `--restore=${name}`)), ['of two'])
   })
 
-  it('without most founders continues with a --peers list of the nodes that are left', async () => {
+  it('without most of its initial nodes works with a --peers list of the remaining ones', async () => {
     await using at = await site()
     const founder = await at.founders('node', 3)
     const [first, ...lost] = await ready(founder(1), founder(2), founder(3))
@@ -96,7 +96,7 @@ describe('a start that cannot go on', () => {
     assert.deepEqual(await whenHealthy(alone), ['one'])
   })
 
-  it('without a volume continues when a node has it', async () => {
+  it('without its --journal-store volume works once a node has that volume', async () => {
     await using at = await site()
     const volume = ['--journal-store', at.pathOf('volume')]
     await at.wipe(await withOrders(await at.start('node', ...at.stateless(), ...volume), ['one']))

@@ -25,7 +25,7 @@ interface Made {
   readonly newBytes: number
 }
 
-it('a backup of a cluster that writes, compacts and deletes has every key, as of one moment', async t => {
+it('a store backup taken during writes, compaction and retention is a consistent snapshot with every key', async t => {
   await using at = await site(busy)
   const founder = await at.founders('node', 3)
   const nodes = await ready(founder(1), founder(2), founder(3))
@@ -87,7 +87,7 @@ it('a backup of a cluster that writes, compacts and deletes has every key, as of
   assert.ok(lastEvent === last || lastEvent === last - 1, `${lastEvent} follows ${last}`)
 })
 
-it('is incremental, names a lost object, and is restored only whole and into a store without a cluster', async () => {
+it('a store backup is incremental, reports a missing object, and restores only intact and into an unused store', async () => {
   await using at = await site(busy)
   const node = await at.start('node', ...at.stateless())
   const cli = cliAt(node)
@@ -115,7 +115,7 @@ it('is incremental, names a lost object, and is restored only whole and into a s
   assert.match(await refusalOf(at.spawn('half', ...at.stateless('third'))), /no metadata of cluster/)
 })
 
-it('says that it lacks what is only on a volume, and the cluster continues without that', async () => {
+it('a store backup warns that it lacks records on --journal-store volumes, and restores without them', async () => {
   await using at = await site()
   const first = await withOrders(await at.start('node', ...at.stateless()), ['in the store'])
   await first.stop()
@@ -129,7 +129,7 @@ it('says that it lacks what is only on a volume, and the cluster continues witho
   assert.deepEqual(await whenHealthy(restored), ['in the store'])
 })
 
-it('has the diskless topics of an ordinary cluster, which --restore brings back', async () => {
+it('a store backup has the diskless topics of an ordinary cluster, and --restore brings them back', async () => {
   await using at = await site({ 'tidelog.store.metadata.ms': 200 })
   const node = await at.start('node', '--store', at.pathOf('store'))
   const cli = cliAt(await withOrders(node, ['one'], ...configs('tidelog.flush=store')))

@@ -10,7 +10,7 @@ const quick = { 'remote.log.manager.task.interval.ms': 200, 'tidelog.store.ack.m
 const segmentObject = /\/p\/.*\/\d{20}\./
 const journalObject = /\/j\/\d+\/\d{16}$/
 
-describe('a store that lacks objects', () => {
+describe('an object store with missing objects', () => {
   async function withoutSecondSegment(at: Awaited<ReturnType<typeof site>>): Promise<string> {
     const node = await at.start('node', ...at.stateless())
     await withOrders(
@@ -40,7 +40,7 @@ describe('a store that lacks objects', () => {
     return said
   }
 
-  it('is named by the start and by health, also after a restart, until they are put back', async () => {
+  it('is reported at startup and by health, also after a restart, until the objects are put back', async () => {
     await using at = await site(quick)
     const path = await withoutSecondSegment(at)
     const first = await at.start('node', ...at.stateless())
@@ -55,7 +55,7 @@ describe('a store that lacks objects', () => {
     assert.deepEqual(await whenHealthy(node), ['one', 'two', 'three', 'four'])
   })
 
-  it('continues without their segments after --accept-data-loss', async () => {
+  it('is used without the missing segments after --accept-data-loss', async () => {
     await using at = await site(quick)
     await withoutSecondSegment(at)
     const first = await at.start('node', ...at.stateless())
@@ -70,7 +70,7 @@ describe('a store that lacks objects', () => {
     assert.deepEqual(await whenHealthy(node), ['one', 'three', 'four', 'five'])
   })
 
-  it('is healthy as an ordinary cluster when their records are trimmed', async () => {
+  it('is healthy as an ordinary cluster once the missing records are trimmed', async () => {
     await using at = await site(quick)
     await withoutSecondSegment(at)
     const node = await at.start('node', '--store', at.pathOf('store'), '--restore', '--take-over')
@@ -83,7 +83,7 @@ describe('a store that lacks objects', () => {
     ['a journal', journalObject, /is missing; put the object back, or start with --accept-data-loss/],
     ['the metadata log', /\/l\/\d/, /put that object back, or start with --accept-data-loss/],
   ] as const) {
-    it(`of ${what} is refused until they are put back, or the loss is accepted`, async () => {
+    it(`of ${what} is refused until they are put back, or --accept-data-loss is given`, async () => {
       await using at = await site({ 'tidelog.store.ack.ms': 10 })
       const first = await withOrders(await at.start('node', ...at.stateless()), ['one', 'two', 'three'])
       for (const topic of ['second', 'third']) await cliAt(first).text(['topic', 'create', topic])

@@ -10,7 +10,7 @@ import { steadyPort } from '../support/tidelog.ts'
 import { eventually, soonMs, within } from '../support/waiting.ts'
 
 describe('--stateless', () => {
-  it('brings records and group offsets back when all directories are deleted; a node that still ran joins again', async () => {
+  it('restores records and group offsets when all directories are deleted, and a node that kept running rejoins', async () => {
     await using at = await site()
     const ports = [await steadyPort(), await steadyPort(), await steadyPort(), await steadyPort()]
     const peers = [1, 2, 3].map(id => `${id}@localhost:${ports[id - 1]}`).join(',')
@@ -48,7 +48,7 @@ describe('--stateless', () => {
     assert.match(stdout, /healthy/)
   })
 
-  it('never empties a directory or takes a store of an ordinary node, and refuses what cannot work', async () => {
+  it('refuses the directory or store of an ordinary node and other invalid setups, and deletes nothing', async () => {
     await using at = await site()
     const [ordinary, first, other] = await ready(
       at.spawn('ordinary', '--store', at.pathOf('tiered')),
@@ -80,7 +80,7 @@ describe('--stateless', () => {
     assert.deepEqual(await readdir(ordinary.dataDir), files)
   })
 
-  it('warns of a start that forgot the flag, and finds its cluster beside the one that this has founded', async () => {
+  it('warns of a start without the flag, and later finds its own cluster beside the one created by mistake', async () => {
     await using at = await site()
     const [first] = await ready(at.spawn('node', ...at.stateless()))
     await cliAt(first).text(['topic', 'create', 'orders'])

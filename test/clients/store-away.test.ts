@@ -13,7 +13,7 @@ const set = { 'offsets.topic.num.partitions': 1, 'tidelog.store.ack.ms': 10 }
 const env = { AWS_ACCESS_KEY_ID: 'test', AWS_SECRET_ACCESS_KEY: 'test' }
 const batchOf = (value: string) => buildBatch([{ value }])
 
-test('a silent store holds up replicated topics only on a shared connection, until the request times out', async () => {
+test('an unresponsive object store delays a replicated topic only behind a diskless request on the same connection', async () => {
   await using dir = await tempDir()
   await using s3 = await CarelessS3.start()
   s3.isAtomic = true
@@ -41,7 +41,7 @@ test('a silent store holds up replicated topics only on a shared connection, unt
   assert.equal(order.at(-1), 'patient NONE')
 })
 
-test('the text protocol and HTTP serve a stateless broker, and its cursor outlives the data directory', async () => {
+test('a stateless broker serves the text protocol and HTTP, and the GET cursor survives a lost data directory', async () => {
   await using dir = await tempDir()
   const start = (name: string) =>
     Tidelog.start({

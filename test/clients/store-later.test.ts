@@ -9,7 +9,7 @@ import { tempDir } from '../support/temp-dir.ts'
 
 const values = Array.from({ length: 100 }, (_, i) => `record ${i}`)
 
-it('a running cluster gets a store by restarting its nodes in turns, and they start without it later', async () => {
+it('a rolling restart adds an object store to a cluster, and its nodes later restart while the store is unavailable', async () => {
   await using dir = await tempDir()
   const store = join(dir.path, 'store')
   await using cluster = await Machines.start({ dir: dir.path, canBeCut: false, set: quick })
@@ -38,7 +38,7 @@ it('a running cluster gets a store by restarting its nodes in turns, and they st
   assert.equal((await readAs(cluster.node(2), 'g', 'clicks', values.length + 1)).length, values.length + 1)
 })
 
-it('whoever joins a cluster with a store that cannot be used is refused, and again after a restart', async () => {
+it('a replacement node whose object store cannot be used is refused, also at its second start', async () => {
   await using dir = await tempDir()
   const store = join(dir.path, 'store')
   await using cluster = await Machines.start({ dir: dir.path, canBeCut: false, set: quick, flags: ['--store', store] })

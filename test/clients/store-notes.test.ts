@@ -11,7 +11,7 @@ import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
-it('a SAS token near its end and an archived object are notes, and the object is read once it is back', async () => {
+it('health notes an expiring SAS token and an archived blob, and the blob is read once it is available again', async () => {
   await using dir = await tempDir()
   await using azure = await AzureMock.start()
   await using tidelog = await Tidelog.start({

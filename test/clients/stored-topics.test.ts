@@ -10,7 +10,7 @@ import { Tidelog } from '../support/tidelog.ts'
 const set = { 'offsets.topic.num.partitions': 2, 'group.initial.rebalance.delay.ms': 0, 'tidelog.store.ack.ms': 20 }
 const flush = { name: 'tidelog.flush', value: 'store' }
 
-test('what was acknowledged survives a kill, and then the loss of the data directory', async () => {
+test('acknowledged records of a diskless topic survive a kill, and then the loss of the data directory', async () => {
   await using dir = await tempDir()
   const flags = ['--store', join(dir.path, 'store')]
   const options = { dataDir: join(dir.path, 'data'), set: { ...set, 'tidelog.flush': 'store' }, flags }
@@ -38,7 +38,7 @@ test('what was acknowledged survives a kill, and then the loss of the data direc
   assert.deepEqual(tidelog.logged('error'), [])
 })
 
-test('without a store the config is refused', async () => {
+test('tidelog.flush=store is refused on a broker without an object store', async () => {
   await using dir = await tempDir()
   await using tidelog = await Tidelog.start({ dataDir: dir.path })
   const admin = clientOf(tidelog).admin()

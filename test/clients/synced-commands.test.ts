@@ -48,7 +48,7 @@ describe('on a volume without hard links', { skip: withoutStrace }, () => {
 
   it('a backup is synced before the older one is deleted', () => assertReplaced(backUp('replaced')))
 
-  it('so is the backup of a store, and the folder that it is restored into', async () => {
+  it('a store backup is synced before the older one is deleted, and a restored store directory is synced too', async () => {
     const stateless = await at.start('stateless', ...at.stateless())
     await create(stateless, 'orders')
     await append(stateless, 'orders', 'one')
@@ -65,7 +65,7 @@ describe('on a volume without hard links', { skip: withoutStrace }, () => {
     assert.deepEqual(unsynced(await traced(['certs', 'client', 'alice', '--dir', on('tls/certs')])), [])
   })
 
-  it('a restored directory never has an identity that lacks the mark of a restore', async () => {
+  it('restore syncs its files, and creates the identity file with a single rename', async () => {
     await offline.text(backUp('marked'))
     const calls = await traced(restore('marked'))
     assert.deepEqual(unsynced(calls), [])
@@ -82,7 +82,7 @@ describe('on a volume without hard links', { skip: withoutStrace }, () => {
     await offline.text(restore('damaged'))
   })
 
-  it('so is one that an interrupted backup has noted, and whose name was not synced yet', async () => {
+  it('a file that an interrupted backup recorded but that is missing is downloaded again', async () => {
     await offline.text(backUp('resumed'))
     const { manifest } = await findBackup(on('resumed'))
     const noted = manifest.files.find(one => one.isFinal && one.path.endsWith('.log'))
@@ -92,7 +92,7 @@ describe('on a volume without hard links', { skip: withoutStrace }, () => {
     await offline.text(restore('resumed'))
   })
 
-  it('the new backup is kept, although the clock was ahead at an earlier one', async () => {
+  it('--keep retains the new backup even if an earlier one is dated in the future', async () => {
     await offline.text(backUp('clock'))
     await rename((await findBackup(on('clock'))).path, on('clock/2999-01-01T00-00-00Z'))
     const { path } = (await offline.json([...backUp('clock'), '-o', 'json'])) as { path: string }

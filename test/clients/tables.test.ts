@@ -38,7 +38,7 @@ async function refusal(...asked: Parameters<typeof ask>): Promise<string> {
   return `${status} ${body.error.type}: ${body.error.message}`
 }
 
-test('the catalog serves what Iceberg’s clients ask, and refuses the rest in their form', async () => {
+test('the Iceberg REST catalog serves reads, and refuses other requests in Iceberg’s error format', async () => {
   await using broker = await startBroker({ tables: true, http: true })
   for (const name of ['orders', 'shop.Refunds']) await broker.createTopic(name, { configs })
   await broker.createTopic('plain')

@@ -65,7 +65,7 @@ describe('tenants', () => {
     return { say, [Symbol.dispose]: () => socket.terminate() }
   }
 
-  it('are added as the manual says', async () => {
+  it('can be set up with the commands in docs/tenants.md', async () => {
     const typed = commandsOf('docs/tenants.md')
     assert.ok(typed.length >= 6)
     for (const { command, output } of typed) {
@@ -77,7 +77,7 @@ describe('tenants', () => {
     }
   })
 
-  it('see only their names on the command line, and are told the prefix', async () => {
+  it('see only their own names on the command line, and errors name their prefix', async () => {
     await as('admin').text(['tenant', 'add', 'globex'])
     await as('admin').text(['produce', '--create', 'globex.orders'], 'theirs\n')
     await as('alice').text(['produce', 'acme.orders'], 'ours\n')
@@ -177,7 +177,7 @@ describe('tenants', () => {
     await as('admin').text(['tenant', 'set', 'acme', '--connections', 'none'])
   })
 
-  it('at their limit on bytes are in the health report, but not in that of another tenant', async () => {
+  it('are reported by health at their byte limit, but not to another tenant', async () => {
     await as('admin').text(['tenant', 'add', 'full', '--partitions', '1', '--bytes', '1M'])
     await as('admin').text(['topic', 'create', 'full.t', '--partitions', '1'])
     await as('admin').text(['user', 'add', 'full/fay', '--password-file', file('alice')])
@@ -217,7 +217,7 @@ describe('tenants', () => {
   })
 })
 
-it('a snapshot of an embedded broker keeps its tenants, and they get no messages from a health check', async () => {
+it('a snapshot of an embedded broker keeps its tenants, and /readyz shows their users only warning codes', async () => {
   await using keys = await tempDir()
   await writeFile(join(keys.path, 'keys.json'), '{"keys":[{"kty":"RSA","n":"AQAB","e":"AQAB"}]}')
   // Without an audience for tokens, the health check has a warning.
@@ -233,7 +233,7 @@ it('a snapshot of an embedded broker keeps its tenants, and they get no messages
   assert.match(await get('/readyz', 'acme/alice'), /"ANY_AUDIENCE"\}/)
 })
 
-it("every node of a cluster refuses records at a tenant's limit on bytes, and takes them again when it is raised", async () => {
+it("every node refuses records at a tenant's byte limit, and accepts them again once the limit is raised", async () => {
   await using cluster = await startCluster({ brokers: 3, users: { admin: 'secret' } })
   const brokers = [1, 2, 3].map(id => cluster.broker(id))
   const limit = async (action: string, mebibytes: number) => {

@@ -7,7 +7,7 @@ import { TextClient } from '../support/text-client.ts'
 const portOf = (address: string | null) => Number(address?.split(':').at(-1))
 
 describe('an embedded broker', () => {
-  it('speaks the text protocol, and begins anew with a reset while its connections stay', async () => {
+  it('serves the text protocol, and a reset clears its topics but keeps its connections', async () => {
     await using broker = await startBroker({ text: true })
     await using client = await TextClient.connect(portOf(broker.text))
     for (const command of ['REGISTER t', 'PUT t a', 'PUT t b']) assert.equal(await client.say(command), 'OK')
@@ -19,7 +19,7 @@ describe('an embedded broker', () => {
     assert.deepEqual([await client.say('GET t'), await client.say('GET t')], ['OK x', 'EMPTY'])
   })
 
-  it('keeps its doors apart from those of others', async () => {
+  it('does not share its text listener or topics with another embedded broker', async () => {
     await using one = await startBroker({ text: true })
     await using other = await startBroker({ text: true })
     await using client = await TextClient.connect(portOf(one.text))

@@ -23,8 +23,8 @@ function sessionOf(text: string): { command: string; output: string }[] {
   })
 }
 
-describe('the session with nc', { skip }, () => {
-  it('of docs/text-protocol.md says what it does', async () => {
+describe('the nc examples', { skip }, () => {
+  it('of docs/text-protocol.md print the output shown', async () => {
     const session = sessionOf(readFileSync(join(root, 'docs/text-protocol.md'), 'utf8'))
     assert.ok(session.length >= 3, `${session.length} commands`)
     await using dir = await tempDir()

@@ -68,7 +68,7 @@ describe('the text protocol over WebSocket', () => {
     await dir[Symbol.asyncDispose]()
   })
 
-  it('has the same commands, in order, with nothing escaped', async () => {
+  it('serves the same commands as over TCP, in order and without escaping', async () => {
     using client = new Client(tidelog.httpPort)
     const commands = [
       'REGISTER t',
@@ -103,7 +103,7 @@ describe('the text protocol over WebSocket', () => {
     assert.equal(await tcp.say('GET t'), 'EMPTY', 'the cursor is the same')
   })
 
-  it('ends a connection whose message is too long, and no other', async () => {
+  it('closes only the connection whose message is too long', async () => {
     using client = new Client(tidelog.httpPort)
     using other = new Client(tidelog.httpPort)
     await client.say('REGISTER long')
@@ -119,7 +119,7 @@ describe('the text protocol over WebSocket', () => {
     assert.deepEqual(await other.say('GET long'), ['EMPTY'])
   })
 
-  it('does not read on from who does not read', async () => {
+  it('stops reading commands from a client that does not read its replies', async () => {
     using client = new Client(tidelog.httpPort)
     await client.say('REGISTER big', `PUT big ${'x'.repeat(60_000)}`)
     client.socket.pause()
@@ -135,7 +135,7 @@ describe('the text protocol over WebSocket', () => {
     )
   })
 
-  it('closes what nobody uses, like the connections of the other ports', async () => {
+  it('closes idle connections, as the TCP text listener does', async () => {
     await using own = await tempDir()
     const set = { 'connections.max.idle.ms': 1_000 }
     await using quiet = await Tidelog.start({ dataDir: own.path, textPort: 0, httpPort: 0, set })
@@ -151,7 +151,7 @@ describe('the text protocol over WebSocket', () => {
     assert.equal((await tcp.rest()).length, 0)
   })
 
-  it('says that it goes away when the broker stops', async () => {
+  it('closes with code 1001 when the broker stops', async () => {
     await using own = await tempDir()
     await using stopping = await Tidelog.start({ dataDir: own.path, textPort: 0, httpPort: 0 })
     using client = new Client(stopping.httpPort)

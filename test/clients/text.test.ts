@@ -21,7 +21,7 @@ const long = (bytes: number) => 'x'.repeat(bytes)
 /** On one connection each, in this order: what is sent, and all that comes back, as bytes. */
 const golden: readonly (readonly [what: string, sent: readonly (Buffer | string)[], replies: readonly string[]])[] = [
   [
-    "the five commands, by Walrus' own words",
+    "REGISTER, PUT and GET, as in Walrus' examples",
     [
       'REGISTER logs',
       'REGISTER logs',
@@ -34,7 +34,7 @@ const golden: readonly (readonly [what: string, sent: readonly (Buffer | string)
     ['OK', 'OK', 'OK', 'OK', 'OK hello', 'OK "two  words"', 'EMPTY'],
   ],
   [
-    'all in one packet',
+    'several commands in one packet',
     [
       Buffer.concat(
         ['PUT logs a', 'GET logs', 'PUT logs b', 'PUT logs c', 'GET logs', 'GET logs', 'GET logs'].map(textFrame),
@@ -43,7 +43,7 @@ const golden: readonly (readonly [what: string, sent: readonly (Buffer | string)
     ['OK', 'OK a', 'OK', 'OK', 'OK b', 'OK c', 'EMPTY'],
   ],
   [
-    'what is left out',
+    'commands with missing arguments',
     ['REGISTER', 'PUT', 'PUT logs', 'PUT logs ', 'GET', 'STATE', 'SKIP', 'FETCH', 'FETCH logs 1'].map(textFrame),
     [
       'ERR REGISTER requires a topic',
@@ -58,7 +58,7 @@ const golden: readonly (readonly [what: string, sent: readonly (Buffer | string)
     ],
   ],
   [
-    'what does not exist',
+    'unknown topics, segments and commands',
     [
       'PUT none x',
       'GET none',
@@ -83,11 +83,11 @@ const golden: readonly (readonly [what: string, sent: readonly (Buffer | string)
     ],
   ],
   [
-    'names that no topic has',
+    'invalid topic names',
     ['REGISTER  x', 'REGISTER a/b', `PUT ${long(250)} x`, 'GET ..', 'REGISTER __consumer_offsets'].map(textFrame),
     Array.from({ length: 5 }, () => 'ERR invalid topic name'),
   ],
-  ['a frame of nothing, then a good one', [length(0), textFrame('GET logs')], ['ERR invalid frame length', 'EMPTY']],
+  ['an empty frame, then a valid one', [length(0), textFrame('GET logs')], ['ERR invalid frame length', 'EMPTY']],
   [
     'the longest frame, and one that is a byte longer',
     [textFrame(`PUT logs ${long(65_527)}`), textFrame(`PUT logs ${long(65_528)}`), textFrame('GET logs')],
@@ -99,22 +99,22 @@ const golden: readonly (readonly [what: string, sent: readonly (Buffer | string)
     ['ERR invalid frame length', 'EMPTY'],
   ],
   [
-    'what is no UTF-8',
+    'invalid UTF-8',
     [textFrame(Buffer.from([0x50, 0xff])), textFrame(Buffer.from([0xc3])), textFrame('GET logs')],
     ['ERR invalid utf-8', 'ERR invalid utf-8', 'EMPTY'],
   ],
   [
-    'text of every kind',
+    'a payload with Unicode and control characters',
     [textFrame('PUT logs  ü 🌊 \\n\n{"a":1}\t\r\n'), textFrame('GET logs')],
     ['OK', 'OK  ü 🌊 \\n\n{"a":1}'],
   ],
   [
-    'records that are read without a cursor',
+    'FETCH, which reads without a cursor',
     ['FETCH logs 1 0', 'FETCH logs 1 1', 'FETCH logs 1 999'].map(textFrame),
     ['OK 1 hello', 'OK 2 "two  words"', 'EMPTY'],
   ],
   [
-    'a cursor of a group',
+    'GET with a group',
     ['GET logs g', 'GET logs g', `GET logs ${long(250)}`].map(textFrame),
     ['OK hello', 'OK "two  words"', 'ERR invalid group name'],
   ],
@@ -122,16 +122,16 @@ const golden: readonly (readonly [what: string, sent: readonly (Buffer | string)
 
 /** In lines, likewise; what comes back is one text. */
 const lines: readonly (readonly [what: string, sent: string, replies: string])[] = [
-  ['commands', 'REGISTER l\nPUT l hello\nGET l\nGET l\n', 'OK\nOK\nOK hello\nEMPTY\n'],
+  ['with commands', 'REGISTER l\nPUT l hello\nGET l\nGET l\n', 'OK\nOK\nOK hello\nEMPTY\n'],
   ['with CR LF', 'PUT l hello\r\nGET l\r\n', 'OK\nOK hello\n'],
   ['with newlines and backslashes inside', 'PUT l a\\nb\\\\n\\t\nGET l\n', 'OK\nOK a\\nb\\\\n\\\\t\n'],
   [
-    'that are empty or no commands',
+    'that are empty or not valid commands',
     'HELLO\n\nPUT\n',
     'ERR unknown command\nERR unknown command\nERR PUT requires a topic\n',
   ],
   [
-    'of which the last has no end',
+    'of which the last has no newline',
     'PUT l whole\nPUT l cut o',
     'OK\nERR no newline after the 11 bytes of the last line\n',
   ],
@@ -153,7 +153,7 @@ describe('the text protocol', () => {
   })
 
   for (const [what, sent, replies] of golden) {
-    it(`answers ${what}`, async () => {
+    it(`replies correctly to ${what}`, async () => {
       await using client = await TextClient.connect(tidelog.textPort)
       for (const bytes of sent) client.write(bytes)
       const got = []
@@ -165,7 +165,7 @@ describe('the text protocol', () => {
   }
 
   for (const [what, sent, replies] of lines) {
-    it(`answers lines ${what}`, async () => {
+    it(`replies correctly to lines ${what}`, async () => {
       await using client = await TextClient.connect(tidelog.textPort)
       client.write(sent)
       client.socket.end()
@@ -173,7 +173,7 @@ describe('the text protocol', () => {
     })
   }
 
-  it('answers STATE and METRICS with bare JSON, in a line where replies are lines', async () => {
+  it('replies to STATE and METRICS with bare JSON, on a single line in line mode', async () => {
     await using client = await TextClient.connect(tidelog.textPort)
     const state = await client.say('STATE logs')
     assert.match(state, /^\{"current_segment":1,"leader_node":1,"last_sealed_entry_offset":0,"sealed_segments":\{\},/)
@@ -199,7 +199,7 @@ describe('the text protocol', () => {
     }
   })
 
-  it('understands a frame that comes byte by byte, and lines of people who are slow', async () => {
+  it('accepts a frame that arrives byte by byte, and a line that is typed slowly', async () => {
     await using client = await TextClient.connect(tidelog.textPort)
     for (const byte of textFrame('GET none')) {
       client.write(Buffer.from([byte]))
@@ -214,7 +214,7 @@ describe('the text protocol', () => {
     assert.equal(await typist.line(), 'ERR unknown topic none')
   })
 
-  it('appends nothing of a frame that is cut off, and says what is missing', async () => {
+  it('appends nothing from a truncated frame, and reports how many bytes arrived', async () => {
     await using client = await TextClient.connect(tidelog.textPort)
     client.write(textFrame('PUT logs whole').subarray(0, -3))
     client.socket.end()
@@ -223,7 +223,7 @@ describe('the text protocol', () => {
     assert.equal(await other.say('GET logs'), 'EMPTY')
   })
 
-  it('hangs up on HTTP, which pages in a browser can send to any port', async () => {
+  it('closes a connection that sends HTTP, which a web page can send to any port', async () => {
     await using client = await TextClient.connect(tidelog.textPort)
     client.write('POST / HTTP/1.1\r\nHost: localhost\r\n\r\nREGISTER evil\nPUT evil x\n')
     assert.equal((await client.rest()).length, 0)
@@ -231,7 +231,7 @@ describe('the text protocol', () => {
     assert.equal(await other.say('STATE evil'), 'ERR unknown topic evil')
   })
 
-  it('gives up a frame of gigabytes after 16 MiB, having said why', async () => {
+  it('replies with an error to a frame of gigabytes, and closes the connection after 16 MiB', async () => {
     await using client = await TextClient.connect(tidelog.textPort)
     client.write(length(0xffff_fff0))
     assert.equal(await client.reply(), 'ERR invalid frame length')
@@ -240,7 +240,7 @@ describe('the text protocol', () => {
     assert.equal((await client.rest()).length, 0)
   })
 
-  it('gives what PUT wrote to Kafka clients, and what they wrote to GET', async () => {
+  it('lets Kafka clients read what PUT wrote, and GET read what they wrote', async () => {
     await using kafka = await KafkaClient.connect(tidelog.port)
     await using client = await TextClient.connect(tidelog.textPort)
     assert.equal(await client.say('REGISTER both'), 'OK')
@@ -265,7 +265,7 @@ describe('the text protocol', () => {
     ])
   })
 
-  it('shows its cursor to Kafka’s tools as a group that nobody can join', async () => {
+  it('shows its cursor to Kafka’s tools as a group that consumers cannot join', async () => {
     await using kafka = await KafkaClient.connect(tidelog.port)
     await using client = await TextClient.connect(tidelog.textPort)
     for (const command of ['REGISTER seen', 'PUT seen a', 'PUT seen b', 'PUT seen c']) await client.say(command)
@@ -283,7 +283,7 @@ describe('the text protocol', () => {
     assert.equal(kafkaErrorName(joined.errorCode), 'INVALID_GROUP_ID')
   })
 
-  it('does not read on from who does not read', async () => {
+  it('stops reading commands from a client that does not read its replies', async () => {
     await using client = await TextClient.connect(tidelog.textPort)
     await client.say('REGISTER big')
     await client.say(`PUT big ${long(60_000)}`)
@@ -298,7 +298,7 @@ describe('the text protocol', () => {
     assert.match(await other.say('FETCH big 1 0'), /^OK 1 x/)
   })
 
-  it('takes longer frames where the broker is told to', async () => {
+  it('accepts longer frames with a higher text.max.frame.bytes', async () => {
     await using own = await tempDir()
     await using raised = await Tidelog.start({
       dataDir: own.path,

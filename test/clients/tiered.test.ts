@@ -22,7 +22,9 @@ const startMs = Date.now() - 3_600_000
 const textOf = (i: number) => `${i} `.padEnd(valueBytes, String(i % 10))
 
 for (const kind of ['a folder', 'an S3 server'] as const) {
-  describe(`a topic whose beginning lies only in ${kind}`, { skip: kind === 'an S3 server' && skipWithoutS3 }, () => {
+  describe(`a topic whose oldest segments are only in ${kind}`, {
+    skip: kind === 'an S3 server' && skipWithoutS3,
+  }, () => {
     let s3: S3Server | null = null
     let dir: TempDir
     let tidelog: Tidelog
@@ -111,14 +113,14 @@ for (const kind of ['a folder', 'an S3 server'] as const) {
       return Number(line?.[1] ?? 0)
     }
 
-    it('has no files of it', async () => {
+    it('has no local file of its first segment, and still starts at offset 0', async () => {
       const topics = join(tidelog.dataDir, 'topics')
       const folder = readdirSync(topics).find(name => existsSync(join(topics, name, `${'0'.repeat(20)}.1.log`)))
       assert.equal(folder, undefined)
       assert.equal(await border('earliest'), 0)
     })
 
-    it('is read whole by ten groups of kafkajs, which need no more requests than one', async () => {
+    it('is read completely by ten kafkajs groups with at most 20 requests to the store', async () => {
       const all = await Promise.all(Array.from({ length: 10 }, (_, i) => readByGroup(`group-${i}`)))
       for (const values of all)
         assert.deepEqual(
@@ -138,7 +140,7 @@ for (const kind of ['a folder', 'an S3 server'] as const) {
       assert.deepEqual([since.code, since.stdout], [0, lines.slice(50).join('')])
     })
 
-    it('is told of, segment by segment, as what lies in the store', async () => {
+    it('shows where each segment is stored, in the HTTP API and in metrics', async () => {
       const answer = await fetch(`http://127.0.0.1:${tidelog.httpPort}/api/v1/topics/${topic}/segments`)
       const { partitions } = (await answer.json()) as { partitions: { segments: { place: string }[] }[] }
       const places = partitions[0]?.segments.map(({ place }) => place).join(' ') ?? ''
@@ -159,7 +161,7 @@ for (const kind of ['a folder', 'an S3 server'] as const) {
       assert.equal(await text.say(`FETCH ${topic} 1 7`), `OK 8 ${textOf(7)}`)
     })
 
-    it('says where disk and store begin and end', async () => {
+    it('reports its earliest local, latest tiered and earliest pending offsets in ListOffsets', async () => {
       const [local, stored, waiting] = [
         await border('earliestLocal'),
         await border('latestTiered'),
@@ -170,7 +172,7 @@ for (const kind of ['a folder', 'an S3 server'] as const) {
       assert.equal(await border(startMs + 7000), 7)
     })
 
-    it('is waited for while the store is away, and read on when it is back', async t => {
+    it('makes a consumer wait while the store is down, and is read once it is back', async t => {
       if (s3 === null) return t.skip('a folder does not go away')
       await tidelog.stop()
       tidelog = await start()

@@ -35,7 +35,7 @@ describe('TLS', () => {
     return performance.now() - beganMs
   }
 
-  it('carries the records of kafkajs', async () => {
+  it('lets kafkajs produce and consume', async () => {
     await using tidelog = await start(tlsFlags(node))
     const ssl = { ca: [await readFile(authority.caFile, 'utf8')] }
     const kafka = new Kafka({ brokers: [tidelog.address], ssl, logLevel: logLevel.NOTHING, retry: { retries: 2 } })
@@ -72,7 +72,7 @@ describe('TLS', () => {
     assert.equal(code, 0, stderr)
   })
 
-  it('is set up with the names that Kafka has for it, keys as text among them', { skip: withoutKcat }, async () => {
+  it("can be configured with Kafka's config names, including inline PEM keys", { skip: withoutKcat }, async () => {
     const { certificate, key } = authority.issue('other')
     await using tidelog = await start([], {
       listeners: 'PLAIN://127.0.0.1:0,SECURE://127.0.0.1:0',
@@ -89,7 +89,9 @@ describe('TLS', () => {
     assert.match(described.stdout, new RegExp(`at ${secure}`))
   })
 
-  it('asks clients for a certificate, and refuses those that are not good', { skip: withoutKcat }, async () => {
+  it('with ssl.client.auth=required refuses a missing, expired or untrusted client certificate', {
+    skip: withoutKcat,
+  }, async () => {
     const foreign = await TestAuthority.make(dir.path, 'foreign')
     await using tidelog = await start(tlsFlags(node, authority), { 'ssl.client.auth': 'required' })
     const list = async (files: CertificateFiles | null) => {
@@ -108,7 +110,7 @@ describe('TLS', () => {
     assert.equal(tidelog.logged('warn').length, 1)
   })
 
-  it('tells a client that comes without it, and the reverse, in a line each, soon', async () => {
+  it('closes a plaintext connection to a TLS port, and the reverse, promptly and with one log line each', async () => {
     await using secure = await start(tlsFlags(node))
     const plain = connect(secure.port, '127.0.0.1')
     plain.write(Buffer.from('000000150012000300000001000474657374000174010000', 'hex'))
@@ -122,7 +124,7 @@ describe('TLS', () => {
     for (const each of [secure, clear]) assert.equal(each.logged('warn').length, 1)
   })
 
-  it('gives up a handshake that never ends, and serves others meanwhile', { skip: withoutKcat }, async () => {
+  it('times out an unfinished handshake, and serves other clients meanwhile', { skip: withoutKcat }, async () => {
     await using tidelog = await start(tlsFlags(node))
     const slow = connect(tidelog.port, '127.0.0.1')
     slow.write(Buffer.from('160301', 'hex'))
@@ -132,7 +134,7 @@ describe('TLS', () => {
     await tidelog.logs(/its TLS handshake took longer than 5 seconds/)
   })
 
-  it('takes no version older than 1.2', async () => {
+  it('refuses versions older than 1.2', async () => {
     await using tidelog = await start(tlsFlags(node))
     const old = { minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'ALL@SECLEVEL=0' } as const
     const socket = tls.connect({ port: tidelog.port, host: '127.0.0.1', rejectUnauthorized: false, ...old })
@@ -140,7 +142,7 @@ describe('TLS', () => {
     await tidelog.logs(/it does not support TLS 1\.2 or later/)
   })
 
-  it('has the new certificate for new connections when its files change; half of a change is said and waits', async () => {
+  it('reloads a changed certificate, and keeps the previous one with a log line until the key matches', async () => {
     const files = await authority.files('changing')
     await using tidelog = await start(tlsFlags(files))
     const shown = () =>
@@ -161,7 +163,7 @@ describe('TLS', () => {
     assert.equal(await shown(), 'CN=next')
   })
 
-  it('lets in other machines only where it asks who comes, and says what that takes', async () => {
+  it('is not enough to listen on all interfaces without authentication, and the error says what to add', async () => {
     // Nobody listens anywhere before this is settled.
     const everywhere = ['--host', '0.0.0.0', '--port', '0', '--text-port', 'off', '--http-port', 'off']
     for (const flags of [[], tlsFlags(node)]) {
@@ -171,7 +173,7 @@ describe('TLS', () => {
     }
   })
 
-  it('says before its start what cannot work', async () => {
+  it('refuses to start with invalid certificate or key settings, and names the cause', async () => {
     const other = await authority.files('unrelated')
     const refusals: [string[], RegExp][] = [
       [['--tls-cert', node.certFile], /no key for it; add --tls-key/],

@@ -90,7 +90,7 @@ it('a Kafka connection has the groups of its latest token, also where another no
   }
 })
 
-it('HTTP and the text protocol keep apart two tokens of one user', async () => {
+it('HTTP and the text protocol authorize two tokens of one user separately', async () => {
   const outcomes = []
   for (const roles of [staff, intern]) {
     const written = await call(first, bearer(roles), 'topics/orders/records', { records: [{ value: 'x' }] })
@@ -109,7 +109,7 @@ it('HTTP and the text protocol keep apart two tokens of one user', async () => {
   ])
 })
 
-it('a session has its groups at every node', async () => {
+it('a console session keeps its groups at every node', async () => {
   const authorization = `Session ${JSON.parse((await call(first, bearer(intern), 'session', {})).text).session}`
   assert.deepEqual(await topicsOf(second, authorization), ['acme.orders'])
   assert.partialDeepStrictEqual(JSON.parse((await call(second, authorization, 'session')).text), {
@@ -118,14 +118,14 @@ it('a session has its groups at every node', async () => {
   })
 })
 
-it('the subject admin is no super user, a group can be one, and a tenant confines both', async () => {
+it('a token with the subject admin is no super user, a group can be one, and tenants stay confined', async () => {
   assert.deepEqual(await topicsOf(first, bearer([], 'admin')), [])
   assert.deepEqual(await topicsOf(first, bearer(['root', 'interns'])), ['acme.orders', 'orders'])
   for (const roles of [staff, ['root']])
     assert.deepEqual(await topicsOf(first, bearer(roles, 'acme/bo')), ['acme.orders'])
 })
 
-it('the access check takes groups', async () => {
+it('the ACL decision endpoint takes groups into account', async () => {
   const decide = async (question: Record<string, string>) => {
     const query = new URLSearchParams({ operation: 'read', resourceType: 'topic', resourceName: 'orders', ...question })
     const { allowed, acl } = JSON.parse((await call(first, bearer(['root']), `acls/decision?${query}`)).text)
@@ -147,7 +147,7 @@ it('apply and acl add take a group in place of a user', async () => {
   assert.deepEqual(await topicsOf(first, bearer(['/shop/Order Desk', 'CN=a,OU=b'])), ['acme.orders', 'orders'])
 })
 
-it("a node without the options ignores groups, health says so, and the others refuse that node's sessions", async () => {
+it('a node without the token configs ignores groups, health reports it, and other nodes refuse its sessions', async () => {
   const notesAt = async (at: ClusterBroker) => {
     const { text } = await call(at, `Basic ${btoa('admin:secret')}`, 'health')
     return (JSON.parse(text).notes as { code: string; message: string }[]).filter(
@@ -171,7 +171,7 @@ it("a node without the options ignores groups, health says so, and the others re
   assert.equal((await call(first, session, 'topics')).status, 401)
 })
 
-it("super users list the sessions of all nodes and end a user's, and those of a tenant only inside it", async t => {
+it('super users list and end sessions on all nodes, and those of a tenant only within that tenant', async t => {
   const as = (at: ClusterBroker, authorization: string) => apiAt(portOf(at.http), { authorization })
   const begin = async (sub: string, roles: string[]) => {
     const token = issuer.token({ sub, name: `Name of ${sub}`, exp: Date.now() / 1000 + 600, realm_access: { roles } })

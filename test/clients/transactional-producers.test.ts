@@ -48,7 +48,7 @@ for (const brokers of [1, 3]) {
       return seen
     }
 
-    it('pitfalls 12, 14 and 19: a loop that reads, changes and writes does each record once, though every third try is aborted', async () => {
+    it('pitfalls 12, 14 and 19: consume-transform-produce is exactly-once although every third transaction aborts', async () => {
       const values = Array.from({ length: 30 }, (_, i) => String(i))
       await cluster.createTopic('in')
       await cluster.createTopic('out', { partitions: 3 })
@@ -97,7 +97,7 @@ for (const brokers of [1, 3]) {
       assert.equal(offsets?.partitions[0]?.offset, '30')
     })
 
-    it('pitfall 15: the last stable offset does not go back when the broker comes back', async () => {
+    it('pitfall 15: the last stable offset does not go back after the leader restarts', async () => {
       await cluster.createTopic('stable')
       const producer = await producerOf('open')
       const committed = await producer.transaction()
@@ -112,7 +112,7 @@ for (const brokers of [1, 3]) {
       await producer.disconnect()
     })
 
-    it('those that work off records by GET or in a group get committed ones only, and who looks at a log has the choice', async () => {
+    it('GET and consume --group read only committed records, and plain consume follows --isolation-level', async () => {
       await cluster.createTopic('mixed')
       const producer = await producerOf('mixes')
       const write = async (value: string) => {

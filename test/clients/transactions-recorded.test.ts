@@ -15,7 +15,7 @@ import { Tidelog } from '../support/tidelog.ts'
 
 const scripts = scriptKinds.find(({ name }) => name === 'transactions')!
 
-describe('transactions, step by step', { concurrency: true }, () => {
+describe('transaction scripts get the responses recorded from Apache Kafka', { concurrency: true }, () => {
   let dir: TempDir
   let tidelog: Tidelog
   let hasTransactions = false
@@ -50,7 +50,7 @@ const elsewhere: ReadonlyMap<string, string> = new Map([
   ['B write: INVALID_PRODUCER_EPOCH', 'B write: INVALID_PRODUCER_ID_MAPPING'],
 ])
 
-it('epochs at their end are followed by a new producer id, as in Apache Kafka', async () => {
+it('an exhausted producer epoch leads to a new producer id, as in Apache Kafka', async () => {
   await using broker = await startBroker({ configs: { 'transaction.state.log.num.partitions': 1 } })
   const [host = '', port] = broker.bootstrap.split(':')
   const putForward: PutForward = async (transactionalId, producerId, producerEpoch) => {

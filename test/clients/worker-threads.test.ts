@@ -39,7 +39,7 @@ describe('worker threads', { concurrency: true }, () => {
     ['throw', 'no luck'],
     ['exit', 'it exited with code 3'],
   ] as const) {
-    it(`show in health while they die (${death}), and no longer when they can run again`, async () => {
+    it(`are reported by health while they keep dying (${death}), and no longer once they run again`, async () => {
       await using dir = await tempDir()
       const file = join(dir.path, 'dying')
       await writeFile(file, death)
