@@ -60,7 +60,7 @@ async function sizes({ ask }: TestNode): Promise<number[]> {
   return results[0]!.topics.find(({ name }) => name === 't')!.partitions.map(({ partitionSize }) => partitionSize)
 }
 
-test('configs take effect on the next record, and are still there after a restart', async () => {
+test('topic config changes apply to the next record and survive a restart', async () => {
   const disk = new MemoryDisk()
   {
     await using node = await startNode(disk)
@@ -90,7 +90,7 @@ test('configs take effect on the next record, and are still there after a restar
   assert.deepEqual(await described(node, 'cleanup.policy'), ['cleanup.policy=delete (5)'])
 })
 
-test('retention that is set later removes what is too old, but not from a topic that is only compacted', async () => {
+test('a retention.ms that is set later deletes old records, unless the topic is only compacted', async () => {
   const clock = new ManualClock()
   await using node = await startNode(new MemoryDisk(), { clock })
   await create(node, 't', 1, {
@@ -122,7 +122,7 @@ test('retention that is set later removes what is too old, but not from a topic 
   assert.ok((await startOf(node)) >= 2)
 })
 
-test('changes of one topic that meet are all made', async () => {
+test('concurrent changes to one topic are all applied', async () => {
   await using node = await startNode(new MemoryDisk())
   await create(node, 't')
   const names = ['retention.ms', 'retention.bytes', 'segment.ms', 'max.message.bytes', 'file.delete.delay.ms']
@@ -140,7 +140,7 @@ test('changes of one topic that meet are all made', async () => {
   assert.equal((await described(node, ...names)).filter(text => text.endsWith('=123456 (1)')).length, names.length)
 })
 
-test('pitfall 28: partitions that are added take records at once, and are there after a restart', async () => {
+test('added partitions accept records at once and survive a restart', async () => {
   const disk = new MemoryDisk()
   const grow = async ({ ask }: TestNode, count: number) => {
     const topics = [{ name: 't', count, assignments: null }]
@@ -163,7 +163,7 @@ test('pitfall 28: partitions that are added take records at once, and are there 
   assert.ok(empty === 0 && full! > 0)
 })
 
-test('pitfall 39: records that are deleted stay deleted', async () => {
+test('records deleted with DeleteRecords stay deleted after a restart', async () => {
   const disk = new MemoryDisk()
   const cut = async ({ ask }: TestNode, offset: number) => {
     const topics = [{ name: 't', partitions: [{ partitionIndex: 0, offset }] }]
@@ -189,7 +189,7 @@ test('pitfall 39: records that are deleted stay deleted', async () => {
   assert.equal((await produce(node, 't', batchOf(['d']))).baseOffset, 6)
 })
 
-test('what a node tells of its epochs, its producers and its quorum', async () => {
+test('a node reports its active producers, the end of a leader epoch and its quorum', async () => {
   await using node = await startNode(new MemoryDisk())
   await create(node, 't')
   const { producerId } = await node.ask(apis.initProducerId, 4, { transactionalId: null, transactionTimeoutMs: 0 })

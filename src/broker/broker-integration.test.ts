@@ -44,7 +44,7 @@ async function topicIdOf({ ask }: TestNode, name: string): Promise<TopicId> {
   return topics[0]!.topicId
 }
 
-test('a first mention makes a topic; what is acknowledged is there after a restart, at its offset', async () => {
+test('Metadata auto-creates a topic, and acknowledged records keep their offsets after a restart', async () => {
   const disk = new MemoryDisk()
   let id: TopicId
   {
@@ -64,7 +64,7 @@ test('a first mention makes a topic; what is acknowledged is there after a resta
   assert.equal(errorIn(await fetch(node, id, 7)), 'OFFSET_OUT_OF_RANGE')
 })
 
-test('pitfall 20: a retry of an idempotent producer gets the offset of the original, after a restart too', async () => {
+test("an idempotent producer's retry gets the original offset, even after a restart", async () => {
   const disk = new MemoryDisk()
   const idempotent = (baseSequence: number, producerId: number) =>
     batchOf(['x'], { producerId, producerEpoch: 0, baseSequence, baseTimestamp: Date.now() })
@@ -93,7 +93,7 @@ async function listed({ ask }: TestNode, name: string, timestamp: number) {
   return (await ask(apis.listOffsets, 7, { replicaId: -1, topics })).topics[0]!.partitions[0]!
 }
 
-test('pitfall 2, 4: offsets by time, and of the highest time', async () => {
+test('ListOffsets finds an offset by timestamp, and the offset of the largest timestamp', async () => {
   await using node = await startNode(new MemoryDisk())
   await topicIdOf(node, 't')
   const now = Date.now()
@@ -111,7 +111,7 @@ test('pitfall 2, 4: offsets by time, and of the highest time', async () => {
   assert.deepEqual(await at(-3), [2, 40])
 })
 
-test('a fetch that waits is answered by the append, and told when the topic goes', async () => {
+test('a waiting fetch returns after an append, and fails when its topic is deleted', async () => {
   await using node = await startNode(new MemoryDisk())
   const id = await topicIdOf(node, 't')
   const waiting = fetch(node, id, 0, { maxWaitMs: 60_000 })
@@ -125,7 +125,7 @@ test('a fetch that waits is answered by the append, and told when the topic goes
   assert.notEqual(await topicIdOf(node, 't'), id, 'pitfall 46')
 })
 
-test('pitfall 47: LogAppendTime gives the batch our time under a right checksum', async () => {
+test("LogAppendTime stamps a batch with the broker's time and keeps its checksum valid", async () => {
   await using node = await startNode(new MemoryDisk(), { set: { 'log.message.timestamp.type': 'LogAppendTime' } })
   const id = await topicIdOf(node, 't')
   const before = Date.now()
@@ -137,7 +137,7 @@ test('pitfall 47: LogAppendTime gives the batch our time under a right checksum'
   assert.deepEqual([header.maxTimestamp, header.attributes & 8], [answer.logAppendTimeMs, 8])
 })
 
-test('pitfall 32, Q15: CreateTopics, then produce and fetch without waiting for answers, across rolls', async () => {
+test('pipelined produces to a new topic keep their order across segment rolls and a restart', async () => {
   const disk = new MemoryDisk()
   const configs = [{ name: 'tidelog.segment.records', value: '10' }]
   let id: TopicId
@@ -165,7 +165,7 @@ test('pitfall 32, Q15: CreateTopics, then produce and fetch without waiting for 
   )
 })
 
-test('pitfall 29: a topic that exists, a bad one and a good one in one request', async () => {
+test('CreateTopics returns separate results for an existing, an invalid and a new topic', async () => {
   await using node = await startNode(new MemoryDisk())
   await topicIdOf(node, 'old')
   const topic = (name: string) => ({ name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] })

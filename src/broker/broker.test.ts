@@ -240,7 +240,7 @@ const expectedRefusals: { readonly [K in ApiName]?: KafkaErrorName } = {
   unregisterBroker: 'BROKER_ID_NOT_REGISTERED',
 }
 
-test('there is one handler for every API of the table', () => {
+test('every API in the API table has exactly one handler', () => {
   const answered = handlers.map(({ api }) => api.key).sort((a, b) => a - b)
   assert.deepEqual(
     answered,
@@ -250,7 +250,7 @@ test('there is one handler for every API of the table', () => {
 
 for (const name of names) {
   for (const version of versionsOf(apis[name].request)) {
-    test(`pitfall 34: ${name} ${version} may be the first request of a connection`, async () => {
+    test(`${name} ${version} may be the first request of a connection`, async () => {
       const broker = await testBroker()
       await broker.storage.add('t')
       const answer = broker.broker.handle(ropeOf(frameOf(name, version, broker)), connection)
@@ -265,7 +265,7 @@ for (const name of names) {
     })
   }
 
-  test(`Q6 ${name} in a version that is not served closes the connection, with ApiVersions as the exception`, async () => {
+  test(`${name} in an unsupported version closes the connection, unless it is ApiVersions`, async () => {
     const { versions, key } = apis[name]
     for (const version of [versions[0] - 1, versions[1] + 1, 32767, -32768]) {
       const broker = await testBroker()
@@ -280,7 +280,7 @@ for (const name of names) {
   })
 }
 
-test('Q1 Produce 0 to 2 closes the connection, though it is advertised', async () => {
+test('Produce versions 0 to 2 close the connection, although they are advertised', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   for (const version of [0, 1, 2]) {
@@ -290,7 +290,7 @@ test('Q1 Produce 0 to 2 closes the connection, though it is advertised', async (
   }
 })
 
-test('Q6 an API that does not exist closes the connection', async () => {
+test('an unknown API key closes the connection', async () => {
   const { broker } = await testBroker()
   for (const key of [4, 52, 1000, -1]) {
     const frame = Buffer.alloc(20)
@@ -299,7 +299,7 @@ test('Q6 an API that does not exist closes the connection', async () => {
   }
 })
 
-test('Q6 a request that is cut short or no request closes the connection', async () => {
+test('a truncated or empty request closes the connection', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   const whole = frameOf('metadata', 12, broker)
@@ -308,14 +308,14 @@ test('Q6 a request that is cut short or no request closes the connection', async
   }
 })
 
-test('bytes behind a request are none of it: librdkafka 2.0 sends one too many with ListGroups', async () => {
+test('trailing bytes after a request are ignored, because librdkafka 2.0 sends one with ListGroups', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   const whole = frameOf('metadata', 12, broker)
   assert.ok(await broker.broker.handle(ropeOf(Buffer.concat([whole, Buffer.alloc(1)])), connection))
 })
 
-test('Q5 the client id of a flexible header is an old string; it reaches whoever logs', async () => {
+test('the client id is decoded from both header versions and included in fault reports', async () => {
   const broker = await testBroker()
   const [partition] = (await broker.storage.add('t')).partitions
   partition!.highWatermark = offset(1)
@@ -330,7 +330,7 @@ test('Q5 the client id of a flexible header is an old string; it reaches whoever
   )
 })
 
-test('mutated requests are answered or close the connection; nothing else ever comes of them', async () => {
+test('a randomly mutated request gets a response or closes the connection, and causes no fault', async () => {
   const start = async () => {
     const broker = await testBroker()
     return { broker, topic: await broker.storage.add('t'), runsLeft: 25 }
@@ -385,7 +385,7 @@ const touchStorage: readonly ApiName[] = ['fetch', 'listOffsets', 'createTopics'
 
 for (const name of touchStorage) {
   for (const version of versionsOf(apis[name].request)) {
-    test(`${name} ${version} is answered with UNKNOWN_SERVER_ERROR when something unforeseen happens`, async () => {
+    test(`${name} ${version} returns UNKNOWN_SERVER_ERROR after an unexpected exception`, async () => {
       const broker = await failing(new Error('a surprise'))
       const answer = await broker.broker.handle(ropeOf(frameOf(name, version, broker)), connection)
       assert.ok(errorsIn(answerOf(apis[name], version, answer).body).includes(-1))
@@ -393,7 +393,7 @@ for (const name of touchStorage) {
     })
   }
 
-  test(`${name}: a broken invariant or a broken disk is not answered but stops the process`, async () => {
+  test(`${name}: an invariant violation or a disk failure is rethrown to stop the process`, async () => {
     for (const error of [new InvariantViolation('it holds'), new TidelogError('DISK_FAILED', 'no sync')]) {
       const broker = await failing(error)
       const { versions } = apis[name]
@@ -401,7 +401,7 @@ for (const name of touchStorage) {
     }
   })
 
-  test(`${name}: a storage that is closing closes the connection`, async () => {
+  test(`${name}: a request closes the connection while storage is shutting down`, async () => {
     const broker = await failing(new TidelogError('CLOSED', 'stopping'))
     const { versions } = apis[name]
     await assert.rejects(broker.broker.handle(ropeOf(frameOf(name, versions[1], broker)), connection), ProtocolError)
@@ -410,7 +410,7 @@ for (const name of touchStorage) {
 
 for (const name of names) {
   for (const version of versionsOf(apis[name].request)) {
-    test(`${name} ${version} has an answer for a request that failed as a whole`, async () => {
+    test(`${name} ${version} has an error response for a request that failed as a whole`, async () => {
       const broker = await testBroker()
       await broker.storage.add('t')
       const api: Api = apis[name]
@@ -422,13 +422,13 @@ for (const name of names) {
   }
 }
 
-test('Metadata for all topics that fails has no room for an error before 13, and closes the connection', () => {
+test('a failed Metadata request for all topics has no error response before version 13', () => {
   const handler = handlers.find(({ api }) => api.key === apis.metadata.key)!
   assert.equal(handler.failed({ topics: null } as never, 'UNKNOWN_SERVER_ERROR', { version: 12 } as never), null)
   assert.notEqual(handler.failed({ topics: null } as never, 'UNKNOWN_SERVER_ERROR', { version: 13 } as never), null)
 })
 
-test('Produce without acks that fails closes the connection', () => {
+test('a failed Produce with acks=0 has no error response, which closes the connection', () => {
   const handler = handlers.find(({ api }) => api.key === apis.produce.key)!
   const request = { acks: 0, topicData: [] } as never
   assert.equal(handler.failed(request, 'UNKNOWN_SERVER_ERROR', { version: 9 } as never), null)

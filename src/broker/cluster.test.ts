@@ -41,7 +41,7 @@ test('a broker names itself as the controller during an election, as kafkajs giv
   assert.equal((await metadata(node)).controllerId, 2)
 })
 
-test('every node tells of the same nodes, controller, leaders and replicas', async () => {
+test('every node reports the same brokers, controller, leaders and replicas', async () => {
   const all = await withTopic()
   all.cluster.down(2)
   for (const id of [1, 3]) {
@@ -69,7 +69,7 @@ test('every node tells of the same nodes, controller, leaders and replicas', asy
   }
 })
 
-test('a client is told the addresses of the listener by which it came', async () => {
+test('a client gets the broker addresses of the listener that it connected to', async () => {
   const all = await TestCluster.open(3)
   for (const { storage } of [all.node(2), all.node(3)])
     storage.addresses = [...storage.addresses, { name: 'INSIDE', host: `10.0.0.${storage.nodeId}`, port: 7 }]
@@ -80,7 +80,7 @@ test('a client is told the addresses of the listener by which it came', async ()
   )
 })
 
-test('a partition without a leader has none anywhere', async () => {
+test('a partition without a leader has leader -1 in Metadata and Produce responses', async () => {
   const all = await withTopic({}, { numPartitions: 1, replicationFactor: 1 })
   all.cluster.down(1)
   const { topic } = await metadata(all.node(2))
@@ -92,7 +92,7 @@ test('a partition without a leader has none anywhere', async () => {
 })
 
 for (const version of [9, 10, 12]) {
-  test(`Q8 Produce ${version} to a node that does not lead, and does not forward, is told who does`, async () => {
+  test(`Produce ${version} to a non-leader without forwarding fails, and names the leader from v10`, async () => {
     const all = await withTopic({ 'tidelog.produce.forward': 'false' })
     const { partition, nodeEndpoints } = await produce(all.node(2), 0, version)
     assert.equal(errorIn(partition), 'NOT_LEADER_OR_FOLLOWER')
@@ -102,7 +102,7 @@ for (const version of [9, 10, 12]) {
 }
 
 for (const version of [12, 16]) {
-  test(`Q8 Fetch ${version} from a node that does not lead is told who does`, async () => {
+  test(`Fetch ${version} from a non-leader fails, and names the leader from version 16`, async () => {
     const all = await withTopic()
     const { id: topicId } = all.cluster.shared.topicByName('t')!
     const answer = await fetch(all.node(2), version >= 13 ? { topicId } : {}, {}, version)
@@ -113,7 +113,7 @@ for (const version of [12, 16]) {
   })
 }
 
-test('who states a leader epoch is told whether it or the node is behind, and who leads now', async () => {
+test('a fetch with an old leader epoch is fenced, and a newer one gets UNKNOWN_LEADER_EPOCH', async () => {
   const all = await withTopic()
   all.cluster.lead('t', 0, 2)
   all.cluster.lead('t', 0, 1)
@@ -129,7 +129,7 @@ test('who states a leader epoch is told whether it or the node is behind, and wh
   assert.deepEqual(await answer(3, 2), ['NOT_LEADER_OR_FOLLOWER', 2])
 })
 
-test('a fetch that waits is answered at once when another node leads', async () => {
+test('a waiting fetch fails at once and names the new leader when leadership moves', async () => {
   const all = await withTopic()
   const { id: topicId } = all.cluster.shared.topicByName('t')!
   const request = { maxWaitMs: 60_000, minBytes: 1 }
@@ -144,7 +144,7 @@ test('a fetch that waits is answered at once when another node leads', async () 
   assert.deepEqual(answer.nodeEndpoints, [addressOf(3)])
 })
 
-test('what is not committed when the leader goes is refused, and says where to go', async () => {
+test('a produce that is uncommitted when leadership moves fails and names the new leader', async () => {
   const all = await withTopic()
   all.cluster.partition('t', 0).hold()
   const producing = produce(all.node(1))
@@ -155,7 +155,7 @@ test('what is not committed when the leader goes is refused, and says where to g
   assert.equal(errorIn((await produce(all.node(2))).partition), 'NONE')
 })
 
-test('a new leader that does not know the end yet puts off who asks for offsets', async () => {
+test('ListOffsets gets a retriable error from a new leader that does not know the log end yet', async () => {
   const all = await withTopic()
   const partition = all.cluster.partition('t', 0)
   partition.isReady = false
@@ -170,7 +170,7 @@ test('a new leader that does not know the end yet puts off who asks for offsets'
   assert.equal(await list(5), 'NONE')
 })
 
-test('a node that does not know a topic catches up before it says so', async () => {
+test('a node catches up on metadata before it reports a topic as unknown', async () => {
   const all = await TestCluster.open(3)
   const behind = all.node(2)
   behind.storage.fallBehind()
@@ -182,7 +182,7 @@ test('a node that does not know a topic catches up before it says so', async () 
   assert.equal(behind.storage.catchUps, 1)
 })
 
-test('a batch for a topic that its leader does not know yet is taken', async () => {
+test('a leader accepts a batch for a new topic that it has not heard of yet', async () => {
   const all = await TestCluster.open(3)
   all.node(2).storage.fallBehind()
   await all.node(1).ask(apis.createTopics, 7, { topics: [{ name: 't', ...asked }] })
@@ -191,7 +191,7 @@ test('a batch for a topic that its leader does not know yet is taken', async () 
   assert.equal(errorIn(responses[0]!.partitions[0]), 'NONE')
 })
 
-test('what comes behind a request that waits for news of its topic does not overtake it', async () => {
+test('a request that waits for topic metadata is not overtaken on its connection', async () => {
   const all = await TestCluster.open(3)
   const { storage, ask } = all.node(2)
   const arrived = Promise.withResolvers<void>()
@@ -212,7 +212,7 @@ test('what comes behind a request that waits for news of its topic does not over
   assert.equal(errorIn(await versions), 'NONE')
 })
 
-test('without a quorum a node answers what it knows', async () => {
+test('a node without a quorum responds from its stale metadata', async () => {
   const all = await TestCluster.open(3)
   const { storage } = all.node(2)
   storage.fallBehind()
@@ -222,7 +222,7 @@ test('without a quorum a node answers what it knows', async () => {
   assert.equal(errorIn((await produce(all.node(2))).partition), 'UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test('a topic gets as many replicas as there are nodes, up to three, unless something else is set', async () => {
+test('the default replication factor is the number of nodes, up to three, unless it is configured', async () => {
   const factor = async (nodes: number, set: Record<string, string> = {}) => {
     const all = await TestCluster.open(nodes, set)
     const answer = await all.node(1).ask(apis.metadata, 12, { topics: [{ name: 'new' }] })
@@ -232,7 +232,7 @@ test('a topic gets as many replicas as there are nodes, up to three, unless some
   assert.equal(await factor(3, { 'default.replication.factor': '1' }), 1)
 })
 
-test('more replicas than nodes are refused in the words of Kafka', async () => {
+test("a replication factor above the number of nodes is refused with Kafka's error message", async () => {
   const all = await TestCluster.open(2)
   const { topics } = await all.node(1).ask(apis.createTopics, 7, { topics: [{ name: 't', ...asked }] })
   assert.equal(errorIn(topics[0]), 'INVALID_REPLICATION_FACTOR')
@@ -242,7 +242,7 @@ test('more replicas than nodes are refused in the words of Kafka', async () => {
   )
 })
 
-test('replicas lie where they are assigned, of new partitions, too', async () => {
+test('CreateTopics and CreatePartitions follow a manual replica assignment', async () => {
   const assigned = { numPartitions: -1, replicationFactor: -1, assignments: [{ partitionIndex: 0, brokerIds: [3, 2] }] }
   const all = await withTopic({}, assigned)
   const grown = [{ name: 't', count: 2, assignments: [{ brokerIds: [2, 1] }] }]
@@ -260,7 +260,7 @@ test('replicas lie where they are assigned, of new partitions, too', async () =>
   )
 })
 
-test('partitions move to other nodes, and it is told which are on their way', async () => {
+test('partition reassignments can be started, listed and cancelled', async () => {
   const all = await withTopic({}, { numPartitions: 2, replicationFactor: 1 })
   const move = async (partitionIndex: number, replicas: number[] | null, more = {}) => {
     const topics = [{ name: 't', partitions: [{ partitionIndex, replicas }] }]
@@ -288,7 +288,7 @@ test('partitions move to other nodes, and it is told which are on their way', as
   assert.equal(partition.move, null)
 })
 
-test('the preferred leader is elected again when it is back', async () => {
+test('ElectLeaders elects the preferred leader once it is back', async () => {
   const all = await withTopic()
   all.cluster.down(1)
   const elect = async () => {
@@ -304,7 +304,7 @@ test('the preferred leader is elected again when it is back', async () => {
   assert.equal(await elect(), 'ELECTION_NOT_NEEDED')
 })
 
-test('each node tells the bytes of its own copies', async () => {
+test('DescribeLogDirs lists only the replicas of the node that is asked', async () => {
   const all = await withTopic({}, { numPartitions: 3, replicationFactor: 1 })
   const { results } = await all.node(2).ask(apis.describeLogDirs, 4, { topics: null })
   assert.deepEqual(

@@ -5,7 +5,7 @@ import { elastic } from '../base/feature-levels.ts'
 import type { NodeId } from '../base/ids.ts'
 import { timedCluster } from './testing/timed-cluster.ts'
 
-test('the segments of a node that is down are copied after tidelog.cluster.absence.ms', async () => {
+test('the segments of a node that is down are re-replicated after tidelog.cluster.absence.ms', async () => {
   await using all = await timedCluster(4, { set: { 'tidelog.cluster.absence.ms': '4000' } })
   await all.create(3)
   await all.append('k', 'v')
@@ -20,7 +20,7 @@ test('the segments of a node that is down are copied after tidelog.cluster.absen
   await all.until('another node has the segment', hasMoved, 6000)
 })
 
-test('a drain is refused with the nodes of an earlier release, and changes nothing', async () => {
+test('a drain is refused and changes nothing while other nodes run an earlier release', async () => {
   await using all = await timedCluster(3)
   const { node, health } = all.cluster.node(1).engine
   const { nodes } = node.metadata
@@ -34,7 +34,7 @@ test('a drain is refused with the nodes of an earlier release, and changes nothi
 })
 
 for (const flush of ['sync', 'relaxed']) {
-  test(`a broker without replicas finds records by time, also after a move, with tidelog.flush=${flush}`, async () => {
+  test(`a broker without replicas finds offsets by time, also after a failover (flush=${flush})`, async () => {
     await using all = await timedCluster(4, { roles: ['both', 'storage', 'storage', 'broker'] })
     await all.create([2, 3], { 'tidelog.flush': flush })
     const times: number[] = []

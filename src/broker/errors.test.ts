@@ -533,7 +533,7 @@ async function sessionIsRefused(version: number, sessionEpoch: number): Promise<
 }
 
 for (const [error, provoke] of Object.entries(provocations)) {
-  test(`${error} is answered`, async () => {
+  test(`a request can fail with ${error}`, async () => {
     assert.equal(await provoke(), error)
   })
 }
@@ -556,7 +556,7 @@ const provokedElsewhere: Readonly<Record<string, readonly KafkaErrorName[]>> = {
   ],
 }
 
-test('there is no other error in the sources', () => {
+test('every Kafka error that the sources name is provoked by a test', () => {
   const known = new Set(Object.keys(kafkaErrors))
   const root = `${import.meta.dirname}/../`
   const files = [

@@ -27,13 +27,13 @@ async function lookFor(configs: Readonly<Record<string, string>>) {
 }
 
 describe('a codec that is not installed', () => {
-  it('keeps no batch from being stored whose records need not be known', async () => {
+  it('does not prevent storing a batch whose records need no inspection', async () => {
     const checked = await lookFor({})
     assert.ok(checked.error === 'NONE')
     assert.equal(checked.batch.header.maxTimestamp, nowMs, 'kept as long as if it were of now')
   })
 
-  it('is named to whoever sends it where they must be', async () => {
+  it("is named in the producer's error if the records must be inspected", async () => {
     for (const configs of [{ 'cleanup.policy': 'compact' }, { 'compression.type': 'gzip' }]) {
       const checked = await lookFor(configs)
       assert.ok(checked.error === 'UNSUPPORTED_COMPRESSION_TYPE')
@@ -41,7 +41,7 @@ describe('a codec that is not installed', () => {
     }
   })
 
-  it('is why a program is given no records, and can go on behind them', async () => {
+  it('makes decoding return no records, with the reason and the next offset to read', async () => {
     const bounds = { recordsMax: 10, bytesMax: 1000 }
     const { records, damage } = await decodeRecords(ropeOf(bytes), 0 as Offset, compute, bounds)
     assert.deepEqual({ records, damage }, { records: [], damage: { why, next: 1 } })

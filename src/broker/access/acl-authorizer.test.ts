@@ -30,7 +30,7 @@ async function world(configs: Record<string, string> = {}) {
   return { ...made, change, from, names }
 }
 
-test('a change of the rules holds for the next request of every connection', async () => {
+test('an ACL change applies to the next request of every connection', async () => {
   const { storage, change, names } = await world()
   await storage.add('orders')
   await storage.add('other')
@@ -42,7 +42,7 @@ test('a change of the rules holds for the next request of every connection', asy
   assert.deepEqual(await names({ principal: 'User:root' }), ['orders', 'other'])
 })
 
-test('a rule may be for one address', async () => {
+test('an ACL can be limited to one client address', async () => {
   const { storage, change, names } = await world()
   await storage.add('orders')
   await change({ host: '192.0.2.1' })
@@ -50,7 +50,7 @@ test('a rule may be for one address', async () => {
   assert.deepEqual(await names({ principal: 'User:a', clientHost: '/192.0.2.2' }), [])
 })
 
-test('what no rule speaks of is open to everybody where that is configured', async () => {
+test('allow.everyone.if.no.acl.found opens only the topics that have no ACL', async () => {
   const { storage, change, names } = await world({ 'allow.everyone.if.no.acl.found': 'true' })
   await storage.add('orders')
   await storage.add('other')
@@ -58,7 +58,7 @@ test('what no rule speaks of is open to everybody where that is configured', asy
   assert.deepEqual(await names(), ['other'])
 })
 
-test('the first user makes rules hold', async () => {
+test('creating the first user turns on ACL checks', async () => {
   const { storage, names } = await world({ 'authorizer.class.name': '' })
   await storage.add('orders')
   assert.deepEqual(await names(), ['orders'])
@@ -69,7 +69,7 @@ test('the first user makes rules hold', async () => {
   assert.deepEqual(await names({ principal: 'User:first' }), ['orders'])
 })
 
-test('whoever may write to some topic may do it without duplicates', async () => {
+test('Write on any topic lets a client get an idempotent producer id', async () => {
   const { ask, change, from } = await world()
   const request = { transactionalId: null, transactionTimeoutMs: 0 }
   const init = async () => errorIn(await ask(apis.initProducerId, 4, request, from))
@@ -80,7 +80,7 @@ test('whoever may write to some topic may do it without duplicates', async () =>
   assert.equal(await init(), 'CLUSTER_AUTHORIZATION_FAILED')
 })
 
-test('a transactional batch needs the transactional id besides the topic', async () => {
+test('a transactional batch needs an ACL on the transactional id as well as on the topic', async () => {
   const { ask, storage, change, from } = await world()
   await storage.add('orders')
   await change({ operation: operations.WRITE })
@@ -91,7 +91,7 @@ test('a transactional batch needs the transactional id besides the topic', async
   assert.equal(errorIn(answer.responses[0]?.partitionResponses[0]), 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
 })
 
-test('topics are made by who may on the cluster, or by who may under that name', async () => {
+test('creating a topic needs Create on the cluster or on the topic name', async () => {
   const { ask, change, from } = await world()
   const make = async (name: string) => {
     const topics = [{ name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }]

@@ -16,7 +16,7 @@ const aclFilter = {
 const transaction = { transactionalId: 'x', producerId: 0, producerEpoch: 0 }
 const transactionV3 = { v3AndBelowTransactionalId: 'x', v3AndBelowProducerId: 0, v3AndBelowProducerEpoch: 0 }
 
-test('who may do nothing is told so by every API with a rule', async () => {
+test('every API that needs an ACL returns its authorization error to a client without permissions', async () => {
   const asked: AccessRule[] = []
   const denyAll: Access = { check: (_principal, rule) => asked.push(rule) < 0 }
   const { ask, storage } = await testBroker({}, denyAll)
@@ -182,7 +182,7 @@ test('who may do nothing is told so by every API with a rule', async () => {
   assert.deepEqual(all.topics, [], 'what one may not see is not listed')
 })
 
-test('who may do nothing is told so by every command of the text protocol with a rule', async () => {
+test('every text protocol command that needs an ACL refuses a client without permissions', async () => {
   const denyAll: Access = { check: () => false }
   const { broker, storage, clock } = await testBroker({}, denyAll)
   await storage.add('secret')
@@ -213,7 +213,7 @@ test('who may do nothing is told so by every command of the text protocol with a
   await gateway.close()
 })
 
-test('authorised operations are the bits that Kafka sends', () => {
+test('authorized operations use the same bits as in Kafka', () => {
   const all: Access = { check: () => true }
   assert.equal(authorizedOperations(all, 'User:a', 'topic', 't'), 0b1101_1111_1000)
   assert.equal(authorizedOperations(all, 'User:a', 'cluster', 'kafka-cluster'), 0b1_1111_1010_0000)

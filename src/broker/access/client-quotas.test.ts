@@ -56,7 +56,7 @@ test('quotas are set, listed by filters and removed', async () => {
   assert.deepEqual(await describe([ofA], true), [])
 })
 
-test('a quota that makes no sense, or that nobody would keep to, is refused', async () => {
+test('a quota with an invalid entity, key or value is refused', async () => {
   const { set } = await world()
   assert.equal(await set({}, 1), 'INVALID_REQUEST')
   assert.equal(await set({ user: 'a' }, 0), 'INVALID_REQUEST')
@@ -71,7 +71,7 @@ test('a quota that makes no sense, or that nobody would keep to, is refused', as
   assert.equal(await set({ user: 'a' }, 0.5, 'controller_mutation_rate'), 'NONE')
 })
 
-test('the nearest quota holds, and each client has a default for itself', async () => {
+test('the most specific quota applies, and a default quota is counted separately for each user', async () => {
   const { set, charge } = await world()
   await set({ user: null }, 100)
   await set({ user: 'a' }, 1_000)
@@ -81,7 +81,7 @@ test('the nearest quota holds, and each client has a default for itself', async 
   assert.deepEqual([charge('a', 'x', 11_000), charge('a', 'y', 1_000), charge('a', 'quick', 11_000)], [1_000, 2_000, 0])
 })
 
-test('who is quiet as long as he is told may go on', async () => {
+test('a client that waits out its throttle time is no longer throttled', async () => {
   const { set, charge, clock } = await world()
   await set({ user: 'a' }, 100)
   assert.equal(charge('a', '', 2_000), 10_000)
@@ -89,7 +89,7 @@ test('who is quiet as long as he is told may go on', async () => {
   assert.equal(charge('a', '', 100), 0)
 })
 
-test('a producer above its quota is answered, told so, and to be left unread', async () => {
+test('a producer over its quota gets a response, and its connection is muted', async () => {
   const { ask, broker, storage, set } = await world()
   await storage.add('orders')
   const produce = async (acks: number) => {
@@ -110,7 +110,7 @@ test('a producer above its quota is answered, told so, and to be left unread', a
   assert.deepEqual([silent?.length, silent?.quietMs], [emptyRope.length, 30_000])
 })
 
-test('by the text protocol, who used more waits before his next command', async () => {
+test('a text protocol client over its quota waits before its next command', async () => {
   const { broker, storage, clock, set } = await world()
   await storage.add('orders')
   await set({ user: 'a' }, 100)
@@ -136,7 +136,7 @@ test('by the text protocol, who used more waits before his next command', async 
   await text.close()
 })
 
-test('who changes more partitions than his quota is refused, or kept quiet where he knows no such error', async () => {
+test('controller_mutation_rate refuses a client over its quota, or only throttles an old client', async () => {
   const { ask, clock, set } = await world()
   await set({ user: 'ANONYMOUS' }, 1, 'controller_mutation_rate')
   const create = async (name: string, version: number, partitions = 10) => {
@@ -165,7 +165,7 @@ test('who changes more partitions than his quota is refused, or kept quiet where
   assert.deepEqual([errorIn(asked.topics[0]), asked.throttleTimeMs], ['NONE', 11_000])
 })
 
-test('an address opens as many connections as its quota lets it; the others do not count', async () => {
+test('connection_creation_rate limits each address, and attempts over the limit do not count', async () => {
   const { set, quotas, clock } = await world()
   await set({ ip: null }, 1, 'connection_creation_rate')
   await set({ ip: '192.0.2.9' }, 100, 'connection_creation_rate')
@@ -177,7 +177,7 @@ test('an address opens as many connections as its quota lets it; the others do n
   assert.equal(open('192.0.2.1', 50), 10)
 })
 
-test('who has used up his quota by one door waits at the others for what they charge', async () => {
+test('a quota that is used up at one listener also throttles the others, for that quota type only', async () => {
   const { set, ask, broker, clock } = await world()
   await ask(apis.createTopics, 7, {
     topics: [{ name: 't', numPartitions: 1, replicationFactor: -1, assignments: [], configs: [] }],
@@ -207,7 +207,7 @@ test('who has used up his quota by one door waits at the others for what they ch
   assert.equal(writing(), 10_000)
 })
 
-test('a quota for the alias of a certificate applies, and comes before the default', async () => {
+test('a quota on the alias of a certificate takes precedence over the default quota', async () => {
   const { set, ask, broker, storage } = await world()
   await storage.add('t')
   await set({ user: null }, 1e9)
@@ -223,7 +223,7 @@ test('a quota for the alias of a certificate applies, and comes before the defau
   assert.ok(broker.gateway('User:a', '', { alias: 'User:emailAddress=a@b' }).owedMs(['producer_byte_rate']) > 0)
 })
 
-test('a take from a queue counts for the consumer quota of its caller, and an empty one does not', async () => {
+test('taking jobs from a queue counts toward the consumer quota, and an empty take does not', async () => {
   const { set, storage, broker } = await world()
   await storage.add('jobs')
   await set({ user: 'ada' }, 1_000, 'consumer_byte_rate')

@@ -118,7 +118,7 @@ const ofNoClient: readonly Api[] = [
   ...[apis.expireDelegationToken, apis.describeDelegationToken],
 ]
 
-test('every API that a client can reach has a case for tenants', async () => {
+test('the tenant isolation test covers every API that a client can reach', async () => {
   const { broker } = await testBroker()
   const cases = [...requestsAbout('a', '' as TopicId, 'a').map(({ api }) => api), ...ofCluster, ...ofNoClient]
   const missing = []
@@ -207,7 +207,7 @@ test('no API shows or changes anything of another tenant, whatever the ACLs allo
   await until(broker.close())
 })
 
-test('a prefix ends at its dot, and ACLs apply inside it', async () => {
+test("a tenant's prefix includes its dot, and ACLs apply within the prefix", async () => {
   const { broker, storage, ask, allow } = await world({}, { 'allow.everyone.if.no.acl.found': 'false' })
   const may = (user: string, rule = accessRules.produce, ...names: string[]) =>
     names.filter(name => broker.gateway(`User:${user}`).refusal(rule, name) === null)
@@ -255,7 +255,7 @@ test('a prefix ends at its dot, and ACLs apply inside it', async () => {
   assert.deepEqual(may('kafka/host.example', accessRules.produce, 'orders', 'kafka.a'), ['orders'])
 })
 
-test("a tenant's super user writes only ACLs that concern no other client", async () => {
+test("a tenant's super user can create ACLs only for the tenant's own users and resources", async () => {
   const { ask } = await world()
   const add = async (spec: Partial<Parameters<typeof aclsOf>[0]>, by = 'acme/admin') => {
     const creations = aclsOf({ user: 'acme/bob', operations: [3], ...spec }).map(acl => ({
@@ -284,7 +284,7 @@ test("a tenant's super user writes only ACLs that concern no other client", asyn
   assert.deepEqual(results.map(errorIn), ['NONE', 'NONE'], 'one request removes all users, in any order')
 })
 
-test('a tenant is not added over what exists, and a refusal does not raise the feature level', async () => {
+test('a tenant whose name is in use is refused, and the refusal does not raise the feature level', async () => {
   const node = await testBroker({ 'super.users': 'User:ops/eve', 'offsets.topic.num.partitions': '1' })
   assert.match(await changeTenant(node, 'add', 'acme'), /tenants need ACLs/)
   await addUsers(node.storage, 'root')
@@ -334,7 +334,7 @@ test('concurrent requests at three nodes do not exceed the limit on partitions',
   )
 })
 
-test('a tenant at its limit on bytes stores nothing more, but reads, and produces again after deleting', async () => {
+test('a tenant at its byte limit cannot produce until it deletes records, but can still read', async () => {
   const { broker, ask, storage, until, ...node } = await world({ partitions: 2, bytes: 2 * mebibyte })
   const own = broker.gateway('User:acme/admin')
   const settings = { deadLetters: 'dlq.acme.jobs', partitions: 1 }
@@ -489,7 +489,7 @@ test("a retry does not deliver a tenant's record as a job of a topic outside it"
 })
 
 for (const rate of ['produceRate', 'consumeRate'] as const) {
-  test(`the bytes of a tenant with ten users are within 10 % of its ${rate} over a minute`, async t => {
+  test(`a tenant with ten users is held to within 10% of its ${rate} over a minute`, async t => {
     const perSecond = 50_000
     const { broker, storage, clock, allow } = await world({ [rate]: perSecond })
     await allow({ user: '*', operations: [2], topic: '*' })

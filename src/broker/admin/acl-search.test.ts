@@ -26,7 +26,7 @@ function indexOf(acls: readonly Acl[]): AclIndex {
   return index
 }
 
-test('a search finds what a scan finds, in the same order', async () => {
+test('an indexed ACL search returns the same ACLs as a full scan, in the same order', async () => {
   const prng = new Prng(1)
   const [names, principals, hosts] = [
     ['*', 'a', 'ab', 'abc', 'b'],
@@ -65,7 +65,7 @@ function counted(of: (at: number) => Pick<Acl, 'resourceName' | 'principal'>) {
   return { counts, acls: Array.from({ length: 2_000 }, (_, at) => new Proxy<Acl>({ ...plain, ...of(at) }, { get })) }
 }
 
-test('the cost of a search is not the product of filters and ACLs', async () => {
+test('an ACL search does not read every ACL for every filter', async () => {
   const { acls, counts } = counted(at => ({ resourceName: `t${at}`, principal: `User:${at}` }))
   const kinds = [
     { resourceName: 't7' },
@@ -82,7 +82,7 @@ test('the cost of a search is not the product of filters and ACLs', async () => 
   assert.ok(counts.reads < 10 * acls.length, `${counts.reads} reads`)
 })
 
-test("a check does not read other principals' ACLs for its resource", () => {
+test("an ACL check does not read other principals' ACLs for the resource", () => {
   const { acls, counts } = counted(at => ({ resourceName: '*', principal: `User:${at}` }))
   const index = indexOf(acls)
   counts.reads = 0

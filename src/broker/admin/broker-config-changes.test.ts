@@ -14,7 +14,7 @@ import { timedCluster } from '../testing/timed-cluster.ts'
 const topicSpec = { name: 't', partitions: 1, replicationFactor: 1, configs: new Map<string, string>() }
 
 describe('dynamic broker configs of one node', () => {
-  it('rank between the topic and the start, hold for existing topics at once, and outlive a kill and a snapshot', async () => {
+  it('rank between topic and static configs, apply to existing topics at once, and survive a kill', async () => {
     const set = { 'log.retention.hours': '100', 'message.max.bytes': '5000' }
     const disk = new MemoryDisk()
     {
@@ -51,7 +51,7 @@ describe('dynamic broker configs of one node', () => {
     assert.equal(node.engine.topicByName('t')?.settings.retentionMs, 6_000_000)
   })
 
-  it('are replaced as a whole by AlterConfigs, in the scope that it names', async () => {
+  it('are replaced as a whole by AlterConfigs, only in the scope that it names', async () => {
     const kafka = await testBroker()
     await alterConfigs(kafka, 'cluster', { 'log.roll.ms': '5000' })
     await alterConfigs(kafka, 1, { 'log.roll.ms': '6000' })
@@ -66,7 +66,7 @@ describe('dynamic broker configs of one node', () => {
     assert.match((await describeConfigs(kafka, 1))['log.roll.ms'] ?? '', /^6000 from 2/)
   })
 
-  it('append to the list that they inherit', async () => {
+  it('start from the inherited list in an APPEND', async () => {
     const kafka = await testBroker()
     const resources = [
       {
@@ -79,7 +79,7 @@ describe('dynamic broker configs of one node', () => {
     assert.match((await describeConfigs(kafka, 'cluster'))['log.cleanup.policy'] ?? '', /^delete,compact from 3/)
   })
 
-  it('raise the feature level with the first real change only', async () => {
+  it('raise the feature level only when a value really changes', async () => {
     await using node = await startNode(new MemoryDisk())
     await alterConfigs(node, 1, { 'leader.replication.throttled.rate': null })
     await alterConfigs(node, 1, { 'log.retention.ms': '1' }, { validateOnly: true })
@@ -88,7 +88,7 @@ describe('dynamic broker configs of one node', () => {
     assert.equal(node.engine.node.metadata.featureLevel, 10)
   })
 
-  it('are refused as Kafka refuses them, as a whole, with advice and without the value', async () => {
+  it('are refused as a whole with the error codes of Kafka, with advice and without secret values', async () => {
     const kafka = await testBroker()
     const refusals = [
       [
@@ -115,7 +115,7 @@ describe('dynamic broker configs of one node', () => {
     assert.equal(kafka.storage.brokerConfigs.stored.version, 0)
   })
 
-  it('advise --set only for a config that a start accepts', async () => {
+  it('suggest --set in a refusal only if the broker accepts that config at startup', async () => {
     const kafka = await testBroker()
     let advised = 0
     for (const [name, shown] of Object.entries(await describeConfigs(kafka, 1))) {
@@ -152,7 +152,7 @@ describe('dynamic broker configs of one node', () => {
 })
 
 describe('dynamic broker configs in a cluster', () => {
-  it('that are changed at once through all nodes are all kept, and each node goes by its own', async () => {
+  it('are all kept when changed concurrently at all nodes, and each node applies its own values', async () => {
     await using timed = await timedCluster(3)
     const { cluster } = timed
     await timed.create(3)
@@ -172,7 +172,7 @@ describe('dynamic broker configs in a cluster', () => {
     }
   })
 
-  it('are really removed through a node that has not heard of them yet', async () => {
+  it('can be removed through a node that has not received them yet', async () => {
     await using timed = await timedCluster(3)
     const { cluster } = timed
     const controller = cluster.node(1).engine.node.leader as number
@@ -186,7 +186,7 @@ describe('dynamic broker configs in a cluster', () => {
     assert.deepEqual(await describeConfigs(cluster.node(controller), 'cluster'), {})
   })
 
-  it('make retention delete, and the controller change the quorum and unclean elections', async () => {
+  it('take effect for retention, min.insync.replicas and unclean leader election', async () => {
     await using timed = await timedCluster(3, { retentionCheckMs: 200 })
     await timed.create(3)
     await timed.append('k', 'v')
@@ -209,7 +209,7 @@ describe('dynamic broker configs in a cluster', () => {
     await timed.until('it is as before', () => replication()?.minInsync === 2 && replication()?.uncleanSeal === false)
   })
 
-  it('end the rest that compaction began under a longer log.cleaner.backoff.ms', async () => {
+  it('apply a shorter log.cleaner.backoff.ms to a backoff that has already begun', async () => {
     await using timed = await timedCluster(1, { set: { 'log.cleaner.backoff.ms': '86400000' } })
     await timed.create(1, { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0' })
     for (const values of [['1', '2'], ['3'], ['4']]) {
@@ -222,7 +222,7 @@ describe('dynamic broker configs in a cluster', () => {
     await timed.until('it is compacted', async () => (await timed.read())[0] === 'k=2', 5000)
   })
 
-  it('are refused while a member runs an earlier release, except for removals', async () => {
+  it('are refused while a node runs an earlier release, except for removals', async () => {
     await using timed = await timedCluster(3)
     const { cluster } = timed
     await timed.wait(1000)

@@ -22,7 +22,7 @@ function brokerConfig(name: string, set: Record<string, string> = {}, facts: Rec
   return describeBrokerConfigs(brokerConfigs(set), new Map(Object.entries(facts))).find(config => config.name === name)!
 }
 
-test('a value comes from the topic, from the broker or from the default', () => {
+test('a topic config takes its value from the topic, the broker or the default', () => {
   const segmentBytes = topicConfig('segment.bytes', {}, { 'segment.bytes': '1048576' })
   assert.deepEqual([segmentBytes.value, segmentBytes.source], ['1048576', topic])
   const retention = topicConfig('retention.ms', { 'log.retention.hours': '1' })
@@ -31,7 +31,7 @@ test('a value comes from the topic, from the broker or from the default', () => 
   assert.deepEqual([policy.value, policy.source], ['delete', byDefault])
 })
 
-test('pitfall 26: synonyms say what else gives it a value, the winner first', () => {
+test('synonyms list all sources of a config in order of precedence', () => {
   const set = { 'log.retention.hours': '1', 'log.retention.minutes': '5' }
   assert.deepEqual(topicConfig('retention.ms', set, { 'retention.ms': '7' }).synonyms, [
     { name: 'retention.ms', value: '7', source: topic },
@@ -46,24 +46,24 @@ test('pitfall 26: synonyms say what else gives it a value, the winner first', ()
   assert.deepEqual(topicConfig('flush.ms').synonyms, [])
 })
 
-test('what would be a false promise is read-only at its default, all else of a topic can be altered', () => {
+test('an unsupported topic config is read-only, and the others can be altered', () => {
   const readOnly = (name: string) => topicConfig(name).readOnly
   assert.deepEqual(['retention.ms', 'cleanup.policy', 'compression.type'].map(readOnly), [false, false, false])
   assert.deepEqual(['flush.ms', 'preallocate', 'remote.storage.enable'].map(readOnly), [false, false, true])
 })
 
-test('documentation says what has no effect', () => {
+test('the documentation of a config says if it has no effect', () => {
   assert.match(topicConfig('flush.ms').doc, /No effect here: every record is synced/)
   assert.doesNotMatch(topicConfig('segment.bytes').doc, /effect/)
 })
 
-test("what only Apache Kafka's brokers have is told where it was given", () => {
+test('a broker config that only Apache Kafka uses is described only if it was set', () => {
   const given = brokerConfig('num.io.threads', { 'num.io.threads': '8' })
   assert.deepEqual([given.value, given.source], ['8', broker])
   assert.equal(brokerConfig('num.io.threads'), undefined)
 })
 
-test("types are told by Kafka's numbers", () => {
+test("config types use Kafka's type codes", () => {
   assert.equal(topicConfig('preallocate').typeCode, 1)
   assert.equal(topicConfig('compression.type').typeCode, 2)
   assert.equal(topicConfig('segment.bytes').typeCode, 3)
@@ -73,7 +73,7 @@ test("types are told by Kafka's numbers", () => {
   assert.equal(topicConfig('cleanup.policy').typeCode, 7)
 })
 
-test("a broker's configs are its own and those that give topics their defaults; the dynamic ones can be altered", () => {
+test('a broker describes its own configs and the topic defaults; only dynamic ones can be altered', () => {
   const described = describeBrokerConfigs(brokerConfigs(), new Map())
   const names = described.map(({ name }) => name)
   for (const { name } of brokerConfigTable) assert.ok(names.includes(name), name)
@@ -83,7 +83,7 @@ test("a broker's configs are its own and those that give topics their defaults; 
   assert.equal(brokerConfig('broker.rack').value, null)
 })
 
-test("a broker's coarser units stand behind the finer one", () => {
+test('log.retention.hours is listed as a synonym of log.retention.ms', () => {
   const ms = brokerConfig('log.retention.ms', { 'log.retention.hours': '2' })
   assert.equal(ms.value, null)
   assert.deepEqual(
@@ -97,7 +97,7 @@ test("a broker's coarser units stand behind the finer one", () => {
   assert.deepEqual([hours.value, hours.source, hours.synonyms.length], ['2', broker, 2])
 })
 
-test('facts of the running node win over what the table says', () => {
+test('the actual values of the running node override the config table', () => {
   const listeners = brokerConfig('listeners', {}, { listeners: 'PLAINTEXT://localhost:19092' })
   assert.deepEqual([listeners.value, listeners.source], ['PLAINTEXT://localhost:19092', broker])
   assert.equal(listeners.synonyms[0]?.value, 'PLAINTEXT://localhost:19092')

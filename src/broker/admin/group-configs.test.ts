@@ -20,7 +20,7 @@ const limit = 'share.delivery.count.limit'
 const configs = brokerConfigs()
 
 describe('group configs', () => {
-  it('outrank those of the broker, raise the level only when they change, and outlive a snapshot and a kill', async () => {
+  it('override broker configs, raise the feature level only on a change, and survive a kill', async () => {
     const set = { [`group.${limit}`]: '7' }
     const disk = new MemoryDisk()
     {
@@ -77,7 +77,7 @@ describe('group configs', () => {
     assert.deepEqual(kafka.storage.groupConfigs.groupIds(), [])
   })
 
-  it('are typed, keep what an operator set against a default, and are capped to the bounds of the moment', async () => {
+  it('are parsed, are not overwritten by a default, and are capped to the current broker limits', async () => {
     const deps = { storage: (await testBroker()).storage, configs }
     assert.equal(await setGroupConfigs(deps, 'g', { 'share.auto.offset.reset': 'by_duration:P1DT1.5S' }), null)
     const values = { [limit]: 50, 'errors.deadletterqueue.topic.name': 'dlq.t' }
@@ -94,7 +94,7 @@ describe('group configs', () => {
     assert.deepEqual([capped.deliveryCountLimit, capped.heartbeatIntervalMs], [10, 1000])
   })
 
-  it('exist for a bounded number of groups, also when the last ones come at once', async () => {
+  it('exist for a limited number of groups, even with concurrent requests', async () => {
     const deps = { storage: (await testBroker()).storage, configs }
     const stored = deps.storage.metadata.current!.groupConfigs
     for (let index = 1; index < configuredGroupsMax; index++)
@@ -104,7 +104,7 @@ describe('group configs', () => {
     assert.deepEqual([await set('a', 4), await set('a', null), await set('b', 3)], [undefined, undefined, undefined])
   })
 
-  it('wait for the last node to be upgraded', async () => {
+  it('are refused until the last node is upgraded', async () => {
     const kafka = await testBroker()
     const metadata = kafka.storage.metadata.current!
     const boot = { nodeId: 2 as NodeId, diskId: 'd'.repeat(32) as DiskId }
@@ -141,7 +141,7 @@ describe('group configs', () => {
     assert.equal(metadata.featureLevel, keyConcurrency)
   })
 
-  it('reach every node of a cluster, and changes that meet are both made', async () => {
+  it('reach every node of a cluster, and concurrent changes are both applied', async () => {
     await using world = await timedCluster(3)
     const third = { storage: world.cluster.node(3).engine, configs }
     const heard = () => groupConfigOf(third, 'g').share
@@ -157,7 +157,7 @@ describe('group configs', () => {
   })
 })
 
-it('a feature appears once all APIs of its protocol are served', () => {
+it('a feature is advertised only if all APIs of its protocol are served', () => {
   const shown = (...keys: number[]) =>
     featuresOf(keys.map(key => ({ key }) as Api)).map(({ name, level }) => `${name}=${level}`)
   assert.deepEqual(shown(68, 76, 77, 88), ['transaction.version=2'])

@@ -30,7 +30,7 @@ async function brokerWith(resourceType: number, resourceName: string, line: stri
   return broker
 }
 
-test('beside a node of release 0.7.0, each is refused with the reason', async t => {
+test('each config of Kafka 4.4 is refused with the reason while a node runs release 0.7.0', async t => {
   const broker = await testBroker()
   await broker.storage.add('t', 1)
   const outdated = { error: 'UNSUPPORTED_VERSION', message: 'node 3 runs an earlier release' }
@@ -51,14 +51,14 @@ test('each config of Kafka 4.4 is accepted, and raises the feature level', async
   }
 })
 
-test('the prefix of dead letter topics changes while the broker runs', async () => {
+test('the prefix of dead letter topics can be changed while the broker runs', async () => {
   const { storage } = await brokerWith(4, '', 'errors.deadletterqueue.topic.name.prefix=dead.')
   const deps = { storage, configs: { given: new Map<string, string>() } }
   assert.equal(await setGroupConfigs(deps, 'g', { 'errors.deadletterqueue.topic.name': 'dead.g' }), null)
   assert.equal(groupConfigOf(deps, 'g').share.deadLetters?.requiredPrefix, 'dead.')
 })
 
-test('a broker that may not skip the audience of tokens does not start without one', () => {
+test('sasl.oauthbearer.allow.unverified.audience=false requires an expected audience', () => {
   const keys = ['sasl.oauthbearer.jwks.endpoint.url', 'file:///keys'] as const
   const strict = ['sasl.oauthbearer.allow.unverified.audience', 'false'] as const
   const given = [[keys], [keys, strict], [keys, strict, ['sasl.oauthbearer.expected.audience', 'a']]] as const

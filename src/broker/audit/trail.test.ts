@@ -20,7 +20,7 @@ function trailWithEntries() {
   return { clock, entries, trail, by, deny, total }
 }
 
-test('every change is written, with consecutive numbers', () => {
+test('every change is written to the audit trail, with consecutive sequence numbers', () => {
   const { entries, trail, by } = trailWithEntries()
   for (let i = 0; i < 5_000; i++) trail.record({ event: 'group deleted', group: 'g', offsets: 1 }, by('ada'))
   assert.ok(entries.length === 5_000 && entries.every(({ sequence }, i) => sequence === i + 1))
@@ -39,7 +39,7 @@ test('a repeated event is written at once, then counted each minute, and forgott
   assert.deepEqual([counts(), clock.pendingTimers], [[1, 9, 2], 0])
 })
 
-test('no count is lost at a shutdown, nor after it', () => {
+test('repeated events are fully counted during and after a shutdown', () => {
   const { clock, trail, deny, total } = trailWithEntries()
   for (let i = 0; i < 10; i++) deny('eve', 'a')
   trail.stop()
@@ -48,7 +48,7 @@ test('no count is lost at a shutdown, nor after it', () => {
   assert.deepEqual([total(), clock.pendingTimers], [12, 0])
 })
 
-test("one client's denials for 100,000 names stay bounded, and hide no other client", () => {
+test("one client's denials for 100,000 names write few entries, and hide no other client's denial", () => {
   const { entries, trail, deny, total } = trailWithEntries()
   for (let i = 0; i < 100_000; i++) deny('eve', `topic-${i}`)
   deny('bob', 'salaries')
@@ -58,7 +58,7 @@ test("one client's denials for 100,000 names stay bounded, and hide no other cli
   assert.deepEqual([entries.at(-1)?.principal, entries.at(-1)?.details], ['User:eve', { overflow: true }])
 })
 
-test('denials of 100,000 principals stay bounded in every minute, and hide no login', () => {
+test('denials of many principals write a bounded number of entries per minute, and hide no login', () => {
   const { clock, entries, trail, by, deny, total } = trailWithEntries()
   for (let minute = 0; minute < 4; minute++) {
     const before = entries.length
@@ -71,7 +71,7 @@ test('denials of 100,000 principals stay bounded in every minute, and hide no lo
   assert.equal(entries.at(-1)?.principal, 'User:ada')
 })
 
-test("a client's text is shortened", () => {
+test('long strings from a client are truncated in an audit entry', () => {
   const { entries, trail, by } = trailWithEntries()
   const long = 'x'.repeat(30_000)
   trail.record({ event: 'topic read', topic: long }, { ...by(long), clientId: long })

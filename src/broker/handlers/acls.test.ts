@@ -29,7 +29,7 @@ async function world() {
   return { ask, storage, create, describe }
 }
 
-test('rules are written, found by filters and deleted by them', async () => {
+test('ACLs are created, and are described and deleted by filters', async () => {
   const { ask, create, describe } = await world()
   const rules = [
     rule,
@@ -63,7 +63,7 @@ test('rules are written, found by filters and deleted by them', async () => {
   assert.deepEqual(await describe({}), ['orders 3 1', 'or 4 1', '* 3 1'])
 })
 
-test('a rule that makes no sense is refused by itself', async () => {
+test('an invalid ACL is refused without failing the others in the request', async () => {
   const { create, describe } = await world()
   const wrong = [
     { resourceType: 9 },
@@ -80,7 +80,7 @@ test('a rule that makes no sense is refused by itself', async () => {
   assert.deepEqual(await describe({}), ['orders 3 1'])
 })
 
-test('who may not alter the cluster writes no rules', async () => {
+test('a client without Alter on the cluster cannot create ACLs', async () => {
   const { ask } = await world()
   const { results } = await ask(apis.createAcls, 3, { creations: [rule] })
   assert.deepEqual(results.map(errorIn), ['CLUSTER_AUTHORIZATION_FAILED'])

@@ -22,7 +22,7 @@ for (const version of versionsOf(transactionApis.addPartitionsToTxn.request)) {
     assert.deepEqual([transactionState, topics], ['Ongoing', [{ topic: 't', partitions: [0, 2] }]])
   })
 
-  test(`AddPartitionsToTxn ${version} refuses who was replaced, in words that its client knows`, async () => {
+  test(`AddPartitionsToTxn ${version} refuses a fenced producer with the error of that version`, async () => {
     const { client, identity } = await producer()
     await client.init()
     const [error] = await client.add(identity, { t: [0] }, { version })
@@ -30,7 +30,7 @@ for (const version of versionsOf(transactionApis.addPartitionsToTxn.request)) {
   })
 }
 
-test('where one partition does not exist, none is added', async () => {
+test('if one partition does not exist, none is added to the transaction', async () => {
   const { client, identity } = await producer()
   const errors = await client.add(identity, { t: [0, 7], nope: [0], __transaction_state: [0] })
   assert.deepEqual(errors, [
@@ -40,7 +40,7 @@ test('where one partition does not exist, none is added', async () => {
   assert.equal((await client.describe()).transactionState, 'Empty')
 })
 
-test('Q13: clients may ask as brokers do, also whether a partition is in a transaction', async () => {
+test('a client can use verifyOnly to check whether a partition is in a transaction', async () => {
   const { client, identity } = await producer()
   const verify = { version: 5, verifyOnly: true }
   assert.deepEqual(await client.add(identity, { t: [0] }, verify), ['TRANSACTION_ABORTABLE'])
@@ -49,7 +49,7 @@ test('Q13: clients may ask as brokers do, also whether a partition is in a trans
   assert.equal((await client.describe()).topics[0]?.partitions.length, 1)
 })
 
-test('nobody gets a transaction by guessing', async () => {
+test('a wrong producer id or transactional id is refused', async () => {
   const { broker, client, identity } = await producer()
   const { producerId, producerEpoch } = identity
   const strange = { producerId: producerId + 1, producerEpoch }
@@ -60,7 +60,7 @@ test('nobody gets a transaction by guessing', async () => {
   assert.deepEqual(await new TransactionClient(broker, '').add(identity, { t: [0] }), ['INVALID_REQUEST'])
 })
 
-test('AddOffsetsToTxn adds the partition in which the group has its offsets', async () => {
+test("AddOffsetsToTxn adds the group's partition of __consumer_offsets", async () => {
   const { broker, client, identity } = await producer()
   const { producerId, producerEpoch } = identity
   const request = { transactionalId: 'tx', producerId, producerEpoch, groupId: 'g' }

@@ -62,7 +62,7 @@ async function changed(overrides: Record<string, string>, ...configs: Change[]) 
 }
 
 for (const version of versionsOf(apis.alterConfigs.request)) {
-  test(`pitfall 27: AlterConfigs ${version} puts what is given in the place of all overrides`, async () => {
+  test(`AlterConfigs ${version} replaces all overrides of a topic`, async () => {
     const { kafka, overrides } = await withTopic({ 'retention.ms': '5', 'cleanup.policy': 'compact' })
     const [answer] = await replace(kafka, [{ configs: [['segment.ms', ' 7000 ']] }], version)
     assert.deepEqual([errorIn(answer), answer?.errorMessage], ['NONE', null])
@@ -75,7 +75,7 @@ for (const version of versionsOf(apis.alterConfigs.request)) {
 }
 
 for (const version of versionsOf(apis.incrementalAlterConfigs.request)) {
-  test(`pitfall 27: IncrementalAlterConfigs ${version} sets and resets; what is not named stays`, async () => {
+  test(`IncrementalAlterConfigs ${version} sets and deletes only the configs that it names`, async () => {
     const { kafka, overrides } = await withTopic({ 'retention.ms': '5', 'retention.bytes': '6' })
     const configs: Change[] = [
       ['segment.ms', 'set', '7000'],
@@ -88,7 +88,7 @@ for (const version of versionsOf(apis.incrementalAlterConfigs.request)) {
   })
 }
 
-test('pitfall 27: APPEND and SUBTRACT change lists, from the default where there is no override', async () => {
+test('APPEND and SUBTRACT change a list, starting from the default if there is no override', async () => {
   assert.deepEqual(await changed({}, ['cleanup.policy', 'append', 'compact']), [
     'NONE',
     { 'cleanup.policy': 'delete,compact' },
@@ -111,7 +111,7 @@ test('pitfall 27: APPEND and SUBTRACT change lists, from the default where there
   assert.deepEqual(overrides(), { 'cleanup.policy': 'compact,delete' })
 })
 
-test('what brokers need of their own topic stays: without it what groups committed would be lost', async () => {
+test('the cleanup policy and compression type of __consumer_offsets cannot be changed', async () => {
   const kafka = await testBroker()
   const name = '__consumer_offsets'
   const made = { 'cleanup.policy': 'compact', 'compression.type': 'producer' }
@@ -130,7 +130,7 @@ test('what brokers need of their own topic stays: without it what groups committ
   assert.equal(errorIn(answer), 'NONE')
 })
 
-test('pitfall 27: APPEND and SUBTRACT are for lists of topics only', async () => {
+test('APPEND and SUBTRACT are refused for a config that is not a list, or for an invalid item', async () => {
   assert.deepEqual(await changed({ 'retention.ms': '5' }, ['retention.ms', 'append', '6']), [
     'INVALID_CONFIG',
     { 'retention.ms': '5' },
@@ -141,7 +141,7 @@ test('pitfall 27: APPEND and SUBTRACT are for lists of topics only', async () =>
   assert.deepEqual(await changed({}, ['remote.storage.enable', 'append', 'true']), ['INVALID_CONFIG', {}])
 })
 
-test('a resource is changed as a whole or not at all, and what is wrong is said in a sentence', async () => {
+test('one invalid config fails the whole change of a resource, with a message that says why', async () => {
   const wrong: [config: readonly [string, Value], error: string, sentence: RegExp][] = [
     [['retention.ms', 'soon'], 'INVALID_CONFIG', /whole number/],
     [['segment.bytes', '5'], 'INVALID_CONFIG', /at least 1048576/],
@@ -175,7 +175,7 @@ test('a resource is changed as a whole or not at all, and what is wrong is said 
   }
 })
 
-test('what contradicts itself is refused and the rest of the request is served', async () => {
+test('duplicate and invalid resources are refused, and the rest of the request is served', async () => {
   const kafka = await testBroker()
   for (const name of ['a', 'b', 'twice', 'good']) await kafka.storage.add(name)
   const set = (value: string): Change => ['retention.ms', 'set', value]
@@ -222,7 +222,7 @@ test('what contradicts itself is refused and the rest of the request is served',
   assert.deepEqual(twice.map(errorIn), ['INVALID_REQUEST', 'INVALID_REQUEST'])
 })
 
-test('what only validates changes nothing', async () => {
+test('validateOnly changes no configs', async () => {
   const { kafka, overrides } = await withTopic()
   const good = await change(kafka, [{ configs: [['retention.ms', 'set', '1']] }], 1, true)
   const bad = await change(kafka, [{ configs: [['retention.ms', 'set', 'x']] }], 1, true)
@@ -231,7 +231,7 @@ test('what only validates changes nothing', async () => {
   assert.deepEqual(overrides(), {})
 })
 
-test("a broker's read-only configs are set at its start, and the refusal says how", async () => {
+test('a read-only broker config is refused, and the error says how to set it at startup', async () => {
   const { kafka } = await withTopic()
   const alter = async (name: string, ...configs: Change[]) =>
     (await change(kafka, [{ type: broker, name, configs }]))[0]!
@@ -248,7 +248,7 @@ test("a broker's read-only configs are set at its start, and the refusal says ho
   assert.equal(errorIn(replaced), 'INVALID_REQUEST')
 })
 
-test('what has no configs refuses them', async () => {
+test('invalid changes to logger, group and client metrics configs are refused', async () => {
   const { kafka } = await withTopic()
   const answers = await change(kafka, [
     { type: logger, name: '1', configs: [['kafka.log', 'set', 'DEBUG']] },
@@ -266,7 +266,7 @@ test('what has no configs refuses them', async () => {
   ])
 })
 
-test('changes that meet are both made', async () => {
+test('two concurrent config changes are both applied', async () => {
   const { kafka, overrides } = await withTopic()
   const faster = Promise.withResolvers<Awaited<ReturnType<typeof change>>>()
   kafka.storage.beforeConfigure = () => {
@@ -278,7 +278,7 @@ test('changes that meet are both made', async () => {
   assert.deepEqual(overrides(), { 'retention.ms': '1', 'segment.ms': '2' })
 })
 
-test('a topic that others keep changing, that is lost, or whose storage does not answer', async () => {
+test('a config change fails after repeated conflicts, a storage error or a timeout', async () => {
   const there = await withTopic()
   const set = () => change(there.kafka, [{ configs: [['retention.ms', 'set', '1']] }])
   there.kafka.storage.configureRefusal = 'STALE'
@@ -292,7 +292,7 @@ test('a topic that others keep changing, that is lost, or whose storage does not
   assert.deepEqual((await slow).map(errorIn), ['REQUEST_TIMED_OUT'])
 })
 
-test('who may not is told so for each kind of resource', async () => {
+test('an unauthorized client gets the authorization error of each resource type', async () => {
   const asked: AccessRule[] = []
   const kafka = await testBroker({}, { check: (_principal, rule) => asked.push(rule) < 0 })
   await kafka.storage.add('t')

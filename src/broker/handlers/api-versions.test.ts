@@ -84,7 +84,7 @@ const rangesOfKafka: readonly (readonly [number, readonly [number, number]])[] =
 ]
 
 for (const version of versionsOf(api.request)) {
-  test(`ApiVersions ${version} tells exactly what is served`, async () => {
+  test(`ApiVersions ${version} lists exactly the served versions and features`, async () => {
     const answer = await (await testBroker()).ask(api, version, named)
     assert.equal(errorIn(answer), 'NONE')
     const ranges = Object.fromEntries(answer.apiKeys.map(row => [row.apiKey, [row.minVersion, row.maxVersion]]))
@@ -102,7 +102,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('Q1 Produce is advertised from version 0, though 0 to 2 are refused', async () => {
+test('Produce is advertised from version 0, although versions 0 to 2 are refused', async () => {
   const answer = await (await testBroker()).ask(api, 0, {})
   assert.deepEqual(
     answer.apiKeys.find(row => row.apiKey === apis.produce.key),
@@ -110,7 +110,7 @@ test('Q1 Produce is advertised from version 0, though 0 to 2 are refused', async
   )
 })
 
-test('Q2 every exact version by which old librdkafka knows a feature is in its range', async () => {
+test('the advertised ranges include every version by which old librdkafka detects a feature', async () => {
   const answer = await (await testBroker()).ask(api, 0, {})
   const needed = [
     [apis.produce, [3, 7]],
@@ -128,7 +128,7 @@ test('Q2 every exact version by which old librdkafka knows a feature is in its r
 })
 
 for (const version of [6, 7, 32767, -1]) {
-  test(`Q3, pitfall 33: ApiVersions ${version} is answered as version 0 with error 35 and the one range to ask again`, async () => {
+  test(`ApiVersions ${version} gets a version 0 response with UNSUPPORTED_VERSION and the valid range`, async () => {
     // Header of version 0 only; what follows is rubbish, which must not be read.
     const frame = Buffer.from([0, 18, 0, 0, 0, 0, 0, 9, 0xff, 0xff, 0xff, 0xff, 0xff])
     frame.writeInt16BE(version, 2)
@@ -141,7 +141,7 @@ for (const version of [6, 7, 32767, -1]) {
   })
 }
 
-test('Q3 the response header has no tagged fields in any version', async () => {
+test('the ApiVersions response header has no tagged fields, even in a flexible version', async () => {
   const { broker } = await testBroker()
   for (const [version, frame] of [
     [2, Buffer.from([0, 18, 0, 2, 0, 0, 0, 9, 0xff, 0xff])],
@@ -154,7 +154,7 @@ test('Q3 the response header has no tagged fields in any version', async () => {
   }
 })
 
-test('Q4 from version 3 on a client must give its software a proper name and version', async () => {
+test('from version 3, a client must send a valid software name and version', async () => {
   const { ask } = await testBroker()
   const error = async (clientSoftwareName: string, clientSoftwareVersion: string, version = 3) =>
     errorIn(await ask(api, version, { clientSoftwareName, clientSoftwareVersion }))

@@ -92,8 +92,8 @@ async function listed(host: GroupHost, filters = {}) {
   return groups.map(({ groupId, groupType, groupState }) => `${groupId} ${groupType} ${groupState}`)
 }
 
-describe('members', () => {
-  test('the first gets everything at once; the second waits at 200 ms until the first has given up half', async () => {
+describe('consumer group members', () => {
+  test('the first gets all partitions; the second polls every 200 ms until the first revokes half', async () => {
     const broker = await scene()
     const a = await joined(broker, 'a')
     assert.deepEqual([a.epoch, a.partitions, a.intervalMs], [2, [0, 1, 2, 3], 5000])
@@ -119,12 +119,12 @@ describe('members', () => {
     assert.deepEqual(consumerAssignment(view.members[1]!.assignment), [{ topic: 't', partitions: b.partitions }])
   })
 
-  test('version 0 is given its id', async () => {
+  test('get their member id from the coordinator in version 0', async () => {
     const { memberId, memberEpoch } = await send(await scene(), { ...joining, memberId: '' }, 0)
     assert.deepEqual([memberId?.length, memberEpoch], [36, 2])
   })
 
-  test('one that does not revoke in time, or is silent for a session, is removed', async () => {
+  test('are removed if they do not revoke partitions in time, or if their session times out', async () => {
     const broker = await scene()
     const [a, b] = [await joined(broker, 'a'), await joined(broker, 'b')]
     await send(broker, { memberId: 'a', memberEpoch: a.epoch })
@@ -134,7 +134,7 @@ describe('members', () => {
     assert.deepEqual(await listed(broker), ['g consumer Empty'])
   })
 
-  test('the previous epoch is accepted only from a member that owns nothing but its own', async () => {
+  test('can use their previous epoch only if they claim no partitions of other members', async () => {
     const broker = await scene()
     const [a, b] = [await joined(broker, 'a'), await joined(broker, 'b')]
     await settle(a, b)
@@ -156,7 +156,7 @@ describe('members', () => {
     assert.equal(await a.beat({ memberEpoch: 3 }), 'FENCED_INSTANCE_ID')
   })
 
-  test('an operator removes a static member with LeaveGroup, and a reset of the broker removes all', async () => {
+  test('an operator removes a static member with LeaveGroup, and can dismiss all members', async () => {
     const broker = await scene()
     const [a, b] = [await joined(broker, 'a', { instanceId: 'i' }), await joined(broker, 'b')]
     const members = ['i', 'other'].map(groupInstanceId => ({ memberId: '', groupInstanceId }))
@@ -167,7 +167,7 @@ describe('members', () => {
     assert.equal(await b.beat(), 'UNKNOWN_MEMBER_ID')
   })
 
-  test('choose the assignor, and the group config sets their interval', async () => {
+  test('choose the assignor, and the group config sets their heartbeat interval', async () => {
     const broker = await scene()
     await setGroupConfigs({ storage: broker.storage, configs: brokerConfigs(quick) }, 'g', {
       'consumer.heartbeat.interval.ms': 7000,
@@ -180,7 +180,7 @@ describe('members', () => {
     assert.deepEqual([(await groupOf(broker)).assignorName, a.intervalMs], ['range', 7000])
   })
 
-  test('follow a topic that comes, grows and is made again', async () => {
+  test('get new assignments when a topic is created, grows or is recreated', async () => {
     const broker = await scene()
     const a = await joined(broker, 'a', { subscribedTopicNames: ['u'] })
     const { id } = await broker.storage.add('u', 1)
@@ -193,7 +193,7 @@ describe('members', () => {
     assert.deepEqual(a.assigned, [{ topicId: next.id, partitions: [0, 1] }])
   })
 
-  test('go on at another coordinator with their epochs and partitions', async () => {
+  test('keep their epochs and partitions when the coordinator moves', async () => {
     const all = await TestCluster.open(3, quick)
     await all.node(1).storage.createTopic({ name: 't', partitions: 4, replicationFactor: 3, configs: new Map() })
     const find = all.node(1).ask(apis.findCoordinator, 6, { keyType: 0, coordinatorKeys: ['g'] })
@@ -210,8 +210,8 @@ describe('members', () => {
   })
 })
 
-describe('rights and bad input', () => {
-  test('a pattern matches whole names that the member may describe', async () => {
+describe('authorization and invalid requests', () => {
+  test('a regex subscription matches whole topic names that the member may describe', async () => {
     const hidden = new Set(['t-secret'])
     const broker = await scene(
       {},
@@ -229,7 +229,7 @@ describe('rights and bad input', () => {
     assert.deepEqual(await topics(), ['t-secret'])
   })
 
-  test('a refused heartbeat makes no group', async () => {
+  test('a refused heartbeat creates no group', async () => {
     const broker = await scene()
     const names = Array.from({ length: 3000 }, (_, i) => String(i).padEnd(200, 'x'))
     const refusals: [Fields, string][] = [
@@ -253,8 +253,8 @@ describe('rights and bad input', () => {
   })
 })
 
-describe('offsets', () => {
-  test('are judged by the epoch in which each partition was assigned', async () => {
+describe('consumer group offsets', () => {
+  test('are validated against the epoch in which each partition was assigned', async () => {
     const broker = await scene()
     const [a, b] = [await joined(broker, 'a', { serverAssignor: 'range' }), await joined(broker, 'b')]
     const old = a.committer
@@ -287,7 +287,7 @@ describe('offsets', () => {
     )
   })
 
-  test('stay while an empty group changes its kind, also over restarts; a group whose members cannot be taken over does not change', async () => {
+  test('survive restarts and changes of the group type, which incompatible members prevent', async () => {
     let broker = await scene()
     const [classic] = await stableGroup(broker)
     await commit(broker, [7], { memberId: classic!.memberId, generationIdOrMemberEpoch: classic!.generationId })
@@ -308,7 +308,7 @@ describe('offsets', () => {
     assert.deepEqual([await listed(broker), await committed(broker)], [['g classic Stable'], [7]])
   })
 
-  test('of subscribed topics cannot be deleted, and the group only when it is empty', async () => {
+  test('cannot be deleted for subscribed topics, and the group can be deleted only when empty', async () => {
     const broker = await scene()
     await broker.storage.add('u')
     const a = await joined(broker, 'a')

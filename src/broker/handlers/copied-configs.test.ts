@@ -33,7 +33,7 @@ async function overrides(kafka: TestBroker): Promise<Record<string, string | nul
   return Object.fromEntries(own.map(({ name, value }) => [name, value]))
 }
 
-test('a topic is made with them, and shows them as they were given', async () => {
+test('a topic can be created with configs copied from Kafka, and describes them unchanged', async () => {
   const kafka = await testBroker()
   assert.equal(errorIn(await create(kafka, true)), 'NONE')
   assert.equal(kafka.storage.topicByName('t'), undefined)
@@ -43,7 +43,7 @@ test('a topic is made with them, and shows them as they were given', async () =>
   assert.deepEqual(await overrides(kafka), copied)
 })
 
-test('they are altered, one by one and all together', async () => {
+test('configs copied from Kafka can be altered, one by one or all together', async () => {
   const kafka = await testBroker()
   await kafka.storage.add('t')
   const resources = [{ resourceType: topic, resourceName: 't', configs: entries }]

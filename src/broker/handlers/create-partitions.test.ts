@@ -25,7 +25,7 @@ function sizeOf({ storage }: TestBroker, name: string): number | undefined {
 }
 
 for (const version of versionsOf(api.request)) {
-  test(`pitfall 28: CreatePartitions ${version} answers for each topic, and lets those grow that can`, async () => {
+  test(`CreatePartitions ${version} returns a result for each topic, and grows the valid ones`, async () => {
     const kafka = await testBroker()
     for (const name of ['good', 'twice', 'large', 'same']) await kafka.storage.add(name, name === 'good' ? 1 : 3)
     const answers = await grow(
@@ -59,7 +59,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('what only validates makes nothing', async () => {
+test('validateOnly creates no partitions', async () => {
   const kafka = await testBroker()
   await kafka.storage.add('t')
   const asked = [{ name: 't', count: 2 }]
@@ -81,7 +81,7 @@ test('a manual assignment must fit the topic and the cluster', async () => {
   }
 })
 
-test('one request makes at most ten thousand partitions, and no topic shrinks below nothing', async () => {
+test('one request creates at most 10,000 partitions, and a negative count is refused', async () => {
   const kafka = await testBroker()
   for (const name of ['a', 'b', 'c', 'd']) await kafka.storage.add(name)
   const answers = await grow(kafka, [
@@ -93,14 +93,14 @@ test('one request makes at most ten thousand partitions, and no topic shrinks be
   assert.deepEqual(answers.map(errorIn), ['NONE', 'POLICY_VIOLATION', 'POLICY_VIOLATION', 'INVALID_PARTITIONS'])
 })
 
-test("brokers' own topics do not grow", async () => {
+test('partitions cannot be added to an internal topic', async () => {
   const kafka = await testBroker()
   await kafka.storage.add('__consumer_offsets', 50)
   const answers = await grow(kafka, [{ name: '__consumer_offsets', count: 51 }])
   assert.deepEqual(answers.map(errorIn), ['INVALID_TOPIC_EXCEPTION'])
 })
 
-test('partitions that are not ready in time, and a refusal of storage', async () => {
+test('CreatePartitions reports a storage error and a timeout', async () => {
   const kafka = await testBroker()
   await kafka.storage.add('t')
   kafka.storage.growRefusal = { error: 'KAFKA_STORAGE_ERROR', message: 'the disk is full' }

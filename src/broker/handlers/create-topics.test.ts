@@ -27,7 +27,7 @@ async function errorOf(more: Partial<Topic>, set: Record<string, string> = {}) {
 }
 
 for (const version of versionsOf(api.request)) {
-  test(`CreateTopics ${version} makes a topic, ready before it answers`, async () => {
+  test(`CreateTopics ${version} creates a topic that is ready before the response`, async () => {
     const broker = await testBroker()
     const configs = [{ name: 'retention.ms', value: '1000' }]
     const [answer] = await create(broker, [topic('t', { numPartitions: 2, replicationFactor: 1, configs })], version)
@@ -40,7 +40,7 @@ for (const version of versionsOf(api.request)) {
     assert.deepEqual([answer?.numPartitions, answer?.replicationFactor], version >= 5 ? [2, 1] : [-1, -1])
   })
 
-  test(`pitfall 29: CreateTopics ${version} answers each topic of a mixed request by itself`, async () => {
+  test(`CreateTopics ${version} returns a separate result for each valid and invalid topic`, async () => {
     const broker = await testBroker()
     await broker.storage.add('old')
     const asked = [topic('good'), topic('old'), topic('a/b'), topic('twice'), topic('twice'), topic('also-good')]
@@ -58,7 +58,7 @@ for (const version of versionsOf(api.request)) {
     for (const answer of answers) assert.equal(answer.errorMessage === null, errorIn(answer) === 'NONE')
   })
 
-  test(`pitfall 29: CreateTopics ${version} that only validates makes nothing`, async () => {
+  test(`CreateTopics ${version} with validateOnly creates nothing`, async () => {
     const broker = await testBroker()
     const answers = await create(broker, [topic('t'), topic('a/b')], version, { validateOnly: true })
     assert.deepEqual(answers.map(errorIn), ['NONE', 'INVALID_TOPIC_EXCEPTION'])
@@ -68,13 +68,13 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('pitfall 29: -1 stands for the broker defaults', async () => {
+test("-1 selects the broker's default partition count and replication factor", async () => {
   const broker = await testBroker({ 'num.partitions': '4' })
   const [answer] = await create(broker, [topic('t')])
   assert.deepEqual([answer?.numPartitions, answer?.replicationFactor], [4, 1])
 })
 
-test('pitfall 29: from version 5 on every config is told with where it comes from', async () => {
+test('from version 5, the response lists every topic config with its source', async () => {
   const broker = await testBroker({ 'log.retention.hours': '1' })
   const [answer] = await create(broker, [topic('t', { configs: [{ name: 'segment.bytes', value: '1048576' }] })], 5)
   const configs = new Map(answer?.configs?.map(({ name, value, configSource }) => [name, [value, configSource]]))
@@ -86,14 +86,14 @@ test('pitfall 29: from version 5 on every config is told with where it comes fro
   assert.ok(readOnly.includes('remote.storage.enable') && !readOnly.includes('segment.bytes'))
 })
 
-test('who may make a topic but not see its configs is told why they are missing', async () => {
+test('a client without DescribeConfigs creates a topic, but gets an error in place of its configs', async () => {
   const broker = await testBroker({}, { check: (_principal, { operation }) => operation !== 'DESCRIBE_CONFIGS' })
   const [answer] = await create(broker, [topic('t')])
   assert.equal(errorIn(answer), 'NONE')
   assert.deepEqual([answer?.topicConfigErrorCode, answer?.numPartitions, answer?.configs], [29, -1, []])
 })
 
-test('sizes that no cluster has, and that this one has not', async () => {
+test('invalid or excessive partition counts and replication factors are refused', async () => {
   assert.equal(await errorOf({ numPartitions: 0 }), 'INVALID_PARTITIONS')
   assert.equal(await errorOf({ numPartitions: -2 }), 'INVALID_PARTITIONS')
   assert.equal(await errorOf({ replicationFactor: 0 }), 'INVALID_REPLICATION_FACTOR')
@@ -103,7 +103,7 @@ test('sizes that no cluster has, and that this one has not', async () => {
   assert.equal(await errorOf({ numPartitions: 10_000 }), 'NONE')
 })
 
-test('one request makes at most ten thousand partitions, over all of its topics', async () => {
+test('one request creates at most 10,000 partitions across all of its topics', async () => {
   const answers = await create(
     await testBroker(),
     ['a', 'b', 'c'].map(name => topic(name, { numPartitions: 4_000 })),
@@ -111,7 +111,7 @@ test('one request makes at most ten thousand partitions, over all of its topics'
   assert.deepEqual(answers.map(errorIn), ['NONE', 'NONE', 'POLICY_VIOLATION'])
 })
 
-test('pitfall 29: a manual assignment gives the number of partitions and replicas', async () => {
+test('a manual assignment sets the partition count and replication factor, and must be valid', async () => {
   const assigned = (...lists: number[][]) => lists.map((brokerIds, partitionIndex) => ({ partitionIndex, brokerIds }))
   const broker = await testBroker()
   const [answer] = await create(broker, [topic('t', { assignments: assigned([1], [1], [1]) })])
@@ -132,7 +132,7 @@ test('pitfall 29: a manual assignment gives the number of partitions and replica
   }
 })
 
-test('a config that is unknown, out of range, without a value or a false promise is refused', async () => {
+test('a config that is unknown, invalid, null or unsupported is refused', async () => {
   const config = (name: string, value: string | null) => errorOf({ configs: [{ name, value }] })
   assert.equal(await config('retention.ms', '5'), 'NONE')
   assert.equal(await config('retention.msec', '5'), 'INVALID_CONFIG')
@@ -143,7 +143,7 @@ test('a config that is unknown, out of range, without a value or a false promise
   assert.equal(await config('remote.storage.enable', 'false'), 'NONE')
 })
 
-test('Q11 names that collide but for dots and underscores are refused', async () => {
+test('topic names that differ only in dots and underscores are refused', async () => {
   const broker = await testBroker()
   await broker.storage.add('a.b')
   const answers = await create(broker, [topic('a_b'), topic('c.d'), topic('c_d'), topic('a-b')])
@@ -151,7 +151,7 @@ test('Q11 names that collide but for dots and underscores are refused', async ()
   assert.match(answers[0]?.errorMessage ?? '', /a_b collides with the topic a\.b/)
 })
 
-test('a topic that is not ready in time is told as such and made all the same', async () => {
+test('a topic whose creation times out is still created', async () => {
   const broker = await testBroker()
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.creating = promise
@@ -163,7 +163,7 @@ test('a topic that is not ready in time is told as such and made all the same', 
   assert.deepEqual((await again).map(errorIn), ['TOPIC_ALREADY_EXISTS'])
 })
 
-test('what storage refuses is passed on with its sentence', async () => {
+test('a storage error is returned with its message', async () => {
   const broker = await testBroker()
   broker.storage.createRefusal = { error: 'KAFKA_STORAGE_ERROR', message: 'the disk is full' }
   const [answer] = await create(broker, [topic('t')])

@@ -9,7 +9,7 @@ import { errorIn, testBroker } from '../testing/test-broker.ts'
 const api = apis.deleteGroups
 
 for (const version of versionsOf(api.request)) {
-  test(`pitfall 44: DeleteGroups ${version} answers each group by itself, and once`, async () => {
+  test(`DeleteGroups ${version} returns one result for each distinct group`, async () => {
     const access: Access = { check: (_principal, { resource }, name) => resource !== 'group' || name !== 'secret' }
     const broker = await testBroker({}, access)
     await broker.storage.add('t')

@@ -29,7 +29,7 @@ async function withRecords(name = 't', configs: Record<string, string> = {}) {
 }
 
 for (const version of versionsOf(api.request)) {
-  test(`pitfall 39: DeleteRecords ${version} moves the start, seen at once by who fetches and lists`, async () => {
+  test(`DeleteRecords ${version} moves the log start offset at once for Fetch and ListOffsets`, async () => {
     const kafka = await withRecords()
     const [answer] = await cut(kafka, 't', [[0, 2]], version)
     assert.deepEqual([errorIn(answer), answer?.partitionIndex, answer?.lowWatermark], ['NONE', 0, 2])
@@ -44,7 +44,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('pitfall 39: -1 is the high watermark, beyond it is out of range, what is gone already is no error', async () => {
+test('offset -1 means the high watermark, a higher one is refused, and a deleted one is no error', async () => {
   const kafka = await withRecords()
   assert.deepEqual(await outcome(kafka, 't', 6), ['OFFSET_OUT_OF_RANGE', -1])
   assert.deepEqual(await outcome(kafka, 't', -2), ['OFFSET_OUT_OF_RANGE', -1])
@@ -55,7 +55,7 @@ test('pitfall 39: -1 is the high watermark, beyond it is out of range, what is g
   assert.deepEqual(await outcome(kafka, 't', -1), ['NONE', 5])
 })
 
-test('what cannot be read yet cannot be deleted', async () => {
+test('records above the high watermark cannot be deleted', async () => {
   const kafka = apart(await withRecords())
   const resume = kafka.storage.stallDisk()
   const partitionData = [{ index: 0, records: batchOf(['f']) }]
@@ -68,7 +68,7 @@ test('what cannot be read yet cannot be deleted', async () => {
   assert.deepEqual(await toTheEnd, ['NONE', 5])
 })
 
-test('each partition has its own outcome; of one that is named twice the last start counts', async () => {
+test('each partition gets its own result, and the last offset counts for one that is named twice', async () => {
   const kafka = await withRecords()
   const partitions = kafka.storage.topicByName('t')!.partitions
   partitions[1]!.leader = otherNode
@@ -96,7 +96,7 @@ test('each partition has its own outcome; of one that is named twice the last st
   assert.equal(partitions[0]!.logStartOffset, 4)
 })
 
-test("what is compacted only, and brokers' own topics, are not cut", async () => {
+test('DeleteRecords is refused for compact-only topics and internal topics', async () => {
   const compacted = await withRecords('t', { 'cleanup.policy': 'compact' })
   assert.deepEqual(await outcome(compacted, 't', 1), ['POLICY_VIOLATION', -1])
   const both = await withRecords('t', { 'cleanup.policy': 'compact,delete' })
@@ -108,7 +108,7 @@ test("what is compacted only, and brokers' own topics, are not cut", async () =>
   assert.deepEqual(await outcome(kafka, '__consumer_offsets', 0), ['INVALID_TOPIC_EXCEPTION', -1])
 })
 
-test('a deletion that storage refuses, or that takes too long', async () => {
+test('DeleteRecords reports a storage error and a timeout', async () => {
   const kafka = await withRecords()
   const partition = kafka.storage.topicByName('t')!.partitions[0]!
   partition.deleteRefusal = 'KAFKA_STORAGE_ERROR'

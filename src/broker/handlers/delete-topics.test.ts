@@ -33,7 +33,7 @@ for (const version of versionsOf(api.request)) {
     )
   })
 
-  test(`DeleteTopics ${version} where deleting is switched off`, async () => {
+  test(`DeleteTopics ${version} is refused with delete.topic.enable=false`, async () => {
     const broker = await testBroker({ 'delete.topic.enable': 'false' })
     await broker.storage.add('kept')
     const answers = await remove(broker, version, ['kept'])
@@ -59,7 +59,7 @@ test('topics are deleted by id', async () => {
   )
 })
 
-test('pitfall 46: a topic made again under its name has another id, and the old one is unknown', async () => {
+test('a recreated topic has a new id, and the old id is unknown', async () => {
   const broker = await testBroker()
   const old = (await broker.storage.add('t')).id
   await remove(broker, 6, ['t'])
@@ -82,7 +82,7 @@ test('pitfall 46: a topic made again under its name has another id, and the old 
   assert.equal(errorIn(fetched.responses[0]?.partitions[0]), 'UNKNOWN_TOPIC_ID')
 })
 
-test('of two who delete a topic at once the slower one hears, in its own terms, that there is none', async () => {
+test('of concurrent deletions of a topic, one succeeds and the others report an unknown name or id', async () => {
   const broker = apart(await testBroker())
   const { id } = await broker.storage.add('t')
   const { promise, resolve } = Promise.withResolvers<void>()
@@ -97,7 +97,7 @@ test('of two who delete a topic at once the slower one hears, in its own terms, 
   ])
 })
 
-test('a deletion that takes too long is told as such', async () => {
+test('a deletion that takes too long returns REQUEST_TIMED_OUT', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   const { promise, resolve } = Promise.withResolvers<void>()
@@ -108,7 +108,7 @@ test('a deletion that takes too long is told as such', async () => {
   resolve()
 })
 
-test("brokers' own topics are not deleted", async () => {
+test('internal topics cannot be deleted', async () => {
   const broker = await testBroker()
   const { id } = await broker.storage.add('__consumer_offsets')
   const [byName] = await remove(broker, 5, ['__consumer_offsets'])

@@ -8,7 +8,7 @@ import { errorIn, testBroker } from '../testing/test-broker.ts'
 const api = apis.describeCluster
 
 for (const version of versionsOf(api.request)) {
-  test(`DescribeCluster ${version} tells the cluster, its one node and where this client reaches it`, async () => {
+  test(`DescribeCluster ${version} returns the cluster id, the controller and the broker's address`, async () => {
     const { ask, storage } = await testBroker({ 'broker.rack': 'cellar' })
     const answer = await ask(api, version, { includeClusterAuthorizedOperations: true })
     assert.equal(errorIn(answer), 'NONE')
@@ -20,12 +20,12 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('Q16 authorised operations that nobody asked for are the least int', async () => {
+test('authorized operations are the minimum int32 unless they are requested', async () => {
   const answer = await (await testBroker()).ask(api, 2, { includeClusterAuthorizedOperations: false })
   assert.equal(answer.clusterAuthorizedOperations, operationsNotAsked)
 })
 
-test('controllers have no listener, and other endpoints do not exist', async () => {
+test('the controller endpoint type and unknown endpoint types are refused', async () => {
   const { ask } = await testBroker()
   const error = async (endpointType: number) =>
     errorIn(await ask(api, 1, { includeClusterAuthorizedOperations: false, endpointType }))

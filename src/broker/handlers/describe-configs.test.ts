@@ -29,7 +29,7 @@ async function describeOne(kafka: TestBroker, resource: Asked, version = 4, more
 }
 
 for (const version of versionsOf(api.request)) {
-  test(`pitfall 26: DescribeConfigs ${version} tells every config of a topic`, async () => {
+  test(`DescribeConfigs ${version} returns every config of a topic`, async () => {
     const kafka = await testBroker({ 'log.retention.hours': '1' })
     const configs = new Map([['segment.bytes', '1048576']])
     await kafka.storage.createTopic({ name: 't', partitions: 1, replicationFactor: 1, configs })
@@ -55,7 +55,7 @@ for (const version of versionsOf(api.request)) {
       assert.match(described.get('cleanup.policy')!.documentation ?? '', /keeps the newest record of each/)
   })
 
-  test(`DescribeConfigs ${version} answers each resource by itself`, async () => {
+  test(`DescribeConfigs ${version} returns a separate result for each resource`, async () => {
     const kafka = await testBroker()
     await kafka.storage.add('t')
     const results = await describe(
@@ -91,7 +91,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('synonyms and documentation come only when asked', async () => {
+test('synonyms and documentation are returned only on request', async () => {
   const kafka = await testBroker()
   await kafka.storage.add('t')
   for (const config of (await describeOne(kafka, { resourceType: topic!, resourceName: 't' })).values()) {
@@ -99,7 +99,7 @@ test('synonyms and documentation come only when asked', async () => {
   }
 })
 
-test('those configs are told that are asked for; an empty list asks for all', async () => {
+test('only the requested configs are returned, and an empty list requests all', async () => {
   const kafka = await testBroker()
   await kafka.storage.add('t')
   const named = async (configurationKeys: readonly string[]) => {
@@ -112,7 +112,7 @@ test('those configs are told that are asked for; an empty list asks for all', as
   assert.equal((await named([])).length, topicConfigTable.length)
 })
 
-test("a broker's configs are read-only unless they are dynamic, with what the node really is among them", async () => {
+test("a broker's configs show the node's actual values, and are read-only unless they are dynamic", async () => {
   const kafka = await testBroker({ 'num.partitions': '7', 'broker.rack': 'cellar' })
   const described = await describeOne(kafka, { resourceType: broker!, resourceName: '1' })
   const notHere = kafkaOnlyBrokerConfigs.map(({ name }) => name)
@@ -135,14 +135,14 @@ test("a broker's configs are read-only unless they are dynamic, with what the no
   )
 })
 
-test('an address of IPv6 is told in brackets', async () => {
+test('an IPv6 address in advertised.listeners is shown in brackets', async () => {
   const kafka = await testBroker()
   const resources = [{ resourceType: broker!, resourceName: '1', configurationKeys: ['advertised.listeners'] }]
   const { results } = await kafka.ask(api, 4, { resources }, { advertised: { host: '::1', port: 9092 } })
   assert.equal(results[0]?.configs[0]?.value, 'PLAINTEXT://[::1]:9092')
 })
 
-test('what has no configs here is told so by an empty list', async () => {
+test('a resource without configs returns an empty list, and an invalid resource name is refused', async () => {
   const kafka = await testBroker()
   for (const [resourceType, resourceName] of [
     [broker, ''],
@@ -156,7 +156,7 @@ test('what has no configs here is told so by an empty list', async () => {
   for (const result of results) assert.equal(errorIn(result), 'INVALID_REQUEST')
 })
 
-test('who may not is told so for each kind of resource', async () => {
+test('an unauthorized client gets the authorization error of each resource type', async () => {
   const asked: AccessRule[] = []
   const kafka = await testBroker({}, { check: (_principal, rule) => asked.push(rule) < 0 })
   const resources = [topic, broker, logger, metrics, group].map(resourceType => {

@@ -14,7 +14,7 @@ async function describe(broker: TestBroker, version: number, groups: readonly st
 }
 
 for (const version of versionsOf(api.request)) {
-  test(`DescribeGroups ${version} tells a group's members, and that there is no other group`, async () => {
+  test(`DescribeGroups ${version} returns a group's members, and reports an unknown group as Dead`, async () => {
     const broker = await testBroker()
     const [member] = await stableGroup(broker)
     const [group, missing, ...more] = await describe(broker, version, ['g', 'nothing', 'g'])
@@ -44,7 +44,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('DescribeGroups tells the state that a group is in', async () => {
+test('DescribeGroups returns the current state of a group', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   const stateOf = async () => {
@@ -70,7 +70,7 @@ test('DescribeGroups tells the state that a group is in', async () => {
   )
 })
 
-test('DescribeGroups 3 and later tells what one may do with a group, when asked', async () => {
+test('DescribeGroups 3 and later returns the authorized operations on request', async () => {
   const readers: Access = { check: (_principal, { operation }) => operation === 'READ' || operation === 'DESCRIBE' }
   const broker = await testBroker({}, readers)
   await broker.storage.add('t')

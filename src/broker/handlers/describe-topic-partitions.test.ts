@@ -34,7 +34,7 @@ async function withTopics(access?: Access): Promise<TestBroker> {
   return kafka
 }
 
-test('DescribeTopicPartitions tells what Metadata tells, in order of name', async () => {
+test('DescribeTopicPartitions returns topic and partition metadata, sorted by topic name', async () => {
   const kafka = await withTopics()
   const { id } = await kafka.storage.add('__consumer_offsets')
   const { topics, nextCursor } = await page(kafka, [])
@@ -60,7 +60,7 @@ test('DescribeTopicPartitions tells what Metadata tells, in order of name', asyn
   assert.equal(nextCursor, null)
 })
 
-test('a partition without a leader says so', async () => {
+test('a partition without a leader is reported with LEADER_NOT_AVAILABLE', async () => {
   const kafka = await withTopics()
   kafka.storage.topicByName('c')!.partitions[0]!.leader = -1 as NodeId
   const { topics } = await page(kafka, ['c'])
@@ -101,7 +101,7 @@ test('a page has two thousand partitions at most, whatever the client allows', a
   assert.deepEqual(nextCursor, { topicName: 't', partitionIndex: 2_000 })
 })
 
-test('names that are asked for and are no topics are told as such, also where a cursor stands on one', async () => {
+test('invalid and unknown topic names get errors, even if the cursor points at one', async () => {
   const kafka = await withTopics()
   assert.deepEqual(await shown(kafka, ['c', 'a/b', 'a', 'bb', 'a']), [
     'a:0,1 a/b:INVALID_TOPIC_EXCEPTION bb:UNKNOWN_TOPIC_OR_PARTITION c:0',
@@ -112,14 +112,14 @@ test('names that are asked for and are no topics are told as such, also where a 
   assert.deepEqual(await shown(kafka, [], 9, cursor), ['c:0', null], 'deleted between two pages of all')
 })
 
-test('a cursor on something that was not asked for is refused', async () => {
+test('a cursor on a topic that was not requested, or on a negative partition, is refused', async () => {
   const kafka = await withTopics()
   const refused = ['a:INVALID_REQUEST c:INVALID_REQUEST', null]
   assert.deepEqual(await shown(kafka, ['a', 'c'], 9, { topicName: 'b', partitionIndex: 0 }), refused)
   assert.deepEqual(await shown(kafka, ['a', 'c'], 9, { topicName: 'a', partitionIndex: -1 }), refused)
 })
 
-test('what one may not see is not listed, and refused where it is asked for', async () => {
+test('an unauthorized topic is not listed, and is refused if it is requested by name', async () => {
   const kafka = await withTopics({ check: (_principal, _rule, name) => name !== 'b' })
   assert.deepEqual(await shown(kafka, []), ['a:0,1 c:0', null])
   assert.deepEqual(await shown(kafka, ['b', 'c']), ['c:0 b:TOPIC_AUTHORIZATION_FAILED', null])

@@ -17,7 +17,7 @@ async function running(partitions = [0, 1]) {
 }
 
 for (const version of versionsOf(transactionApis.endTxn.request)) {
-  test(`EndTxn ${version} brings the same marker to all partitions of the transaction, and to no other`, async () => {
+  test(`EndTxn ${version} writes the same marker to all partitions of the transaction, and no others`, async () => {
     for (const committed of [true, false]) {
       const { broker, client, identity, markers } = await running()
       const { error, ...next } = await client.end(identity, committed, version)
@@ -38,14 +38,14 @@ for (const version of versionsOf(transactionApis.endTxn.request)) {
   })
 }
 
-test('EndTxn refuses who was replaced, in words that its client knows', async () => {
+test("EndTxn refuses a fenced producer with the error of the request's version", async () => {
   const { client, identity } = await running()
   await client.init()
   const errors = [1, 2, 5].map(async version => (await client.end(identity, true, version)).error)
   assert.deepEqual(await Promise.all(errors), ['INVALID_PRODUCER_EPOCH', 'PRODUCER_FENCED', 'PRODUCER_FENCED'])
 })
 
-test('a marker that a partition refuses is brought again until it is there', async () => {
+test('a marker that a partition refuses is retried until it is written', async () => {
   const { broker, client, identity, markers } = await running([0])
   const partition = broker.storage.topicByName('t')!.partitions[0]! as TestPartition
   partition.markerRefusal = { error: 'NOT_ENOUGH_REPLICAS', message: 'no' }
@@ -60,7 +60,7 @@ test('a marker that a partition refuses is brought again until it is there', asy
   assert.equal((await client.describe()).transactionState, 'CompleteCommit')
 })
 
-test('a transaction over a topic that is deleted meanwhile ends all the same', async () => {
+test('a transaction completes even if its topic was deleted meanwhile', async () => {
   const { broker, client, identity, markers } = await running()
   await broker.storage.deleteTopic(broker.storage.topicByName('t')!.id)
   assert.equal((await client.end(identity, true)).error, 'NONE')
@@ -69,7 +69,7 @@ test('a transaction over a topic that is deleted meanwhile ends all the same', a
   assert.deepEqual(markers(), [[], [], []])
 })
 
-test('what was decided is finished by the next life of the broker', async () => {
+test('a decided transaction is completed after a broker restart', async () => {
   const { broker, client, identity, markers } = await running()
   const partition = broker.storage.topicByName('t')!.partitions[1]! as TestPartition
   partition.markerRefusal = { error: 'NOT_ENOUGH_REPLICAS', message: 'no' }

@@ -80,7 +80,7 @@ const valuesIn = (answer: Answer) =>
 const errorsIn = (answer: Answer) => partitionsIn(answer).map(errorIn)
 
 for (const version of versionsOf(api.request)) {
-  test(`Fetch ${version} returns records with their offsets and what is known of the partition`, async () => {
+  test(`Fetch ${version} returns records, their offsets and the partition's high watermark`, async () => {
     const broker = await testBroker()
     const topic = await broker.storage.add('t', 2)
     await append(broker, topic, ['a', 'b'], 1)
@@ -99,7 +99,7 @@ for (const version of versionsOf(api.request)) {
     assert.equal(told?.abortedTransactions, null)
   })
 
-  test(`Fetch ${version} at the end returns no records, but empty ones`, async () => {
+  test(`Fetch ${version} at the log end returns an empty record set, not null`, async () => {
     const broker = await testBroker()
     const topic = await broker.storage.add('t')
     await append(broker, topic, ['a'])
@@ -109,7 +109,7 @@ for (const version of versionsOf(api.request)) {
     assert.deepEqual(told?.abortedTransactions, [])
   })
 
-  test(`pitfall 1: Fetch ${version} from inside a batch returns the whole batch`, async () => {
+  test(`Fetch ${version} from inside a batch returns the whole batch`, async () => {
     const broker = await testBroker()
     const topic = await broker.storage.add('t')
     await append(broker, topic, ['a', 'b', 'c'])
@@ -117,7 +117,7 @@ for (const version of versionsOf(api.request)) {
     assert.deepEqual(valuesIn(await fetchFrom(broker, version, [{ topic, from: 2 }])), [['a', 'b', 'c']])
   })
 
-  test(`Fetch ${version}: each partition has an error of its own`, async () => {
+  test(`Fetch ${version} returns a separate error for each partition`, async () => {
     const broker = await testBroker()
     const topic = await broker.storage.add('t')
     const elsewhere = await broker.storage.add('elsewhere')
@@ -143,7 +143,7 @@ for (const version of versionsOf(api.request)) {
     for (const { records } of partitionsIn(answer)) assert.ok(records, 'records are empty, never null')
   })
 
-  test(`Fetch ${version}: a client's leader epoch must be ours`, async () => {
+  test(`Fetch ${version} checks the client's leader epoch from version 9`, async () => {
     const broker = await testBroker()
     const topic = await broker.storage.add('t')
     topic.partitions[0]!.leaderEpoch = 3 as LeaderEpoch
@@ -162,7 +162,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('what the log start has passed is out of range, and the log start is told', async () => {
+test('a fetch below the log start offset is out of range, and returns the log start offset', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   for (const value of ['a', 'b', 'c']) await append(broker, topic, [value])
@@ -171,7 +171,7 @@ test('what the log start has passed is out of range, and the log start is told',
   assert.deepEqual([errorIn(told), told?.logStartOffset], ['OFFSET_OUT_OF_RANGE', 2])
 })
 
-test('what is not durable yet cannot be read', async () => {
+test('records that are not durable yet cannot be fetched', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   await append(broker, topic, ['a'])
@@ -186,7 +186,7 @@ test('what is not durable yet cannot be read', async () => {
   assert.deepEqual(valuesIn(await fetchFrom(broker, 11, [{ topic, from: 1 }])), [['b']])
 })
 
-test('an error from the log is told for its partition', async () => {
+test('a read error fails only its own partition', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', 2)
   await append(broker, topic, ['a'], 0)
@@ -196,7 +196,7 @@ test('an error from the log is told for its partition', async () => {
   assert.deepEqual(errorsIn(answer), ['CORRUPT_MESSAGE', 'NONE'])
 })
 
-test('reads from the disk come in the order of the request, too', async () => {
+test('partitions are returned in request order, even if some are read from disk', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', 3)
   for (const index of [0, 1, 2]) {
@@ -213,7 +213,7 @@ test('reads from the disk come in the order of the request, too', async () => {
 
 // Bounds
 
-test('Q10 the first batch comes back however large, only in the first partition that has one', async () => {
+test('only the first partition with records may exceed the size limits, by one batch', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', 3)
   for (const partition of [1, 2]) await append(broker, topic, ['x'.repeat(1_000)], partition)
@@ -224,7 +224,7 @@ test('Q10 the first batch comes back however large, only in the first partition 
   )
 })
 
-test('Q10 both bounds hold behind the first batch, and partitions are filled in the order of the request', async () => {
+test('partitions are filled in request order, within the partition and response size limits', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', 2)
   const bytes = batchOf(['x']).length
@@ -248,7 +248,7 @@ test('Q10 both bounds hold behind the first batch, and partitions are filled in 
   ])
 })
 
-test("the broker's fetch.max.bytes bounds what a client may ask for", async () => {
+test("the broker's fetch.max.bytes limits the size of a response", async () => {
   const broker = await testBroker({ 'fetch.max.bytes': '1024' })
   const topic = await broker.storage.add('t')
   for (let i = 0; i < 4; i++) await append(broker, topic, ['x'.repeat(400)])
@@ -258,7 +258,7 @@ test("the broker's fetch.max.bytes bounds what a client may ask for", async () =
   )
 })
 
-test('bounds of zero and below still let a consumer go on', async () => {
+test('a fetch with negative size limits still returns one batch', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   await append(broker, topic, ['a'])
@@ -266,7 +266,7 @@ test('bounds of zero and below still let a consumer go on', async () => {
   assert.deepEqual(valuesIn(await fetchFrom(broker, 11, [{ topic, bytesMax: -5 }], { maxBytes: -1 })), [['a']])
 })
 
-test('a partition at its end costs no read', async () => {
+test('a partition that is fetched at its log end is not read', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', 100)
   await append(broker, topic, ['a'], 99)
@@ -277,7 +277,7 @@ test('a partition at its end costs no read', async () => {
 
 // Waiting
 
-test('a fetch with nothing to tell waits for a record and is then answered at once', async () => {
+test('a fetch with no data waits, and returns as soon as a record arrives', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   const answer = fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 5_000 })
@@ -289,7 +289,7 @@ test('a fetch with nothing to tell waits for a record and is then answered at on
   assert.equal(broker.clock.pendingTimers, 0)
 })
 
-test('a fetch does not wait on for what the object store is late with, and the next one finds it', async () => {
+test('a fetch returns empty when the object store is late, and the next fetch gets the records', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   await append(broker, topic, ['a'])
@@ -298,7 +298,7 @@ test('a fetch does not wait on for what the object store is late with, and the n
   assert.deepEqual(valuesIn(await fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 5_000 })), [['a']])
 })
 
-test('a fetch is answered empty when its time is over', async () => {
+test('a fetch returns empty when maxWaitMs has passed', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   let answered = false
@@ -312,7 +312,7 @@ test('a fetch is answered empty when its time is over', async () => {
   assert.equal(topic.partitions[0]!.listeners, 0)
 })
 
-test('nobody waits longer than the broker is set to', async () => {
+test('a fetch waits no longer than tidelog.fetch.wait.max.ms', async () => {
   const broker = await testBroker({ 'tidelog.fetch.wait.max.ms': '250' })
   const topic = await broker.storage.add('t')
   const answer = fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 5_000 })
@@ -320,7 +320,7 @@ test('nobody waits longer than the broker is set to', async () => {
   assert.deepEqual(valuesIn(await answer), [[]])
 })
 
-test('nobody waits longer than five minutes', async () => {
+test('a fetch waits no longer than five minutes', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   const answer = fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 0x7fff_ffff })
@@ -328,7 +328,7 @@ test('nobody waits longer than five minutes', async () => {
   assert.deepEqual(valuesIn(await answer), [[]])
 })
 
-test('a fetch waits until min bytes are there, over all its partitions', async () => {
+test('a fetch waits until its partitions have minBytes in total', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', 2)
   const bytes = batchOf(['x']).length
@@ -349,7 +349,7 @@ test('a fetch waits until min bytes are there, over all its partitions', async (
   ])
 })
 
-test('a fetch whose time is over gets the little that is there', async () => {
+test('a fetch that times out returns the available records, even below minBytes', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   await append(broker, topic, ['a'])
@@ -358,7 +358,7 @@ test('a fetch whose time is over gets the little that is there', async () => {
   assert.deepEqual(valuesIn(await answer), [['a']])
 })
 
-test('min bytes above max bytes cannot be waited for', async () => {
+test('a fetch does not wait for a minBytes that exceeds its maxBytes', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   await append(broker, topic, ['x'.repeat(200)])
@@ -366,7 +366,7 @@ test('min bytes above max bytes cannot be waited for', async () => {
   assert.equal(valuesIn(answer)[0]?.length, 1)
 })
 
-test('each byte is counted once while waiting, and only what changed is looked at', async () => {
+test('a waiting fetch counts each byte once, and reads only the partitions that changed', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', 50)
   const bytes = batchOf(['x']).length
@@ -386,14 +386,14 @@ test('each byte is counted once while waiting, and only what changed is looked a
   assert.equal(valuesIn(await answer)[7]?.length, 9)
 })
 
-test('an error is told at once, whatever is waited for elsewhere', async () => {
+test('an error in one partition makes a fetch return without waiting for the others', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   const answer = await fetchFrom(broker, 11, [{ topic }, { topic, partition: 9 }], { maxWaitMs: 5_000 })
   assert.deepEqual(errorsIn(answer), ['NONE', 'UNKNOWN_TOPIC_OR_PARTITION'])
 })
 
-test('pitfall 39, 46: whoever waits hears at once that the log start passed it, or that the topic is gone', async () => {
+test('a waiting fetch fails at once if the log start passes its offset or its topic is deleted', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   await append(broker, topic, ['a', 'b'])
@@ -411,7 +411,7 @@ test('pitfall 39, 46: whoever waits hears at once that the log start passed it, 
   assert.deepEqual(errorsIn(await gone), ['UNKNOWN_TOPIC_OR_PARTITION'])
 })
 
-test('a change while a fetch is still reading is not missed', async () => {
+test('a fetch does not miss a record that arrives while it reads another partition', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', 2)
   await append(broker, topic, ['a'], 1)
@@ -423,7 +423,7 @@ test('a change while a fetch is still reading is not missed', async () => {
   assert.deepEqual(valuesIn(await answer), [['b'], ['a']])
 })
 
-test('a fetch ends when its connection does', async () => {
+test('a waiting fetch ends when its connection closes', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   const closing = new AbortController()
@@ -437,7 +437,7 @@ test('a fetch ends when its connection does', async () => {
   await fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 5_000 }, { signal })
 })
 
-test('records are lent until the answer has been sent, and none that are not in it', async () => {
+test('a fetch holds record buffers only for its response, and releases them once that is sent', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', 2)
   const lent = () => topic.partitions.map(partition => partition.lent)
@@ -478,7 +478,7 @@ function goOn(
 }
 
 for (const version of sessionVersions) {
-  test(`Q9, pitfall 41: Fetch ${version} within a session tells what changed and nothing else`, async () => {
+  test(`Fetch ${version} in a session returns only the partitions that changed`, async () => {
     const broker = await testBroker()
     const topic = await broker.storage.add('t', 3)
     const places = [0, 1, 2].map(partition => ({ topic, partition }))
@@ -501,7 +501,7 @@ for (const version of sessionVersions) {
     assert.deepEqual(valuesIn(fourth), [['b']], 'the client has not said that it has them')
   })
 
-  test(`Q9 Fetch ${version} with a wrong session or epoch is told to start over`, async () => {
+  test(`Fetch ${version} with a wrong session id or epoch gets a session error`, async () => {
     const broker = await testBroker()
     const topic = await broker.storage.add('t')
     const { sessionId } = await fetchFrom(broker, version, [{ topic }], { sessionEpoch: 0 })
@@ -517,7 +517,7 @@ for (const version of sessionVersions) {
     assert.equal(await error(sessionId, 1), 'INVALID_FETCH_SESSION_EPOCH', 'an answer that was lost')
   })
 
-  test(`Q9 Fetch ${version} with epoch -1 ends its session and is answered in full`, async () => {
+  test(`Fetch ${version} with epoch -1 closes its session and gets a full response`, async () => {
     const broker = await testBroker()
     const topic = await broker.storage.add('t')
     const { sessionId } = await fetchFrom(broker, version, [{ topic }], { sessionEpoch: 0 })
@@ -526,7 +526,7 @@ for (const version of sessionVersions) {
     assert.equal(errorIn(await goOn(broker, version, sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
   })
 
-  test(`Q9 Fetch ${version} forgets partitions, adds others and moves on in those it has`, async () => {
+  test(`Fetch ${version} in a session can forget partitions, add partitions and advance offsets`, async () => {
     const broker = await testBroker()
     const topic = await broker.storage.add('t', 3)
     for (const partition of [0, 1, 2]) await append(broker, topic, ['old', 'new'], partition)
@@ -547,7 +547,7 @@ for (const version of sessionVersions) {
     assert.equal(errorIn(await goOn(broker, version, sessionId, 3)), 'FETCH_SESSION_ID_NOT_FOUND')
   })
 
-  test(`pitfall 41: Fetch ${version} within a session tells moved offsets and errors, and again when they are over`, async () => {
+  test(`Fetch ${version} in a session reports a new log start offset, an error and the error's end`, async () => {
     const broker = await testBroker()
     const topic = await broker.storage.add('t', 2)
     await append(broker, topic, ['a', 'b'], 0)
@@ -573,7 +573,7 @@ for (const version of sessionVersions) {
   })
 }
 
-test('Q9 a broker without room for sessions answers in full each time', async () => {
+test('a fetch gets a full response without a session when the session cache is full', async () => {
   const broker = await testBroker({ 'max.incremental.fetch.session.cache.slots': '1' })
   const topic = await broker.storage.add('t')
   const first = await fetchFrom(broker, 11, [{ topic }], { sessionEpoch: 0 })
@@ -584,7 +584,7 @@ test('Q9 a broker without room for sessions answers in full each time', async ()
   assert.ok(again.sessionId !== 0 && again.sessionId !== first.sessionId, 'a new session may take the place of the old')
 })
 
-test('Q10 partitions that gave records come last the next time in their session', async () => {
+test("a partition that returned records moves to the end of its session's order", async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', 3)
   for (const partition of [0, 1, 2]) await append(broker, topic, ['x'.repeat(500)], partition)
@@ -600,14 +600,14 @@ test('Q10 partitions that gave records come last the next time in their session'
   assert.deepEqual(turns, [0, 1, 2, 0])
 })
 
-test('Q7, Q9 a session by names cannot go on by ids', async () => {
+test('a session that was opened with topic names cannot continue with topic ids', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   const { sessionId } = await fetchFrom(broker, 12, [{ topic }], { sessionEpoch: 0 })
   assert.equal(errorIn(await goOn(broker, 13, sessionId, 1)), 'FETCH_SESSION_TOPIC_ID_ERROR')
 })
 
-test('Q9 nobody goes on with the session of somebody else', async () => {
+test("a client cannot use or close another principal's session", async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   const mine = await fetchFrom(broker, 11, [{ topic }], { sessionEpoch: 0 }, { principal: 'User:me' })
@@ -619,7 +619,7 @@ test('Q9 nobody goes on with the session of somebody else', async () => {
   assert.equal(errorIn(after), 'NONE')
 })
 
-test('Q9 a session waits as others do', async () => {
+test('a fetch in a session waits for records like any other fetch', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', 2)
   const places = [{ topic }, { topic, partition: 1 }]
@@ -633,7 +633,7 @@ test('Q9 a session waits as others do', async () => {
   )
 })
 
-test('where memory for answers is short nobody waits for more than there is room for', async () => {
+test('a fetch does not wait for a minBytes that exceeds the free response memory', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t')
   await append(broker, topic, ['a'])

@@ -9,7 +9,7 @@ import { advertised, errorIn, testBroker } from '../testing/test-broker.ts'
 const api = apis.findCoordinator
 
 for (const version of versionsOf(api.request)) {
-  test(`FindCoordinator ${version}: this node, at the address by which the client reached it`, async () => {
+  test(`FindCoordinator ${version} returns this node at its advertised address`, async () => {
     const broker = await testBroker()
     const here = [broker.storage.nodeId, advertised.host, advertised.port]
     if (version < 4) {
@@ -33,12 +33,12 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('pitfall 43: many keys are answered one by one, none of them too', async () => {
+test('FindCoordinator without keys returns an empty list', async () => {
   const { coordinators } = await (await testBroker()).ask(api, 4, { coordinatorKeys: [] })
   assert.deepEqual(coordinators, [])
 })
 
-test('where groups have no place, a client is told to ask again', async () => {
+test('FindCoordinator returns COORDINATOR_NOT_AVAILABLE if the offsets topic cannot be created', async () => {
   const broker = await testBroker()
   broker.storage.createTopic = async () => ({ error: 'KAFKA_STORAGE_ERROR', message: 'no' })
   const answer = await answerTo(broker, broker.ask(api, 3, { key: 'g' }))
@@ -46,7 +46,7 @@ test('where groups have no place, a client is told to ask again', async () => {
   assert.deepEqual([answer.nodeId, answer.host, answer.port], [-1, '', -1])
 })
 
-test('a transactional id is coordinated where its partition of the transaction log is led', async () => {
+test('FindCoordinator for a transactional id creates __transaction_state and returns its leader', async () => {
   const broker = await testBroker()
   const old = await answerTo(broker, broker.ask(api, 1, { key: 'tx', keyType: 1 }))
   assert.deepEqual([errorIn(old), old.nodeId], ['NONE', broker.storage.nodeId])
@@ -55,7 +55,7 @@ test('a transactional id is coordinated where its partition of the transaction l
   assert.ok(broker.storage.topicByName('__transaction_state'))
 })
 
-test('nobody keeps the state of share groups, and other kinds of keys are nothing', async () => {
+test('the share key type and unknown key types are refused', async () => {
   const { ask } = await testBroker()
   for (const keyType of [2, 3, -1]) {
     const { coordinators } = await ask(api, 6, { coordinatorKeys: ['k'], keyType })

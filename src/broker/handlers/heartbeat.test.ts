@@ -8,7 +8,7 @@ import { errorIn, testBroker } from '../testing/test-broker.ts'
 const api = apis.heartbeat
 
 for (const version of versionsOf(api.request)) {
-  test(`Heartbeat ${version} of members and of others`, async () => {
+  test(`Heartbeat ${version} validates the group, member and generation, and signals a rebalance`, async () => {
     const broker = await testBroker()
     const [member] = await stableGroup(broker)
     const error = async (more: object) =>
@@ -24,7 +24,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('Heartbeat 3 of a static member whose place another has taken', async () => {
+test('Heartbeat 3 fences a static member that another instance has replaced', async () => {
   const broker = await testBroker()
   const groupInstanceId = 'one'
   const first = await answerTo(broker, joinOnce(broker, { groupInstanceId }))
@@ -34,7 +34,7 @@ test('Heartbeat 3 of a static member whose place another has taken', async () =>
   assert.equal(errorIn(await answerTo(broker, asked)), 'FENCED_INSTANCE_ID')
 })
 
-test('who is heard of stays, who is not goes', async () => {
+test('a member that sends heartbeats stays in the group, and a silent member is removed', async () => {
   const broker = await testBroker()
   const [quiet, alive] = await stableGroup(broker, 2)
   for (let i = 0; i < 3; i++) {

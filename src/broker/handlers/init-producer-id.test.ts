@@ -22,7 +22,7 @@ for (const version of versionsOf(api.request)) {
     assert.equal(ids.size, 5)
   })
 
-  test(`InitProducerId ${version} gives the next epoch to who comes with the same transactional id`, async () => {
+  test(`InitProducerId ${version} bumps the epoch for a known transactional id`, async () => {
     const broker = await testBroker()
     const init = (transactionalId: string) => answerTo(broker, broker.ask(api, version, { ...plain, transactionalId }))
     const first = await init('tx')
@@ -34,7 +34,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('who cannot be given an id for want of a majority is told to come again', async () => {
+test('InitProducerId returns a retriable error if no quorum is available to allocate ids', async () => {
   const broker = await testBroker()
   broker.storage.allocateProducerIds = () => Promise.reject(new TidelogError('TIMED_OUT', 'there is no majority'))
   for (const transactionalId of [null, 'tx']) {
@@ -44,7 +44,7 @@ test('who cannot be given an id for want of a majority is told to come again', a
   assert.deepEqual(broker.faults, [])
 })
 
-test('a producer that states its id gets a new one; half a statement is refused', async () => {
+test('an idempotent producer that sends its id and epoch gets a new id; one of them alone is refused', async () => {
   const { ask } = await testBroker()
   const first = await ask(api, 3, plain)
   const { producerId, producerEpoch } = first
@@ -56,7 +56,7 @@ test('a producer that states its id gets a new one; half a statement is refused'
   assert.equal(errorIn(await ask(api, 3, { ...plain, producerEpoch: 0 })), 'INVALID_REQUEST')
 })
 
-test('a transactional producer that states what it is goes on; one that was replaced is told so as its client knows it', async () => {
+test("a transactional producer can bump its own epoch, and a fenced one gets its version's error", async () => {
   const broker = await testBroker()
   const init = (version: number, more = {}) =>
     answerTo(broker, broker.ask(api, version, { ...plain, transactionalId: 'tx', ...more }))

@@ -22,7 +22,7 @@ import { errorIn, testBroker, testConnection } from '../testing/test-broker.ts'
 const api = apis.joinGroup
 
 for (const version of versionsOf(api.request)) {
-  test(`JoinGroup ${version}: who comes alone leads at once`, async () => {
+  test(`JoinGroup ${version}: the only member becomes the leader at once`, async () => {
     const broker = await testBroker()
     let memberId = ''
     if (version >= 4) {
@@ -46,13 +46,13 @@ for (const version of versionsOf(api.request)) {
     assert.deepEqual([members[0]?.clientId, members[0]?.clientHost], ['a client', '/192.0.2.1'])
   })
 
-  test(`JoinGroup ${version} does not let anybody into a group of the broker's own`, async () => {
+  test(`JoinGroup ${version} refuses a group id that the broker reserves`, async () => {
     const broker = await testBroker()
     const answer = await answerTo(broker, joinOnce(broker, { groupId: 'text' }, version))
     assert.equal(errorIn(answer), 'INVALID_GROUP_ID')
   })
 
-  test(`JoinGroup ${version} that is refused names no protocol`, async () => {
+  test(`a refused JoinGroup ${version} names no protocol, generation or leader`, async () => {
     const broker = await testBroker()
     const answer = await answerTo(broker, joinOnce(broker, { sessionTimeoutMs: 5_999 }, version))
     assert.equal(errorIn(answer), 'INVALID_SESSION_TIMEOUT')
@@ -62,7 +62,7 @@ for (const version of versionsOf(api.request)) {
 }
 
 for (const version of [0, 3, 4, 9]) {
-  test(`JoinGroup ${version} of a second member is held until the first has come again`, async () => {
+  test(`JoinGroup ${version} of a second member waits until the first has rejoined`, async () => {
     const broker = await testBroker()
     const [first] = await stableGroup(broker)
     const memberId = version >= 4 ? await newMemberId(broker) : ''
@@ -81,7 +81,7 @@ for (const version of [0, 3, 4, 9]) {
   })
 }
 
-test('JoinGroup 0 has no time for the rebalance of its own: the session is as long', async () => {
+test('JoinGroup 0 uses the session timeout as its rebalance timeout', async () => {
   const broker = await testBroker()
   const { memberId, generationId } = await answerTo(broker, joinOnce(broker, { sessionTimeoutMs: 8_000 }, 0))
   await answerTo(broker, sync(broker, { memberId, generationId }, assignAll([memberId])))
@@ -93,7 +93,7 @@ test('JoinGroup 0 has no time for the rebalance of its own: the session is as lo
   assert.equal(answer.leader, answer.memberId, 'the first did not come again in time')
 })
 
-test('pitfall 11: from version 5 on, a static member keeps its place and fences its double', async () => {
+test('a static member rejoins without a rebalance, and its old member id is fenced', async () => {
   const broker = await testBroker()
   const groupInstanceId = 'one'
   const first = await answerTo(broker, joinOnce(broker, { groupInstanceId }, 5))
@@ -111,7 +111,7 @@ test('pitfall 11: from version 5 on, a static member keeps its place and fences 
   assert.equal(errorIn(double), 'FENCED_INSTANCE_ID')
 })
 
-test('what does not fit is refused, each with its own error, and the group stays as it is', async () => {
+test('each invalid JoinGroup gets its own error and leaves the group unchanged', async () => {
   const broker = await testBroker()
   const members = await stableGroup(broker, 2)
   const before = await described(broker)
@@ -130,7 +130,7 @@ test('what does not fit is refused, each with its own error, and the group stays
   assert.deepEqual(await described(broker), before)
 })
 
-test('a group has as many members as group.max.size says', async () => {
+test('a group accepts no more members than group.max.size', async () => {
   const broker = await testBroker({ 'group.max.size': '2' })
   await stableGroup(broker, 2)
   const before = await described(broker)
@@ -139,7 +139,7 @@ test('a group has as many members as group.max.size says', async () => {
   assert.deepEqual(await described(broker), before)
 })
 
-test('a subscription that no consumer would write is kept as it is: the broker does not have to understand it', async () => {
+test('a malformed subscription is stored and returned unchanged', async () => {
   const broker = await testBroker()
   const garbage = [Buffer.alloc(0), Buffer.from([0]), Buffer.from('ffff7fffffff', 'hex'), Buffer.alloc(5_000, 0xff)]
   for (const [i, metadata] of garbage.entries()) {
@@ -152,7 +152,7 @@ test('a subscription that no consumer would write is kept as it is: the broker d
   assert.deepEqual(broker.faults, [])
 })
 
-test('what a group keeps does not lie in the frame it came in', async () => {
+test('a group copies member metadata out of the request buffer', async () => {
   const broker = await testBroker()
   const memberId = await newMemberId(broker)
   const request = {
@@ -170,7 +170,7 @@ test('what a group keeps does not lie in the frame it came in', async () => {
   assert.deepEqual((await described(broker)).members[0]?.memberMetadata, subscription('topic'))
 })
 
-test('ten thousand members join one group: fast, and each has its place', async () => {
+test('10,000 members join one generation of a group within 5 s of CPU time', async () => {
   const broker = await testBroker()
   const count = 10_000
   await answerTo(broker, broker.ask(apis.findCoordinator, 3, { key: 'g' }))

@@ -19,7 +19,7 @@ async function leave(broker: TestBroker, members: readonly Leaving[], version = 
 }
 
 for (const version of versionsOf(api.request).filter(version => version < 3)) {
-  test(`LeaveGroup ${version} has one member, whose outcome is the answer's`, async () => {
+  test(`LeaveGroup ${version} removes one member, and reports the result in the top-level error`, async () => {
     const broker = await testBroker()
     const [member, other] = await stableGroup(broker, 2)
     const error = async (memberId: string, groupId = 'g') =>
@@ -34,7 +34,7 @@ for (const version of versionsOf(api.request).filter(version => version < 3)) {
 }
 
 for (const version of versionsOf(api.request).filter(version => version >= 3)) {
-  test(`LeaveGroup ${version} lets many go, each with an outcome of its own`, async () => {
+  test(`LeaveGroup ${version} removes several members, with a result for each`, async () => {
     const broker = await testBroker()
     const [a, b] = (await stableGroup(broker, 3)).map(({ memberId }) => ({ memberId })) as [Leaving, Leaving, Leaving]
     const groupInstanceId = 'one'
@@ -51,7 +51,7 @@ for (const version of versionsOf(api.request).filter(version => version >= 3)) {
   })
 }
 
-test('pitfall 11: a static member leaves by its instance id; another id with that instance is fenced', async () => {
+test('a static member leaves by its instance id, and a wrong member id is fenced', async () => {
   const broker = await testBroker()
   const groupInstanceId = 'one'
   const { memberId } = await answerTo(broker, joinOnce(broker, { groupInstanceId }))

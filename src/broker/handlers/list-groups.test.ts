@@ -25,7 +25,7 @@ async function threeGroups(access?: Access): Promise<TestBroker> {
 }
 
 for (const version of versionsOf(api.request)) {
-  test(`ListGroups ${version} tells every group`, async () => {
+  test(`ListGroups ${version} lists every group`, async () => {
     const broker = await threeGroups()
     const state = (name: string) => (version >= 4 ? name : '')
     const groupType = version >= 5 ? 'classic' : ''
@@ -37,11 +37,11 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('no groups, an empty list', async () => {
+test('ListGroups returns an empty list if there are no groups', async () => {
   assert.deepEqual(await list(await testBroker(), 0), [])
 })
 
-test('ListGroups 4 and later by state, 5 by type: in any case, and nothing has an unknown one', async () => {
+test('ListGroups filters by state and type, ignoring case, and an unknown value matches nothing', async () => {
   const broker = await threeGroups()
   const ids = async (version: number, filters: object) =>
     (await list(broker, version, filters)).map(({ groupId }) => groupId)
@@ -54,7 +54,7 @@ test('ListGroups 4 and later by state, 5 by type: in any case, and nothing has a
   assert.deepEqual(await ids(5, { typesFilter: ['classic'], statesFilter: ['completingrebalance'] }), ['busy'])
 })
 
-test('who may not look at the cluster sees the groups that it may look at', async () => {
+test('a client without Describe on the cluster lists only the groups that it may describe', async () => {
   const access: Access = {
     check: (_principal, { resource }, name) => resource === 'topic' || (resource === 'group' && name !== 'simple'),
   }

@@ -43,7 +43,7 @@ for (const version of versionsOf(api.request)) {
     assert.deepEqual(await list(broker, version, listOffsetsTimes.earliest), ['NONE', 2, -1, epoch])
   })
 
-  test(`pitfall 2: ListOffsets ${version} by time finds the first record at or after it, else -1`, async () => {
+  test(`ListOffsets ${version} finds the first record at or after a timestamp, or returns -1`, async () => {
     const broker = await filled()
     assert.deepEqual(await list(broker, version, 0), ['NONE', 0, start + 10, epoch])
     assert.deepEqual(await list(broker, version, start + 11), ['NONE', 1, start + 20, epoch])
@@ -52,7 +52,7 @@ for (const version of versionsOf(api.request)) {
     assert.deepEqual(await list(broker, version, start + 41), ['NONE', -1, -1, -1])
   })
 
-  test(`pitfall 4: ListOffsets ${version} knows the special times of its version and no later ones`, async () => {
+  test(`ListOffsets ${version} accepts only the special timestamps that its version defines`, async () => {
     const broker = await filled()
     const answers: [time: number, since: number, answer: unknown[]][] = [
       [listOffsetsTimes.maxTimestamp, 7, ['NONE', 2, start + 40, 3]],
@@ -69,11 +69,11 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('pitfall 3: the version with old semantics is not served', () => {
+test('ListOffsets version 0 is not advertised', () => {
   assert.equal(api.advertised[0], 1)
 })
 
-test('what is not durable yet is not listed', async () => {
+test('ListOffsets ignores records that are not durable yet', async () => {
   const broker = apart(await filled())
   const partition = broker.storage.topicByName('t')!.partitions[0]!
   broker.storage.stallDisk()
@@ -99,7 +99,7 @@ test('an empty partition has offset 0 at both ends and no record at any time', a
   assert.deepEqual(await list(broker, 7, listOffsetsTimes.maxTimestamp), ['NONE', -1, -1, -1])
 })
 
-test('the oldest record is listed with the leader epoch that wrote it', async () => {
+test('the earliest offset is returned with the leader epoch that wrote it', async () => {
   const broker = await filled()
   const partition = broker.storage.topicByName('t')!.partitions[0]!
   partition.epochs = [
@@ -111,7 +111,7 @@ test('the oldest record is listed with the leader epoch that wrote it', async ()
   assert.deepEqual(await list(broker, 7, listOffsetsTimes.earliest), ['NONE', 3, -1, 2])
 })
 
-test('the borders between disk and object store are listed as Kafka has them', async () => {
+test('ListOffsets returns the earliest local, latest tiered and earliest pending upload offsets', async () => {
   const broker = await filled()
   const partition = broker.storage.topicByName('t')!.partitions[0]!
   const borders = async () => {
@@ -128,7 +128,7 @@ test('the borders between disk and object store are listed as Kafka has them', a
   assert.deepEqual(await borders(), [4, -1, 4])
 })
 
-test("a client's leader epoch must be ours", async () => {
+test("a client's leader epoch must match the partition's", async () => {
   const broker = await filled()
   const error = async (currentLeaderEpoch: number) => (await list(broker, 4, -1, { currentLeaderEpoch }))[0]
   assert.equal(await error(3), 'NONE')
@@ -137,7 +137,7 @@ test("a client's leader epoch must be ours", async () => {
   assert.equal(await error(4), 'UNKNOWN_LEADER_EPOCH')
 })
 
-test('each partition has an error of its own', async () => {
+test('ListOffsets returns a separate error for each partition', async () => {
   const broker = await filled()
   const { ask, storage } = broker
   ;(await storage.add('elsewhere')).partitions[0]!.leader = otherNode
@@ -155,7 +155,7 @@ test('each partition has an error of its own', async () => {
   assert.deepEqual(errors, [['NONE', unknown, 'INVALID_REQUEST', unknown], [unknown], ['NOT_LEADER_OR_FOLLOWER']])
 })
 
-test('a follower is not served on a connection of clients', async () => {
+test('ListOffsets from a follower is refused on a client connection', async () => {
   const { ask } = await filled()
   const answer = await ask(api, 1, {
     replicaId: 2,

@@ -22,7 +22,7 @@ async function two() {
   return { broker, identity, idle, list }
 }
 
-test('ListTransactions tells what this node coordinates, by state, producer, duration and pattern', async () => {
+test('ListTransactions lists transactions, filtered by state, producer id, duration or pattern', async () => {
   const { broker, idle, list } = await two()
   const both = ['bills Empty', 'orders-1 Ongoing']
   for (const version of versionsOf(apis.listTransactions.request)) {
@@ -38,7 +38,7 @@ test('ListTransactions tells what this node coordinates, by state, producer, dur
   assert.equal((await list(2, { transactionalIdPattern: '(' })).error, 'INVALID_REGULAR_EXPRESSION')
 })
 
-test('DescribeTransactions answers for each id', async () => {
+test('DescribeTransactions returns one result for each distinct transactional id', async () => {
   const { broker, identity } = await two()
   const transactionalIds = ['orders-1', 'unknown', '', 'orders-1']
   const { transactionStates } = await broker.ask(transactionApis.describeTransactions, 0, { transactionalIds })

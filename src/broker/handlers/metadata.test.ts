@@ -15,7 +15,7 @@ async function topicsOf({ ask }: TestBroker, version: number, topics: { name: st
 }
 
 for (const version of versionsOf(api.request)) {
-  test(`Metadata ${version} tells the node, the cluster and a topic with its partitions`, async () => {
+  test(`Metadata ${version} returns the broker, the cluster id and a topic with its partitions`, async () => {
     const { ask, storage } = await testBroker({ 'broker.rack': 'cellar' })
     const { id, partitions } = await storage.add('t', 2)
     partitions[1]!.leaderEpoch = 4 as LeaderEpoch
@@ -42,7 +42,7 @@ for (const version of versionsOf(api.request)) {
     ])
   })
 
-  test(`Q10 Metadata ${version}: which list of topics asks for all`, async () => {
+  test(`Metadata ${version} returns all topics for a null list, or an empty list in version 0`, async () => {
     const broker = await testBroker()
     await broker.storage.add('b')
     await broker.storage.add('a')
@@ -53,7 +53,7 @@ for (const version of versionsOf(api.request)) {
     assert.deepEqual(all, ['a', 'b'])
   })
 
-  test(`pitfall 30: Metadata ${version} makes a topic on its first mention, and answers with its leader`, async () => {
+  test(`Metadata ${version} auto-creates a topic and returns its leaders`, async () => {
     const { ask, storage } = await testBroker({ 'num.partitions': '3' })
     const answer = await ask(api, version, { topics: named('new') })
     assert.equal(errorIn(answer.topics[0]), 'NONE')
@@ -65,7 +65,7 @@ for (const version of versionsOf(api.request)) {
     assert.deepEqual(storage.created, [{ name: 'new', partitions: 3, replicationFactor: 1, configs: new Map() }])
   })
 
-  test(`Q7 Metadata ${version}: a topic id in a request`, async () => {
+  test(`Metadata ${version} looks up topics by id only from version 12`, async () => {
     if (version < 10) return
     const { ask, storage } = await testBroker()
     const { id } = await storage.add('t')
@@ -93,7 +93,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('a topic is made only when both the client and the broker allow it', async () => {
+test('a topic is auto-created only if both the client and the broker allow it', async () => {
   const ask = async (set: Record<string, string>, allowAutoTopicCreation: boolean) => {
     const broker = await testBroker(set)
     const answer = await broker.ask(api, 12, { topics: named('new'), allowAutoTopicCreation })
@@ -104,7 +104,7 @@ test('a topic is made only when both the client and the broker allow it', async 
   assert.deepEqual(await ask({ 'auto.create.topics.enable': 'false' }, true), ['UNKNOWN_TOPIC_OR_PARTITION', 0])
 })
 
-test('Q11 a bad name is told as such, and never becomes a topic', async () => {
+test('an invalid topic name is refused and never auto-created', async () => {
   const broker = await testBroker()
   await broker.storage.add('a_b')
   const bad = ['', '.', '..', '../../etc/passwd', 'a/b', '%2e', 'nul\0', 'x'.repeat(250), 'a.b', '__cluster_metadata']
@@ -119,7 +119,7 @@ test('Q11 a bad name is told as such, and never becomes a topic', async () => {
   )
 })
 
-test('pitfall 31: whoever mentions a new topic at the same time gets the same topic', async () => {
+test('concurrent requests that auto-create a topic get the same topic', async () => {
   const broker = apart(await testBroker())
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.creating = promise
@@ -132,7 +132,7 @@ test('pitfall 31: whoever mentions a new topic at the same time gets the same to
   assert.equal(broker.storage.created.length, 1)
 })
 
-test('Q11, pitfall 31: a topic that is not ready in time is told as unknown, which every client asks again', async () => {
+test('a topic that is not auto-created in time is reported as unknown, so that clients retry', async () => {
   const broker = await testBroker()
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.creating = promise
@@ -145,7 +145,7 @@ test('Q11, pitfall 31: a topic that is not ready in time is told as unknown, whi
   assert.equal(broker.clock.pendingTimers, 0)
 })
 
-test('a topic that another node made meanwhile is the answer', async () => {
+test('Metadata returns a topic that another node created during auto-creation', async () => {
   const broker = await testBroker()
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.creating = promise
@@ -156,7 +156,7 @@ test('a topic that another node made meanwhile is the answer', async () => {
   assert.equal((await answer)[0]?.partitions.length, 7)
 })
 
-test('a refusal that cannot come right is told, one that may is not', async () => {
+test('a permanent auto-creation error is returned, and a transient one becomes an unknown topic', async () => {
   const broker = await testBroker()
   broker.storage.createRefusal = { error: 'INVALID_REPLICATION_FACTOR', message: 'too many' }
   assert.equal(errorIn((await topicsOf(broker, 12, named('new')))[0]), 'INVALID_REPLICATION_FACTOR')
@@ -164,7 +164,7 @@ test('a refusal that cannot come right is told, one that may is not', async () =
   assert.equal(errorIn((await topicsOf(broker, 12, named('new')))[0]), 'UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test('a topic named twice is answered once', async () => {
+test('a topic that is named twice is returned once', async () => {
   const broker = await testBroker()
   const topics = await topicsOf(broker, 12, named('a', 'b', 'a'))
   assert.deepEqual(
@@ -173,7 +173,7 @@ test('a topic named twice is answered once', async () => {
   )
 })
 
-test('one request makes at most a thousand topics; the rest is to be asked again', async () => {
+test('one request auto-creates at most 1,000 topics, and reports the rest as unknown', async () => {
   const broker = await testBroker()
   const names = Array.from({ length: 1_002 }, (_, i) => `t${i}`)
   const topics = await topicsOf(broker, 12, named(...names))
@@ -181,7 +181,7 @@ test('one request makes at most a thousand topics; the rest is to be asked again
   assert.equal(errorIn(topics[1_001]), 'UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test('Q16 authorised operations are told when asked for', async () => {
+test('authorized operations are returned on request', async () => {
   const { ask, storage } = await testBroker()
   await storage.add('t')
   const request: Partial<MetadataRequest> = { includeTopicAuthorizedOperations: true }
@@ -193,7 +193,7 @@ test('Q16 authorised operations are told when asked for', async () => {
   assert.equal(answer.clusterAuthorizedOperations, 0b1_1111_1010_0000)
 })
 
-test('a partition without a leader is told as such', async () => {
+test('a partition without a leader is reported with LEADER_NOT_AVAILABLE', async () => {
   const { ask, storage } = await testBroker()
   ;(await storage.add('t')).partitions[0]!.leader = -1 as NodeId
   const answer = await ask(api, 12, { topics: named('t') })
@@ -204,7 +204,7 @@ for (const [name, config] of [
   ['__consumer_offsets', 'offsets.topic.num.partitions'],
   ['__transaction_state', 'transaction.state.log.num.partitions'],
 ] as const) {
-  test(`Metadata creates ${name} with the settings of its coordinator, where topics are created automatically`, async () => {
+  test(`Metadata auto-creates ${name} with its configured partition count`, async () => {
     const broker = await testBroker({ [config]: '7' })
     const ask = async (allowAutoTopicCreation: boolean) => {
       const { topics } = await answerTo(broker, broker.ask(api, 12, { topics: named(name), allowAutoTopicCreation }))

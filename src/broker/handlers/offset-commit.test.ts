@@ -24,7 +24,7 @@ const at = (partitionIndex: number, committedOffset = 5) => ({
 })
 
 for (const version of versionsOf(api.request)) {
-  test(`OffsetCommit ${version} answers each partition by itself`, async () => {
+  test(`OffsetCommit ${version} returns a separate result for each partition`, async () => {
     const broker = await testBroker()
     const { id } = await broker.storage.add('t', 2)
     const unknown = '9'.repeat(32) as typeof id
@@ -49,7 +49,7 @@ for (const version of versionsOf(api.request)) {
     )
   })
 
-  test(`pitfall 6: OffsetCommit ${version} of members and of others`, async () => {
+  test(`OffsetCommit ${version} checks the member id and generation, unless it creates the group`, async () => {
     const broker = await testBroker()
     const { id } = await broker.storage.add('t')
     const topics = [{ ...(version >= 10 ? { topicId: id } : { name: 't' }), partitions: [at(0)] }]
@@ -68,7 +68,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('pitfall 6: until the assignment is there, a member cannot commit', async () => {
+test('a member cannot commit until the group has its assignment', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   const memberId = await newMemberId(broker)
@@ -77,18 +77,18 @@ test('pitfall 6: until the assignment is there, a member cannot commit', async (
   assert.deepEqual(errors, ['REBALANCE_IN_PROGRESS'])
 })
 
-test('offsets at the ends of what there is come back as they were', async () => {
+test('the smallest and largest offsets are committed and fetched unchanged', async () => {
   const broker = await testBroker()
   await broker.storage.add('t', 2)
   assert.deepEqual(await commit(broker, [0, Number.MAX_SAFE_INTEGER]), ['NONE', 'NONE'])
   assert.deepEqual(await committed(broker), [0, Number.MAX_SAFE_INTEGER])
 })
 
-test('a commit of nothing is answered with nothing', async () => {
+test('a commit without topics gets an empty response', async () => {
   assert.deepEqual(await commit(await testBroker(), [], { topics: [] }), [])
 })
 
-test('who may not read a topic commits nothing for it, and the rest', async () => {
+test('a commit fails only for the topics that the client may not read', async () => {
   const access: Access = { check: (_principal, rule, name) => rule.resource !== 'topic' || name !== 'secret' }
   const broker = await testBroker({}, access)
   await broker.storage.add('t')
@@ -101,7 +101,7 @@ test('who may not read a topic commits nothing for it, and the rest', async () =
   assert.deepEqual(await commit(broker, [], { topics }), ['TOPIC_AUTHORIZATION_FAILED', 'NONE'])
 })
 
-test('pitfall 46: what was committed for a deleted topic is not found for a new one of its name', async () => {
+test('a recreated topic does not inherit the committed offsets of the deleted one', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   assert.deepEqual(await commit(broker, [5]), ['NONE'])

@@ -21,7 +21,7 @@ async function remove(broker: TestBroker, topics: Readonly<Record<string, readon
   return { error: errorIn(answer), errors }
 }
 
-test('OffsetDelete answers each partition by itself', async () => {
+test('OffsetDelete returns a separate result for each partition', async () => {
   const access: Access = { check: (_principal, { resource }, name) => resource !== 'topic' || name !== 'secret' }
   const broker = await testBroker({}, access)
   await broker.storage.add('t', 3)
@@ -38,7 +38,7 @@ test('OffsetDelete answers each partition by itself', async () => {
   assert.deepEqual(await committed(broker), [2])
 })
 
-test('pitfall 45: the offsets of a topic that members are subscribed to stay', async () => {
+test('the offsets of a topic that members subscribe to cannot be deleted', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   await broker.storage.add('u')
@@ -52,7 +52,7 @@ test('pitfall 45: the offsets of a topic that members are subscribed to stay', a
   assert.deepEqual(await committed(broker), [1])
 })
 
-test('a group that is not there, that has no name, or whose members are no consumers', async () => {
+test('OffsetDelete refuses an unknown group, an empty group id and a group of non-consumers', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   assert.deepEqual(await remove(broker, { t: [0] }), { error: 'GROUP_ID_NOT_FOUND', errors: [] })

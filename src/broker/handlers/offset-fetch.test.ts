@@ -58,7 +58,7 @@ for (const version of versionsOf(api.request)) {
   const epoch = (value: number) => (version >= 5 ? value : -1)
   const unknownId = '9'.repeat(32) as TopicId
 
-  test(`pitfalls 5 and 7: OffsetFetch ${version} tells what was committed, and nothing of what was not`, async () => {
+  test(`OffsetFetch ${version} returns committed offsets, and -1 where none was committed`, async () => {
     const { broker, id } = await withCommits()
     const asked = [
       { name: 't', id, indexes: [1, 0, 2, 9, 0] },
@@ -88,7 +88,7 @@ for (const version of versionsOf(api.request)) {
   })
 
   if (version >= 2) {
-    test(`OffsetFetch ${version} of null tells everything`, async () => {
+    test(`OffsetFetch ${version} with null topics returns all offsets of the group`, async () => {
       const { broker } = await withCommits()
       const { error, topics } = await fetch(broker, version, null)
       assert.equal(error, 'NONE')
@@ -102,7 +102,7 @@ for (const version of versionsOf(api.request)) {
     })
   }
 
-  test(`OffsetFetch ${version} by somebody who may not look at the group`, async () => {
+  test(`OffsetFetch ${version} refuses a client without Describe on the group`, async () => {
     const denied = await withCommits({
       check: (_principal, { resource, operation }) => resource !== 'group' || operation !== 'DESCRIBE',
     })
@@ -115,7 +115,7 @@ for (const version of versionsOf(api.request)) {
     }
   })
 
-  test(`OffsetFetch ${version} by somebody who may not look at the topic`, async () => {
+  test(`OffsetFetch ${version} hides offsets from a client without Describe on the topic`, async () => {
     const access: Access = {
       check: (_principal, { resource, operation }) => resource !== 'topic' || operation !== 'DESCRIBE',
     }
@@ -126,7 +126,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('OffsetFetch 8 and later answers many groups, each by itself and as often as it is asked for', async () => {
+test('OffsetFetch 8 and later returns a result for each requested group, including duplicates', async () => {
   const { broker, id } = await withCommits({
     check: (_principal, { resource }, name) => resource !== 'group' || name !== 'secret',
   })
@@ -146,7 +146,7 @@ test('OffsetFetch 8 and later answers many groups, each by itself and as often a
   }
 })
 
-test('all that a group has is told once, however often it is asked for', async () => {
+test('repeated requests for all offsets of a group get one result', async () => {
   const { broker } = await withCommits()
   const groups = ['g', 'new', 'g', 'g'].map(groupId => ({ groupId, topics: null }))
   const answer = await answerTo(broker, broker.ask(api, 9, { groups }))
@@ -159,7 +159,7 @@ test('all that a group has is told once, however often it is asked for', async (
   )
 })
 
-test('a member of a classic group may say so, in the fields of another protocol', async () => {
+test('OffsetFetch ignores the member id and epoch for a classic group', async () => {
   const { broker } = await withCommits()
   const groups = [{ groupId: 'g', memberId: 'somebody', memberEpoch: 3, topics: null }]
   const answer = await answerTo(broker, broker.ask(api, 9, { groups }))

@@ -30,7 +30,7 @@ async function endOf({ ask }: TestBroker, leaderEpoch: number, version = 4, more
 }
 
 for (const version of versionsOf(api.request)) {
-  test(`OffsetForLeaderEpoch ${version} tells where an epoch ends`, async () => {
+  test(`OffsetForLeaderEpoch ${version} returns the end offset of an epoch`, async () => {
     const kafka = await withEpochs()
     assert.deepEqual(await endOf(kafka, 2, version), ['NONE', 2, 3])
     assert.deepEqual(await endOf(kafka, 3, version), ['NONE', 2, 3], 'nothing was written under it')
@@ -40,7 +40,7 @@ for (const version of versionsOf(api.request)) {
     assert.deepEqual(await endOf(kafka, -1, version), ['NONE', -1, -1])
   })
 
-  test(`OffsetForLeaderEpoch ${version} is fenced by the epoch that the client knows`, async () => {
+  test(`OffsetForLeaderEpoch ${version} checks the client's current leader epoch`, async () => {
     const kafka = await withEpochs()
     assert.deepEqual(await endOf(kafka, 2, version, { currentLeaderEpoch: 5 }), ['NONE', 2, 3])
     assert.deepEqual(await endOf(kafka, 2, version, { currentLeaderEpoch: 4 }), ['FENCED_LEADER_EPOCH', -1, -1])
@@ -48,7 +48,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('each partition has its own outcome', async () => {
+test('OffsetForLeaderEpoch returns a separate result for each partition', async () => {
   const kafka = await withEpochs()
   kafka.storage.topicByName('t')!.partitions[1]!.leader = otherNode
   const ask = (...indexes: number[]) => indexes.map(partition => ({ partition, leaderEpoch: 2 }))
@@ -66,7 +66,7 @@ test('each partition has its own outcome', async () => {
   )
 })
 
-test('a leader that does not know its end yet tells nobody where it is', async () => {
+test('a leader that does not know its log end yet returns NOT_LEADER_OR_FOLLOWER', async () => {
   const kafka = await withEpochs()
   const partition = kafka.storage.topicByName('t')!.partitions[0]!
   partition.isReady = false

@@ -8,7 +8,7 @@ import { testBroker } from '../testing/test-broker.ts'
 
 const dayMs = 86_400_000
 
-test('pitfall 13: the retention of offsets begins when the group is empty, however old the commits are', async () => {
+test('offset retention starts when the group becomes empty, however old the commits are', async () => {
   const broker = await testBroker({ 'offsets.retention.check.interval.ms': '3600000' })
   await broker.storage.add('t')
   const [member] = await stableGroup(broker, 1, { sessionTimeoutMs: 1_800_000 })
@@ -28,7 +28,7 @@ test('pitfall 13: the retention of offsets begins when the group is empty, howev
   await broker.broker.close()
 })
 
-test('what is committed of a group that has had members is kept from then on', async () => {
+test('an offset that is committed to an empty group is retained from the time of its commit', async () => {
   const broker = await testBroker({ 'offsets.retention.check.interval.ms': '3600000' })
   await broker.storage.add('t', 2)
   const [member] = await stableGroup(broker)
@@ -45,7 +45,7 @@ test('what is committed of a group that has had members is kept from then on', a
   await broker.broker.close()
 })
 
-test("what the broker's own groups committed stays, however long nobody asks for it", async () => {
+test("the offsets of the broker's internal groups never expire", async () => {
   const broker = await testBroker({ 'offsets.retention.check.interval.ms': '3600000' })
   await broker.storage.add('t')
   const gateway = broker.broker.gateway('User:a')

@@ -33,7 +33,7 @@ async function begun() {
   return { broker, client, producer: await client.init() }
 }
 
-test('a batch is taken after its partition was added, and read when the transaction is committed', async () => {
+test('a batch is accepted after AddPartitionsToTxn, and is readable after the commit', async () => {
   const { broker, client, producer } = await begun()
   assert.deepEqual(await client.add(producer, { t: [0] }), ['NONE'])
   assert.equal(await produce(broker, 'a', producer), 'NONE')
@@ -43,7 +43,7 @@ test('a batch is taken after its partition was added, and read when the transact
   assert.deepEqual(await readCommitted(broker, 't'), { values: ['a'], end: 2 })
 })
 
-test('what was aborted is not read', async () => {
+test('a read_committed consumer does not get aborted records', async () => {
   const { broker, client, producer } = await begun()
   await client.add(producer, { t: [0] })
   await produce(broker, 'a', producer)
@@ -52,7 +52,7 @@ test('what was aborted is not read', async () => {
   assert.deepEqual(await readCommitted(broker, 't'), { values: [], end: 2 })
 })
 
-test('a partition that was not added is refused, but for Produce 12, which adds it', async () => {
+test('a batch for a partition outside the transaction is refused, but Produce 12 adds the partition', async () => {
   const { broker, producer } = await begun()
   assert.equal(await produce(broker, 'a', producer), 'TRANSACTION_ABORTABLE')
   assert.equal(await produce(broker, 'a', producer, { version: 12 }), 'NONE')
@@ -66,7 +66,7 @@ test('a transactional batch without a transactional id is refused', async () => 
   assert.equal(await produce(broker, 'a', producer, { transactional: false }), 'NONE')
 })
 
-test('a new leader that does not know yet which transactions are open tells no stable offset', async () => {
+test('read_committed requests get OFFSET_NOT_AVAILABLE until a new leader knows its open transactions', async () => {
   const { broker } = await begun()
   const partition = broker.storage.topicByName('t')!.partitions[0]!
   partition.knowsTransactions = false

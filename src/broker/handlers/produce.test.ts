@@ -37,7 +37,7 @@ async function produce({ ask }: TestBroker, name: string, records: Rope | null, 
 
 for (const version of versionsOf(api.request)) {
   for (const acks of [1, -1]) {
-    test(`Produce ${version} with acks=${acks} appends a batch and tells its offset`, async () => {
+    test(`Produce ${version} with acks=${acks} appends a batch and returns its offset`, async () => {
       const broker = await testBroker()
       const { id, partitions } = await broker.storage.add('t', 2)
       partitions[1]!.logStartOffset = offset(0)
@@ -63,7 +63,7 @@ for (const version of versionsOf(api.request)) {
     })
   }
 
-  test(`Q15 Produce ${version} with acks=0 is not answered, and closes the connection when something is wrong`, async () => {
+  test(`Produce ${version} with acks=0 gets no response, and an error closes the connection`, async () => {
     const broker = await testBroker()
     const { id, partitions } = await broker.storage.add('t')
     const options = { version, acks: 0, topicId: version >= 13 ? id : noTopicId }
@@ -75,7 +75,7 @@ for (const version of versionsOf(api.request)) {
     await assert.rejects(broker.tell(api, version, requestFor('nowhere', [batchOf(['a'])], nowhere)), ProtocolError)
   })
 
-  test(`Produce ${version} refuses a transactional batch without a transactional id, and of nobody's`, async () => {
+  test(`Produce ${version} refuses a transactional batch with a missing or unknown transactional id`, async () => {
     const broker = await testBroker()
     const { id, partitions } = await broker.storage.add('t')
     const options = { version, topicId: version >= 13 ? id : noTopicId }
@@ -88,7 +88,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('Q7 Produce 13 goes by topic id alone', async () => {
+test('Produce 13 finds a topic only by its id', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   const answer = await produce(broker, 't', batchOf(['a']), { version: 13, topicId: 'b'.repeat(32) as TopicId })
@@ -104,7 +104,7 @@ test('acks other than -1, 0 and 1 are refused', async () => {
   }
 })
 
-test('each partition has an outcome of its own', async () => {
+test('Produce returns a separate result for each partition', async () => {
   const { ask, storage } = await testBroker()
   await storage.add('t')
   ;(await storage.add('elsewhere')).partitions[0]!.leader = otherNode
@@ -133,7 +133,7 @@ test('a partition named twice gets both batches, in order', async () => {
   )
 })
 
-test('Q15 requests handed in without waiting get their offsets in that order', async () => {
+test('pipelined requests get their offsets in request order', async () => {
   const broker = await testBroker()
   const { partitions } = await broker.storage.add('t')
   partitions[0]!.hold()
@@ -146,7 +146,7 @@ test('Q15 requests handed in without waiting get their offsets in that order', a
   )
 })
 
-test('an append that is not durable in time is told as such; the outcome is open', async () => {
+test('an append that is not durable in time gets REQUEST_TIMED_OUT for its partition only', async () => {
   const broker = await testBroker()
   const { partitions } = await broker.storage.add('t', 2)
   partitions[1]!.hold()
@@ -161,7 +161,7 @@ test('an append that is not durable in time is told as such; the outcome is open
   partitions[1]!.release()
 })
 
-test('a client that allows no time still waits for a sync, and none waits longer than five minutes', async () => {
+test('a produce with timeout 0 still waits for a sync, and none waits longer than five minutes', async () => {
   const broker = await testBroker()
   const { partitions } = await broker.storage.add('t')
   partitions[0]!.hold()
@@ -176,7 +176,7 @@ test('a client that allows no time still waits for a sync, and none waits longer
   assert.equal(errorIn(await patient), 'REQUEST_TIMED_OUT')
 })
 
-test('pitfall 47: a topic with LogAppendTime answers with the time, and the batch has it under a right checksum', async () => {
+test("with LogAppendTime, the response and the batch have the broker's time and the checksum is valid", async () => {
   const broker = await testBroker()
   const { partitions } = await broker.storage.add('t', 1, { 'message.timestamp.type': 'LogAppendTime' })
   await broker.clock.run(5)
@@ -188,7 +188,7 @@ test('pitfall 47: a topic with LogAppendTime answers with the time, and the batc
   assert.ok(batchCrcMatches(bytes, header))
 })
 
-test('pitfall 22: max.message.bytes of the topic bounds the batch as it is on the wire', async () => {
+test("a batch larger than the topic's max.message.bytes is refused", async () => {
   const broker = await testBroker({ 'message.max.bytes': '2000' })
   await broker.storage.add('t')
   await broker.storage.add('small', 1, { 'max.message.bytes': '100' })
@@ -204,7 +204,7 @@ test('a batch larger than a segment is refused', async () => {
   assert.equal(errorIn(await produce(broker, 't', batchOf(['x'.repeat(300)]))), 'RECORD_LIST_TOO_LARGE')
 })
 
-test('pitfall 25: records with a bad time are pointed out from version 8 on', async () => {
+test('from version 8, the response lists the records with an invalid timestamp', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   const batch = () => batchOf(['now', { value: 'late', timestampMs: start + 3_600_001 }, 'now'])
@@ -220,7 +220,7 @@ test('pitfall 25: records with a bad time are pointed out from version 8 on', as
   assert.deepEqual([errorIn(silent), silent.recordErrors, silent.errorMessage], ['INVALID_TIMESTAMP', [], null])
 })
 
-test('pitfall 25: no more than a hundred records are pointed out', async () => {
+test('the response lists at most 100 record errors', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   const batch = batchOf(
@@ -230,7 +230,7 @@ test('pitfall 25: no more than a hundred records are pointed out', async () => {
   assert.equal((await produce(broker, 't', batch)).recordErrors.length, 100)
 })
 
-test('timestamps within the bounds of the topic are taken', async () => {
+test("only timestamps within the topic's limits are accepted", async () => {
   const broker = await testBroker()
   await broker.storage.add('t', 1, { 'message.timestamp.before.max.ms': '1000' })
   const at = async (baseTimestamp: number) => errorIn(await produce(broker, 't', batchOf(['a'], { baseTimestamp })))
@@ -239,7 +239,7 @@ test('timestamps within the bounds of the topic are taken', async () => {
   assert.equal(await at(start + 3_600_000), 'NONE')
 })
 
-test('a batch that is damaged, lies or is of another time is refused with its error', async () => {
+test('a corrupt, inconsistent or old-format batch is refused with the matching error', async () => {
   const broker = await testBroker()
   const { partitions } = await broker.storage.add('t')
   const changed = (change: (batch: Buffer) => void, seal = true) => {
@@ -274,7 +274,7 @@ test('a batch that is damaged, lies or is of another time is refused with its er
   assert.equal(partitions[0]!.batches.length, 0)
 })
 
-test('zstd is taken from version 7 on', async () => {
+test('zstd is accepted from version 7', async () => {
   const broker = await testBroker()
   await broker.storage.add('t')
   const batch = () => batchOf(['a'], { compression: { codec: 'zstd', compress: zstdCompressSync } })
@@ -282,7 +282,7 @@ test('zstd is taken from version 7 on', async () => {
   assert.equal(errorIn(await produce(broker, 't', batch(), { version: 7 })), 'NONE')
 })
 
-test('what the log refuses is passed on with its sentence', async () => {
+test('an append error from the log is returned with its message', async () => {
   const broker = await testBroker()
   const { partitions } = await broker.storage.add('t')
   for (const error of ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'INVALID_PRODUCER_EPOCH', 'KAFKA_STORAGE_ERROR'] as const) {
@@ -292,7 +292,7 @@ test('what the log refuses is passed on with its sentence', async () => {
   }
 })
 
-test('an append that throws fails its partition alone; a broken invariant stops everything', async () => {
+test('an exception in an append fails only its partition, but an invariant violation is rethrown', async () => {
   const broker = await testBroker()
   const { partitions } = await broker.storage.add('t', 2)
   const data = (index: number) => ({ index, records: batchOf(['a']) })
@@ -308,7 +308,7 @@ test('an append that throws fails its partition alone; a broken invariant stops 
   await assert.rejects(broker.ask(api, 9, request), InvariantViolation)
 })
 
-test("clients do not write to brokers' own topics", async () => {
+test('clients cannot produce to internal topics', async () => {
   const broker = await testBroker()
   for (const name of ['__consumer_offsets', '__transaction_state']) {
     const { partitions } = await broker.storage.add(name)
@@ -318,7 +318,7 @@ test("clients do not write to brokers' own topics", async () => {
 })
 
 for (const version of versionsOf(api.request)) {
-  test(`pitfall 25: Produce ${version} says which records a batch was refused for, from version 8 on`, async () => {
+  test(`Produce ${version} returns the record errors of a refused batch only from version 8`, async () => {
     const broker = await testBroker()
     const { id, partitions } = await broker.storage.add('t')
     const recordErrors = [
@@ -334,7 +334,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('Produce without records is no acknowledgement where a client may have taken one node for another', async () => {
+test('a Produce without topics closes the connection in a cluster, but not on a standalone broker', async () => {
   const nothing = { acks: -1, timeoutMs: 1_000, topicData: [] }
   assert.deepEqual((await (await testBroker()).ask(api, 7, nothing)).responses, [])
   const one = await testBroker()

@@ -27,7 +27,7 @@ async function world() {
   return { ask, storage, alter, describe }
 }
 
-test('what is kept of a password is what a login is checked by, and nobody is told it', async () => {
+test('a password is stored as a SCRAM credential, and only its mechanism and iterations are described', async () => {
   const { storage, alter, describe } = await world()
   const how = { salt, iterations: 4096 }
   const saltedPassword = await saltPassword('SCRAM-SHA-256', 'secret', how)
@@ -37,7 +37,7 @@ test('what is kept of a password is what a login is checked by, and nobody is to
   assert.deepEqual(await describe(null), [['alice', 'NONE', { mechanism: 1, iterations: 4096 }]])
 })
 
-test('users change one by one, and what is wrong with one keeps no other from changing', async () => {
+test("each user's change is validated separately, and an invalid one does not block the others", async () => {
   const { alter, describe } = await world()
   await alter([ofAlice])
   const bad = { ...ofAlice, name: 'b' }
@@ -70,7 +70,7 @@ test('users change one by one, and what is wrong with one keeps no other from ch
   ])
 })
 
-test('the last super user stays', async () => {
+test('the last super user cannot be deleted', async () => {
   const { alter } = await world()
   await alter([ofAlice])
   assert.deepEqual(await alter([], [{ name: 'alice', mechanism: 1 }]), ['alice INVALID_REQUEST'])

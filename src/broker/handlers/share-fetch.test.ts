@@ -95,7 +95,7 @@ function textOf(response: Body<typeof shareFetchResponse>): string {
   return lines.map(words => words.join(' ')).join(', ')
 }
 
-describe('records', () => {
+describe('ShareFetch records', () => {
   for (const version of [1, 2]) {
     test(`version ${version}: a fetch carries acknowledgements, which survive a restart`, async () => {
       await using world = await start({ partitions: 2 })
@@ -118,7 +118,7 @@ describe('records', () => {
     })
   }
 
-  test('record_limit cuts a batch; a limit of no records only changes the session', async () => {
+  test('record_limit mode splits a batch, and maxRecords=0 only updates the session', async () => {
     await using world = await start()
     const ada = new Consumer(world, 'ada')
     await world.add(numbered(10))
@@ -174,7 +174,7 @@ describe('records', () => {
     assert.equal(await ada.acknowledge({ 0: [[0, 0, renew]] }, { isRenewAck: true }), 'INVALID_RECORD_STATE')
   })
 
-  test('a response keeps to the memory that there is when its records arrive, and gives it back', async () => {
+  test('a response fits the memory that is free when its records arrive, and then releases it', async () => {
     await using world = await start()
     const charges: number[] = []
     const answerMemory = {
@@ -194,8 +194,8 @@ describe('records', () => {
   })
 })
 
-describe('sessions', () => {
-  test('epochs count both APIs, and a wrong one changes nothing', async () => {
+describe('share sessions', () => {
+  test('ShareFetch and ShareAcknowledge share one epoch, and a wrong epoch changes nothing', async () => {
     await using world = await start()
     const ada = new Consumer(world, 'ada')
     await world.add(['job'])
@@ -210,7 +210,7 @@ describe('sessions', () => {
     assert.equal(await ada.fetch(), '')
   })
 
-  test('a forgotten partition keeps its locks, and joins again when it is acknowledged', async () => {
+  test('a forgotten partition keeps its locks, and an acknowledgement adds it to the session again', async () => {
     await using world = await start()
     const ada = new Consumer(world, 'ada')
     await world.add(numbered(2))
@@ -265,7 +265,7 @@ describe('sessions', () => {
     assert.equal(await after.fetch({ 0: [[0, 0, accept]] }), '0: 1-1#1')
   })
 
-  test('a full cache refuses after the wait, and evicts nobody', async () => {
+  test("a full session cache refuses a new session after the fetch's wait, and evicts none", async () => {
     await using world = await start({ set: { 'group.share.max.share.sessions': '1' } })
     const [ada, bob] = [new Consumer(world, 'ada'), new Consumer(world, 'bob')]
     await ada.fetch({ 0: [] })
@@ -280,8 +280,8 @@ describe('sessions', () => {
   })
 })
 
-describe('errors', () => {
-  test('bad acknowledgements change nothing of their partition', async () => {
+describe('ShareFetch and ShareAcknowledge errors', () => {
+  test('invalid acknowledgements change nothing in their partition', async () => {
     await using world = await start({ partitions: 2 })
     const [ada, bob] = [new Consumer(world, 'ada'), new Consumer(world, 'bob')]
     for (const partition of [0, 1]) await world.add(numbered(4), partition)
@@ -321,7 +321,7 @@ describe('errors', () => {
     assert.equal(world.broker().queues.shareSessions.size, 0)
   })
 
-  test('an error that will come again is held back a moment, and is one that Java expects', async () => {
+  test('a persistent error is delayed briefly, and uses a code that the Java client expects', async () => {
     await using world = await start()
     const ada = new Consumer(world, 'ada')
     const topics = [{ topicId: unknownId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }]
@@ -378,7 +378,7 @@ describe('errors', () => {
   })
 })
 
-test('a final request waits only seconds for a coordinator, and its acknowledgements are stored later', async () => {
+test('closing a session times out without a coordinator, but its acknowledgements are stored later', async () => {
   await using world = await start({ nodes: 2 })
   const ada = new Consumer(world, 'ada', world.partition().leader)
   await world.add(['a'])
@@ -408,13 +408,13 @@ describe('a partition that is added to a topic', () => {
     ['at once', async () => {}],
     ['after a restart', (world: QueueWorld) => world.restart()],
   ] as const) {
-    test(`is read from its beginning ${when}, and one that the group began with follows its config`, async () => {
+    test(`is read from its beginning ${when}, while older partitions follow share.auto.offset.reset`, async () => {
       await using world = await grown(meanwhile)
       assert.equal(await new Consumer(world, 'bob').fetch({ 1: [], 2: [] }), '1:, 2: 0-3#1')
     })
   }
 
-  test('follows the config of a group that begins later', async () => {
+  test('follows share.auto.offset.reset in a group that starts later', async () => {
     await using world = await grown(async () => {})
     assert.equal(await new Consumer(world, 'bob').fetch({ 0: [] }, { groupId: 'later' }), '0:')
     assert.equal(await new Consumer(world, 'cat').fetch({ 2: [] }, { groupId: 'later' }), '2:')

@@ -59,8 +59,8 @@ async function commit(client: TestClient) {
   return errorIn(response.topics[0]?.partitions[0])
 }
 
-describe('members', () => {
-  test('every first heartbeat has an assignment, and members beyond the partitions share them', async () => {
+describe('share group members', () => {
+  test('the first heartbeat returns an assignment, and surplus members share partitions', async () => {
     const { node, topicId } = await scene()
     const first = await shareHeartbeat(node)
     assert.deepEqual(first.assignment, { topicPartitions: [{ topicId, partitions: [0, 1] }] })
@@ -135,8 +135,8 @@ describe('members', () => {
   })
 })
 
-describe('other kinds of group', () => {
-  test("a share group's id is refused by the classic APIs, with members and without", async () => {
+describe('share groups and other group types', () => {
+  test("the classic APIs refuse a share group's id, whether or not the group has members", async () => {
     const { node } = await scene()
     await shareHeartbeat(node)
     for (const memberEpoch of [-1, null]) {
@@ -168,7 +168,7 @@ describe('other kinds of group', () => {
   })
 })
 
-describe('offsets', () => {
+describe('share group offsets', () => {
   test('the group that remembers retried dead letters is not listed', async () => {
     const { node, store, first } = await scene()
     for (const groupId of ['g', '__retry.g']) await own(store, first, { groupId })
@@ -179,7 +179,7 @@ describe('offsets', () => {
     )
   })
 
-  test('the lag counts what is unfinished, and partitions without state have no offset', async () => {
+  test('the lag counts unfinished records, and a partition without state has no offset', async () => {
     const { node, store, first } = await scene()
     await produce(node, 0, 10)
     await (await own(store, first)).write({
@@ -198,7 +198,7 @@ describe('offsets', () => {
     assert.deepEqual(await offsets(node, null, 'unknown'), [])
   })
 
-  test('resets and deletions need a group without members, and fence the owner', async () => {
+  test("resets and deletions need an empty group, and fence the queue's current owner", async () => {
     const { node, store, first } = await scene()
     const fenced: FencedQueue[] = []
     store.onFenced((_groupId, queues) => fenced.push(...queues))
@@ -229,7 +229,7 @@ describe('offsets', () => {
     assert.ok((await own(next.broker.queueStore, first)).ownerEpoch >= fenced.at(-1)!.ownerEpoch)
   })
 
-  test('a reset creates the group, and refuses what does not exist', async () => {
+  test('a reset creates the group, and refuses unknown partitions and invalid offsets', async () => {
     const { node } = await scene()
     assert.equal(await deleteOffsets(node), 'GROUP_ID_NOT_FOUND')
     assert.equal(await alter(node, 2, 0), 'UNKNOWN_TOPIC_OR_PARTITION')
@@ -262,7 +262,7 @@ describe('offsets', () => {
   })
 })
 
-test('each API checks the operations that Kafka checks', async () => {
+test('each share group API needs the same ACLs as in Kafka', async () => {
   let denied = ''
   const { node, store, first } = await scene({
     check: (_principal, { resource, operation }) => denied !== `${resource} ${operation}`,

@@ -116,7 +116,7 @@ test('the first heartbeat creates the internal topics with their configs, and th
   )
 })
 
-test('statuses say why a group is not ready, and its members do not poll meanwhile', async () => {
+test('statuses say why a group is not ready, and its members keep the normal heartbeat interval', async () => {
   const broker = await scene()
   const changelog = internalTopic('log', { replicationFactor: 3 })
   const a = new Member(broker, 'a')
@@ -185,7 +185,7 @@ test('standbys follow the group config, and endpoints are sent when they change'
   })
 })
 
-test('a member can ask for the shutdown of the application, which holds until the group is empty', async () => {
+test('a member can request an application shutdown, which lasts until the group is empty', async () => {
   const broker = await scene()
   const [a, b] = (await settled(new Member(broker, 'a'), new Member(broker, 'b'))) as [Member, Member]
   await a.beat({ memberEpoch: -1, shutdownApplication: true })
@@ -194,7 +194,7 @@ test('a member can ask for the shutdown of the application, which holds until th
   assert.deepEqual(statusesIn(await new Member(broker, 'c').beat()), [])
 })
 
-test('what Kafka 4.3 refuses is refused, and changes nothing', async () => {
+test('heartbeats that Kafka 4.3 refuses are refused, and change nothing', async () => {
   const broker = await scene({ 'group.streams.max.size': '1' })
   const source = (name: string) => topology(subtopology('0', { sourceTopics: [name] }))
   const task = (partition: number) => [{ subtopologyId: '0', partitions: [partition] }]
@@ -275,7 +275,7 @@ test('a member needs DESCRIBE on its topics, and CREATE on the internal ones tha
   )
 })
 
-test('commits are judged by the epoch in which each task was assigned, also after a restart', async () => {
+test('commits are validated against the epoch in which each task was assigned, also after a restart', async () => {
   let broker = await scene()
   const [a] = (await settled(new Member(broker, 'a'))) as [Member]
   const old = a.committer
@@ -313,7 +313,7 @@ test('commits are judged by the epoch in which each task was assigned, also afte
   assert.deepEqual([await stage(0), await stage(1)], ['NONE', 'ILLEGAL_GENERATION'])
 })
 
-test('an empty group changes its kind and keeps its offsets; only an empty group can be deleted', async () => {
+test('an empty group can change its type and keep its offsets; only an empty group can be deleted', async () => {
   let broker = await scene()
   const classicLeaves = (memberId: string) =>
     answerTo(broker, broker.ask(apis.leaveGroup, 5, { groupId: 'g', members: [{ memberId }] }))
@@ -342,7 +342,7 @@ test('an empty group changes its kind and keeps its offsets; only an empty group
   assert.deepEqual(await listed(restarted(broker)), [])
 })
 
-test('a static member that is refused because the group is of another kind does not raise the feature level', async () => {
+test('a static member that a group of another type refuses does not raise the feature level', async () => {
   const broker = await scene()
   await stableGroup(broker)
   const level = broker.storage.metadata.current?.featureLevel
@@ -350,7 +350,7 @@ test('a static member that is refused because the group is of another kind does 
   assert.equal(broker.storage.metadata.current?.featureLevel, level)
 })
 
-test('a static member keeps its tasks through a restart of itself and of the broker', async () => {
+test('a static member keeps its tasks when it and the broker restart', async () => {
   const broker = await scene()
   const [a, b] = [new Member(broker, 'a'), new Member(broker, 'b')]
   await a.beat({ instanceId: 'i' })
@@ -382,7 +382,7 @@ test('a static member that returns in another process gets no task that the proc
   )
 })
 
-test('static members that have shut down on request are not told to again when they return', async () => {
+test('a static member that returns after an application shutdown is not told to shut down again', async () => {
   const broker = await scene()
   const a = new Member(broker, 'a')
   await a.beat({ instanceId: 'i' })

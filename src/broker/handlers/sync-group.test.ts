@@ -28,7 +28,7 @@ async function joinedPair(broker: TestBroker): Promise<[Placed, Placed]> {
 }
 
 for (const version of versionsOf(api.request)) {
-  test(`SyncGroup ${version} is held until the leader has brought the assignment`, async () => {
+  test(`SyncGroup ${version} waits until the leader has sent the assignment`, async () => {
     const broker = await testBroker()
     const [leader, follower] = await joinedPair(broker)
     const waiting = sync(broker, follower, {}, version)
@@ -43,7 +43,7 @@ for (const version of versionsOf(api.request)) {
     assert.equal((await described(broker)).groupState, 'Stable')
   })
 
-  test(`SyncGroup ${version} of somebody else, and of another generation`, async () => {
+  test(`SyncGroup ${version} refuses an unknown member or group, and a wrong generation`, async () => {
     const broker = await testBroker()
     const [member] = await stableGroup(broker)
     const error = async (who: Partial<Placed>, more = {}) =>
@@ -56,7 +56,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('SyncGroup 5 must say which protocol it means, and mean the right one', async () => {
+test("SyncGroup 5 must name the group's protocol type and protocol name", async () => {
   const broker = await testBroker()
   const [member] = await stableGroup(broker)
   for (const wrong of [
@@ -71,7 +71,7 @@ test('SyncGroup 5 must say which protocol it means, and mean the right one', asy
   }
 })
 
-test('a member whose leader forgot it gets an empty assignment', async () => {
+test('a member that the leader left out gets an empty assignment', async () => {
   const broker = await testBroker()
   const [leader, follower] = await joinedPair(broker)
   const syncs = [sync(broker, leader, assignAll([leader.memberId, 'somebody else'])), sync(broker, follower)]
@@ -80,7 +80,7 @@ test('a member whose leader forgot it gets an empty assignment', async () => {
   assert.equal(answer?.assignment.length, 0)
 })
 
-test('pitfall 8: who joins while others wait for the assignment sends them round again', async () => {
+test('a join while members wait for their assignment starts a new rebalance', async () => {
   const broker = await testBroker()
   const [, follower] = await joinedPair(broker)
   const waiting = sync(broker, follower)
@@ -91,7 +91,7 @@ test('pitfall 8: who joins while others wait for the assignment sends them round
   assert.ok(await isHeld(broker, third))
 })
 
-test('a member that dies between join and sync does not hold the others for ever', async () => {
+test('a leader that dies between join and sync is removed, and the other member rejoins', async () => {
   const broker = await testBroker()
   const [leader, follower] = await joinedPair(broker)
   const waiting = sync(broker, follower)

@@ -78,7 +78,7 @@ for (const hasSession of [true, false]) {
   const how = hasSession ? 'with a session' : 'without a session'
 
   for (const limits of [{}, { maxBytes: 50 * mib }, { partitionMaxBytes: 100_000 }]) {
-    test(`a replay ${how} downloads each block about once, side by side: ${JSON.stringify(limits)}`, async () => {
+    test(`a replay ${how} downloads each block about once, in parallel: ${JSON.stringify(limits)}`, async () => {
       const { clock, log, consumer } = await tieredTopic()
       const { positions, fetch } = consumer({ hasSession, ...limits })
       let served = 0
@@ -90,7 +90,7 @@ for (const hasSession of [true, false]) {
     })
   }
 
-  test(`each partition has its turn ${how}, also behind one that is always late`, async () => {
+  test(`a consumer ${how} reads every partition, even behind one whose download hangs`, async () => {
     const { log, consumer, hang } = await tieredTopic({ partitions: 6, batches: 200, local: 1 })
     hang(0)
     const { positions, fetch } = consumer({ hasSession, maxBytes: 100_000 })
@@ -110,21 +110,21 @@ for (const hasSession of [true, false]) {
   })
 }
 
-test('a fetch keeps its reads side by side to the end', async () => {
+test('a fetch keeps its object store reads parallel until its response is full', async () => {
   const { clock, consumer } = await tieredTopic()
   assert.ok(sum(await consumer({ maxBytes: 6 * mib }).fetch()) >= 3 * mib)
   // Two rounds, each of a directory and a block.
   assert.equal(clock.monotonicMs(), 4 * getMs)
 })
 
-test('a full fetch asks the store for one further partition at most', async () => {
+test('a fetch that fills its response downloads from at most one extra partition', async () => {
   const { clock, log, consumer } = await tieredTopic()
   const served = (await consumer({ maxBytes: 2 * mib }).fetch()).filter(bytes => bytes > 0).length
   await clock.run(10_000)
   assert.ok(new Set(log.store.asked.map(({ key }) => key)).size <= served + 1)
 })
 
-test('a fetch that the store keeps waiting asks only for what it and the next can use, and responds after one wait', async () => {
+test('with a slow object store, a fetch waits once and downloads only what it and the next fetch can use', async () => {
   const { clock, log, consumer } = await tieredTopic({ local: 1 })
   log.store.latencyMs = 2 * fetchWaitMs
   const bytes = await consumer({ maxBytes: 2 * mib }).fetch()
@@ -134,7 +134,7 @@ test('a fetch that the store keeps waiting asks only for what it and the next ca
   assert.equal(log.store.asked.length, 2 + 4)
 })
 
-test('a large first batch is returned behind a late partition', async () => {
+test("an oversized first batch is returned even if an earlier partition's download hangs", async () => {
   const { consumer, hang } = await tieredTopic({ partitions: 3, batches: 1, batchBytes: 400_000 })
   hang(0)
   const bytes = await consumer({ maxBytes: 100_000, partitionMaxBytes: 10_000 }).fetch()
@@ -144,7 +144,7 @@ test('a large first batch is returned behind a late partition', async () => {
   )
 })
 
-test('a consumer advances while the cache is full of blocks that a stopped one wanted', async () => {
+test('a consumer advances while the cache is full of blocks prefetched for a stopped consumer', async () => {
   const { log, consumer } = await tieredTopic()
   await consumer({ partitionMaxBytes: 20_000 }).fetch()
   assert.ok(log.reader.cache.spareWantedBytes < mib / 2)
@@ -153,7 +153,7 @@ test('a consumer advances while the cache is full of blocks that a stopped one w
   for (let fetches = 0; fetches < 5; fetches++) assert.ok(sum(await fetch()) > 0)
 })
 
-test('lookups by time run side by side across topics, within a bound, and keep their order', async () => {
+test('up to 16 timestamp lookups run in parallel across topics, and results keep the request order', async () => {
   const { broker, clock, inTime } = await tieredTopic({ partitions: 1, batches: 1 })
   const names = Array.from({ length: 32 }, (_, i) => `topic-${i}`)
   let running = 0

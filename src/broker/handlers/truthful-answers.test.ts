@@ -18,7 +18,7 @@ async function withTopic(): Promise<TestBroker> {
 }
 
 for (const version of versionsOf(apis.describeLogDirs.request)) {
-  test(`DescribeLogDirs ${version} tells the bytes of every partition, and the room there is`, async () => {
+  test(`DescribeLogDirs ${version} returns each partition's size and the disk's capacity`, async () => {
     const kafka = await withTopic()
     const { results, errorCode } = await kafka.ask(apis.describeLogDirs, version, { topics: null })
     assert.equal(errorCode, 0)
@@ -39,7 +39,7 @@ for (const version of versionsOf(apis.describeLogDirs.request)) {
   })
 }
 
-test('DescribeLogDirs leaves out what does not exist, and tells nothing twice', async () => {
+test('DescribeLogDirs omits unknown partitions and duplicates', async () => {
   const kafka = await withTopic()
   const topics = [
     { topic: 't', partitions: [2, 7, 2] },
@@ -52,13 +52,13 @@ test('DescribeLogDirs leaves out what does not exist, and tells nothing twice', 
   assert.deepEqual((await kafka.ask(apis.describeLogDirs, 5, { topics: [] })).results[0]!.topics, [])
 })
 
-test('DescribeLogDirs before 3 has no error for who may not look: there are no directories', async () => {
+test('DescribeLogDirs before version 3 returns no directories to an unauthorized client', async () => {
   const kafka = await testBroker({}, none)
   assert.deepEqual((await kafka.ask(apis.describeLogDirs, 2, { topics: null })).results, [])
 })
 
 for (const version of versionsOf(apis.electLeaders.request)) {
-  test(`ElectLeaders ${version} needs no election where it is named, and says nothing where all are meant`, async () => {
+  test(`ElectLeaders ${version} reports ELECTION_NOT_NEEDED only for partitions that are named`, async () => {
     const kafka = await withTopic()
     const topicPartitions = [
       { topic: 't', partitions: [0, 2, 3, 0] },
@@ -84,7 +84,7 @@ for (const version of versionsOf(apis.electLeaders.request)) {
   })
 }
 
-test('ElectLeaders where the leader is another one, or none, or the kind of election is unknown', async () => {
+test('ElectLeaders reports an unavailable preferred or eligible leader, and an unknown election type', async () => {
   const kafka = await withTopic()
   const [first, second] = kafka.storage.topicByName('t')!.partitions
   first!.leader = otherNode
@@ -107,7 +107,7 @@ test('ElectLeaders where the leader is another one, or none, or the kind of elec
   assert.equal(await elect(2, asked), 'INVALID_REQUEST')
 })
 
-test('ElectLeaders 0 refuses by partition, and closes the connection where all are meant', async () => {
+test('an unauthorized ElectLeaders 0 fails for each named partition, or else closes the connection', async () => {
   const kafka = await testBroker({}, none)
   const topicPartitions = [{ topic: 't', partitions: [0] }]
   const { replicaElectionResults } = await kafka.ask(apis.electLeaders, 0, { topicPartitions })
@@ -115,7 +115,7 @@ test('ElectLeaders 0 refuses by partition, and closes the connection where all a
   await assert.rejects(kafka.ask(apis.electLeaders, 0, { topicPartitions: null }), /was not answered/)
 })
 
-test('ListPartitionReassignments: nothing moves, known or unknown', async () => {
+test('ListPartitionReassignments is empty for unknown partitions and those that are not moving', async () => {
   const kafka = await withTopic()
   for (const topics of [
     null,
@@ -129,7 +129,7 @@ test('ListPartitionReassignments: nothing moves, known or unknown', async () => 
 })
 
 for (const version of versionsOf(apis.describeQuorum.request)) {
-  test(`DescribeQuorum ${version} tells who agrees on the metadata`, async () => {
+  test(`DescribeQuorum ${version} returns the leader and voters of the metadata quorum`, async () => {
     const kafka = await withTopic()
     const { highWatermark: committed, voters } = kafka.storage.quorum()
     assert.ok(committed > 1)
@@ -146,7 +146,7 @@ for (const version of versionsOf(apis.describeQuorum.request)) {
     assert.deepEqual(answer.nodes, version >= 2 ? [{ nodeId: 1, listeners }] : [])
   })
 
-  test(`DescribeQuorum ${version} knows of one quorum only`, async () => {
+  test(`DescribeQuorum ${version} accepts only partition 0 of __cluster_metadata`, async () => {
     const kafka = await withTopic()
     const one = (topicName: string, partitionIndex: number) => ({ topicName, partitions: [{ partitionIndex }] })
     for (const topics of [[one('t', 0)], [one('__cluster_metadata', 1)], [one('__cluster_metadata', 0), one('t', 0)]]) {
@@ -160,7 +160,7 @@ for (const version of versionsOf(apis.describeQuorum.request)) {
   })
 }
 
-test('DescribeProducers tells the producers that a partition remembers', async () => {
+test('DescribeProducers returns the active producers of a partition', async () => {
   const kafka = await withTopic()
   const partitions = kafka.storage.topicByName('t')!.partitions
   partitions[0]!.active = [
@@ -211,7 +211,7 @@ test('ListConfigResources 0 lists client metrics, of which there are none', asyn
   assert.deepEqual([errorIn(answer), answer.configResources], ['NONE', []])
 })
 
-test('ListConfigResources 1 lists what has configs, of the types asked for or of all', async () => {
+test('ListConfigResources 1 lists the resources of the requested types, or of all types', async () => {
   const kafka = await withTopic()
   const listed = async (...resourceTypes: number[]) => {
     const answer = await kafka.ask(apis.listConfigResources, 1, { resourceTypes })

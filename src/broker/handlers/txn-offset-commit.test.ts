@@ -46,7 +46,7 @@ async function add(broker: TestBroker, { producerId, producerEpoch }: ProducerId
 }
 
 for (const version of versionsOf(api.request)) {
-  test(`TxnOffsetCommit ${version} answers each partition by itself, and what it took holds when the transaction commits`, async () => {
+  test(`TxnOffsetCommit ${version} has a result for each partition, and takes effect at the commit`, async () => {
     const { broker, client, producer } = await scene()
     if (version < 5) assert.equal(await add(broker, producer), 'NONE')
     const tooLong = { ...at(1), committedMetadata: 'm'.repeat(4_097) }
@@ -65,14 +65,14 @@ for (const version of versionsOf(api.request)) {
     assert.deepEqual(await committed(broker), [5, 7])
   })
 
-  test(`TxnOffsetCommit ${version} of a group that is not in the transaction`, async () => {
+  test(`TxnOffsetCommit ${version} needs AddOffsetsToTxn first, unless it is version 5 or later`, async () => {
     const { broker, producer } = await scene()
     const expected = version < 4 ? 'INVALID_TXN_STATE' : version < 5 ? 'TRANSACTION_ABORTABLE' : 'NONE'
     assert.deepEqual(await stage(broker, version, producer), [[expected]])
   })
 }
 
-test('TxnOffsetCommit of a member of the past is refused from version 3 on', async () => {
+test('TxnOffsetCommit from version 3 refuses an unknown member or a wrong generation', async () => {
   const { broker, producer } = await scene()
   const [placed] = await stableGroup(broker)
   const member = { memberId: placed!.memberId, generationIdOrMemberEpoch: placed!.generationId }
@@ -88,7 +88,7 @@ test('TxnOffsetCommit of a member of the past is refused from version 3 on', asy
   }
 })
 
-test('OffsetFetch 7+ waits for stable offsets where it is asked to', async () => {
+test('OffsetFetch with requireStable returns UNSTABLE_OFFSET_COMMIT while a transaction is open', async () => {
   const { broker, client, producer } = await scene()
   await stage(broker, 5, producer)
   const topics = [{ name: 't', partitionIndexes: [0] }]
@@ -107,7 +107,7 @@ test('OffsetFetch 7+ waits for stable offsets where it is asked to', async () =>
   assert.equal(await errorOf(9, true), 'NONE')
 })
 
-test('TxnOffsetCommit of a producer that was replaced is told so', async () => {
+test('TxnOffsetCommit of a fenced producer gets INVALID_PRODUCER_EPOCH', async () => {
   const { broker, client, producer } = await scene()
   await stage(broker, 5, producer)
   await client.init()
@@ -115,7 +115,7 @@ test('TxnOffsetCommit of a producer that was replaced is told so', async () => {
   assert.deepEqual(await committed(broker), [])
 })
 
-test('TxnOffsetCommit of a member of a missing group says so from version 6 on', async () => {
+test('TxnOffsetCommit for an unknown group returns GROUP_ID_NOT_FOUND from version 6', async () => {
   const { broker, producer } = await scene()
   const member = { memberId: 'm', generationIdOrMemberEpoch: 1 }
   assert.deepEqual(await stage(broker, 5, producer, member), [['ILLEGAL_GENERATION']])

@@ -14,7 +14,7 @@ const anyAcl = {
   ...{ hostFilter: null, operation: 1, permissionType: 1 },
 }
 
-test('ACLs are refused with the words that tools know', async () => {
+test("ACL requests without an authorizer are refused with Kafka's error messages", async () => {
   const { ask } = await testBroker()
   for (const version of [1, 2, 3]) {
     const errorMessage = 'No Authorizer is configured.'
@@ -33,7 +33,7 @@ test('ACLs are refused with the words that tools know', async () => {
   }
 })
 
-test('who wants to authenticate hears that there is nothing to authenticate with', async () => {
+test('SASL requests get ILLEGAL_SASL_STATE from a broker without authentication', async () => {
   const { ask } = await testBroker()
   for (const version of [0, 1]) {
     const answer = await ask(apis.saslHandshake, version, { mechanism: 'PLAIN' })
@@ -43,7 +43,7 @@ test('who wants to authenticate hears that there is nothing to authenticate with
   assert.deepEqual([errorCode, errorMessage], [34, 'There is no authentication on this broker: connect without SASL.'])
 })
 
-test('tokens are refused, as on any connection without authentication', async () => {
+test('delegation token requests are refused on an unauthenticated connection', async () => {
   const { ask } = await testBroker()
   const hmac = Buffer.from('x')
   const renewed = { throttleTimeMs, errorCode: 64, expiryTimestampMs: -1 }
@@ -56,7 +56,7 @@ test('tokens are refused, as on any connection without authentication', async ()
   assert.deepEqual(described, { throttleTimeMs, errorCode: 64, tokens: [] })
 })
 
-test('where there are no transactions, none are listed', async () => {
+test('ListTransactions without transactions is empty, and reports unknown state filters', async () => {
   const { ask } = await testBroker()
   for (const version of [0, 1, 2]) {
     const request = { stateFilters: ['Ongoing', 'ongoing', 'Nonsense', 'Dead'], producerIdFilters: [5] }
@@ -67,7 +67,7 @@ test('where there are no transactions, none are listed', async () => {
   }
 })
 
-test('a partition stays where it is, and there is no move to stop', async () => {
+test('a standalone broker accepts only a reassignment to itself, and has none to cancel', async () => {
   const { ask, storage } = await testBroker()
   await storage.add('t')
   const reassign = async (name: string, partitionIndex: number, replicas: number[] | null) => {
@@ -85,7 +85,7 @@ test('a partition stays where it is, and there is no move to stop', async () => 
   assert.equal(await reassign('nowhere', 0, null), 'UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test('features have the level that they have', async () => {
+test('UpdateFeatures accepts only the current level of a known feature', async () => {
   const { ask } = await testBroker()
   const update = async (version: number, feature: string, maxVersionLevel: number) =>
     errorIn(await ask(apis.updateFeatures, version, { featureUpdates: [{ feature, maxVersionLevel }] }))

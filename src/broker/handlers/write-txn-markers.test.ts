@@ -9,7 +9,7 @@ const api = transactionApis.writeTxnMarkers
 const marker = { producerId: 5, producerEpoch: 0, transactionResult: true, coordinatorEpoch: 1 }
 
 for (const version of versionsOf(api.request)) {
-  test(`WriteTxnMarkers ${version} has an outcome for each partition`, async () => {
+  test(`WriteTxnMarkers ${version} returns a result for each partition`, async () => {
     const broker = await testBroker()
     await broker.storage.add('t')
     const topics = [
@@ -24,7 +24,7 @@ for (const version of versionsOf(api.request)) {
   })
 }
 
-test('a partition that takes long holds up no other, and who asks again waits for the same marker', async () => {
+test('a slow partition delays no other marker, and a retry waits for the same append', async () => {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', 2)
   let begun = 0

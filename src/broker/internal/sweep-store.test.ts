@@ -9,7 +9,7 @@ function contextOf(isAllowed: boolean): RequestContext {
   return { principal: 'User:a', deps: { trail: null, access: { check: () => isAllowed } } } as unknown as RequestContext
 }
 
-it('the sweep goes on when it is told to, by the node that sweeps, and by who may change the cluster', async () => {
+it('a stopped sweep resumes only on request of an authorized client, and only at the sweeping node', async () => {
   let goneOn = 0
   let isLeader = true
   const handler = sweepHandler(() => ({ isLeader, figures: stopped, goOn: () => goneOn++ }))

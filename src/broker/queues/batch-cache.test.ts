@@ -38,7 +38,7 @@ for (const [what, settings, how] of [
   ['ordered keys', { order: 'key' }, {}],
   ['delays', {}, { isDelayed: true }],
 ] as const) {
-  test(`${what} do not read a batch for each job`, async t => {
+  test(`a queue with ${what} does not read a batch for each job`, async t => {
     await using world = await start(t, settings, how)
     const delivered = new Set<number>()
     const cost = () => world.partition().reads.length + world.decompressions

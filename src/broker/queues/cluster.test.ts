@@ -8,7 +8,7 @@ import { groupId, numbered, ok, QueueWorld, topic, valuesOf, watched } from './t
 
 const three = { nodes: 3, partitions: 3 }
 
-test('any node takes from all leaders in turn, and a receipt is good at any node', async () => {
+test('any node takes jobs from all leaders in turn, and accepts a receipt from any other node', async () => {
   await using world = await QueueWorld.start(three)
   const headers = [['k'.repeat(40_000), null] as const, ['', 'v'] as const]
   for (let index = 0; index < 3; index++) await world.add([{ value: 'a', headers }, 'b'], index)
@@ -23,7 +23,7 @@ test('any node takes from all leaders in turn, and a receipt is good at any node
   assert.deepEqual(await world.take(), [])
 })
 
-test('waiting takes share their requests, do not poll, and lock nothing that they do not get', async () => {
+test('waiting takes share their requests to leaders, do not poll, and lock only the jobs that they get', async () => {
   await using world = await QueueWorld.start(three)
   const waits = Array.from({ length: 100 }, () => world.queues(1).take({ groupId, topic, waitMs: 25_000 }))
   await world.clock.run(20_000)
@@ -35,7 +35,7 @@ test('waiting takes share their requests, do not poll, and lock nothing that the
   assert.equal((await world.counts(1)).locked + (await world.counts(2)).locked, 100)
 })
 
-test('a leader that replaces a silent one voids the locks, keeps what was accepted, and serves the takes that wait', async () => {
+test('a failover voids locks, keeps accepted jobs finished and serves the waiting takes', async () => {
   await using world = await QueueWorld.start({ nodes: 3 })
   world.cluster.lead(offsetsTopicName, 0, 3)
   await world.add(['a', 'b'])
@@ -94,7 +94,7 @@ test('without a coordinator an acknowledgement times out, and is stored when the
   assert.deepEqual(await world.take(), [])
 })
 
-test('a silent leader is reported as unknown, and does not hold up the records of the others', async () => {
+test('an unresponsive leader is reported, and does not delay the jobs of other leaders', async () => {
   await using world = await QueueWorld.start(three)
   world.silent.add(3)
   assert.equal((await world.until(world.queues().take({ groupId, topic }))).error, 'LEADER_NOT_AVAILABLE')
@@ -109,7 +109,7 @@ test('a silent leader is reported as unknown, and does not hold up the records o
   )
 })
 
-test('a busy worker is told now and then of a leader that stays silent, so that it tries another node', async () => {
+test('a busy worker periodically gets an error for an unresponsive leader, so that it tries another node', async () => {
   await using world = await QueueWorld.start(three)
   await world.add(numbered(100), 1)
   async function failuresOfTakes(): Promise<number> {
@@ -127,7 +127,7 @@ test('a busy worker is told now and then of a leader that stays silent, so that 
   assert.ok((await failuresOfTakes()) <= 1)
 })
 
-test('a leader without a lease gives nothing out', async () => {
+test('a leader without a lease delivers no jobs', async () => {
   await using world = await QueueWorld.start({ nodes: 2 })
   await world.add(['a', 'b'])
   await world.take({ recordsMax: 1 })
@@ -136,7 +136,7 @@ test('a leader without a lease gives nothing out', async () => {
   world.cluster.node(1).isLeased = true
 })
 
-test('a take of a record at hand begins no wait, and still obeys ACLs, a pause and the lease', async () => {
+test('a take that finds a job ready does not wait, but still checks ACLs, a pause and the lease', async () => {
   let isAllowed = true
   await using world = await QueueWorld.start({ nodes: 2, access: { check: () => isAllowed } })
   await world.add(numbered(10))
@@ -162,7 +162,7 @@ test('a take of a record at hand begins no wait, and still obeys ACLs, a pause a
 })
 
 for (let seed = 1; seed <= Number(process.env['QUEUE_SEEDS'] ?? 2); seed++) {
-  test(`under moves, losses and restarts nothing accepted comes again, and nothing vanishes (seed ${seed})`, async () => {
+  test(`random moves, failures and restarts lose no job and redeliver no accepted job (seed ${seed})`, async () => {
     const random = new Prng(seed)
     const isOrdered = seed % 2 === 0
     const group = {
@@ -236,7 +236,7 @@ for (let seed = 1; seed <= Number(process.env['QUEUE_SEEDS'] ?? 2); seed++) {
   })
 }
 
-test('a job whose locks run out is a suspect from its third delivery on, and one that is released is not', async () => {
+test('a job whose locks expire is marked as suspect from its third delivery, but a released job is not', async () => {
   await using world = await QueueWorld.start({ nodes: 2, group: { 'share.record.lock.duration.ms': 100 } })
   await world.add(['crashes', 'fails'])
   const seen = []
@@ -271,7 +271,7 @@ test('locks, receipts and the order of a key survive planned moves and graceful 
   assert.deepEqual(valuesOf(await world.take()), ['second'])
 })
 
-test('a node that stops gives back the jobs that a leader locks for its takes, but waits only seconds for that', async () => {
+test('a stopping node gives back the jobs locked for its pending takes, and waits only seconds for that', async () => {
   await using world = await QueueWorld.start({ nodes: 3 })
   await world.add(['a'])
   // The leader locks nothing until the coordinator has stored the new queue.
@@ -314,7 +314,7 @@ test('workers at three nodes get even shares of one partition, and a node withou
   await world.until(Promise.all(working))
 })
 
-test('a leader whose metadata lacks a topic claims neither that it is deleted nor that its locks are lost', async t => {
+test('a leader with stale metadata reports neither a deleted topic nor lost locks', async t => {
   await using world = await QueueWorld.start({ nodes: 3 })
   await world.add(['a'])
   const records = await world.take({}, 3)

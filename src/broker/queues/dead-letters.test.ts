@@ -31,7 +31,7 @@ async function letters(world: QueueWorld, partition = 0) {
   return ok(read).records
 }
 
-test("letters have Kafka's headers, go to the source partition modulo the count, and copy the record if asked to", async () => {
+test("dead letters have Kafka's headers, map to a partition by modulo, and optionally copy the record", async () => {
   await using world = await start({ nodes: 3, partitions: 4 })
   await world.add([{ key: 'k', value: 'a', headers: [['own', 'x']] }, 'b'], 3)
   await world.acknowledge(await world.take({ recordsMax: 1 }), 'reject')
@@ -62,7 +62,7 @@ test("letters have Kafka's headers, go to the source partition modulo the count,
   assert.partialDeepStrictEqual(await world.counts(3), { startOffset: 2, dead: 2, deadLettersWaiting: 0 })
 })
 
-test('a letter that cannot be written waits, also over a restart, and each problem is reported once', async () => {
+test('an unwritable dead letter waits, even across a restart, and each problem is reported once', async () => {
   await using world = await QueueWorld.start({ group })
   await world.add(['a', 'b'])
   await world.acknowledge(await world.take({ recordsMax: 1 }), 'reject')
@@ -94,14 +94,14 @@ test('a letter that cannot be written waits, also over a restart, and each probl
   assert.partialDeepStrictEqual(await world.counts(), { dead: 1, deadLettersWaiting: 0, deadLetterProblem: null })
 })
 
-test('letters fit the message size of their topic; one whose copy does not still names the record', async () => {
+test("a dead letter that would exceed max.message.bytes is written without the record's value", async () => {
   await using world = await start({}, { 'max.message.bytes': '1000' })
   await world.add([...numbered(20), 'x'.repeat(900)])
   await world.acknowledge(await world.take(), 'reject')
   assert.deepEqual(valuesOf(await letters(world)), [...numbered(20), 'null'])
 })
 
-test('the broker creates the topic only if it is configured to', async () => {
+test('the broker creates the dead letter topic if it is configured to', async () => {
   await using world = await QueueWorld.start({
     group,
     set: { 'errors.deadletterqueue.auto.create.topics.enable': 'true' },
@@ -111,7 +111,7 @@ test('the broker creates the topic only if it is configured to', async () => {
   assert.deepEqual(valuesOf(await letters(world)), ['a'])
 })
 
-test("a retry brings back the group's own dead records, each letter once", async () => {
+test("a retry redelivers only the group's own dead jobs, each of them once", async () => {
   const denied = new Set<string>()
   await using world = await start({ nodes: 3, partitions: 2, access: { check: (_, __, name) => !denied.has(name) } })
   await world.configure(group, 'others')
@@ -158,7 +158,7 @@ async function withDeadJobs() {
   return { world, ofLetters, lockFirst, retry: () => world.until(world.queues().retry(groupId)) }
 }
 
-test('a retry does not report success while a failed one keeps letters locked', async () => {
+test('a retry does not report success while a failed retry keeps dead letters locked', async () => {
   const { world, lockFirst, retry } = await withDeadJobs()
   await using _ = world
   await lockFirst()
@@ -188,7 +188,7 @@ for (const restarts of [false, true])
     assert.deepEqual(valuesOf(await world.take()), ['b'])
   })
 
-test('a retry takes the letters that another one gives back meanwhile', async () => {
+test('a retry takes the dead letters that another retry gives back meanwhile', async () => {
   const { world, ofLetters, lockFirst, retry } = await withDeadJobs()
   await using _ = world
   const receipts = (await lockFirst()).map(letter => withAction(letter, 'giveBack'))
@@ -199,7 +199,7 @@ test('a retry takes the letters that another one gives back meanwhile', async ()
   assert.deepEqual(await retry(), { error: 'NONE', retried: 2, skipped: 0 })
 })
 
-test('a letter outlasts any number of failed retries', async () => {
+test('a dead letter survives repeated failed retries', async () => {
   const { world, lockFirst, retry } = await withDeadJobs()
   await using _ = world
   for (let failed = 0; failed < 6; failed++) {
@@ -209,7 +209,7 @@ test('a letter outlasts any number of failed retries', async () => {
   assert.deepEqual(await retry(), { error: 'NONE', retried: 2, skipped: 0 })
 })
 
-test('a retry leaves alone the jobs that a reset has delivered again since they died', async () => {
+test('a retry skips dead jobs that an offset reset has already redelivered', async () => {
   await using world = await start()
   const retry = () => world.until(world.queues().retry(groupId))
   const finishAll = async (type: 'accept' | 'reject') => {
@@ -230,7 +230,7 @@ test('a retry leaves alone the jobs that a reset has delivered again since they 
   assert.deepEqual(await finishAll('accept'), ['stays dead', 'dies again'])
 })
 
-test('a retry leaves alone the jobs that a deleted and restarted group has accepted', async () => {
+test('a retry skips dead jobs that a deleted and recreated group has accepted', async () => {
   await using world = await start()
   await world.add(['a'])
   await world.acknowledge(await world.take(), 'reject')

@@ -47,7 +47,7 @@ for (const [what, remove] of Object.entries<(world: QueueWorld) => Promise<unkno
     assert.deepEqual(world.cluster.node(1).groupConfigs.groupIds(), ['not begun'])
   })
 
-  test(`in a full table, the deletion of a queue's ${what} makes room at once`, async () => {
+  test(`at the limit of configured groups, deleting a queue's ${what} frees a slot at once`, async () => {
     await using world = await QueueWorld.start({ nodes: 3 })
     ok(await open(world))
     fillTable(world)
@@ -58,7 +58,7 @@ for (const [what, remove] of Object.entries<(world: QueueWorld) => Promise<unkno
   })
 }
 
-test('a deleted queue that a worker starts anew keeps its settings, also while its coordinator is silent', async () => {
+test('a deleted queue that a worker restarts keeps its settings, even if its coordinator is unreachable', async () => {
   await using world = await QueueWorld.start({ nodes: 3 })
   ok(await open(world))
   await world.until(deletions.group(world))
@@ -89,7 +89,7 @@ test('a queue that is opened again while its settings expire keeps them', async 
   assert.ok(hasSettings(world))
 })
 
-test('configs that are changed after the deletion stay', async () => {
+test("configs that are changed after a queue's deletion do not expire", async () => {
   await using world = await QueueWorld.start()
   ok(await open(world))
   await world.until(deletions.group(world))
@@ -98,7 +98,7 @@ test('configs that are changed after the deletion stay', async () => {
   assert.ok(hasSettings(world))
 })
 
-test('the hidden group that tracks retried dead letters ends with the settings', async () => {
+test("the hidden group that tracks retried dead letters expires with the queue's settings", async () => {
   await using world = await QueueWorld.start()
   const hidden = async () => (await world.until(world.broker().queueStore.summaries(retryGroupPrefix + groupId))).error
   ok(await open(world))
@@ -124,7 +124,7 @@ test('a topic that another node deletes within a second of its creation leaves n
   assert.deepEqual((await world.broker().groups.list()).groups, [])
 })
 
-test('at the bound on groups a new queue is refused at once, until another is deleted', async () => {
+test('at the tidelog.groups.bytes limit, a new queue is refused until another is deleted', async () => {
   await using world = await QueueWorld.start({ nodes: 3, set: { 'tidelog.groups.bytes': '1' } })
   ok(await open(world))
   const refused = await open(world, 'next', 3)

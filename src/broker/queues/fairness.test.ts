@@ -21,7 +21,7 @@ async function addBacklog(world: QueueWorld, thousands: number, job: (value: str
   for (let i = 0; i < thousands; i++) await world.add(numbered(1000, i * 1000).map(value => ({ value, ...job(value) })))
 }
 
-test('keys take turns up to their limit, and jobs without a key are one key without a limit', async () => {
+test('keys take turns up to keyConcurrency, and jobs without a key count as one unlimited key', async () => {
   await using world = await start({ keyConcurrency: 2 })
   await world.add(jobs('a1 a2 a3 a4 -1 -2 -3 -4 b1 b2 b3 c1'))
   const taken = await world.take()
@@ -47,7 +47,7 @@ test('keys also take turns at a worker that runs one job at a time', async () =>
   assert.equal(text(order), 'a1 b1 a2 b2 a3 c1 a4')
 })
 
-test('a job that waits for a delay, a retry or its dead letter holds no slot, nor does a lost lock', async () => {
+test('a job that is delayed, backing off, dead or has lost its lock does not count toward keyConcurrency', async () => {
   await using world = await start({ keyConcurrency: 1, backoffMs: 60_000, lockMs: 1000, deadLetters: 'dlq.jobs' })
   await world.add([{ key: 'a', value: 'late', headers: [[delayHeader, String(world.clock.nowMs() + 90_000)]] }])
   await world.add(jobs('a1 a2 a3 a4'))
@@ -57,7 +57,7 @@ test('a job that waits for a delay, a retry or its dead letter holds no slot, no
   assert.equal(text(await world.take({ waitMs: 2000 })), 'a4')
 })
 
-test('priorities go before turns, and never beyond the limit', async () => {
+test('priority overrides the rotation of keys, but not keyConcurrency', async () => {
   await using world = await start({ keyConcurrency: 2 })
   await world.add(jobs('a1 b1 a2'))
   const records = ['c1', 'c2', 'c3', 'a3'].map(value => ({ key: Buffer.from(value[0]!), value: Buffer.from(value) }))
@@ -66,7 +66,7 @@ test('priorities go before turns, and never beyond the limit', async () => {
   assert.equal(text(await world.take()), 'c1 a3 c2 a1 b1')
 })
 
-test('running jobs count when the limit is set or changed, and after the leader has moved', async () => {
+test('running jobs count toward keyConcurrency when it is set or changed, and after a leader change', async () => {
   await using world = await start({}, { nodes: 2 })
   await world.add(jobs('a1 a2 a3 a4 a5 a6'))
   const [first, ...running] = await world.take({ recordsMax: 3 })
@@ -84,7 +84,7 @@ test('running jobs count when the limit is set or changed, and after the leader 
   assert.equal(text(await world.take()), 'a4 a5 a6')
 })
 
-test('a limit out of range, or beside order per key, is refused', async () => {
+test('keyConcurrency is refused if it is out of range or combined with order per key', async () => {
   await using world = await start({ order: 'key', keyConcurrency: 0 })
   const refusal = async (settings: object) => JSON.stringify(await setUp(world, settings))
   for (const keyConcurrency of [-1, 10_001])
@@ -140,7 +140,7 @@ for (const settings of [{ order: 'key' }, { keyConcurrency: 1 }]) {
   })
 }
 
-test('a call for a job that the full memory keeps unread says so at once', async () => {
+test('cancelling a job that cannot be loaded because queue memory is full fails at once', async () => {
   await using world = await start({ order: 'key' }, { queueBytesMax: 100_000 })
   await addBacklog(world, 20, key => ({ key, headers: [[delayHeader, String(world.clock.nowMs() + 30_000)]] }))
   await world.take()

@@ -22,7 +22,7 @@ async function shareFetch(world: QueueWorld, partition: number): Promise<string[
   return acquired.ranges.map(({ firstOffset, lastOffset }) => `${firstOffset}-${lastOffset}`)
 }
 
-test('a group that a take begins reads committed records, also after a restart and a reset', async () => {
+test('a group that is started by a take reads only committed records, also after a restart and a reset', async () => {
   await using world = await QueueWorld.start()
   await addTransactions(world)
   const records = await world.take()
@@ -35,7 +35,7 @@ test('a group that a take begins reads committed records, also after a restart a
   assert.deepEqual(await shareFetch(world, 0), ['2-2'])
 })
 
-test("a group that a share consumer begins keeps Kafka's default, in all partitions and at all nodes", async () => {
+test('a group that is started by a share consumer reads uncommitted records at all nodes, as in Kafka', async () => {
   await using world = await QueueWorld.start({ nodes: 3, partitions: 3 })
   assert.deepEqual(await shareFetch(world, 0), [])
   for (const index of [1, 2]) await addTransactions(world, index)
@@ -51,7 +51,7 @@ test('a leader learns from a coordinator at another node that the group reads co
   assert.deepEqual(values, ['plain', 'plain', 'plain'])
 })
 
-test('a reset that creates the group leaves the choice to its first worker, even if it was counted before', async () => {
+test('a group that a reset creates gets its isolation level from its first worker', async () => {
   await using world = await QueueWorld.start()
   await addTransactions(world)
   await world.reset(0)
@@ -59,7 +59,7 @@ test('a reset that creates the group leaves the choice to its first worker, even
   assert.deepEqual(valuesOf(await world.take()), ['plain'])
 })
 
-test("the group's own config wins", async () => {
+test("the group's share.isolation.level overrides the default", async () => {
   await using world = await QueueWorld.start({ group: { 'share.isolation.level': 'read_uncommitted' } })
   await addTransactions(world)
   assert.deepEqual(valuesOf(await world.take()), ['aborted', 'plain', 'open'])

@@ -33,7 +33,7 @@ async function dead(world: QueueWorld) {
   return ok(await world.until(queuesOf(gateway).deadJobs(groupId, page))).jobs
 }
 
-test('a queue is listed and counted from its setup on, and its first worker still decides the isolation', async () => {
+test('a queue is listed and counted after its setup, and its first worker still sets the isolation level', async () => {
   await using world = await QueueWorld.start({ nodes: 2, partitions: 2 })
   await setUp(world)
   await world.add(numbered(500), 1)
@@ -56,7 +56,7 @@ test('a queue is listed and counted from its setup on, and its first worker stil
   )
 })
 
-test("a job's last error is cut, reaches its dead letter through a move, and stays in the counts", async () => {
+test("a job's last error is truncated, survives a leader move, and shows in its dead letter and the info", async () => {
   await using world = await QueueWorld.start({ nodes: 2 })
   await setUp(world, { attempts: 2, lockMs: 1000, deadLetters: letters })
   world.cluster.lead(topic, 0, 2)
@@ -121,7 +121,7 @@ test('a paused queue delivers nothing at any node, and a waiting take goes on as
   assert.deepEqual(valuesOf(ok(await world.until(taking, 100)).records), ['waiting'])
 })
 
-test('a rate limit holds for all partitions together, is used up, and starves none', async () => {
+test('a rate limit applies to all partitions together, is fully used, and starves no partition', async () => {
   await using world = await QueueWorld.start({ nodes: 3, partitions: 3 })
   await setUp(world, { rateMax: 10, ratePerMs: 500 })
   for (const index of [0, 1, 2]) {
@@ -149,7 +149,7 @@ test('a rate limit holds for all partitions together, is used up, and starves no
   assert.equal((await world.take()).length, 100)
 })
 
-test('a waiting job is cancelled for good, also far behind the frontier, and a locked one is not', async () => {
+test('a waiting job is cancelled permanently, even deep in the backlog, but a locked job is not', async () => {
   await using world = await QueueWorld.start({ nodes: 2 })
   world.cluster.lead(topic, 0, 2)
   await setUp(world)
@@ -221,7 +221,7 @@ test('locked and delayed jobs are listed in pages, with their times and errors',
   assert.equal(lastError?.text, 'busy')
 })
 
-test('a dead job whose original has expired runs from its letter, through restarts, and no other group sees it', async () => {
+test('an expired dead job is retried from its dead letter, across restarts and only for its own group', async () => {
   await using world = await QueueWorld.start({ nodes: 2 })
   await setUp(world, { deadLetters: letters, order: 'key' })
   world.cluster.lead(letters, 0, 2)
@@ -267,7 +267,7 @@ test('a retried job that retention deletes a moment later still runs', async () 
   assert.deepEqual(valuesOf(await world.take()), ['old'])
 })
 
-test('a delay that retention would cut short is refused and leaves the job locked, unless the queue keeps its jobs', async () => {
+test('a delay beyond the retention is refused and leaves the job locked, unless keepUnfinished is set', async () => {
   await using world = await QueueWorld.start()
   const dayMs = 86_400_000
   await setUp(world, { retentionMs: 7 * dayMs })
@@ -283,7 +283,7 @@ test('a delay that retention would cut short is refused and leaves the job locke
   assert.equal(await send(world, job, { type: 'release', delayMs: 300 * dayMs }), 'NONE')
 })
 
-test('jobs that expire in a queue without workers are a health note', async () => {
+test('jobs that expire in a queue without workers raise the health note JOBS_EXPIRING', async () => {
   await using world = await QueueWorld.start({ nodes: 2 })
   await setUp(world)
   await world.add(numbered(3))
@@ -299,7 +299,7 @@ test('jobs that expire in a queue without workers are a health note', async () =
   assert.deepEqual(await notes(), [])
 })
 
-test('retention by time waits for the unfinished jobs of a group that keeps them, and retention by size does not', async () => {
+test('with keepUnfinished, retention by time waits for unfinished jobs, but retention by size does not', async () => {
   const clock = new ManualClock()
   const run = async <T>(work: Promise<T>) => {
     for (const state = watched(work); !state.isOver; ) await clock.run(5)

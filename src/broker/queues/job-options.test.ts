@@ -29,7 +29,7 @@ async function listed(world: QueueWorld, state: BodyOf<'jobs'>['state'], limit =
 
 const key = Buffer.from('k')
 
-test('an urgent job overtakes a backlog, also after a delay, a failure, a lost lock, a move and a retry', async () => {
+test('a priority job overtakes a backlog, even after a delay, failure, lost lock, leader move or retry', async () => {
   await using world = await start({ lockMs: 1000, deadLetters: 'dlq.jobs' }, { nodes: 2 })
   for (let i = 0; i < 9; i++) await world.add(numbered(1000, i * 1000))
   await add(world, { low: { priority: -1 }, high: { priority: 1 }, top: { priority: 10, delayMs: 50 } })
@@ -49,7 +49,7 @@ test('an urgent job overtakes a backlog, also after a delay, a failure, a lost l
   await next()
 })
 
-test('priorities hold under a rate limit, never within a key, and malformed ones count as 0', async () => {
+test('priorities apply under a rate limit but not within a key, and malformed ones count as 0', async () => {
   await using world = await start({ order: 'key', rateMax: 1, ratePerMs: 100 })
   await add(world, { first: { key, priority: -10 }, second: { key, priority: 10 }, plain: {}, high: { priority: 2 } })
   await world.add(['11', '1e1'].map(value => ({ value, headers: [['tidelog-priority', value]] })))
@@ -62,7 +62,7 @@ test('priorities hold under a rate limit, never within a key, and malformed ones
   assert.deepEqual(order, ['high', 'plain', '11', '1e1', 'first', 'second'])
 })
 
-test('a take that cannot wait for the priorities to be read fails, instead of finding the queue empty', async () => {
+test('a take times out if the priorities cannot be read, instead of reporting an empty queue', async () => {
   await using world = await start()
   await add(world, { plain: {}, high: { priority: 1 } })
   Object.assign(world.partition(), { cold: true, lateReads: Number.POSITIVE_INFINITY })
@@ -79,7 +79,7 @@ test("reading ahead for priorities leaves memory for the node's other queues", a
   assert.ok(world.broker().queues.loaded.memoryBytes <= 700_000 && (await world.counts()).isMemoryFull)
 })
 
-test('options out of range, or that the topic does not allow, are refused before anything is stored', async () => {
+test('job options that are out of range or disabled for the topic are refused, and nothing is stored', async () => {
   await using world = await start({}, { topicConfigs: { 'tidelog.share.priority.enable': 'false' } })
   await world.createTopic('events')
   assert.match(await add(world, { a: {}, b: { priority: 11 } }), /priority must be a whole number from -10 to 10/)
@@ -91,7 +91,7 @@ test('options out of range, or that the topic does not allow, are refused before
   assert.equal(world.partition().highWatermark, 0)
 })
 
-test("a job's own attempts and backoff replace the queue's, also for a lock that has moved", async () => {
+test("a job's own attempts and backoff override the queue's, also across leader changes", async () => {
   await using world = await start({ attempts: 2, backoffMsMax: 100 }, { nodes: 2 })
   await add(world, { once: { attempts: 1 }, usual: {}, patient: { attempts: 3, backoffMs: 2000 } })
   const seen: string[] = []
@@ -109,7 +109,7 @@ test("a job's own attempts and backoff replace the queue's, also for a lock that
   assert.equal((await world.counts()).dead, 3)
 })
 
-test('jobs of every state are listed whole and cleared, and only accepted ones count as completed', async () => {
+test('jobs of all states are listed, waiting ones are cleared, and only accepted ones count as completed', async () => {
   await using world = await start({ order: 'key', deadLetters: 'dlq.jobs' }, { nodes: 2, partitions: 2 })
   world.cluster.lead(topic, 0, 2)
   await world.add(['done', 'dead', { key, value: 'locked' }, { key, value: 'blocked' }])
@@ -141,7 +141,7 @@ test('jobs of every state are listed whole and cleared, and only accepted ones c
   )
 })
 
-test('listing the jobs of a partition that the group has not used stores no start for it', async () => {
+test('listing the jobs of a partition that the group has not used stores no start offset for it', async () => {
   await using world = await QueueWorld.start({ partitions: 2 })
   const { queues, queueStore } = world.broker()
   await world.until(
@@ -152,7 +152,7 @@ test('listing the jobs of a partition that the group has not used stores no star
   assert.equal((await world.until(queueStore.summaries(groupId))).queues.length, 1)
 })
 
-test('after a crash, only older jobs cost a write, and a clean stop gives their attempts back', async () => {
+test("after a crash, only older jobs' deliveries are stored, and a graceful stop refunds the attempt", async () => {
   await using world = await start({ lockMs: 1000 })
   await world.add(['old'])
   await world.crash()
@@ -167,7 +167,7 @@ test('after a crash, only older jobs cost a write, and a clean stop gives their 
   assert.deepEqual(await counts(), [2, 1])
 })
 
-test('after a crash, an only attempt runs apart from the older jobs of all queues', async () => {
+test('after a crash, a job with a single attempt runs alone, without older jobs of any queue', async () => {
   await using world = await start({ attempts: 1 })
   await world.add(['harmless', 'crashes', 'after'])
   const ofOther = () => world.take({ groupId: 'other', waitMs: 100 })

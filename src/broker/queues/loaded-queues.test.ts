@@ -22,7 +22,7 @@ test('empty queues are not ticked while a worker waits and another queue has a l
   assert.equal(ok(await waiting).records.length, 1)
 })
 
-test('a new job of an empty queue is delivered at once under the configs that were set meanwhile', async () => {
+test('a new job in an empty queue is delivered at once, under configs that changed during the wait', async () => {
   await using world = await QueueWorld.start({ group: { 'share.isolation.level': 'read_committed' } })
   const delivered: number[] = []
   void world

@@ -46,7 +46,7 @@ test('records that get the offsets of lost ones are delivered, however late the 
   assert.deepEqual(valuesOf(await world.take({ waitMs: 1000 })), ['held', 'y', 'z'])
 })
 
-test('a reset to an offset of a later leader is not taken for a lost tail', async () => {
+test('a reset to an offset that a later leader wrote is not mistaken for a lost log tail', async () => {
   await using world = await QueueWorld.start({ nodes: 3 })
   await world.add(['a'])
   await world.acknowledge(await world.take())
@@ -66,7 +66,7 @@ const replacements = {
 }
 
 for (const [name, replace] of Object.entries(replacements)) {
-  test(`after ${name}, a retry skips the letters of the former records`, async () => {
+  test(`after ${name}, a retry skips the dead letters of the former records`, async () => {
     await using world = await QueueWorld.start({ group })
     await world.createTopic(dlq, 1, allowsLetters)
     await world.add(['former'])
@@ -81,7 +81,7 @@ for (const [name, replace] of Object.entries(replacements)) {
 }
 
 for (const leader of [1, 2]) {
-  test(`letters that wait are written after a restart of node ${leader}, although nobody uses the queue`, async () => {
+  test(`pending dead letters are written after a restart of node ${leader}, although the queue is idle`, async () => {
     await using world = await QueueWorld.start({ nodes: 3, group })
     world.cluster.lead(topic, 0, leader)
     await world.add(['a'])

@@ -41,7 +41,7 @@ test("eight acknowledgements of a group's partitions share a write, and take eff
   assert.deepEqual([confirmed(), last(), isWritten()], [7, 1, true])
 })
 
-test('an acknowledgement waits 10 ms at most, also through another node', async () => {
+test('an acknowledgement waits at most 10 ms for a shared write, also through another node', async () => {
   await using backlog = await withBacklog({ nodes: 2 })
   const { world, taken } = backlog
   const confirmed = await acceptEach(world, taken.slice(0, 1), world.partition().leader === 1 ? 2 : 1)
@@ -56,7 +56,7 @@ const hurries: Record<string, (world: QueueWorld, other: TakenRecord) => Promise
   'a handover': world => world.broker().queues.handOver(),
 }
 for (const [name, hurry] of Object.entries(hurries)) {
-  test(`${name} ends the wait of the others`, async () => {
+  test(`${name} flushes the waiting acknowledgements at once`, async () => {
     await using backlog = await withBacklog({ partitions: 2 })
     const { world, taken } = backlog
     const confirmed = await acceptEach(world, taken.slice(0, 1))
@@ -66,7 +66,7 @@ for (const [name, hurry] of Object.entries(hurries)) {
   })
 }
 
-test('an acknowledgement that may wait holds up no earlier one', async () => {
+test('an acknowledgement that may wait does not delay an earlier one that may not', async () => {
   await using backlog = await withBacklog()
   const { world, taken } = backlog
   const requests = [false, true].map((mayWait, i) =>
@@ -76,7 +76,7 @@ test('an acknowledgement that may wait holds up no earlier one', async () => {
   assert.equal(requests[0]?.isOver, true)
 })
 
-test('nothing waits with key order, or when no job is left', async () => {
+test('an acknowledgement is written at once if the queue has key order or no jobs left', async () => {
   await using ordered = await withBacklog({ group: { 'tidelog.share.order': 'key' } })
   assert.equal((await acceptEach(ordered.world, ordered.taken.slice(0, 1)))(), 1)
   await using drained = await withBacklog()

@@ -32,7 +32,7 @@ const rangesOf = (all: readonly Acquired[]) =>
     error === 'NONE' ? ranges.map(one => `${one.firstOffset}-${one.lastOffset}#${one.deliveryCount}`).join(' ') : error,
   )
 
-test("Kafka's consumers begin at the end, get whole batches unopened, and keep to their bytes", async () => {
+test('share consumers start at the log end, get whole batches still compressed, and stay within maxBytes', async () => {
   await using world = await QueueWorld.start({ partitions: 2 })
   const ada = member(world, 'ada', 3)
   await world.add(['before'])
@@ -49,7 +49,7 @@ test("Kafka's consumers begin at the end, get whole batches unopened, and keep t
   assert.equal(world.decompressions, 0)
 })
 
-test('one record does not cost its whole batch', async () => {
+test('a fetch of one record returns a small batch with only that record', async () => {
   await using world = await QueueWorld.start(earliest)
   await world.add(numbered(150).map(text => text.padEnd(100)))
   const ada = member(world, 'ada')
@@ -64,7 +64,7 @@ test('one record does not cost its whole batch', async () => {
   assert.equal(world.partition().reads.length, 1)
 })
 
-test('acknowledgements that are malformed or not locked change nothing', async () => {
+test('acknowledgements that are malformed or for records the member has not locked change nothing', async () => {
   await using world = await QueueWorld.start(earliest)
   await world.add(numbered(4))
   const [ada, bob] = [member(world, 'ada'), member(world, 'bob')]
@@ -82,7 +82,7 @@ test('acknowledgements that are malformed or not locked change nothing', async (
   assert.partialDeepStrictEqual(await world.counts(), { startOffset: 1, ready: 1, locked: 1, dead: 1 })
 })
 
-test('a record wakes one waiting member, who passes on what it leaves; a member that leaves frees its locks', async () => {
+test('each record wakes one waiting member, and a member that leaves releases its locks', async () => {
   await using world = await QueueWorld.start({ group: { 'tidelog.share.retry.backoff.ms': 60_000 } })
   const members = ['ada', 'bob', 'cy'].map(name => member(world, name))
   const waits = members.map(({ acquire }) => acquire({ waitMs: 10_000, recordsMax: 1, isRecordLimit: true }))
@@ -97,7 +97,7 @@ test('a record wakes one waiting member, who passes on what it leaves; a member 
   assert.match(rangesOf(await waits[3 - served[0]! - served[1]!]!)[0]!, /#2$/)
 })
 
-test('a wait ends with its signal, and when another node leads', async () => {
+test('a waiting share fetch ends when it is aborted or the leader changes', async () => {
   await using world = await QueueWorld.start({ nodes: 2, ...earliest })
   const ada = member(world, 'ada')
   const aborter = new AbortController()

@@ -29,7 +29,7 @@ test('any node reports stuck dead letters with their cause, until they are writt
   assert.deepEqual(await notes(1), [])
 })
 
-test('full memory is noted and logged once, and a scrape then loads no idle queue', async () => {
+test('full queue memory is reported once, and a metrics scrape then loads no idle queue', async () => {
   await using world = await QueueWorld.start({ queueBytesMax: 1_000 })
   await world.add(numbered(1))
   await world.take({ groupId: 'idle' })
@@ -45,7 +45,7 @@ test('full memory is noted and logged once, and a scrape then loads no idle queu
   assert.equal(ok(await world.until(world.queues().describe('idle'))).partitions[0]?.counts?.ready, 1)
 })
 
-test('a silent leader makes its counts and the sums unknown, within the wait of a scrape', async () => {
+test('an unresponsive leader makes its counts and the totals unknown, without delaying a scrape', async () => {
   await using world = await QueueWorld.start({ nodes: 3, partitions: 3 })
   await world.add(numbered(2))
   await world.take({ waitMs: 1_000 })

@@ -57,7 +57,7 @@ async function fetchOf({
 
 const placesOf = (asked: readonly Asked[]) => asked.map(({ partition }) => partition)
 
-test('while a partition is read the next one is, too, once there are records, and none behind it', async () => {
+test('once records are found, a fetch reads exactly one partition ahead', async () => {
   const { asked, done } = await fetchOf({ partitions: 4, bytesMax: 1_000, each: 100 })
   assert.deepEqual(placesOf(asked), [0])
   asked[0]!.answer(100)
@@ -80,7 +80,7 @@ test('while a partition is read the next one is, too, once there are records, an
   )
 })
 
-test('a partition for which the bytes may not be enough is read when it is known what is left', async () => {
+test('a partition that might exceed the remaining bytes is read only after the previous read ends', async () => {
   const { asked, done } = await fetchOf({ partitions: 3, bytesMax: 250, each: 100 })
   asked[0]!.answer(100)
   await settle()
@@ -92,7 +92,7 @@ test('a partition for which the bytes may not be enough is read when it is known
   assert.equal((await done).length, 3)
 })
 
-test('as long as nothing was found each partition may be the one that gives more than it is allowed', async () => {
+test('until records are found, any partition may return one batch above the size limit', async () => {
   const { asked, done } = await fetchOf({ partitions: 2, bytesMax: 1_000, each: 100 })
   asked[0]!.answer(0)
   await settle()
@@ -101,7 +101,7 @@ test('as long as nothing was found each partition may be the one that gives more
   assert.equal((await done)[1]!.records.length, 500)
 })
 
-test('a batch that does not fit ends the fetch, and the partitions behind it are late without being read', async () => {
+test('a batch that does not fit ends the fetch, and later partitions are marked late without a read', async () => {
   const { asked, done } = await fetchOf({ partitions: 50, bytesMax: 150, each: 100 })
   asked[0]!.answer(100)
   await settle()
@@ -123,7 +123,7 @@ test('partitions with few records are all read, although each might have filled 
   assert.equal(bytesOf(await done), 50)
 })
 
-test('when a read fails, what was read before and ahead of it is given back', async () => {
+test('when a read fails, the buffers of earlier reads and of the read-ahead are released', async () => {
   const { asked, released, done } = await fetchOf({ partitions: 3, bytesMax: 1_000, each: 100 })
   asked[0]!.answer(100)
   await settle()
@@ -134,7 +134,7 @@ test('when a read fails, what was read before and ahead of it is given back', as
   assert.deepEqual(released, [0, 2])
 })
 
-test('a read ahead that fails before its turn fails the fetch when it comes to it', async () => {
+test('a read-ahead that fails early fails the fetch when its partition is reached', async () => {
   const { asked, done } = await fetchOf({ partitions: 3, bytesMax: 1_000, each: 100 })
   asked[0]!.answer(100)
   await settle()
@@ -166,7 +166,7 @@ class Memory implements ResponseMemory {
   }
 }
 
-test('what is read counts from before it is there until it is given back, and is no more than there is room for', async () => {
+test('response memory is charged from before a read until its release, and limits the read', async () => {
   const memory = new Memory(250)
   const { asked, released, done } = await fetchOf({ partitions: 4, bytesMax: 1_000, each: 100, memory })
   assert.equal(memory.usedBytes, 100)
@@ -187,7 +187,7 @@ test('what is read counts from before it is there until it is given back, and is
   assert.deepEqual([memory.usedBytes, released], [0, [0, 1, 2]])
 })
 
-test('without room one batch comes, whatever its size', async () => {
+test('without free response memory, a fetch still returns one batch of any size', async () => {
   const memory = new Memory(0)
   const { asked, done } = await fetchOf({ partitions: 2, bytesMax: 1_000, each: 100, memory })
   assert.deepEqual([asked[0]!.request.bytesMax, asked[0]!.request.minOne], [0, true])
@@ -215,7 +215,7 @@ async function withHundredRecords() {
   return partition
 }
 
-test('a reader of what is committed is told of aborted transactions among records that nobody has looked at', async () => {
+test('a read_committed fetch lists aborted transactions for records that are sent straight from a file', async () => {
   const partition = await withHundredRecords()
   const file: LentFile = { send: async () => 0, read: async () => 0, giveBack: () => undefined }
   const records = new RecordsInFile({ file, position: 0, length: 500, end: offset(60), failed: () => undefined })
@@ -241,7 +241,7 @@ test('a reader of what is committed is told of aborted transactions among record
   ])
 })
 
-test('records are given back, whatever the look-up of aborted transactions fails with', async () => {
+test('record buffers are released after any error in the lookup of aborted transactions', async () => {
   for (const code of ['EIO', 'EACCES', 'ESTALE']) {
     const partition = await withHundredRecords()
     let released = 0

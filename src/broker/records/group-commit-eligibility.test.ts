@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { ProduceOrderGuard } from './produce-order.ts'
 
-test('only the batches of a producer that does not wait for each response may wait for a commit', () => {
+test('only batches of a pipelining or infrequent producer may wait for a group commit', () => {
   const clock = new ManualClock()
   const order = new ProduceOrderGuard(1, {}, clock)
   const sendAfter = (pauseMs: number) => {

@@ -43,8 +43,8 @@ function begin() {
   return { clock, connection, arrive, send, stall }
 }
 
-describe('the response with a retriable error', () => {
-  it('waits until the client has paused, and whatever comes after it is taken', async () => {
+describe('a Produce response with a retriable error', () => {
+  it('is held until the client pauses, and batches that arrive after it are accepted', async () => {
     const { clock, send } = begin()
     const first = send(1, refusal)
     for (let i = 2; i < 8; i++) {
@@ -66,7 +66,7 @@ describe('the response with a retriable error', () => {
     assert.deepEqual([first.isAnswered, send(1).isRefused], [true, false])
   })
 
-  it('ends no fence while it waits behind an earlier response', async () => {
+  it('keeps later batches refused while it is queued behind an earlier response', async () => {
     const { clock, arrive, send } = begin()
     const slow = arrive(1)
     send(2, refusal)
@@ -78,7 +78,7 @@ describe('the response with a retriable error', () => {
   })
 })
 
-describe('on a connection that never pauses', () => {
+describe('after a retriable error on a connection that never pauses', () => {
   async function reported() {
     const begun = begin()
     begun.connection.input = 'busy'
@@ -88,19 +88,19 @@ describe('on a connection that never pauses', () => {
     return begun
   }
 
-  it('later batches are refused until the retry of the first comes', async () => {
+  it('later batches are refused until the first batch is retried', async () => {
     const { clock, send } = await reported()
     assert.equal(send(2).isRefused, true)
     await clock.run(110)
     assert.deepEqual([send(1).isRefused, send(2).isRefused], [false, false])
   })
 
-  it('a retry that left before the client had all errors is refused', async () => {
+  it('a retry that was sent before the client had received all errors is refused', async () => {
     const { send } = await reported()
     assert.deepEqual([send(2).isRefused, send(1).isRefused, send(3).isRefused], [true, true, true])
   })
 
-  it('a client that does not retry is taken again after two seconds', async () => {
+  it('a client that does not retry is accepted again after two seconds', async () => {
     const { clock, send } = await reported()
     await clock.run(1500)
     assert.equal(send(2).isRefused, true)
@@ -124,7 +124,7 @@ describe('a batch that is out of order', () => {
     assert.deepEqual(errorsOf([7, 8, 7, 7, 7], behindGap), [error, error, error, error, 'UNKNOWN_PRODUCER_ID'])
   })
 
-  it('never does if it may be in the log, or belongs to a transaction', () => {
+  it('never gets UNKNOWN_PRODUCER_ID if it may be in the log or is transactional', () => {
     assert.deepEqual(errorsOf([7, 7, 7], { error, message: 'an old one' }), [error, error, error])
     assert.deepEqual(errorsOf([7, 7, 7], behindGap, transactionalBit), [error, error, error])
   })

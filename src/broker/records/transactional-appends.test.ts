@@ -45,7 +45,7 @@ async function world() {
 }
 
 describe('a transactional batch', () => {
-  it('is appended when its coordinator says that the partition belongs to the transaction, in order with those behind it', async () => {
+  it('is appended once the coordinator verifies its partition, in order with later batches', async () => {
     const { questions, told, send, answer } = await world()
     send(0)
     send(1)
@@ -62,7 +62,7 @@ describe('a transactional batch', () => {
     assert.deepEqual([questions.length, told.at(-1)], [0, '7/0 2: at 3'], 'the transaction is open here')
   })
 
-  it('is refused with those behind it, and these do not take its place when they come alone', async () => {
+  it('is refused together with later batches, which are not accepted until it is retried', async () => {
     const { questions, told, send, answer } = await world()
     send(0)
     send(1)
@@ -78,7 +78,7 @@ describe('a transactional batch', () => {
     assert.equal(questions.length, 0)
   })
 
-  it('that was refused here, and taken by another leader since, is not missed when this one leads again', async () => {
+  it('that this node refused and another leader stored blocks no later batch when this node leads again', async () => {
     const { partition, told, send, answer } = await world()
     send(0)
     await answer('NOT_ENOUGH_REPLICAS')
@@ -93,7 +93,7 @@ describe('a transactional batch', () => {
     assert.equal(told.at(-1), '7/0 1: at 2')
   })
 
-  it('that is stored is not missed when a late copy of it is refused', async () => {
+  it('that is stored blocks no later batch when a late duplicate of it is refused', async () => {
     const { told, send, answer, end } = await world()
     send(0)
     await answer('NONE')
@@ -106,7 +106,7 @@ describe('a transactional batch', () => {
     assert.deepEqual(told.slice(1), ['7/0 0: INVALID_TXN_STATE', '7/0 1: at 2', '7/0 2: at 3'])
   })
 
-  it('that follows a refused late copy may be retried while the leader is still fetching the producer state', async () => {
+  it('that follows a refused late duplicate gets a retriable error while the producer state is unknown', async () => {
     const { partition, told, send, answer, end } = await world()
     send(0)
     await answer('NONE')
@@ -124,7 +124,7 @@ describe('a transactional batch', () => {
     assert.deepEqual(told.slice(2), ['7/0 1: NOT_ENOUGH_REPLICAS', '7/0 1: at 2'])
   })
 
-  it('that is refused is missed although an earlier epoch has stored its sequence number', async () => {
+  it('that is refused blocks later batches, even if an earlier epoch stored its sequence number', async () => {
     const { partition, told, send, answer, end } = await world()
     send(0)
     await answer('NONE')
@@ -137,7 +137,7 @@ describe('a transactional batch', () => {
     assert.equal(told.at(-1), '7/1 1: OUT_OF_ORDER_SEQUENCE_NUMBER')
   })
 
-  it('is asked about again when the marker has overtaken the answer', async () => {
+  it("is verified again if a marker arrives before the coordinator's response", async () => {
     const { partition, questions, told, send, answer, end } = await world()
     send(0)
     assert.equal(await end(), 'NONE')
@@ -154,7 +154,7 @@ describe('a transactional batch', () => {
     assert.equal(told.at(-1), '7/0 0: NOT_ENOUGH_REPLICAS', 'not for ever')
   })
 
-  it('is asked about when the marker of an open transaction is on its way', async () => {
+  it('is verified while the marker of the open transaction is being written', async () => {
     const { partition, questions, told, send, answer, end } = await world()
     send(0)
     await answer('NONE')
@@ -171,7 +171,7 @@ describe('a transactional batch', () => {
     assert.equal(questions.length, 0)
   })
 
-  it('is not appended on an answer from before another leader', async () => {
+  it('is not appended if the leader changed during its verification', async () => {
     const { partition, told, send, answer } = await world()
     send(0)
     partition.moveTo(otherNode)
@@ -180,7 +180,7 @@ describe('a transactional batch', () => {
     assert.deepEqual(told, ['7/0 0: NOT_ENOUGH_REPLICAS'])
   })
 
-  it('of a transaction with its own epoch has nothing to do with a marker of the one before', async () => {
+  it("is not affected by the previous transaction's marker under transaction version 2", async () => {
     const { told, send, answer, end } = await world()
     send(0, { producerEpoch: 1 })
     await end({ producerEpoch: 1, transactionVersion: 2 })
@@ -188,7 +188,7 @@ describe('a transactional batch', () => {
     assert.deepEqual(told, ['7/1 0: at 1'])
   })
 
-  it('of a new epoch is asked for anew', async () => {
+  it('with a new producer epoch is verified again', async () => {
     const { partition, questions, told, send, answer } = await world()
     send(0)
     await answer('NONE')
@@ -201,7 +201,7 @@ describe('a transactional batch', () => {
     assert.deepEqual(told, ['7/0 0: at 0', '7/1 0: at 2', '7/2 0: INVALID_PRODUCER_EPOCH'])
   })
 
-  it('joins no transaction that came out of an object store without its end', async () => {
+  it('cannot join an open transaction that was restored from the object store without its marker', async () => {
     const { partition, restored, told, send, answer } = await world()
     send(0)
     await answer('NONE')

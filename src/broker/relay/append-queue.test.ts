@@ -55,7 +55,7 @@ function queueAt(leader: number) {
   }
 }
 
-test('after a move, new batches wait for the former leader, and follow the refused ones in order', async () => {
+test('after a leader change, new batches wait for the former leader and follow the refused ones in order', async () => {
   const at = queueAt(1)
   at.add('abc')
   await at.move(2)
@@ -69,7 +69,7 @@ test('after a move, new batches wait for the former leader, and follow the refus
   assert.equal(at.listeners.size, 0)
 })
 
-test('a batch with an unknown outcome is not sent again, and those behind it share its error', async () => {
+test('a batch with an unknown outcome is not resent, and later batches get the same error', async () => {
   const at = queueAt(1)
   at.add('abc')
   await at.move(2)
@@ -80,7 +80,7 @@ test('a batch with an unknown outcome is not sent again, and those behind it sha
   assert.deepEqual(at.told, { b: unknown.error, c: unknown.error, d: unknown.error })
 })
 
-test('a gap in the sequence is an error, unless the batch that is missing is sent again', async () => {
+test('a sequence gap is returned as an error, unless the missing batch is being resent', async () => {
   const at = queueAt(1)
   at.add('ab')
   await at.respond('b', gap)
@@ -92,7 +92,7 @@ test('a gap in the sequence is an error, unless the batch that is missing is sen
   assert.deepEqual(at.told, { a: 'NONE', b: gap.error })
 })
 
-test('without a leader a batch waits ten seconds, or until shortly before its request ends', async () => {
+test('without a leader, a batch waits ten seconds or until shortly before its request times out', async () => {
   for (const [timeoutMs, waitMs] of [
     [30_000, 10_000],
     [3000, 2750],
@@ -107,7 +107,7 @@ test('without a leader a batch waits ten seconds, or until shortly before its re
   }
 })
 
-test('a node that is cut off lets no batch wait', async () => {
+test('a partitioned node refuses a batch at once instead of waiting for a leader', async () => {
   const at = queueAt(-1)
   at.node.mayWait = false
   at.add('a')
@@ -115,7 +115,7 @@ test('a node that is cut off lets no batch wait', async () => {
   assert.deepEqual(at.told, { a: 'NOT_LEADER_OR_FOLLOWER' })
 })
 
-test('a refusal of long ago does not shorten the wait of a later batch', async () => {
+test('an old refusal does not shorten the wait of a later batch', async () => {
   const at = queueAt(1)
   at.add('a')
   await at.respond('a', notLeaderYet)
@@ -127,7 +127,7 @@ test('a refusal of long ago does not shorten the wait of a later batch', async (
   assert.deepEqual(at.told, { a: tooLarge.error })
 })
 
-test('a round that never ends holds up only the batches that came during their own timeout', async () => {
+test('a batch times out behind a stuck forwarding round, and the next batch goes to the new leader', async () => {
   const at = queueAt(1)
   at.add('a')
   await at.move(2)

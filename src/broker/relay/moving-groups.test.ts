@@ -91,12 +91,12 @@ it('offsets are committed and fetched at the new coordinator', async t => {
   assert.equal(await committed(4), 2)
 })
 
-it('keeps the order of a connection whose first request must follow its coordinator', async t => {
+it("a connection's requests stay in order when the first must be resent to the new coordinator", async t => {
   lagBehind(t)
   assert.deepEqual(await Promise.all([commit(groupId, 4711), committed(7)]), ['NONE', 4711])
 })
 
-it("the new coordinator answers a member's requests", async t => {
+it("a member's Heartbeat, SyncGroup and LeaveGroup reach the new coordinator", async t => {
   const stranger = { groupId, memberId: 'stranger', generationId: 1 }
   for (const asking of [
     () => ask(apis.heartbeat, 4, stranger),
@@ -108,13 +108,13 @@ it("the new coordinator answers a member's requests", async t => {
   }
 })
 
-it('a commit is not repeated after a later one, which it would undo', async t => {
+it('a commit is not resent after a later commit, which it would undo', async t => {
   lagBehind(t)
   assert.deepEqual(await Promise.all([commit(groupId, 3), commit(groupId, 4)]), ['NOT_COORDINATOR', 'NONE'])
   assert.equal(await committed(4), 4)
 })
 
-it('of a request for several groups, only those that have moved are sent again', async t => {
+it('a request for several groups is resent only for the groups that have moved', async t => {
   const groups = [ofTwo[1], ofThree[1]] as string[]
   lagBehind(t, 2)
   const described = await ask(apis.describeGroups, 5, { groups })
@@ -130,7 +130,7 @@ it('of a request for several groups, only those that have moved are sent again',
   )
 })
 
-it('a join waits for a connection to the coordinator, and a leave follows it', async t => {
+it("a join waits for a connection to the coordinator, and a leave follows the coordinator's move", async t => {
   t.mock.method(RequestForwarder.prototype, 'tellNode', async () => 'unsent', { times: 1 })
   assert.equal(errorIn(await join(groupId, 'm')), 'NONE')
   lagBehind(t)

@@ -46,7 +46,7 @@ async function produce(cluster: EngineCluster, nodeId: number, value: string, fr
   return { ...response, errors: response.responses[0]?.partitionResponses.map(errorIn) }
 }
 
-it('every API says where a shared listener serves it', () => {
+it('every API has a route for shared listeners', () => {
   assert.deepEqual(new Set(routes.keys()), new Set(handlers.map(({ api }) => api)))
 })
 
@@ -63,7 +63,7 @@ describe('a broker that does not lead a partition', () => {
     assert.equal(errorIn(fetched.responses[0]?.partitions[0]), 'NOT_LEADER_OR_FOLLOWER')
   })
 
-  it('takes only a client that does not name its software for one that drops records', async () => {
+  it('assumes that a client may drop records only if it does not name its software', async () => {
     await using cluster = await withTopic({ hostOf })
     const { broker } = cluster.node(1)
     const request = { clientSoftwareName: 'librdkafka', clientSoftwareVersion: '2.0.2' }
@@ -76,7 +76,7 @@ describe('a broker that does not lead a partition', () => {
     assert.deepEqual([await mayDrop(2), await mayDrop(3)], [true, false])
   })
 
-  it('refuses it as Kafka does with tidelog.produce.forward=false, and for a leader of an earlier release', async t => {
+  it('refuses the batch with tidelog.produce.forward=false, or if the leader runs an earlier release', async t => {
     const refused = ['NONE', 'NOT_LEADER_OR_FOLLOWER', 'NOT_LEADER_OR_FOLLOWER']
     await using off = await withTopic({ hostOf, set: { 'tidelog.produce.forward': 'false' } })
     assert.deepEqual((await produce(off, 1, 'x')).errors, refused)
@@ -89,7 +89,7 @@ describe('a broker that does not lead a partition', () => {
     assert.equal(response.responses[0]?.partitionResponses[1]?.currentLeader.leaderId, 2)
   })
 
-  it('waits for a replica that is only slow, and refuses at once when one is gone', async () => {
+  it('resends a batch while a replica is only slow, but not once the replica has stopped', async () => {
     await using cluster = await EngineCluster.start(3, { hostOf })
     const { engine } = cluster.node(1)
     const configs = new Map([['min.insync.replicas', '3']])
@@ -116,7 +116,7 @@ describe('a broker that does not lead a partition', () => {
     assert.equal(await isResent(), false)
   })
 
-  it("carries a transaction's requests to its coordinator, also while it has no connection to it", async t => {
+  it("forwards a transaction's requests to its coordinator, and retries while it has no connection", async t => {
     await using cluster = await withTopic({ hostOf })
     const transactionalId = 'tx'
     const find = () => cluster.node(1).ask(apis.findCoordinator, 3, { key: transactionalId, keyType: 1 })
@@ -148,7 +148,7 @@ describe('a broker that does not lead a partition', () => {
   })
 })
 
-it("a relay reports a leader's earlier offsets beside other records, unless they are old or it has waited in vain", async t => {
+it('a relay reports a cached high watermark only if it is recent and the response has other records', async t => {
   await using cluster = await withTopic({ hostOf: () => 'balancer' })
   await produce(cluster, 1, 'first')
   const endsOf = async (...wanted: [partition: number, fetchOffset: number][]) => {
@@ -166,7 +166,7 @@ it("a relay reports a leader's earlier offsets beside other records, unless they
   assert.deepEqual(await endsOf([0, 0], [1, 1]), [1, -1])
 })
 
-describe('behind one address', () => {
+describe('a cluster behind one shared address', () => {
   const admin = { principal: 'User:admin' }
   const groups = ['a', 'b', 'c', 'd', 'e', 'f']
   let cluster: EngineCluster
@@ -200,7 +200,7 @@ describe('behind one address', () => {
   })
   after(() => cluster[Symbol.asyncDispose]())
 
-  it('one broker is the controller, every leader and every coordinator; replicas keep their ids', async () => {
+  it('appears as one broker that is controller, leader and coordinator; replicas keep their node ids', async () => {
     const one = { nodeId: sharedBrokerId, host: 'balancer', port: 9092 }
     const { brokers, controllerId, topics } = await ask(apis.metadata, 12, { topics: [{ name: 't' }] })
     assert.deepEqual([brokers, controllerId], [[{ ...one, rack: null }], sharedBrokerId])
@@ -215,7 +215,7 @@ describe('behind one address', () => {
     )
   })
 
-  it('beside a node of release 0.7.0, no version is advertised or passed on that it lacks', async t => {
+  it('neither advertises nor forwards API versions that a node of release 0.7.0 lacks', async t => {
     const newest = async () => {
       const { apiKeys } = await ask(apis.apiVersions, 0, {})
       return [18, 28, 42, 88, 89].map(key => apiKeys.find(({ apiKey }) => apiKey === key)?.maxVersion)
@@ -227,7 +227,7 @@ describe('behind one address', () => {
     await assert.rejects(ask(apis.deleteGroups, 3, { groupsNames: ['none'] }), ProtocolError)
   })
 
-  it('a node serves the records and offsets of all leaders, also to a consumer with a rack', async () => {
+  it('serves the records and offsets of all leaders from one node, also to a consumer with a rack', async () => {
     const seen = new Set<number>()
     while (seen.size < 3) {
       const partitions = all.flatMap(at =>
@@ -247,7 +247,7 @@ describe('behind one address', () => {
     )
   })
 
-  it('a request for several groups has the answers of all coordinators', async () => {
+  it('merges the responses of all coordinators for a request about several groups', async () => {
     const listed = await ask(apis.listGroups, 5, {})
     assert.deepEqual([errorIn(listed), listed.groups.map(one => one.groupId).sort()], ['NONE', groups])
     const fetched = await ask(apis.offsetFetch, 9, { groups: groups.map(groupId => ({ groupId, topics: null })) })
@@ -262,7 +262,7 @@ describe('behind one address', () => {
     }
   })
 
-  it('log directories are those of all nodes', async () => {
+  it('lists the log directories of all nodes', async () => {
     const { results } = await ask(apis.describeLogDirs, 4, { topics: null })
     assert.deepEqual(
       results.map(({ logDir }) => logDir.split(':')[0]),
@@ -270,7 +270,7 @@ describe('behind one address', () => {
     )
   })
 
-  it("the coordinator and the first node apply the client's ACLs, with its host", async () => {
+  it("applies the ACLs of the client's principal and host to forwarded requests", async () => {
     const allow = { principal: 'User:ann', host: '192.0.2.1', operation: 3, permissionType: 3, resourcePatternType: 3 }
     const creations = [2, 3].map(resourceType => ({ ...allow, resourceType, resourceName: '*' }))
     await ask(apis.createAcls, 3, { creations })
@@ -284,7 +284,7 @@ describe('behind one address', () => {
     assert.deepEqual(new Set((await produce(cluster, 1, 'x', ann)).errors), new Set(['TOPIC_AUTHORIZATION_FAILED']))
   })
 
-  it('a node that cannot be reached is an error, not a shorter list', async t => {
+  it('returns an error for an unreachable node, instead of a shorter list', async t => {
     cluster.refusesCalls = true
     t.after(() => (cluster.refusesCalls = false))
     assert.equal(errorIn(await ask(apis.listGroups, 5, {})), 'COORDINATOR_NOT_AVAILABLE')
@@ -294,7 +294,7 @@ describe('behind one address', () => {
     assert.deepEqual(results.map(errorIn), ['NONE', 'KAFKA_STORAGE_ERROR', 'KAFKA_STORAGE_ERROR'])
   })
 
-  it('the broker has the configs of the node that is asked; it takes neither configs nor replicas', async () => {
+  it("describes the connected node's configs, and refuses configs or replicas for the shared id", async () => {
     const resource = { resourceType: 4, resourceName: `${sharedBrokerId}` }
     const described = await ask(apis.describeConfigs, 4, {
       resources: [{ ...resource, configurationKeys: ['node.id'] }],
@@ -311,7 +311,7 @@ describe('behind one address', () => {
     assert.match(moved.responses[0]?.partitions[0]?.errorMessage ?? '', /use the ids of the nodes: 1, 2, 3/)
   })
 
-  it('share consumers are refused, and so is an envelope from a client', async () => {
+  it('refuses share consumers, and an envelope request from a client', async () => {
     const { apiKeys } = await ask(apis.apiVersions, 2, {})
     const missing = handlers.filter(({ api }) => !apiKeys.some(({ apiKey }) => apiKey === api.key))
     assert.deepEqual(
@@ -324,7 +324,7 @@ describe('behind one address', () => {
     await assert.rejects(ask(envelopeApi, 0, envelope, { principal: 'User:bob' }), ProtocolError)
   })
 
-  it('a node that is cut off closes the connection, but still says what it knows', async () => {
+  it("closes a producer's connection at a partitioned node, which still serves Metadata", async () => {
     cluster.silent.add(1)
     cluster.node(1).engine.node.losePeer(2 as NodeId)
     await cluster.until('its lease is long over', () => cluster.node(1).engine.isCutOff)

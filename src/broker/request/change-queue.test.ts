@@ -57,7 +57,7 @@ test('requests for many topics keep at most 64 metadata commands in flight', asy
   assert.equal(metadata.current?.byName.size, 0)
 })
 
-test('topics with many partitions are created in smaller groups', async () => {
+test('fewer topics are created at a time if they have many partitions', async () => {
   const broker = await testBroker()
   broker.storage.stallDisk()
   void broker.ask(apis.createTopics, 7, creation(namesOf(20), 250))
@@ -90,7 +90,7 @@ test("a connection's Metadata request does not create a topic that its large req
   assert.equal(broker.storage.topicByName('t99')?.partitions.length, 2)
 })
 
-test("a large request has the client's timeout, and starts no topic after it", async () => {
+test("a large request ends at the client's timeout, and starts no more topic creations after that", async () => {
   const broker = await testBroker()
   const resume = broker.storage.stallDisk()
   let isAnswered = false

@@ -54,7 +54,7 @@ test('the leader names the follower in the rack, which serves only that rack and
   assert.ok(all.time.monotonicMs() - sinceMs < 300)
 })
 
-test('a follower serves, and the leader refers, only a consumer that may read the topic', async () => {
+test('only a consumer that may read the topic is redirected by the leader or served by a follower', async () => {
   const authorizer = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
   await using all = await inRacks('abc', { 'authorizer.class.name': authorizer, 'super.users': 'User:admin' })
   const mayRead = {
@@ -75,14 +75,14 @@ test('a follower serves, and the leader refers, only a consumer that may read th
   assert.deepEqual(await outcomes('User:b'), ['TOPIC_AUTHORIZATION_FAILED', 'TOPIC_AUTHORIZATION_FAILED'])
 })
 
-test('the leader serves a consumer that comes back unserved, and refers it again later', async () => {
+test('the leader serves a consumer that returns from a follower unserved, and redirects it again later', async () => {
   await using all = await inRacks('abc')
   assert.deepEqual([await outcomeAt(all, 1, 'b'), await outcomeAt(all, 1, 'b')], ['go to 2', 'records'])
   await all.wait(5000)
   assert.equal(await outcomeAt(all, 1, 'b'), 'go to 2')
 })
 
-test('a follower that loses its replica ends a waiting fetch, and one that is cut off sends consumers back', async () => {
+test('a follower sends consumers back to the leader when it loses its replica or is partitioned', async () => {
   await using all = await inRacks('abcd')
   const waiting = outcomeAt(all, 2, 'b', { from: 1, maxWaitMs: 20_000 })
   await all.cluster
@@ -96,7 +96,7 @@ test('a follower that loses its replica ends a waiting fetch, and one that is cu
   all.cluster.silent.clear()
 })
 
-test('no consumer is sent to a node of an earlier release, to one that drains, or where the selector is off', async () => {
+test('no consumer is redirected to an outdated, draining or storage-only node, or if the selector is off', async () => {
   await using all = await inRacks('abc')
   const { nodes } = all.cluster.node(1).engine.node.metadata
   const known = nodes.get(2 as NodeId)!
@@ -110,7 +110,7 @@ test('no consumer is sent to a node of an earlier release, to one that drains, o
   assert.equal(await outcomeAt(off, 1, 'b'), 'records')
 })
 
-test('a follower knows the last stable offset after a roll that no batch has followed', async () => {
+test('a follower knows the last stable offset after a roll, even if no batch follows', async () => {
   await using all = await inRacks('abc')
   await new Producers().write(() => all.partition(1), 7)
   await all.seal()
@@ -119,7 +119,7 @@ test('a follower knows the last stable offset after a roll that no batch has fol
   assert.deepEqual([errorCode, preferredReadReplica, lastStableOffset], [0, -1, 1])
 })
 
-test('a node with only the start of a sealed segment names the transactions that were aborted in the rest', async () => {
+test('a follower with only the start of a sealed segment lists the transactions aborted in the rest', async () => {
   await using all = await inRacks('abc')
   const [first] = all.chain()
   all.cluster.drops = (to, message) => to === 2 && JSON.stringify(message).includes(`"segment":${first?.id},`)
@@ -134,7 +134,7 @@ test('a node with only the start of a sealed segment names the transactions that
   assert.deepEqual(abortedTransactions, [{ producerId: 7, firstOffset: 1 }])
 })
 
-test('health notes a quorum within one rack, where there are several racks', async () => {
+test('health reports QUORUM_IN_ONE_RACK only if there are several racks and one holds a quorum', async () => {
   for (const [racks, isNoted] of [
     ['aab', true],
     ['abc', false],

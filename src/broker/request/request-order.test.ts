@@ -16,7 +16,7 @@ const produce = async ({ ask }: TestClient, value: string) =>
   errorIn((await ask(apis.produce, 9, produceRequest(value))).responses[0]?.partitionResponses[0])
 const metadata = ({ ask }: TestClient) => ask(apis.metadata, 12, { topics: [] })
 
-test('requests start in order, overlap only as the table says, and all get their turn', async () => {
+test('all requests of a connection start in order, and overlap only as their kinds allow', async () => {
   const overlap = fc.constantFrom<Overlap>('ordered', 'pipelined', 'waits', 'polls')
   const request = fc.record({ overlap, arrives: fc.nat(6), takes: fc.nat(12), news: fc.option(fc.nat(12)) })
   const waitsFor = {
@@ -61,14 +61,14 @@ test('requests start in order, overlap only as the table says, and all get their
   )
 })
 
-test('every request that may overlap is one that the broker serves, and nodes have no order', async () => {
+test('the overlap table names only served APIs, and requests between nodes are not ordered', async () => {
   const { broker } = await testBroker()
   const served = [...Object.values(apis), ...broker.internalHandlers.map(({ api }) => api)].map(({ name }) => name)
   for (const name of overlaps.keys()) assert.ok(served.includes(name), name)
   assert.equal(new RequestOrders().of(peerConnection), null)
 })
 
-test('the last of several changes of a config wins, and a topic can be deleted and created again', async () => {
+test('pipelined requests delete, recreate and reconfigure a topic in order', async () => {
   const { ask, storage } = await testBroker()
   const { id } = await storage.add('t')
   const retain = (value: string) =>
@@ -89,7 +89,7 @@ test('the last of several changes of a config wins, and a topic can be deleted a
   assert.equal(storage.topicByName('t')?.configs.get('retention.ms'), '1003')
 })
 
-test('a share consumer that joins and leaves at once is gone', async () => {
+test('a share consumer that pipelines a join and a leave is not a member afterwards', async () => {
   const { ask, storage } = await testBroker({ 'offsets.topic.num.partitions': '1' })
   await storage.add('t')
   const member = { groupId: 'g', memberId: 'ada' }
@@ -120,7 +120,7 @@ test('produces and fetches overlap; another request waits for the produces, and 
   assert.deepEqual(await Promise.all([...pipelined, later]), ['NONE', 'NONE', 'NONE'])
 })
 
-test('a batch that waits for its turn does not overtake an earlier one that was refused', async () => {
+test('a queued batch does not overtake an earlier one that was refused', async () => {
   const broker = await testBroker()
   const partition = (await broker.storage.add('t')).partitions[0]!
   partition.appendRefusal = { error: 'KAFKA_STORAGE_ERROR', message: 'the disk is full' }
@@ -137,7 +137,7 @@ test('a batch that waits for its turn does not overtake an earlier one that was 
   assert.equal(await produce(broker, 'a'), 'NONE')
 })
 
-test('a batch does not overtake a refused one, however long it waits for its turn', async () => {
+test('a batch does not overtake a refused one, however long it is queued', async () => {
   const broker = await testBroker()
   const [partition, slow] = (await broker.storage.add('t', 2)).partitions
   const send = async (index: number, baseTimestamp: number) => {
@@ -160,7 +160,7 @@ for (const [waitMs, stored] of [
   [0, 3],
   [2000, 2],
 ] as const) {
-  test(`of the requests of a client that has gone, ${stored} of 3 run after a wait of ${waitMs} ms`, async () => {
+  test(`${stored} of 3 pipelined produces are stored if the client disconnects after ${waitMs} ms`, async () => {
     const broker = await testBroker()
     const partition = (await broker.storage.add('t')).partitions[0]!
     const closed = new AbortController()

@@ -4,8 +4,8 @@ import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { RequestStats } from './request-stats.ts'
 
-describe('statistics of requests', () => {
-  it('have the errors of answers, wherever in them they stand', () => {
+describe('request statistics', () => {
+  it('count the error codes at any depth of a response', () => {
     const stats = new RequestStats()
     const partition = (index: number, error: keyof typeof kafkaErrors) => ({ index, errorCode: kafkaErrors[error] })
     const partitionResponses = [partition(0, 'NONE'), partition(1, 'NOT_LEADER_OR_FOLLOWER')]
