@@ -13,7 +13,7 @@ function add(cache: BlockCache, name: string, onUnread: () => void = () => {}): 
 }
 
 describe('the block cache', () => {
-  it('lets go of what was not looked at for longest', () => {
+  it('evicts the least recently used block', () => {
     const cache = new BlockCache(new ManualClock(), 3 * blockBytes)
     for (const name of ['a', 'b', 'c']) add(cache, name)
     cache.hold('a')?.release()
@@ -24,7 +24,7 @@ describe('the block cache', () => {
     )
   })
 
-  it('evicts wanted blocks last, and only keeps them wanted for a time and within their share', () => {
+  it('evicts wanted blocks last, and limits how long and how many blocks stay wanted', () => {
     const clock = new ManualClock()
     const cache = new BlockCache(clock, 4 * blockBytes)
     const cached = () => [...'abcdefgh'].filter(name => cache.has(name)).join('')
@@ -40,7 +40,7 @@ describe('the block cache', () => {
     assert.equal(cache.spareWantedBytes, 3 * blockBytes)
   })
 
-  it('counts what is being sent, and does not touch it', () => {
+  it('counts a block that a reader holds, and does not overwrite it', () => {
     const cache = new BlockCache(new ManualClock(), 2 * blockBytes, true)
     add(cache, 'a')
     const held = cache.hold('a') as HeldBlock
@@ -52,7 +52,7 @@ describe('the block cache', () => {
     assert.equal(cache.spareBytes, 2 * blockBytes)
   })
 
-  it('keeps nothing that is not sound', () => {
+  it('does not store a corrupt block', () => {
     const cache = new BlockCache(new ManualClock(), 2 * blockBytes)
     const bytes = ropeOf(Buffer.alloc(100))
     assert.equal(cache.add('a', { bytes, isSound: () => false, onUnread: () => {} }), false)
@@ -60,7 +60,7 @@ describe('the block cache', () => {
     assert.equal(cache.bytes, 0)
   })
 
-  it('tells of blocks that went before anybody looked at them', () => {
+  it('reports blocks that were evicted before any read', () => {
     const cache = new BlockCache(new ManualClock(), 2 * blockBytes)
     const unread: string[] = []
     for (const name of ['a', 'b']) add(cache, name, () => unread.push(name))
@@ -69,7 +69,7 @@ describe('the block cache', () => {
     assert.deepEqual(unread, ['b'])
   })
 
-  it('stays within its bound but for what is held, whatever is done', () => {
+  it('stays within its limit except for held blocks, for random operations', () => {
     const step = fc.record({ name: fc.integer({ min: 0, max: 9 }), does: fc.constantFrom('add', 'hold', 'release') })
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), steps => {

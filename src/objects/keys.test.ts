@@ -40,8 +40,8 @@ const copy = fc.record(
   plain,
 )
 
-describe('keys of objects', () => {
-  it('look like this', () => {
+describe('object keys', () => {
+  it('have a fixed format', () => {
     const clusterId = '0123456789abcdef0123456789abcdef'
     const one = { topicId: 'f'.repeat(32) as TopicId, index: 3 }
     const ref = partitionRef({ nodeId: 1 as NodeId, incarnation: 42, number: 7 })
@@ -50,7 +50,7 @@ describe('keys of objects', () => {
     assert.equal(key, `a4/${clusterId}/p/${'f'.repeat(32)}-3/00000000000000001000.1-42-7`)
   })
 
-  it('say what they were made of', () => {
+  it('parse back to the values that they were built from', () => {
     fc.assert(fc.property(object, one => assert.deepEqual(parsePartitionKey(partitionObjectKey(one)), one)))
     fc.assert(fc.property(name, one => assert.deepEqual(parsePartitionRef(partitionRef(one)), one)))
     fc.assert(
@@ -60,7 +60,7 @@ describe('keys of objects', () => {
     )
   })
 
-  it('lie in the folder of their partition, in the order of their offsets', () => {
+  it('are in the folder of their partition, and sort by offset', () => {
     fc.assert(
       fc.property(object, count, (one, other) => {
         const keys = [one.base, other as Offset].map(base => partitionObjectKey({ ...one, base }))
@@ -70,7 +70,7 @@ describe('keys of objects', () => {
     )
   })
 
-  it('of the metadata are in the order of era, then of what was applied; a claim is the last of its era', () => {
+  it('of the metadata sort by era and then by applied index, with a claim last in its era', () => {
     fc.assert(
       fc.property(id, copy, copy, id, (cluster, a, b, disk) => {
         const [x, y] = [metadataSnapshotKey(cluster, a), metadataSnapshotKey(cluster, b)]
@@ -84,7 +84,7 @@ describe('keys of objects', () => {
     )
   })
 
-  it('of others are none of ours', () => {
+  it('that are foreign or malformed are not parsed', () => {
     const good = `b8/${'1'.repeat(32)}/p/${'f'.repeat(32)}-3/00000000000000001000.1-42-7`
     // Its first two digits are another folder's.
     for (const key of ['', 'a', good, `${good}.tmp`, good.toUpperCase(), `x/${good}`])

@@ -16,7 +16,7 @@ function storeOf(page: (number: number) => Omit<ObjectPage, 'storeTimeMs'>): Pic
 }
 
 describe('the metadata folder', () => {
-  it('is found behind hundreds of empty pages, as delete markers cause them', async () => {
+  it('is found after hundreds of empty pages, which delete markers can cause', async () => {
     const store = new MemoryStore()
     store.emptyPages = 300
     store.objects.set(keyOf(1), Buffer.alloc(1))
@@ -24,7 +24,7 @@ describe('the metadata folder', () => {
     assert.equal((await listMetadata(store, clusterId)).snapshots.length, 1)
   })
 
-  it('is told from the folders of other programs, whatever their keys are', async () => {
+  it('is distinguished from the folders and keys of other programs', async () => {
     const store = new MemoryStore()
     const [emptied, other] = ['1'.repeat(32), 'e'.repeat(32)]
     const markers = [clusterId, `${clusterId}/`, `${clusterId}/m/`, `${emptied}/`, `${emptied}/m/`, `${emptied}/m`]
@@ -40,7 +40,7 @@ describe('the metadata folder', () => {
     )
   })
 
-  it('gives its oldest and newest snapshots in bounded memory, however many have piled up', async () => {
+  it('lists its oldest and newest snapshots in bounded memory, however many there are', async () => {
     const store = storeOf(page => ({
       entries: Array.from({ length: 100 }, (_, i) => ({ key: keyOf(page * 100 + i), size: 1, changedMs: 0 })),
       isAll: page === 119,
@@ -50,7 +50,7 @@ describe('the metadata folder', () => {
     assert.ok(applied.length <= 4000)
   })
 
-  it('is not listed for ever by a store that makes no progress', async () => {
+  it('fails to be listed with STORE_UNFIT if the store makes no progress', async () => {
     const entries = [{ key: keyOf(1), size: 1, changedMs: 0 }]
     for (const page of [
       () => ({ entries: [], isAll: false }),

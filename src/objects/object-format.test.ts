@@ -72,7 +72,7 @@ function written(steps: readonly Step[], piece: number): { batches: Buffer[]; ob
   return { batches, object: writer.finish(null, true) }
 }
 
-it('an object is the same wherever the chunks of its batches end', () => {
+it('an object has the same bytes however its batches are split into chunks', () => {
   const lengths = fc.array(fc.oneof(fc.nat(80), fc.nat(200_000)), { maxLength: 30 })
   fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 6 }), lengths, (steps, lengths) => {
@@ -114,7 +114,7 @@ function storeOf(bytes: Buffer, asked: unknown[] = []): ObjectStore {
 }
 
 describe('an object of a partition', () => {
-  it('has every batch as it was, in blocks that its directory finds', async () => {
+  it('holds every batch unchanged, in blocks that its directory lists', async () => {
     const property = fc.asyncProperty(
       fc.array(step, { minLength: 1, maxLength: 12 }),
       fc.integer({ min: 1, max: 5 }),
@@ -159,7 +159,7 @@ describe('an object of a partition', () => {
     await fc.assert(property, { numRuns: 60 })
   })
 
-  it('names the producers that wrote in it, or all where its segment ends', () => {
+  it('lists the producers that wrote in it, or all producers if it ends its segment', () => {
     const { object } = written([{ hole: 0, records: 2, fill: 1, timeMs: 1 }], 1)
     assert.equal(object.part.knowsProducers, false)
     const batch = { firstSequence: 1000, lastSequence: 1001, base: 1000, end: 1002 }
@@ -170,7 +170,7 @@ describe('an object of a partition', () => {
     assert.deepEqual([part.producers, part.knowsProducers, part.holes], [[], true, [{ from: 1000, to: 1010 }]])
   })
 
-  it('is asked for a second time where very many producers made its directory long', async () => {
+  it('needs a second request if many producers make its directory long', async () => {
     const writer = new PartitionObjectWriter(clusterId, name, about)
     writer.skip(1010 as Offset)
     const batches = [{ firstSequence: 0, lastSequence: 0, base: 1 as Offset, end: 2 as Offset }]
@@ -188,7 +188,7 @@ describe('an object of a partition', () => {
     assert.deepEqual(asked, [{ last: objectTailBytes }, { from: 64, length: bytes.length - 128 }])
   })
 
-  it('is never taken for sound with a byte changed or missing at its end', () => {
+  it('is rejected as corrupt if its directory or footer is changed or truncated', () => {
     const { object } = written(
       [
         { hole: 0, records: 2, fill: 10, timeMs: 1 },
@@ -213,7 +213,7 @@ describe('an object of a partition', () => {
       assert.throws(() => read(bytes.subarray(0, length), length), isCorrupt)
   })
 
-  it('of a later version is refused with a sentence that names it', () => {
+  it('of a newer version is refused with an error that names it', () => {
     const bytes = flattenRope(written([{ hole: 0, records: 1, fill: 1, timeMs: 1 }], 1).object.body)
     const footer = bytes.subarray(bytes.length - 64)
     footer.writeInt16BE(2, 8)

@@ -34,8 +34,8 @@ function rot(log: TieredLog, object: number, at: number, gets: number): void {
   }
 }
 
-describe('reading from the store', () => {
-  it('gives what was acknowledged, from wherever and however much is asked', async () => {
+describe('reading from the object store', () => {
+  it('returns the stored bytes, from any offset and with any fetch size', async () => {
     const log = tieredLog({
       objects: [
         { batches: 40, batchBytes: 30_000 },
@@ -57,7 +57,7 @@ describe('reading from the store', () => {
     )
   })
 
-  it('needs at most 150 gets for a gigabyte, and no more for ten groups that read the same', async () => {
+  it('needs at most 150 gets per gigabyte, even for ten readers of the same data', async () => {
     const objects = [1, 2, 3].map(() => ({ batches: 640, batchBytes: 100_000 }))
     const log = tieredLog({ objects, cacheBytes: 128 * mib })
     const readTo = (from: number, to: number) =>
@@ -71,7 +71,7 @@ describe('reading from the store', () => {
     assert.ok(perGigabyte <= 150, `${log.store.asked.length - before} gets for ${bytes} bytes: ${perGigabyte}`)
   })
 
-  it('has the next long get under way while a reader waits for the one before', async () => {
+  it('starts the next large get while a reader waits for the current one', async () => {
     const log = tieredLog({ objects: [{ batches: 640, batchBytes: 100_000 }], cacheBytes: 128 * mib })
     // From there on gets are as long as they become.
     const { next } = await readOn(log, { untilBytes: 24 * mib, kept: false })
@@ -84,7 +84,7 @@ describe('reading from the store', () => {
     assert.equal((await reading).next, log.end)
   })
 
-  it('asks once for a block, however many wait for it', async () => {
+  it('requests a block once, however many readers wait for it', async () => {
     const log = tieredLog({ objects: [{ batches: 4, batchBytes: 100_000 }] })
     log.store.latencyMs = 50
     const reading = Array.from({ length: 20 }, () => read(log, 2))
@@ -93,7 +93,7 @@ describe('reading from the store', () => {
     assert.equal(log.store.asked.length, 2)
   })
 
-  it('gets a small object with one request, and its block again if that came damaged', async () => {
+  it('gets a small object with one request, and its block again if that arrived corrupt', async () => {
     for (const damagedTimes of [0, 1]) {
       const log = tieredLog({ objects: [{ batches: 10, batchBytes: 4000 }] })
       log.store.fault = (_key, answer) => {
@@ -105,7 +105,7 @@ describe('reading from the store', () => {
     }
   })
 
-  it('is late where the store is slow, and the next read finds what came meanwhile', async () => {
+  it('returns late if the store is slow, and the next read uses the data that has arrived', async () => {
     const log = tieredLog({ objects: [{ batches: 4, batchBytes: 100_000 }] })
     log.store.latencyMs = 400
     assert.equal((await readFor(log, 0, 500)).kind, 'late')
@@ -114,7 +114,7 @@ describe('reading from the store', () => {
     assert.equal(log.store.asked.length, 2)
   })
 
-  it('is late for a minute where the store is away, then not to be had, and goes on when it is back', async () => {
+  it('returns late for a minute of an outage, then unavailable, and recovers afterwards', async () => {
     const log = tieredLog({ objects: [{ batches: 4, batchBytes: 100_000 }] })
     log.store.fault = () => {
       throw new TidelogError('STORE_BUSY', '503')
@@ -129,7 +129,7 @@ describe('reading from the store', () => {
     assert.equal((await read(log, 0)).kind, 'records')
   })
 
-  it('asks again for a block that came damaged', async () => {
+  it('requests a block again that arrived corrupt', async () => {
     const log = tieredLog({ objects: [{ batches: 4, batchBytes: 400_000 }] })
     rot(log, 0, 1000, 1)
     const { bytes } = await readOn(log)
@@ -137,7 +137,7 @@ describe('reading from the store', () => {
     assert.deepEqual(log.damage, [])
   })
 
-  it('says what is damaged in the store, and reads on behind it', async () => {
+  it('reports a block that is corrupt in the store, and continues after it', async () => {
     const log = tieredLog({ objects: [{ batches: 4, batchBytes: 400_000 }] })
     rot(log, 0, 500_000, Number.POSITIVE_INFINITY)
     assert.equal((await readOn(log, { untilBytes: 1 })).next, 2)
@@ -151,7 +151,7 @@ describe('reading from the store', () => {
     )
   })
 
-  it('takes half a body for damage, and not for the end', async () => {
+  it('treats a truncated response as corruption, not as the end', async () => {
     const log = tieredLog({ objects: [{ batches: 2, batchBytes: 100_000 }] })
     log.store.fault = (_key, answer) => {
       const { length } = answer.bytes
@@ -162,7 +162,7 @@ describe('reading from the store', () => {
     assert.equal((await read(log, 0)).kind, 'damaged')
   })
 
-  it('looks at the metadata again for an object that is missing, then reports it once', async () => {
+  it('treats a missing object as damaged, reports it once, and still reads the next object', async () => {
     const log = tieredLog({
       objects: [
         { batches: 2, batchBytes: 100 },
@@ -177,7 +177,7 @@ describe('reading from the store', () => {
     assert.equal((await read(log, second.base)).kind, 'records')
   })
 
-  it('finds the batches that may be as late as a time without reading the others', async () => {
+  it('finds the batches at or after a timestamp without reading the others', async () => {
     const log = tieredLog({ objects: [{ batches: 20, batchBytes: 300_000 }] })
     const wanted = { from: 0 as Offset, to: log.end, sinceMs: 17_000, waitMs: 500 }
     const found: number[] = []
@@ -187,7 +187,7 @@ describe('reading from the store', () => {
     assert.ok(read < 1.1 * mib, `${read} bytes`)
   })
 
-  it('holds no memory that nobody reads from', async () => {
+  it('holds no cache blocks after the reader has finished', async () => {
     const log = tieredLog({ objects: [{ batches: 100, batchBytes: 100_000 }], cacheBytes: 4 * mib })
     await readOn(log)
     await log.clock.run(1000)

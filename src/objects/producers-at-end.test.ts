@@ -28,11 +28,11 @@ async function startBehind(objects: readonly (ProducerState | null)[], openSince
   return found?.transactionStart
 }
 
-test('a transaction that goes through several objects begins in the first', async () => {
+test('a transaction that spans several objects has its start in the first', async () => {
   assert.equal(await startBehind([wroteAt(3), null, wroteAt(24), wroteAt(31)]), 3)
 })
 
-test('behind a marker another one begins, or none', async () => {
+test('after a marker, the producer has a new transaction or none', async () => {
   const marked = { coordinatorEpoch: 0, unsequencedEnd: 12 }
   assert.equal(await startBehind([wroteAt(3), wroteAt(14, marked), wroteAt(21)]), 14)
   assert.equal(await startBehind([wroteAt(3), wroteAt(10, { ...marked, transactionStart: -1 })]), -1)
@@ -40,6 +40,6 @@ test('behind a marker another one begins, or none', async () => {
   assert.equal(await startBehind([wroteAt(3), wroteAt(14, { ...marked, coordinatorEpoch: -1 })]), 14)
 })
 
-test('one that is open is found however many objects lie behind its beginning', async () => {
+test('the start of an open transaction is found however many objects follow it', async () => {
   assert.equal(await startBehind([wroteAt(3), ...Array.from({ length: 40 }, () => null)], 3), 3)
 })

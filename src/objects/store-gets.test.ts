@@ -23,8 +23,8 @@ function getsWith(latencyMs: Latency, bytesPerSecondMax = Number.POSITIVE_INFINI
   return { clock, asked, gets, get }
 }
 
-describe('gets from the store', () => {
-  it('are asked for again where one takes far longer than others, and not where all do', async () => {
+describe('gets from the object store', () => {
+  it('are repeated if one is much slower than the others, but not if all are slow', async () => {
     const { clock, asked, get } = getsWith(request => (request === 201 ? 60_000 : 10 + (request % 5)))
     for (let i = 0; i < 200; i++) await Promise.all([get(), clock.run(20)])
     const slow = get()
@@ -37,7 +37,7 @@ describe('gets from the store', () => {
     assert.ok(all.asked.length <= 250 * 1.05, `${all.asked.length} requests for 250 gets`)
   })
 
-  it('are sixteen at a time at most', async () => {
+  it('run at most sixteen at a time', async () => {
     const { clock, asked, get } = getsWith(() => 100)
     const all = Promise.all(Array.from({ length: 40 }, get))
     await clock.run(50)
@@ -47,7 +47,7 @@ describe('gets from the store', () => {
     assert.equal(asked.length, 40)
   })
 
-  it('keep to the rate that is allowed', async () => {
+  it('stay within the configured byte rate', async () => {
     const { clock, asked, get } = getsWith(() => 1, 10_000)
     const all = Promise.all(Array.from({ length: 10 }, get))
     await clock.run(1000)
@@ -58,7 +58,7 @@ describe('gets from the store', () => {
     )
   })
 
-  it('go on at once when the store is back', async () => {
+  it('that are waiting to retry resume as soon as another get succeeds', async () => {
     let isAway = true
     const clock = new ManualClock()
     const store = {

@@ -103,20 +103,20 @@ function search(shortcuts: Shortcuts = {}): { readonly flaw: string | null; read
 }
 
 describe('an old node and two restores, in every order', () => {
-  it('leave one heir, who has all that its metadata names', () => {
+  it('leave one owner of the store, which has every object that its metadata names', () => {
     const { flaw, states } = search()
     assert.equal(flaw, null)
     assert.ok(states > 500, `${states} states`)
   })
 
-  it('would not, with any step less', () => {
+  it('lose an object or leave two owners if any step of the protocol is skipped', () => {
     assert.match(search({ choosesBeforeClaim: true }).flaw ?? '', /misses an object/)
     assert.match(search({ deletesWithoutLook: true }).flaw ?? '', /misses an object/)
     assert.match(search({ comparesNoClaims: true }).flaw ?? '', /two heirs/)
   })
 })
 
-it('advises --take-over and keeping the directory only where the node is not stateless', () => {
+it('a fenced node advises --take-over and keeping its directory only if it is not stateless', () => {
   const found = { snapshots: [copyOf(1, 1)], claims: [] }
   const flags = { isOlder: false, isFirst: false, hasObjects: true }
   const own = { era: 0, nodeId: 1 as NodeId, incarnation: 1, isOurs: () => false, applied: 1, ...flags }

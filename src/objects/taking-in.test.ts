@@ -36,8 +36,8 @@ async function copied(): Promise<{ lost: StoredCluster; open: number; younger: n
   return { lost, open: lost.record.chain.at(-1)?.id as number, younger: lost.cluster.metadata.nextSegmentId }
 }
 
-describe('segments behind one that was not uploaded', () => {
-  it('come back where that was still open in the newest copy of the metadata', async () => {
+describe('segments after one that was not uploaded', () => {
+  it('are restored if that one was still open in the newest metadata snapshot', async () => {
     const { lost, younger } = await copied()
     await lost.upload(younger, 20, 30)
     const { topics, ranges, warnings } = await restored(lost)
@@ -50,7 +50,7 @@ describe('segments behind one that was not uploaded', () => {
     assert.match(warnings.join(), /offsets 10 to 19 of partition 0 of topic topic-7 were not uploaded, and are lost/)
   })
 
-  it('come back where the copy knows none of them', async () => {
+  it('are restored if the metadata snapshot lists none of them', async () => {
     const { lost, open, younger } = await copied()
     await lost.upload(open, 10, 14)
     await lost.upload(younger, 14, 20)
@@ -67,7 +67,7 @@ describe('segments behind one that was not uploaded', () => {
     ])
   })
 
-  it('come back where the copy knows that as sealed, and only younger ones are there', async () => {
+  it('are restored if the snapshot lists that one as sealed, and only newer ones were uploaded', async () => {
     const lost = new StoredCluster()
     const segments = [lost.roll(), lost.roll()] as const
     lost.note(segments[0], (await lost.upload(segments[0], 0, 10)).range)
@@ -81,7 +81,7 @@ describe('segments behind one that was not uploaded', () => {
     ])
   })
 
-  it('stay away where an old node put them, which had given its offsets to other records', async () => {
+  it('are ignored if an old node uploaded them under an earlier segment id', async () => {
     const { lost, open } = await copied()
     await lost.upload(open - 1, 20, 30)
     assert.deepEqual((await restored(lost)).ranges, [[0, 10, true]])

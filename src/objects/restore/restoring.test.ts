@@ -51,8 +51,8 @@ async function stateOf(disk: MemoryDisk) {
   return decodeMetadata(fromFile(file).state)
 }
 
-describe('a lost disk', () => {
-  it('comes back as closed as it was, and no part of the metadata is left behind unknowingly', async () => {
+describe('a restore from the object store', () => {
+  it('keeps users, ACLs, quotas, tenants and configs, and covers every part of the metadata', async () => {
     const lost = await lostCluster()
     const { metadata: before } = lost.cluster
     const keys = {
@@ -108,7 +108,7 @@ describe('a lost disk', () => {
     )
   })
 
-  it('comes back as far as the store has it, and says what is missing', async () => {
+  it('recovers all uploaded records, and reports how many are missing', async () => {
     const lost = await lostCluster()
     const io = ioOf(lost.store)
     const { topics, era, nodeId } = await restoreDisk(io, clusterId, null)
@@ -131,7 +131,7 @@ describe('a lost disk', () => {
     )
   })
 
-  it('goes on with ids that nobody has seen, and a leader epoch that clients notice', async () => {
+  it('continues with unused ids and a much higher leader epoch', async () => {
     const lost = await lostCluster()
     const io = ioOf(lost.store)
     await restoreDisk(io, clusterId, null)
@@ -158,7 +158,7 @@ describe('a lost disk', () => {
   })
 
   // A client that comes from one of them to another would take what it has read for the same records.
-  it('has leader epochs of its own in each era, also where those before left no copy of their metadata', async () => {
+  it('gets new leader epochs in each era, even if earlier restores left no metadata snapshot', async () => {
     const { store, partition } = await lostCluster()
     const epochs: number[] = []
     for (const seed of [1, 2, 3]) {
@@ -170,7 +170,7 @@ describe('a lost disk', () => {
     assert.ok(first >= 1000 && second >= first + 1000 && third >= second + 1000, epochs.join(' '))
   })
 
-  it('comes back after a kill at any request and any write', async () => {
+  it('can be repeated after a kill at any request to the store', async () => {
     for (let killAt = 0; ; killAt++) {
       const { store } = await lostCluster()
       let step = 0
@@ -193,7 +193,7 @@ describe('a lost disk', () => {
     }
   })
 
-  it('has one heir when two restores meet, wherever the second begins', async () => {
+  it('never gets the same era as a concurrent restore, whenever that one begins', async () => {
     for (let at = 0, isOver = false; !isOver; at++) {
       const { store } = await lostCluster()
       let step = 0
@@ -214,7 +214,7 @@ describe('a lost disk', () => {
     }
   })
 
-  it('is not restored while somebody else claims it, and is afterwards', async () => {
+  it('is refused while another process claims the cluster, and succeeds afterwards', async () => {
     const { store } = await lostCluster()
     const claim = claimKey(clusterId, 1, 'ee'.repeat(16) as DiskId)
     store.before = (request, key) => {
@@ -226,7 +226,7 @@ describe('a lost disk', () => {
     assert.equal((await restoreDisk(ioOf(store, io.disk, 3), clusterId, null)).era, 2)
   })
 
-  it('takes the copy before one that is damaged, and leaves out a damaged upload', async () => {
+  it('falls back from a corrupt metadata snapshot to the previous one, and skips a corrupt object', async () => {
     const lost = await lostCluster()
     const key = await lost.copy(30)
     ;(lost.store.objects.get(key) as Buffer)[100] = 0xff
@@ -238,7 +238,7 @@ describe('a lost disk', () => {
     assert.equal(io.warnings.length, 2, io.warnings.join('\n'))
   })
 
-  it('is not restored without what a newer program uploaded, and all of that is named, in the order of partitions', async () => {
+  it('is refused if objects have a newer version, and names them in partition order', async () => {
     const lost = new StoredCluster(undefined, 1, 30)
     await lost.copy(0)
     const keys = Array.from({ length: 30 }, (_, index) => {
@@ -265,7 +265,7 @@ describe('a lost disk', () => {
     assert.equal(await sentenceOf(all), `${all.slice(0, 10).map(unknown).join('; ')}; likewise for 20 more partitions`)
   })
 
-  it('takes in all that the copy knew as sealed, whatever of it was uploaded when', async () => {
+  it('includes all segments that the snapshot lists as sealed, whenever they were uploaded', async () => {
     const lost = new StoredCluster()
     const segments = [lost.roll(), lost.roll(), lost.roll(), lost.roll()] as const
     // The third was quicker than those before it.
@@ -290,7 +290,7 @@ describe('a lost disk', () => {
     )
   })
 
-  it('keeps what lies behind a segment that was not uploaded, and tells readers of the hole', async () => {
+  it('keeps the segments after one that was not fully uploaded, and reports the hole', async () => {
     const lost = new StoredCluster()
     const segments = [lost.roll(), lost.roll(), lost.roll(), lost.roll(), lost.roll()] as const
     lost.note(segments[0], (await lost.upload(segments[0], 0, 10)).range)
@@ -324,7 +324,7 @@ describe('a lost disk', () => {
     for (const object of objects) assert.ok([...lost.store.objects.keys()].some(key => key.endsWith(`.${object}`)))
   })
 
-  it('keeps a segment that is given up as a gap that readers skip, also through a second restore', async () => {
+  it('keeps a segment that is given up as a gap, also for a second restore', async () => {
     const lost = new StoredCluster()
     const segments = [lost.roll(), lost.roll(), lost.roll()]
     for (const [i, id] of segments.entries()) lost.note(id, (await lost.upload(id, 10 * i, 10 * i + 10)).range)
@@ -340,7 +340,7 @@ describe('a lost disk', () => {
       )
   })
 
-  it('begins where the store does, when retention has passed all that the copy knew', async () => {
+  it('starts at the first uploaded offset if retention has deleted all that the snapshot lists', async () => {
     const lost = new StoredCluster()
     await lost.copy(5)
     const next = lost.cluster.metadata.nextSegmentId
@@ -353,7 +353,7 @@ describe('a lost disk', () => {
     assert.match(io.warnings.join(), /partition 0 of topic topic-7 begins at offset 40/)
   })
 
-  it('does not take in what an old node uploads after a restore', async () => {
+  it('ignores objects that a node from before an earlier restore has uploaded', async () => {
     const lost = await lostCluster()
     await restoreDisk(ioOf(lost.store), clusterId, null)
     const again = new StoredCluster(lost.store, 1_000_100)
@@ -365,8 +365,8 @@ describe('a lost disk', () => {
   })
 })
 
-describe('a directory that goes on although the cluster was restored', () => {
-  it('claims the next era once, with names of its own', async () => {
+describe('a takeover of the object store by an old data directory', () => {
+  it('claims the next era only once, and skips ahead in its incarnation numbers', async () => {
     const lost = await lostCluster()
     const old = new MemoryDisk()
     const { era } = await restoreDisk(ioOf(lost.store, old), clusterId, null)
@@ -390,7 +390,7 @@ describe('a directory that goes on although the cluster was restored', () => {
     assert.equal((await listMetadata(lost.store, clusterId)).claims.length, 3)
   })
 
-  it('follows a node of its own cluster that has accepted the loss before it, and nobody else', async () => {
+  it('follows a node of its own cluster that has already accepted the loss, but no unknown disk', async () => {
     const { store } = await lostCluster()
     const [first, second] = [new MemoryDisk(), new MemoryDisk()]
     await restoreDisk(ioOf(store, first), clusterId, null)
@@ -408,7 +408,7 @@ describe('a directory that goes on although the cluster was restored', () => {
     assert.deepEqual([taken?.era, taken?.identity.isOlder], [3, false])
   })
 
-  it('and a restore at the same time make one life that counts, wherever either begins', async () => {
+  it('and a concurrent restore never get the same era, whichever begins first', async () => {
     const restores = (store: MemoryStore) => restoreDisk(ioOf(store), clusterId, null)
     const goesOn = (store: MemoryStore) => {
       const io = { ...ioOf(store, new MemoryDisk(), 3), clock }
@@ -437,7 +437,7 @@ describe('a directory that goes on although the cluster was restored', () => {
     }
   })
 
-  it('does so side by side with the other nodes of its cluster, of which its files need not tell', async () => {
+  it('gives concurrent nodes of one cluster different eras, even if they have no metadata', async () => {
     const lost = await lostCluster()
     await restoreDisk(ioOf(lost.store), clusterId, null)
     // Every claim is there before anybody looks who else has one.
@@ -466,7 +466,7 @@ describe('a directory that goes on although the cluster was restored', () => {
 })
 
 describe('a shared bucket', () => {
-  it('tells which clusters it has', async () => {
+  it('lists the clusters that it holds', async () => {
     const { store } = await lostCluster()
     assert.deepEqual(await clustersIn(store), [clusterId])
     store.objects.set(`${noTopicId}/m/x`, Buffer.alloc(0))
