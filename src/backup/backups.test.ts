@@ -58,7 +58,7 @@ describe('a backup', () => {
     return (pieces as readonly Piece[])[0]?.bytes.toString()
   }
 
-  it('has files as they were, whatever takes their place', async () => {
+  it('reads files as they were at its start, even if they are extended, deleted or replaced', async () => {
     const moment = await begin()
     const file = await disk.open(log, 'write')
     await file.write([Buffer.from(', and more')], 7)
@@ -76,7 +76,7 @@ describe('a backup', () => {
     assert.deepEqual(files.walk(keptFolder), [])
   })
 
-  it('comes in short pieces with rests while somebody produces', async () => {
+  it('is read in smaller pieces with pauses while clients produce', async () => {
     const long = 'topics/t-0/20.3.log'
     files = new FileSystem({ capacityBytes: 2 * mib })
     files.makeFolder('topics/t-0')
@@ -102,7 +102,7 @@ describe('a backup', () => {
     assert.equal(await next, mib)
   })
 
-  it('is given up where it takes too much room', async () => {
+  it('is aborted if the deleted files that it keeps take too much disk space', async () => {
     const moment = await begin()
     await disk.remove(other)
     assert.match(refusalOf(await backups.read(moment.id, [])) ?? '', /could not keep the files .*30000 bytes/)
@@ -111,7 +111,7 @@ describe('a backup', () => {
     assert.notEqual((await begin()).id, moment.id, 'another one may begin')
   })
 
-  it('is the only one, until nobody has asked for a minute', async () => {
+  it('blocks other backups, and is abandoned after a minute without a request', async () => {
     const moment = await begin()
     assert.equal(refusalOf(await backups.begin()), 'another backup is in progress')
     await clock.run(40_000)
@@ -123,7 +123,7 @@ describe('a backup', () => {
     await begin()
   })
 
-  it('gives a file from its beginning to whoever has another one', async () => {
+  it('resends a file from its start if the part that the client has does not match', async () => {
     const { id, files: listed } = await begin()
     const file = listed.findIndex(each => each.path === log)
     const positions = []
