@@ -15,7 +15,7 @@ test('a recurring task counts as failing from an unexpected error until its next
   assert.deepEqual(lifetime.failures, [])
 })
 
-test('the end cancels the timer and the waits, runs each cleanup once, and ignores later timers', async () => {
+test('ending a lifetime cancels its timer and waits, runs each cleanup once, and ignores later timers', async () => {
   const clock = new ManualClock()
   const lifetime = new ServiceLifetime(clock)
   const done: string[] = []
@@ -31,7 +31,7 @@ test('the end cancels the timer and the waits, runs each cleanup once, and ignor
   assert.deepEqual(done, ['cleanup', 'late cleanup'])
 })
 
-test('requests share the timer that is set, and only scheduleBy moves it forward', async () => {
+test('schedule shares a pending timer, and only scheduleBy makes it fire earlier', async () => {
   const clock = new ManualClock()
   const lifetime = new ServiceLifetime(clock)
   const done: string[] = []
@@ -43,7 +43,7 @@ test('requests share the timer that is set, and only scheduleBy moves it forward
   assert.deepEqual(done, ['earlier'])
 })
 
-test('the runs of a repeated task do not overlap, and stop when it is not wanted', async () => {
+test('the runs of a repeated task do not overlap, and stop when its condition is false', async () => {
   const clock = new ManualClock()
   const lifetime = new ServiceLifetime(clock)
   const { promise: slow, resolve } = Promise.withResolvers<void>()

@@ -3,8 +3,8 @@ import { describe, it } from 'node:test'
 import { ManualClock } from '../sim/testing/clock.ts'
 import { TimeSlicer } from './time-slicer.ts'
 
-describe('short turns', () => {
-  it('are as long in all as that of the others was, up to a millisecond, and each gets his', async () => {
+describe('the time slicer', () => {
+  it('runs tasks in rotation, for as long as other work took, up to a millisecond per iteration', async () => {
     const clock = new ManualClock()
     let nowMs = 0
     const turns = new TimeSlicer({
@@ -33,7 +33,7 @@ describe('short turns', () => {
     assert.deepEqual(byTurn, ['a', 'b', 'cd', 'abc', 'dab', 'cd'])
   })
 
-  it('go on behind one that fails', async () => {
+  it('continues after a task fails', async () => {
     const turns = new TimeSlicer(new ManualClock())
     const failing = () => turns.run(() => assert.fail('it failed'))
     await assert.rejects(failing, /it failed/)

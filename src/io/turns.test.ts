@@ -32,7 +32,7 @@ test('a small job neither waits nor sets a timer, even while long jobs wait', as
   assert.deepEqual(await mapInTurns(clock, range(100), at => at), range(100))
 })
 
-test('fifty long jobs share each turn, all advance, and no timer remains', async () => {
+test('fifty long jobs share each event loop iteration, all advance, and no timer remains', async () => {
   const { state, clock, iterate } = loop()
   const done = range(50).map(() => 0)
   const total = () => done.reduce((sum, count) => sum + count)
@@ -47,7 +47,7 @@ test('fifty long jobs share each turn, all advance, and no timer remains', async
   assert.equal((await Promise.all(jobs)).flat().length, 500_000)
 })
 
-test('slow items end a turn early', async () => {
+test('slow items make a job yield to the event loop early', async () => {
   const { state, clock, iterate } = loop()
   void mapInTurns(clock, range(1_000), () => state.nowMs++)
   const before = state.nowMs
@@ -55,7 +55,7 @@ test('slow items end a turn early', async () => {
   assert.equal(state.nowMs - before, 5)
 })
 
-test('many short jobs resume in one turn, in order, and a job that yields again waits for the next', async () => {
+test('short jobs resume in order in one iteration, and a job that yields again waits for the next', async () => {
   const { clock, iterate } = loop()
   const resumed: number[] = []
   for (const job of range(10)) {
