@@ -5,7 +5,7 @@ import { riskOfConfig } from './risks.ts'
 
 const read = (text: string | Buffer) => readWanted(Buffer.from(text), import.meta.dirname, { SET: 'hunter2\n' })
 
-test('names and values stay as they were written, and anchors work', async () => {
+test('names and values are read as written, and YAML anchors work', async () => {
   const { topics, users, problems } = await read(`
 x-long: &long { segment.ms: 9223372036854775807, retention.ms: 1 }
 topics:
@@ -69,7 +69,7 @@ test('a mistake is named with its line, and without a password', async () => {
   }
 })
 
-test('what was pasted with the file is named, whether or not the parser fails on it', async () => {
+test('pasted comments, Markdown fences and non-breaking spaces are reported with their line', async () => {
   const cases: readonly [string, RegExp][] = [
     ['// hunter2\n{\n  "topics": []\n}', /^1 .*comment/],
     ['{\n  "topics": [], // hunter2\n  "users": []\n}', /^2 .*comment/],
@@ -92,7 +92,7 @@ test('a count may end with .0, as programs write it', async () => {
   assert.match((await withCount('6.5')).problems[0]?.message ?? '', /whole number/)
 })
 
-test('a config is risky in one direction only', () => {
+test('a config change is risky only if it reduces retention or durability', () => {
   const cases = [
     ['retention.ms', '-1', '5', 'less-retention'],
     ['retention.bytes', '10', '9', 'less-retention'],

@@ -42,7 +42,7 @@ describe('sasl.jaas.config', () => {
     ['\n username="admin"\n password="secret";', /end each of its lines but the last with a backslash/],
     ['username="admin" password="$\x7bfile:/secret:password}";\nconfig.providers=file', /config\.providers/],
   ] as const) {
-    it(`is refused with ${JSON.stringify(options)}, without the password`, () => {
+    it(`is refused with ${JSON.stringify(options)}, and the error omits the password`, () => {
       assert.throws(() => login(options), message)
       assert.throws(() => login(options), { message: /^(?!.*secret)/ })
     })

@@ -24,7 +24,7 @@ async function closedPort(): Promise<number> {
   return port
 }
 
-it('the usual port is tried where no broker answers yet: one that starts has only that door open', async () => {
+it('the default HTTP port is tried if no broker responds, because a starting broker listens only there', async () => {
   const brokers = `127.0.0.1:${await closedPort()}`
   const http = createServer()
   const port = await listening(http)
@@ -43,7 +43,7 @@ it('the usual port is tried where no broker answers yet: one that starts has onl
   })
 })
 
-it('advises credentials when the broker closes the connection, as one with users does', async t => {
+it('suggests credentials when the broker closes the connection, as a broker with SASL does', async t => {
   const broker = createServer(socket => socket.on('data', () => socket.destroy()))
   t.after(() => broker.close())
   const brokers = `127.0.0.1:${await closedPort()},127.0.0.1:${await listening(broker)}`
@@ -53,7 +53,7 @@ it('advises credentials when the broker closes the connection, as one with users
   })
 })
 
-it('--wait goes on while the broker is silent, though the usual port names another Kafka listener', async t => {
+it('--wait keeps polling a silent broker, even if the default HTTP port belongs to another broker', async t => {
   const flags = { brokers: `127.0.0.1:${await closedPort()}` }
   const http = createHttpServer((_, response) => response.end('{"doors":{"kafka":"0.0.0.0:1"}}'))
   t.after(() => http.close())
@@ -69,7 +69,7 @@ it('--wait goes on while the broker is silent, though the usual port names anoth
   assert.equal(tries, 3)
 })
 
-it('names the missing ACL, and does not try the usual port, when an older broker refuses to tell its own', async t => {
+it('names the missing ACL, and does not try the default HTTP port, when an older broker refuses DescribeConfigs', async t => {
   const refused = { errorCode: kafkaErrors.CLUSTER_AUTHORIZATION_FAILED, errorMessage: null, configs: [] }
   const responses = [
     (id: number) =>

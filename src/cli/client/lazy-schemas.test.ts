@@ -3,7 +3,7 @@ import { it } from 'node:test'
 import './lazy-schemas.ts'
 import { Admin, ajv } from '@platformatic/kafka'
 
-it('the client’s schemas are compiled when they are used, and then say what is wrong', async () => {
+it('the client’s option schemas are compiled on first use, and then report invalid options', async () => {
   const compiled = () => (ajv as unknown as { readonly _cache: ReadonlyMap<unknown, unknown> })._cache.size
   const before = compiled()
   assert.ok(before < 20, `${before} were compiled while the client was loaded`)

@@ -54,8 +54,8 @@ function run(first = 'usual') {
   return { ended, seen, stop: () => stop(), pidOf: (node: number) => pids.get(node) as number, told }
 }
 
-describe('processes of a cluster', () => {
-  it('are shown with their numbers, started again when killed, and stopped in order', async () => {
+describe('the processes of a local cluster', () => {
+  it('have their output labelled by node, are restarted when killed, and stop gracefully', async () => {
     const { ended, seen, stop, pidOf, told } = run()
     await seen(/^whole$/)
     await seen(/^2 \| .*a line of the log/)
@@ -69,7 +69,7 @@ describe('processes of a cluster', () => {
     assert.equal(told.filter(text => text.endsWith('| stopping')).length, 2)
   })
 
-  it('are killed where they do not stop and somebody asks again', async () => {
+  it('are killed at a second stop request if they ignore the first', async () => {
     const { ended, seen, stop } = run('deaf')
     await seen(/^whole$/)
     stop()

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { refusalOf } from '../../engine/api/recovery-requests.ts'
 import { planText } from './recover.ts'
 
-test('a plan sums up internal partitions without known records, and names every other loss', () => {
+test('a recovery plan sums up internal partitions without known records, and lists every other loss', () => {
   const open = (topic: string, partition: number, kind: string, from = 0) => ({ topic, partition, kind, from, to: -1 })
   const losses = [
     ...Array.from({ length: 47 }, (_, partition) => open('__consumer_offsets', partition, 'truncated')),

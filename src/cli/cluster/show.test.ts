@@ -33,7 +33,7 @@ it('cluster health shows ten of the partitions that wait for a volume, and all f
   assert.deepEqual([rowsFor('VOLUME_NEEDED')?.length, rowsFor('NO_LEADER')?.length], [10, 100])
 })
 
-it('cluster health says what the cluster survives', () => {
+it('cluster health says how many failures of nodes, machines and racks the cluster survives', () => {
   const survives = { metadata: { nodes: 2, machines: 2, racks: 1 }, records: { nodes: 1, machines: 0, racks: null } }
   assert.equal(
     survivalLines(survives),

@@ -22,8 +22,8 @@ function lineOf(effect: SupervisorEffect): string {
   return [what, ...Object.values(rest)].join(' ')
 }
 
-describe('a local cluster', () => {
-  it('takes over a node that is added, but none while it stops', () => {
+describe('the supervisor of a local cluster', () => {
+  it('supervises an added node, but adds none while it stops', () => {
     const { happen, ready, ended } = cluster()
     ready(1, 2, 3)
     assert.deepEqual(happen({ type: 'add', node: 4 }), ['spawn 4'])
@@ -33,7 +33,7 @@ describe('a local cluster', () => {
     assert.deepEqual(happen({ type: 'add', node: 5 }), [])
   })
 
-  it('starts without a node that turns out to have left, and does not count that as a failure', () => {
+  it('starts without a node that has left the cluster, and does not count that as a failure', () => {
     const { happen, ready, ended } = cluster()
     ready(1, 2)
     assert.deepEqual(happen({ type: 'ended', node: 3, code: 78, signal: null, whyLeft: 'it was removed' }), [
@@ -44,7 +44,7 @@ describe('a local cluster', () => {
     assert.deepEqual([...ended(1, 0), ...ended(2, 0)], ['end 0'])
   })
 
-  it('starts all nodes at once, and is whole when the last is ready', () => {
+  it('starts all nodes at once, and reports the cluster as ready when the last node is', () => {
     const supervisor = newSupervisor([1, 2], true)
     assert.deepEqual(step(supervisor, { type: 'start' }).map(lineOf), ['spawn 1', 'spawn 2'])
     const { ready } = cluster()
@@ -60,7 +60,7 @@ describe('a local cluster', () => {
     assert.deepEqual(ready(2), ['say node 2 is back', 'whole true'])
   })
 
-  it('gives a node that never gets ready more and more time, up to half a minute', () => {
+  it('doubles the restart delay of a node that never gets ready, up to 30 seconds', () => {
     const { ready, ended, happen } = cluster()
     const rests = Array.from({ length: 7 }, () => {
       const [, rest] = ended(1, 1)
@@ -72,7 +72,7 @@ describe('a local cluster', () => {
     assert.equal(ended(1, 1)[1], 'rest 1 1000')
   })
 
-  it('ends with the first node that refuses to start, as all would', () => {
+  it('stops all nodes and exits if one node refuses to start', () => {
     const { ended } = cluster()
     assert.deepEqual(ended(2, 78), [
       'say node 2 ended (exit code 78) before the cluster was ready, so the other nodes are stopped; see its log above',
@@ -83,7 +83,7 @@ describe('a local cluster', () => {
     assert.deepEqual([...ended(1, 0), ...ended(3, 0)], ['end 78'])
   })
 
-  it('goes on without a node whose disk failed, and ends with the last one', () => {
+  it('does not restart a node whose disk failed, and exits when no node is left', () => {
     const { ready, ended } = cluster()
     ready(1, 2, 3)
     assert.equal(ended(3, 70).length, 1)
@@ -91,13 +91,13 @@ describe('a local cluster', () => {
     assert.equal(ended(2, 70).at(-1), 'end 70')
   })
 
-  it('leaves a dead node dead where that was asked for', () => {
+  it('does not restart a dead node with --no-restart', () => {
     const { ready, ended } = cluster({ restarts: false })
     ready(1, 2, 3)
     assert.deepEqual(ended(1, 'SIGKILL'), ['say node 1 ended (SIGKILL) and is not restarted: --no-restart is set'])
   })
 
-  it('asks all to stop, and does not wait for one that rests', () => {
+  it('asks all nodes to stop, and cancels a pending restart', () => {
     const { ready, ended, happen } = cluster()
     ready(1, 2, 3)
     ended(2, 'SIGKILL')
@@ -106,7 +106,7 @@ describe('a local cluster', () => {
     assert.deepEqual([...ended(1, 0), ...ended(3, 0)], ['end 0'])
   })
 
-  it('kills a node that does not stop, when the time is over or somebody asks again', () => {
+  it('kills a node that does not stop, after the timeout or a second stop request', () => {
     for (const type of ['stop', 'stop now'] as const) {
       const { ready, ended, happen } = cluster()
       ready(1, 2, 3)

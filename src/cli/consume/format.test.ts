@@ -20,13 +20,13 @@ const tombstone: ConsumedRecord = { ...record, key: null, value: null, headers: 
 
 const text = (format: string, of = record) => compileFormat(format)(of).toString('latin1')
 
-describe('a format', () => {
+describe('a format string of consume', () => {
   it('has kcat’s tokens', () => {
     assert.equal(text('%t[%p] %o %k %T %K %S %h %%'), 'tides[2] 17 dover 1700000000000 5 7 a=1,a=NULL %')
     assert.equal(text('%k|%s|%K|%S|%h', tombstone), '||-1|-1|')
   })
 
-  it('has escapes, and adds nothing', () => {
+  it('expands escapes, and adds no newline', () => {
     assert.equal(text('a\\tb\\n\\x00\\xff\\\\%o'), 'a\tb\n\0\xff\\17')
     assert.equal(text(''), '')
     assert.equal(text('\\q\\'), '\\q\\')
@@ -37,13 +37,13 @@ describe('a format', () => {
     assert.deepEqual(compileFormat('%s')({ ...record, value: bytes }), bytes)
   })
 
-  it('refuses a token that there is not', () => {
+  it('refuses an unknown token', () => {
     for (const format of ['%x', '%', 'a%\n']) assert.throws(() => compileFormat(format), CliError)
   })
 })
 
 describe('a record as JSON', () => {
-  it('has text as text and other bytes in Base64', () => {
+  it('shows text as it is, and binary data in Base64', () => {
     assert.deepEqual(recordJson(record), {
       topic: 'tides',
       partition: 2,

@@ -11,7 +11,7 @@ function int32(...values: number[]): Buffer {
   return bytes
 }
 
-describe('an assignment', () => {
+describe('the assignment of a group member', () => {
   const sound = Buffer.concat([
     Buffer.from([0, 1]),
     int32(1),
@@ -21,12 +21,12 @@ describe('an assignment', () => {
     int32(-1),
   ])
 
-  it('names topics with their partitions', () => {
+  it('is decoded into topics and partitions', () => {
     assert.deepEqual(decodeAssignment(sound), [{ topic: 'tides', partitions: [0, 3] }])
     assert.deepEqual(decodeAssignment(Buffer.alloc(0)), [])
   })
 
-  it('of another protocol is none', () => {
+  it('is null if it does not follow the consumer protocol', () => {
     assert.equal(decodeAssignment(sound.subarray(0, 15)), null)
     assert.equal(decodeAssignment(Buffer.concat([Buffer.from([0, 1]), int32(2 ** 31 - 1)])), null)
   })

@@ -80,7 +80,7 @@ function changed(bytes: Buffer, position: number): Buffer {
   return copy
 }
 
-describe('a segment', () => {
+describe('inspecting a segment file', () => {
   const batchAt = (base: number, ...values: string[]) => {
     const batch = buildBatch(
       values.map(value => ({ value })),
@@ -93,7 +93,7 @@ describe('a segment', () => {
   const kafkas = '00000000000000000005.log'
   const sound = Buffer.concat([batchAt(5, 'a', 'b'), batchAt(7, 'c')])
 
-  it('that is whole has nothing wrong', () => {
+  it('finds no problem in an intact file', () => {
     assert.deepEqual(problemsIn(ours, sound), [])
     assert.deepEqual(notesIn(ours, sound), [])
     const entries = findingsIn(kafkas, sound).filter(finding => finding.is === 'entry')
@@ -106,13 +106,13 @@ describe('a segment', () => {
     )
   })
 
-  it('has gaps only where Kafka compacts', () => {
+  it('notes a gap in the offsets of a tidelog file, but not of a Kafka file', () => {
     const gap = Buffer.concat([batchAt(5, 'a'), batchAt(9, 'b')])
     assert.deepEqual(notesIn(kafkas, gap), [])
     assert.match(notesIn(ours, gap)[0]!, /^offsets 6 to 8 are not here/)
   })
 
-  it('never goes back', () => {
+  it('reports offsets that go backwards', () => {
     const back = Buffer.concat([batchAt(5, 'a', 'b', 'c'), batchAt(6, 'd')])
     for (const name of [ours, kafkas]) assert.match(problemsIn(name, back)[0]!, /^\d+: offset 6 comes after offset 7$/)
     assert.match(problemsIn(ours, batchAt(4, 'a'))[0]!, /^0: offset 4 comes after offset 4$/)
@@ -120,7 +120,7 @@ describe('a segment', () => {
 
   const cut = sound.subarray(0, sound.length - 5)
 
-  it('that is cut short is not sound: Kafka’s, and ours away from its journal', () => {
+  it('reports a truncated last batch in a Kafka file, and in a tidelog file outside its data directory', () => {
     for (const name of [ours, kafkas]) {
       for (const length of [cut.length, sound.length / 2, 5]) {
         const told = problemsIn(name, sound.subarray(0, length)).join()
@@ -129,7 +129,7 @@ describe('a segment', () => {
     }
   })
 
-  it('that is cut where a batch ends is told by what lies beside it', () => {
+  it('detects truncation at a batch boundary from the index or the checkpoint', () => {
     const first = batchAt(5, 'a', 'b')
     const index = Buffer.alloc(64)
     index.writeUInt32BE(2, 0)
@@ -150,20 +150,20 @@ describe('a segment', () => {
     ])
   })
 
-  it('that is open ends in a batch that is cut short, or in zeros', () => {
+  it('accepts a truncated last batch in an open segment, and trailing zeros', () => {
     const open = inDataDir('00000000000000000005.8.log')
     assert.deepEqual(problemsIn(open, cut), [])
     assert.match(notesIn(open, cut)[0]!, /truncated: \d+ of \d+ bytes of it are here at position/)
     assert.match(notesIn(kafkas, Buffer.concat([sound, Buffer.alloc(9000)]))[0]!, /^zeros from position/)
   })
 
-  it('of before magic 2 is said to be that', () => {
+  it('reports a message format older than magic 2', () => {
     const old = Buffer.from(sound)
     old[16] = 1
     assert.match(problemsIn(kafkas, old)[0]!, /message of format 1, which Kafka wrote before/)
   })
 
-  it('that is damaged says where', () => {
+  it('reports a corrupt checksum or batch length', () => {
     for (const position of [21, 40, 61, sound.length - 1]) {
       assert.match(problemsIn(ours, changed(sound, position))[0]!, /does not match its checksum$/)
     }
@@ -174,7 +174,7 @@ describe('a segment', () => {
   })
 })
 
-describe('a journal', () => {
+describe('inspecting a journal file', () => {
   const salt = 77
   const topicId = 'a'.repeat(32) as TopicId
   const fileBytes = 16 * sectorBytes
@@ -210,7 +210,7 @@ describe('a journal', () => {
     return file
   }
 
-  it('that is whole tells its groups and where it ends', () => {
+  it('lists the groups of an intact file, and where it ends', () => {
     const whole = journal(3)
     assert.deepEqual(problemsIn('1.journal', whole), [])
     assert.deepEqual(notesIn('1.journal', whole), [`the journal ends at position ${4 * sectorBytes}, before group 6`])
@@ -221,7 +221,7 @@ describe('a journal', () => {
     )
   })
 
-  it('of a node of a cluster tells what it says of copies', () => {
+  it('describes the entries that create, truncate and drop replicas', () => {
     const copy = { topicId, partition: 0, epoch: 7, fenceEpoch: 7, leaderEpoch: 1, sealedEnd: 9 }
     const entries = [
       {
@@ -248,7 +248,7 @@ describe('a journal', () => {
     ])
   })
 
-  it('that is damaged where a later group proves that it was durable says where', () => {
+  it('reports the position of corruption if a later group proves that the data was durable', () => {
     const first = sectorBytes
     assert.match(problemsIn('1.journal', changed(journal(3), first + 20))[0]!, /^512: groups \? to 3 are corrupt/)
     assert.match(
@@ -262,7 +262,7 @@ describe('a journal', () => {
     )
   })
 
-  it('that is torn at its end has nothing wrong', () => {
+  it('accepts a torn write at the end', () => {
     const last = 3 * sectorBytes
     for (const position of [last + 20, last + 70, last + groupHeaderBytes + entryHeaderBytes]) {
       const torn = changed(journal(3), position)
@@ -271,7 +271,7 @@ describe('a journal', () => {
     }
   })
 
-  it('may be unused, unfinished or unreadable', () => {
+  it('recognizes an unused file, a corrupt header and a truncated file', () => {
     assert.match(notesIn('1.journal', Buffer.alloc(fileBytes)).join(), /being filled/)
     assert.match(problemsIn('1.journal', changed(journal(1), 40)).join(), /^0: the header does not match its checksum/)
     assert.match(
@@ -281,22 +281,22 @@ describe('a journal', () => {
   })
 })
 
-describe('a file that is one record', () => {
+describe('inspecting a checkpoint or identity file', () => {
   const checkpoint = Buffer.concat(encodeWhole(checkpointTable, { fromFileSeq: 3, durableThrough: 9, segments: [] }))
 
-  it('is shown as it is', () => {
+  it('shows the content of a checkpoint', () => {
     const [found] = findingsIn('checkpoint.1', checkpoint)
     const value = { fromFileSeq: 3, durableThrough: 9, segments: [], copies: [], boot: 0 }
     assert.deepEqual(found, { is: 'document', value })
   })
 
-  it('of which any byte is damaged is damaged', () => {
+  it('detects corruption of any byte of a checkpoint', () => {
     for (let position = 0; position < checkpoint.length; position++) {
       assert.equal(problemsIn('checkpoint.1', changed(checkpoint, position)).length, 1, `byte ${position}`)
     }
   })
 
-  it('twice, as identity is, says which copy is damaged and shows the other', () => {
+  it('reports a corrupt slot of the identity file, and shows the other slot', () => {
     const slotOf = (generation: number) => {
       const id = 'ab'.repeat(16)
       const value = { generation, clusterId: id, nodeId: 1, diskId: id, confirmed: 1, attempted: 1 }

@@ -4,14 +4,14 @@ import { describe, it } from 'node:test'
 import { CliError } from '../terminal/failure.ts'
 import { compileTemplate } from './template.ts'
 
-describe('a template', () => {
-  it('counts, with and without the dot', () => {
+describe('a template of produce', () => {
+  it('expands Count, with or without the dot', () => {
     const fill = compileTemplate('message {{.Count}} of {{ Count }}')
     assert.equal(fill(1), 'message 1 of 1')
     assert.equal(fill(12), 'message 12 of 12')
   })
 
-  it('tells times, ids and random text, anew each time', () => {
+  it('generates timestamps, ids and random text for each record', () => {
     assert.match(compileTemplate('{{.TimeStamp}}')(1), /^\d{4}-\d\d-\d\dT[\d:.]+Z$/)
     assert.match(compileTemplate('{{.Unix}}')(1), /^\d{10}$/)
     assert.match(compileTemplate('{{.UnixMs}}')(1), /^\d{13}$/)
@@ -22,11 +22,11 @@ describe('a template', () => {
     assert.equal(compileTemplate('{{.Random 4}}')(1).length, 4)
   })
 
-  it('leaves everything else as it is', () => {
+  it('leaves other text unchanged', () => {
     for (const text of ['', 'plain', '{ {.Count} }', '{{', '}}']) assert.equal(compileTemplate(text)(1), text)
   })
 
-  it('refuses what it does not know, and says what was probably meant', () => {
+  it('refuses an unknown placeholder, and suggests a similar one', () => {
     const refusal = (text: string) => {
       try {
         compileTemplate(text)

@@ -5,7 +5,7 @@ import { it } from 'node:test'
 /** V8 by itself collects nine times on the way. */
 const collectionsMax = 3
 
-it('V8 seldom looks through the heap while buffers of 512 MiB come, and says nothing about its flag', () => {
+it('allocating 512 MiB of buffers causes at most three full garbage collections, and no V8 warning', () => {
   const program = `
     import { constants, PerformanceObserver } from 'node:perf_hooks'
     import { countBuffersWithHeap } from ${JSON.stringify(new URL('external-memory.ts', import.meta.url).href)}

@@ -15,8 +15,8 @@ function watched() {
   }
 }
 
-describe('a start that waits', () => {
-  it('may take any time, but only a little after a signal', async () => {
+describe('the time limit of a start', () => {
+  it('applies only after a stop signal', async () => {
     const { stopped, clock, onOverdue } = watched()
     await clock.run(100 * graceMs)
     stopped.resolve()

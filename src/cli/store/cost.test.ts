@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { perDayAt, sharedRows } from './cost.ts'
 
-it('the journals of diskless topics have a row of their own, where there are any', () => {
+it('the cost report has a row for the journals of diskless topics only if there are any', () => {
   const metadata = { purpose: 'metadata', perDay: 10, dollarsPerDay: 1 }
   const journal = { purpose: 'journal', perDay: 90, dollarsPerDay: 4 }
   const own = { what: 'the cluster itself', room: '', requests: 10, dollars: 1 }
@@ -13,7 +13,7 @@ it('the journals of diskless topics have a row of their own, where there are any
   ])
 })
 
-it('a day is extrapolated from the recent load, and from the mean where a broker reports no other', () => {
+it('daily requests are extrapolated from the recent load, or from the mean if a broker does not report it', () => {
   const total = 'tidelog_store_requests_total{op="put",why="journal"} 2400\n'
   const recent = 'tidelog_store_recent_seconds 600\ntidelog_store_recent_requests{op="put",why="journal"} 2400\n'
   const perDay = (text: string) => perDayAt({ text, uptimeSeconds: 86_400 }, 'tidelog_store_requests_total')[0]?.value

@@ -30,12 +30,12 @@ const same: Readonly<Record<string, string>> = {
 
 const split = (line: string) => line.split(' ')
 
-describe('words of other tools', () => {
+describe('commands of other Kafka tools', () => {
   for (const [theirs, ours] of Object.entries(same)) {
-    it(`'${theirs}' is '${ours}'`, () => assert.deepEqual(resolveAliases(split(theirs)), split(ours)))
+    it(`'${theirs}' is translated to '${ours}'`, () => assert.deepEqual(resolveAliases(split(theirs)), split(ours)))
   }
 
-  it('are no reason to touch ours, nor what is no word at all', () => {
+  it('do not affect the commands of tidelog, or unknown words', () => {
     const lines = [
       'topic ls',
       'topic',
@@ -49,7 +49,7 @@ describe('words of other tools', () => {
     assert.deepEqual(resolveAliases([]), [])
   })
 
-  it('may be options, which count as ours and are not in the help', () => {
+  it('may use their own option names, which are hidden from the help', () => {
     const command = new Command('seek').addOption(brokersOption()).addOption(yesOption())
     addOptionAliases(command)
     command.parse(['--bootstrap-server', 'h:1', '--execute'], { from: 'user' })

@@ -4,8 +4,8 @@ import { describe, it } from 'node:test'
 import fc from '../../base/testing/fast-check.ts'
 import { LineSplitter } from './lines.ts'
 
-describe('lines', () => {
-  it('are the same however the bytes come', () => {
+describe('the line splitter', () => {
+  it('returns the same lines however the input is chunked', () => {
     fc.assert(
       fc.property(
         fc.array(
@@ -31,7 +31,7 @@ describe('lines', () => {
     )
   })
 
-  it('count, and the last one needs no newline', () => {
+  it('numbers the lines, and accepts a last line without a newline', () => {
     const splitter = new LineSplitter('a file')
     assert.deepEqual(
       splitter.push(Buffer.from('one\n\nthr')).map(({ number, bytes }) => [number, bytes.toString()]),
@@ -50,7 +50,7 @@ describe('lines', () => {
     return [...splitter.push(bytes), ...splitter.end()].map(line => line.bytes.toString('latin1'))
   }
 
-  it('are the same from every editor, and bytes as they are where that is asked for', () => {
+  it('handles CRLF, byte order marks and UTF-16, and keeps the bytes unchanged in raw mode', () => {
     const expected = ['id,name', '', '1,anna']
     const text = 'id,name\r\n\r\n1,anna'
     for (const end of ['', '\n', '\r\n', '\r']) assert.deepEqual(linesIn(Buffer.from(text + end)), expected)
@@ -59,7 +59,7 @@ describe('lines', () => {
     assert.deepEqual(linesIn(Buffer.from(`\ufeff${text}\n`), true), ['\xef\xbb\xbfid,name\r', '\r', '1,anna'])
   })
 
-  it('keep returns inside, and are asked about where there are only those', () => {
+  it('keeps carriage returns inside a line, and suggests --raw for a file that has no newlines', () => {
     assert.deepEqual(linesIn(Buffer.from('10%\r20%\r\nb')), ['10%\r20%', 'b'])
     assert.throws(
       () => linesIn(Buffer.from('a\rb\r')),
@@ -68,7 +68,7 @@ describe('lines', () => {
     assert.deepEqual(linesIn(Buffer.from('a\rb\r'), true), ['a\rb\r'])
   })
 
-  it('have an end, or nobody could send them', () => {
+  it('refuses a line longer than 64 MiB', () => {
     const splitter = new LineSplitter('a file')
     const chunk = Buffer.alloc(40 << 20)
     splitter.push(chunk)

@@ -19,13 +19,13 @@ describe('a table', () => {
     assert.equal(table, 'NAME      N\ntides     3\na         -\nb      1000\n')
   })
 
-  it('does not let a name steer the terminal', () => {
+  it('replaces control characters in names', () => {
     assert.equal(printable('a\u001b[31mb\nc\u0090'), 'a·[31mb·c·')
   })
 })
 
-describe('YAML', () => {
-  it('is blocks of plain names, and quotes what could be something else', () => {
+describe('YAML output', () => {
+  it('uses block style, and quotes ambiguous strings', () => {
     const data = {
       name: 'tides',
       empty: [],
@@ -62,8 +62,8 @@ describe('YAML', () => {
   })
 })
 
-describe('figures', () => {
-  it('are told in units that people read', () => {
+describe('sizes and times', () => {
+  it('are printed in human-readable form', () => {
     assert.deepEqual([0, 1023, 1024, 1_500_000, 2 ** 40].map(bytesText), [
       '0 B',
       '1023 B',

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { onStopSignals, outlivesTerminal } from './stop-signal.ts'
 
-it('a program under nohup is known by what its shell and its launcher say', () => {
+it('nohup is detected from the environment that the shell or the launcher sets', () => {
   assert.ok(outlivesTerminal({ _: '/usr/bin/nohup' }))
   assert.ok(outlivesTerminal({ TIDELOG_IGNORES_HANGUP: '1' }))
   assert.ok(!outlivesTerminal({ _: '/usr/bin/tidelog' }))
   assert.ok(!outlivesTerminal({}))
 })
 
-it('one Ctrl-C under npm is one, also where npm has much to do and passes it on late', t => {
+it('one Ctrl-C under npm counts once, even if npm forwards it late', t => {
   const names = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGBREAK', 'SIGUSR2'] as const
   const before = names.flatMap(name => process.listeners(name))
   t.after(() => {

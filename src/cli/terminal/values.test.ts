@@ -16,7 +16,7 @@ function assertRefused(parse: (text: string) => unknown, texts: readonly string[
   for (const text of texts) assert.throws(() => parse(text), InvalidArgumentError, `'${text}'`)
 }
 
-describe('a value of an option', () => {
+describe('an option value', () => {
   it('may be a duration', () => {
     assert.equal(parseDuration('500ms'), 500)
     assert.equal(parseDuration('30s'), 30_000)
@@ -41,13 +41,13 @@ describe('a value of an option', () => {
     assertRefused(wholeNumber(1, 5), ['6'])
   })
 
-  it('may be partitions', () => {
+  it('may be a list of partitions and ranges', () => {
     assert.deepEqual(parsePartitions('0'), [0])
     assert.deepEqual(parsePartitions('5,0-2,1'), [0, 1, 2, 5])
     assertRefused(parsePartitions, ['', 'a', '2-1', '-1', '0,', '0-999999'])
   })
 
-  it('may be a name with a value', () => {
+  it('may be a NAME=VALUE pair', () => {
     assert.deepEqual(parsePair('a=b=c'), ['a', 'b=c'])
     assert.deepEqual(parsePair('a='), ['a', ''])
     assertRefused(parsePair, ['a', '=b', ''])
@@ -66,7 +66,7 @@ describe('a value of an option', () => {
     )
   })
 
-  it('may be a place in a log', () => {
+  it('may be a position in a log: beginning, end, an offset, the last N records or a time', () => {
     assert.deepEqual(parseOffsetSpec('beginning'), { at: 'beginning' })
     assert.deepEqual(parseOffsetSpec('end'), { at: 'end' })
     // As rpk and kaf say it.

@@ -9,8 +9,8 @@ const place = (replicas: readonly (readonly number[])[], nodes: readonly number[
     count,
   ).map(({ partition, replicas: found }) => [partition, ...found])
 
-describe('copies of a topic', () => {
-  it('stay where they are, and new ones are spread over the nodes', () => {
+describe('changing the replication factor', () => {
+  it('keeps existing replicas, and spreads new ones over the nodes', () => {
     assert.deepEqual(place([[1], [1], [1], [1]], [1, 2, 3], 2), [
       [0, 1, 2],
       [1, 1, 3],
@@ -20,7 +20,7 @@ describe('copies of a topic', () => {
     assert.deepEqual(place([[1]], [1, 2, 3], 3), [[0, 1, 2, 3]])
   })
 
-  it('go, and the preferred leader’s stays; partitions that have so many are left alone', () => {
+  it('keeps the preferred leader when it removes replicas, and skips partitions that have the right number', () => {
     assert.deepEqual(place([[2, 3, 1], [3]], [1, 2, 3], 1), [[0, 2]])
   })
 })

@@ -18,8 +18,8 @@ const segment = (fields: Partial<Segment>): Segment => ({
 const lines = (chain: Partial<Chain>, columns = 200) =>
   drawing('tides', [{ partition: 0, leftOut: 0, segments: [], ...chain }], columns).split('\n')
 
-describe('a chain', () => {
-  it('is a cell per segment, whose brackets say the state and whose width says how much it holds', () => {
+describe('the drawing of a segment chain', () => {
+  it('has a cell for each segment, whose brackets show the state and whose width shows the size', () => {
     const segments = [
       segment({ base: 0, end: 10, bytes: 500, state: 'deleting' }),
       segment({ id: 2, base: 10, end: 99, bytes: 1000, state: 'sealed', maxTimestamp: 1_700_000_000_000 }),
@@ -31,14 +31,14 @@ describe('a chain', () => {
     assert.equal(cells, `(${'1@0 0..10 500 B'.padEnd(24)})[${'1@0 10..99 1000 B'.padEnd(48)}][1@2 99.. 0 B>`)
   })
 
-  it('says what the object store has', () => {
+  it('marks the segments that are in the object store', () => {
     const old = { end: 1, state: 'sealed', bytes: 0 }
     const segments = ['store', 'both', 'disk'].map(place => segment({ ...old, place }))
     const cells = lines({ segments })[3]
     assert.equal(cells, '[1@0 0..1 0 B store][1@0 0..1 0 B both][1@0 0..1 0 B]')
   })
 
-  it('says which nodes have copies, and which segments lie elsewhere', () => {
+  it('names the replicas of the partition, and of each segment whose replicas differ', () => {
     const sealed = { end: 1, state: 'sealed', bytes: 0 }
     const segments = [
       segment({ ...sealed, copies: [2, 1] }),
@@ -50,7 +50,7 @@ describe('a chain', () => {
     assert.match(cells ?? '', /^\[1@0 0..1 0 B on 1, 2\]\[1@0 0..1 0 B\]\[1@0 0.. 100 B +>$/)
   })
 
-  it('goes on in the next line, and says what is left out', () => {
+  it('wraps long lines, and says how many older segments are left out', () => {
     const segments = Array.from({ length: 4 }, (_, i) => segment({ id: i, base: i, end: i + 1, state: 'sealed' }))
     const [, , facts, ...rows] = lines({ segments, leftOut: 7 }, 110)
     assert.match(facts!, /^partition 0 {3}11 segments/)
@@ -59,7 +59,7 @@ describe('a chain', () => {
     assert.ok(rows.every(row => row.length <= 110))
   })
 
-  it('may be without segments', () => {
+  it('shows a partition without segments', () => {
     assert.deepEqual(lines({}), [
       'tides  1 partition; a cell is writer@epoch base..end bytes',
       '',
