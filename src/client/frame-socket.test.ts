@@ -14,8 +14,8 @@ function open() {
   return { socket, clock, frames, send, respond }
 }
 
-describe("the client's connection of frames", () => {
-  it('matches responses in any order, however their bytes are cut', async () => {
+describe("the client's frame connection", () => {
+  it('matches responses in any order, however their bytes are chunked', async () => {
     const bytes = Buffer.concat([encodeFrame(2, 409, '"ü"'), encodeFrame(9, 200, '0'), encodeFrame(1, 200, '[]')])
     for (let size = 1; size <= bytes.length; size++) {
       const { socket, send } = open()
@@ -28,14 +28,14 @@ describe("the client's connection of frames", () => {
     }
   })
 
-  it('takes a malformed response for an outage', async () => {
+  it('treats a malformed response as an outage', async () => {
     const { socket, send } = open()
     const response = send()
     socket.emit('data', encodeFrame(1, 200, '<html>'))
     await assert.rejects(response, { code: 'OVERLOADED' })
   })
 
-  it('returns a response that crosses a cancel, and retires if none comes', async () => {
+  it('returns a response that arrives just after a cancellation, and retires if none arrives', async () => {
     const { socket, clock, frames, send, respond } = open()
     const wait = new AbortController()
     const [crossed, silent, other] = [send({ signal: wait.signal }), send({ signal: wait.signal }), send()]

@@ -7,7 +7,7 @@ import { delivery, down, heldJobs, lockMs, lost, place, scripted, stopWorkers, v
 afterEach(stopWorkers)
 
 describe('add', () => {
-  it('shares requests, and repeats only what is not written, ahead of later jobs', async () => {
+  it('batches concurrent calls, and retries only the unwritten jobs, ahead of later jobs', async () => {
     const { queue, adds, next, pass } = await scripted()
     const early = [queue.add({ value: 1 }), queue.add([{ value: 2 }, { value: 3 }])]
     const first = await next(adds)
@@ -21,7 +21,7 @@ describe('add', () => {
     assert.deepEqual(await Promise.all([...early, late]), [place(0), [place(2), place(1)], place(3)])
   })
 
-  it('keeps the name of a request and the index of each job through its retries', async () => {
+  it('keeps the sequence number of a request and the index of each job across retries', async () => {
     const { queue, adds, names, next, pass } = await scripted()
     const stale = (nowMs: number) => ({ places: [], error: down, isStale: true, basis: { nowMs, partitions: 3 } })
     const early = queue.add([1, 2, 3].map(value => ({ value })))
@@ -82,7 +82,7 @@ describe('add', () => {
     assert.equal(adds.length, 0)
   })
 
-  it('does not take a blocked event loop for a silent broker', async () => {
+  it('does not mistake a blocked event loop for a silent broker', async () => {
     const { queue, adds, block, next, pass } = await scripted({ timeoutMs: 1_000 })
     const added = queue.add({ value: 1 })
     const first = await next(adds)
@@ -94,7 +94,7 @@ describe('add', () => {
     assert.deepEqual(await added, place(0))
   })
 
-  it('turns a time into a delay, and a past time into none', async () => {
+  it('converts the option at into a delay, which is zero for a past time', async () => {
     const { queue, adds, clock, next } = await scripted()
     const inMs = (ms: number) => new Date(clock.nowMs() + ms)
     const jobs = [{ value: 1 }, { value: 2, at: inMs(-5) }, { value: 3, delayMs: 7 }]
@@ -108,7 +108,7 @@ describe('add', () => {
     }
   })
 
-  it('refuses what is no job, and options that do not exist', async () => {
+  it('refuses invalid jobs, and invalid or unknown options', async () => {
     const { queue } = await scripted()
     for (const job of ['text', null, { value: undefined }, { value: 1, delay: 5 }, { value: 1, key: 7 }]) {
       await assert.rejects(queue.add(job as never), { code: 'USAGE' })
@@ -128,7 +128,7 @@ describe('add', () => {
 })
 
 describe('a worker', () => {
-  it('asks for its free slots, shares requests with others, and stops gracefully', async () => {
+  it('requests jobs for its free slots, shares requests with other workers, and stops gracefully', async () => {
     const { queue, takes, next, pass, confirm } = await scripted()
     const { running, handler } = heldJobs()
     for (const concurrency of [2, 3]) queue.work(handler, { concurrency })
@@ -158,7 +158,7 @@ describe('a worker', () => {
     assert.equal(takes.length, 0)
   })
 
-  it('takes no more while its acknowledgements stall', async () => {
+  it('takes no more jobs while its acknowledgements stall', async () => {
     const { queue, takes, next, pass, confirm } = await scripted()
     const worker = queue.work(() => {})
     for (const offset of [0, 1]) (await next(takes)).resolve([delivery(offset)])
@@ -173,7 +173,7 @@ describe('a worker', () => {
     await stopped
   })
 
-  it('renews locks, and aborts a job whose lock is lost or runs out', async () => {
+  it('renews locks, and aborts a job whose lock is lost or expires', async () => {
     const { queue, takes, acknowledgements, errors, next, pass, confirm } = await scripted()
     const { running, handler } = heldJobs()
     const worker = queue.work(handler, { concurrency: 2 })
@@ -198,7 +198,7 @@ describe('a worker', () => {
     assert.deepEqual(errors, [lost, lost])
   })
 
-  it('releases what throws or cannot be decoded, keeps what the handler chose, and reports', async () => {
+  it('releases and reports jobs that throw or cannot be decoded, and keeps the outcome that a handler chose', async () => {
     const { queue, takes, errors, next, confirm } = await scripted()
     const handler = (job: Job<unknown>) => {
       void worker.stop()
@@ -212,7 +212,7 @@ describe('a worker', () => {
     assert.match(errors.join('\n'), /^Error: failed\nTidelogError: The record at offset 2 of t-0 cannot be decoded/)
   })
 
-  it('outlasts an outage and reports it, but ends when it is refused', async () => {
+  it('survives an outage and reports it, but stops when the broker refuses it', async () => {
     const { queue, takes, errors, next, pass } = await scripted({ timeoutMs: 1_500 })
     const worker = queue.work(() => {})
     for (let round = 0; round < 3; round++) {
@@ -226,7 +226,7 @@ describe('a worker', () => {
     assert.equal(errors[1], refused)
   })
 
-  it('aborts its jobs by its signal, and when a stop takes too long', async () => {
+  it('aborts its jobs when its signal fires, and when a stop times out', async () => {
     const { queue, takes, next, pass, confirm } = await scripted()
     const controller = new AbortController()
     const reasons: string[] = []
@@ -245,7 +245,7 @@ describe('a worker', () => {
     assert.deepEqual(reasons, ['SIGTERM', 'The worker had 500 ms to stop.'])
   })
 
-  it('runs a suspect alone, holds no other lock meanwhile, and runs other retries together', async () => {
+  it('runs a crash suspect alone without holding other locks, and runs other retries concurrently', async () => {
     const { work, takes, next, pass, confirm } = await scripted()
     const { running, handler } = heldJobs()
     work(handler, { concurrency: 5 })
@@ -287,7 +287,7 @@ describe('a worker', () => {
     )
   })
 
-  it('reads the response to a renewal before it gives a lock up after a block', async () => {
+  it('reads the response to a renewal before it gives up a lock, after the event loop was blocked', async () => {
     const { work, takes, block, next, pass, confirm } = await scripted()
     const { running, handler } = heldJobs()
     work(handler)
@@ -348,7 +348,7 @@ describe('a worker', () => {
 })
 
 describe('a failed job', () => {
-  it('has its message and the start of its stack sent, whatever was thrown', async () => {
+  it('is reported with the error message and the start of the stack, whatever was thrown', async () => {
     const { work, takes, acknowledgements, next } = await scripted()
     const thrown = [new TypeError('🌊'.repeat(2_500_000)), 'text', undefined, Object.create(null), { message: 'plain' }]
     work(({ offset }) => Promise.reject(thrown[offset]), { concurrency: 6 })
@@ -368,7 +368,7 @@ describe('a failed job', () => {
     'does not wait': job => void job.release({ delayMs: 9e9 }),
   }
   for (const [what, handler] of Object.entries(handlers)) {
-    it(`is released without a delay that is refused, if its handler ${what}`, async () => {
+    it(`is released without a delay if the broker refuses the delay and its handler ${what}`, async () => {
       const { work, takes, acknowledgements, errors, next, pass } = await scripted()
       work(handler)
       ;(await next(takes)).resolve([delivery(0)])
@@ -398,7 +398,7 @@ describe('a failed job', () => {
   })
 })
 
-it('closing gives back what was taken or is still arriving, and waits a second at most', async () => {
+it('close() gives back jobs that were taken or are still arriving, and waits a second at most', async () => {
   const { queue, takes, acknowledgements, next, pass } = await scripted()
   const early = queue.take()
   ;(await next(takes)).resolve([delivery(0)])
@@ -432,7 +432,7 @@ it('every call ends at its timeout while its request hangs', async () => {
 })
 
 describe('take', () => {
-  it('shares a request, asks again for callers that got nothing, and renews no lock by itself', async () => {
+  it('batches concurrent calls, asks again for callers that got nothing, and renews no lock automatically', async () => {
     const { queue, takes, acknowledgements, next, pass } = await scripted()
     const taking = Promise.all([queue.take({ max: 2 }), queue.take()])
     const first = await next(takes)
@@ -446,7 +446,7 @@ describe('take', () => {
   })
 })
 
-it('calls that wait for others, or for their turn, share their timeout', async () => {
+it('time spent waiting behind other calls counts toward the timeout of a call', async () => {
   const { queue, pass } = await scripted({ timeoutMs: 1_000 })
   const codes: string[] = []
   const cancels = Array.from({ length: 100 }, (_, at) => queue.cancel(`${at % 50}`))

@@ -8,9 +8,9 @@ import type { WorkOptions } from './worker.ts'
 
 afterEach(stopWorkers)
 
-describe('a lock that may have ended', () => {
+describe('a job whose lock may have expired', () => {
   for (const freeze of ['block', 'suspend'] as const) {
-    it(`starts its job only if the broker renews it, after a ${freeze}`, async () => {
+    it(`starts only if the broker renews the lock, after a ${freeze}`, async () => {
       const { work, takes, acknowledgements, next, pass, ...time } = await scripted()
       const { running, handler } = heldJobs()
       work(handler, { concurrency: 2 })
@@ -25,7 +25,7 @@ describe('a lock that may have ended', () => {
     })
   }
 
-  it('starts no job while the broker is silent', async () => {
+  it('does not start while the broker is silent', async () => {
     const { work, takes, block, next, pass } = await scripted()
     const { running, handler } = heldJobs()
     work(handler)
@@ -36,7 +36,7 @@ describe('a lock that may have ended', () => {
     assert.deepEqual([running.size, takes.length], [0, 1])
   })
 
-  it('starts no suspect that was waiting for the other jobs', async () => {
+  it('does not start if it is a crash suspect that was waiting for the other jobs', async () => {
     const { work, takes, block, next, pass, confirm } = await scripted()
     const { running, handler } = heldJobs()
     work(handler, { concurrency: 2 })
@@ -80,7 +80,7 @@ describe('shared syncs', () => {
     return { ...script, worker, deliverAll, delivered: await deliverAll() }
   }
 
-  it('send each acceptance at once, and let the worker run on with 16 unconfirmed', async () => {
+  it('send each acceptance at once, and let the worker continue with up to 16 unconfirmed jobs', async () => {
     const { delivered, sharing, acknowledgements, deliverAll } = await runAhead()
     // The last one ends the broker's wait.
     assert.deepEqual([delivered, sharing.length, acknowledgements.length], [16, 15, 1])
@@ -88,7 +88,7 @@ describe('shared syncs', () => {
     assert.equal(await deliverAll(), 24)
   })
 
-  it('leave at most 16 jobs unconfirmed with several slots, or twice the slots', async () => {
+  it('leave at most 16 jobs unconfirmed, or twice the concurrency if that is more', async () => {
     for (const concurrency of [3, 7, 8, 20]) {
       const { delivered, sharing } = await runAhead({ concurrency })
       assert.deepEqual([delivered, sharing.length > 0], [Math.max(16, 2 * concurrency), concurrency < 8])
@@ -131,7 +131,7 @@ describe('shared syncs', () => {
     await stopping
   })
 
-  it('end while the worker holds acknowledgements that the broker has refused', async () => {
+  it('pause while the worker retries acknowledgements that the broker has refused', async () => {
     const { work, takes, sharing, acknowledgements, next, pass } = await scripted({}, () => true)
     work(() => {})
     ;(await next(takes)).resolve([delivery(0)])
@@ -148,7 +148,7 @@ describe('shared syncs', () => {
     await next(sharing)
   })
 
-  it('repeat failed acknowledgements in one request, and give up in time', async () => {
+  it('retry failed acknowledgements in one request, and give up at the timeout', async () => {
     const { sharing, acknowledgements, errors, pass, confirm } = await runAhead()
     for (const { reject } of sharing.splice(0, 14)) reject(down)
     assert.deepEqual(await confirm(), ['accept r15'])
@@ -161,7 +161,7 @@ describe('shared syncs', () => {
   })
 })
 
-it('a computed time is rounded up, and one below zero means now', async () => {
+it('a fractional delay is rounded up, and a negative delay or timeout counts as zero', async () => {
   const { queue, work, adds, takes, acknowledgements, errors, next, pass } = await scripted()
   const delays = [1_500.2, -3]
   const delaysOf = (sent: readonly { delayMs?: number | undefined }[]) => sent.map(({ delayMs }) => delayMs)
@@ -191,7 +191,7 @@ it("an error's text has the codes of its causes, and nothing else of them", () =
   assert.equal(firstLine(coded('select secret from users')), 'TypeError: fetch failed')
 })
 
-it('a change of concurrency applies at once, also to the jobs that were asked for', async () => {
+it('a change of concurrency applies at once, also to jobs that are already requested', async () => {
   const { work, takes, next, pass, confirm } = await scripted()
   const { running, handler } = heldJobs()
   const worker = work(handler)
@@ -208,7 +208,7 @@ it('a change of concurrency applies at once, also to the jobs that were asked fo
   assert.deepEqual([[...running.keys()], worker.concurrency, takes.length], [[0, 1], 2, 0])
 })
 
-it('hooks run only for confirmed ends, cannot fail a job, and are awaited by stop()', async () => {
+it('hooks run only after the broker confirms the outcome, cannot fail a job, and are awaited by stop()', async () => {
   const { work, takes, acknowledgements, errors, next, pass } = await scripted()
   const events: string[] = []
   const slow = Promise.withResolvers<void>()

@@ -9,7 +9,7 @@ import { Harness } from './testing/harness.ts'
 const million = 1_000_000
 const storedBytes = (state: QueueState) => encodeState(state).reduce((sum, part) => sum + part.length, 0)
 
-describe('the figures of a queue', () => {
+describe('the cost of a queue', () => {
   it('writes one change of at most 30 bytes for 500 accepted records', () => {
     const h = new Harness()
     const start = 10 ** 12
@@ -26,7 +26,7 @@ describe('the figures of a queue', () => {
     assert.equal(h.queue.memoryBytes, 0)
   })
 
-  it('stores a million unfinished records in a row in 1 KB, and every second of two million in 260 KB', () => {
+  it('stores a million consecutive unfinished records in 1 KB, and a million alternating ones in 260 KB', () => {
     const state = new QueueState(2 * million)
     state.unfinished.add(0, million)
     assert.ok(storedBytes(state) <= 1024, `${storedBytes(state)}`)
@@ -79,7 +79,7 @@ describe('the figures of a queue', () => {
     assert.ok(h.queue.memoryBytes < 100_000)
   })
 
-  it('ends a million locks in bounded steps and bounded memory', () => {
+  it('expires a million locks in bounded steps and bounded memory', () => {
     const h = new Harness({ locksMax: million, backoffMs: 1000 })
     h.read(0, million)
     h.take(million)

@@ -20,7 +20,7 @@ describe('taking from a queue', () => {
     assert.equal(h.queue.hasChange, false)
   })
 
-  it('lets all of 10,000 records pass a held one', () => {
+  it('delivers 10,000 later records while one record stays locked', () => {
     const h = new Harness()
     h.read(0, 10_001)
     h.take(1, { member: 'slow' })
@@ -32,7 +32,7 @@ describe('taking from a queue', () => {
     assert.deepEqual([lag, locked, startOffset, oldestOffset], [1, 1, 0, 0])
   })
 
-  it('gives fewer records from half the delivery limit on, and the last attempt alone', () => {
+  it('delivers fewer records at a time from half the delivery limit on, and the last attempt alone', () => {
     const h = new Harness({ deliveryLimit: 6 })
     h.read(0, 100)
     const counts = Array.from({ length: 6 }, () => {
@@ -44,7 +44,7 @@ describe('taking from a queue', () => {
     assert.equal(h.queue.summary(100).dead, 1)
   })
 
-  it('does not count a take that is undone, and leaves later takes alone', () => {
+  it('does not count an undone take as a delivery, and leaves later takes unchanged', () => {
     const h = new Harness()
     h.read(0, 4)
     const taken = h.take(4) as Taken
@@ -57,7 +57,7 @@ describe('taking from a queue', () => {
     ])
   })
 
-  it('stands still when memory is full, while acknowledgements and retries go on', () => {
+  it('reads no new records when memory is full, while acknowledgements and retries continue', () => {
     const h = new Harness()
     h.read(0, 2)
     h.take(2)
@@ -122,7 +122,7 @@ describe('acknowledging', () => {
 })
 
 describe('time in a queue', () => {
-  it('ends locks by the monotonic clock and delays by the wall clock', () => {
+  it('expires locks by the monotonic clock, and delays by the wall clock', () => {
     const h = new Harness({ delays: true, lockMs: 500 })
     h.read(0, 2, offset => ({ dueMs: h.clock.wallMs + offset * 60_000 }))
     assert.deepEqual(rangesOf(h.take(2)), [[0, 1]])
@@ -146,7 +146,7 @@ describe('time in a queue', () => {
     assert.deepEqual(rangesOf(h.take(2)), [[1, 2]])
   })
 
-  it('counts what retention deletes as expired, but keeps locks and pending letters', () => {
+  it('counts records that retention deletes as expired, but keeps locks and pending dead letters', () => {
     const h = new Harness({ deadLetters: true })
     h.read(0, 10)
     h.take(3)
@@ -163,8 +163,8 @@ describe('time in a queue', () => {
   })
 })
 
-describe('a limit for each key', () => {
-  it('frees the slot of a job that has died with its worker, once its end is kept', () => {
+describe('a concurrency limit per key', () => {
+  it('frees the slot of a job that died with its worker, only after its outcome is recorded', () => {
     const h = new Harness({ keyConcurrency: 1, deliveryLimit: 1, keepsEnds: true })
     h.read(0, 3, () => ({ key: 7 }))
     h.take(3)
@@ -175,9 +175,9 @@ describe('a limit for each key', () => {
   })
 })
 
-describe('short memory', () => {
+describe('a queue with full memory', () => {
   for (const config of [{ order: 'key' }, { keyConcurrency: 1 }] as const)
-    it(`ends the reading of keys, also after a load, with ${JSON.stringify(config)}`, () => {
+    it(`stops reading keys, also after a reload, with ${JSON.stringify(config)}`, () => {
       const h = new Harness(config)
       const read = () => h.read(0, 10_000, () => ({ key: 7 }))
       read()

@@ -33,7 +33,7 @@ function resealed(bytes: Buffer, at: number, value: number): Buffer {
 }
 
 describe('a set of offsets', () => {
-  it('agrees with an array of flags while its pages change between runs and bitmaps', () => {
+  it('agrees with an array of flags while its pages switch between ranges and bitmaps', () => {
     const prng = new Prng(1)
     const base = 2 ** 40
     const flags = new Uint8Array(3 * pageSize)
@@ -63,7 +63,7 @@ describe('the durable state of a queue', () => {
     assert.deepEqual([ready, delayed, deadLettersPending, lag, startOffset, oldestOffset], [207, 2, 1, 210, 100, 102])
   })
 
-  it('is cut back after a restore, and makes finished offsets unfinished again', () => {
+  it('is truncated after a restore, and a retry makes finished offsets unfinished again', () => {
     const state = changed()
     assert.deepEqual([state.cutBack(300), state.cutBack(101)], [false, true])
     state.apply(state.retryChange([7, 100, 101, 7, -1]))
@@ -79,7 +79,7 @@ describe('the durable state of a queue', () => {
 })
 
 describe('the encoding of a queue', () => {
-  it('writes the example of its format page', () => {
+  it('matches the example in the format documentation', () => {
     const body = '0100 d804 04 00 02 00c801 04 c801 04 08 d00f 06 02 2c cf0f'.replaceAll(' ', '')
     assert.equal(encodeChange(change).subarray(0, -4).toString('hex'), body)
     assert.deepEqual(decodeChange(encodeChange(change)), change)
@@ -102,7 +102,7 @@ describe('the encoding of a queue', () => {
     assert.throws(() => decodeState(parts.with(2, parts[1] as Buffer)), { code: 'CORRUPT' })
   })
 
-  it('refuses damage and unknown versions', () => {
+  it('refuses corrupt bytes and unknown versions', () => {
     const [head, page] = encodeState(changed()) as [Buffer, Buffer]
     const decoders: [Buffer, (bytes: Buffer) => unknown][] = [
       [encodeChange(change), bytes => changed().apply(decodeChange(bytes))],
@@ -129,7 +129,7 @@ describe('the encoding of a queue', () => {
   })
 })
 
-it('retried records are stored with their change, hide no newer letter, and are bounded', () => {
+it('retried offsets are stored with their change, hide no newer dead letter, and are limited in number', () => {
   const changeOf = (from: number, to: number, dead: 'rejected' | null = null) => ({
     frontier: 100_000,
     finished: [],

@@ -155,7 +155,7 @@ describe('a random walk of a queue', () => {
   })
 
   for (const [name, [symptom, ...edits]] of Object.entries(plantedBugs))
-    it(`notices that ${name}`, async () => {
+    it(`detects a planted bug: ${name}`, async () => {
       const QueueClass = await editedQueue(edits)
       assert.throws(() => {
         for (let seed = 1; seed <= 100; seed++) walk(seed, steps, QueueClass)
