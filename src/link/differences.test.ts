@@ -25,8 +25,8 @@ async function restart(w: World): Promise<void> {
   await w.until('a leader', () => w.node.partition(1)?.isReady)
 }
 
-describe('a source that was trimmed beyond the copy', () => {
-  it('is followed, and a transaction whose outcome was trimmed never commits', async () => {
+describe('when the source was trimmed beyond the end of the copy, a link', () => {
+  it('continues, and never commits a transaction whose marker was trimmed', async () => {
     await using w = await world()
     const [log] = w.source.create('t') as [SourceLog]
     log.write(['kept'])
@@ -73,7 +73,7 @@ describe('a source that was trimmed beyond the copy', () => {
     await (await smallGap(w, 'app-counts-repartition'))()
   })
 
-  it('keeps the records of another copy before such a gap, until an operator trims it', async () => {
+  it('stops for any other topic with such a gap, and keeps its records until an operator trims them', async () => {
     await using w = await world()
     const follow = await smallGap(w, 't')
     const copier = w.copier()
@@ -88,8 +88,8 @@ describe('a source that was trimmed beyond the copy', () => {
   })
 })
 
-describe('a group that moves back at the source', () => {
-  it('is followed, also after a restart, but not by a late request, nor after a commit here', async () => {
+describe('a group that changes at the source', () => {
+  it('is rewound with the source, also after a restart, but not by a stale request or after a local commit', async () => {
     await using w = await world()
     w.source.create('t')[0]?.write(Array(100).fill('x'))
     const offsets = [100]
@@ -119,7 +119,7 @@ describe('a group that moves back at the source', () => {
     assert.match((await follow(20)).join(), /^40,20,group g keeps its offsets .* ahead of the source's/)
   })
 
-  it('is not followed while it has members here, and does not hold up a promotion', async () => {
+  it('is not rewound while it has members at the target, and does not block a promotion', async () => {
     await using w = await world({ 'group.initial.rebalance.delay.ms': '0' })
     w.source.create('t')[0]?.write(['a', 'b'])
     const offsets = [2]
@@ -135,7 +135,7 @@ describe('a group that moves back at the source', () => {
     assert.equal((await w.committed())?.committedOffset, 2)
   })
 
-  it('or is deleted there, is reported once, and keeps its offsets', async () => {
+  it('keeps its offsets at the target if the source deletes it, which is reported once', async () => {
     await using w = await world()
     w.source.create('t')[0]?.write(['x'])
     w.source.groups.set('g', { state: 'Empty', offsets: { t: [1] } })
@@ -154,7 +154,7 @@ describe('a group that moves back at the source', () => {
   })
 })
 
-describe('a compacted source', () => {
+describe('a link from a compacted topic', () => {
   const compacted = (retentionMs: number) => ({ 'cleanup.policy': 'compact', 'delete.retention.ms': `${retentionMs}` })
 
   it('stops the partitions that may have missed tombstones, until they are copied again', async () => {
@@ -186,7 +186,7 @@ describe('a compacted source', () => {
     assert.deepEqual(await w.node.read(), ['later=later'])
   })
 
-  it('goes on after a short outage, however old its records and its link are', async () => {
+  it('continues after a short outage, however old the records and the link are', async () => {
     await using w = await world()
     const [log] = w.source.create('t', 1, compacted(20_000)) as [SourceLog]
     log.write(['old'], { baseTimestamp: 1 })
@@ -201,7 +201,7 @@ describe('a compacted source', () => {
     assert.deepEqual(w.reports, [])
   })
 
-  it('that has removed its last batch makes a promotion say so, and goes on with the next record', async () => {
+  it('blocks a promotion if the source has removed its last batch, until the next record arrives', async () => {
     await using w = await world()
     const [log] = w.source.create('t', 1, compacted(86_400_000)) as [SourceLog]
     log.write(['removed'])
@@ -213,7 +213,7 @@ describe('a compacted source', () => {
     await catchUp(copier, w.waiting)
   })
 
-  it('has its messages of formats 0 and 1 copied at their offsets, across restarts and in small fetches', async () => {
+  it('copies messages of formats 0 and 1 at their offsets, across restarts and in small fetches', async () => {
     await using w = await world()
     const [log] = w.source.create('t', 1, compacted(86_400_000)) as [SourceLog]
     Object.assign(w.source.defaults, { 'retention.ms': '604800000', 'retention.bytes': '-1' })
@@ -264,7 +264,7 @@ it('timestamps in nanoseconds are copied as they are, and survive a seal, compac
   assert.match((await catchUp(w.copier(), w.waiting)).remarks.join(), /t has timestamps beyond 2\^53/)
 })
 
-it("a source's lax default for timestamps comes along", async () => {
+it("a source's more lenient defaults for timestamp limits are copied to the topic", async () => {
   await using w = await world()
   const [log] = w.source.create('t') as [SourceLog]
   const names = ['after', 'before', 'difference'].map(part => `message.timestamp.${part}.max.ms`)
@@ -286,7 +286,7 @@ it("a source's lax default for timestamps comes along", async () => {
   assert.equal(await w.produce({ baseTimestamp: w.node.time.nowMs() * 1e6 }), 'INVALID_TIMESTAMP')
 })
 
-it("Redpanda's inherited values come along, also those that Kafka spells differently", async () => {
+it("Redpanda's inherited configs are copied, also the values that Kafka spells differently", async () => {
   await using w = await world()
   const [log] = w.source.create('t') as [SourceLog]
   const inherited = { 'max.message.bytes': '20971520', 'message.timestamp.type': 'LogAppendTime' }
@@ -325,7 +325,7 @@ describe('a promotion does not overlook a group', () => {
     await catchUp(copier, w.waiting)
   })
 
-  it('that is left out, and whose offsets it may not read', async () => {
+  it('that is excluded from the link, and whose offsets it may not read', async () => {
     await using w = await world()
     w.source.create('t')
     w.source.groups.set('g', { state: 'Stable', offsets: { t: [0] } })
@@ -335,7 +335,7 @@ describe('a promotion does not overlook a group', () => {
   })
 })
 
-it('a promoted copy is named as stale if its source was used or created again', async () => {
+it('a promoted copy is reported if its source topic got new records or was created again', async () => {
   await using w = await world()
   const [log] = w.source.create('t') as [SourceLog]
   log.write(['one'])
@@ -350,7 +350,7 @@ it('a promoted copy is named as stale if its source was used or created again', 
   assert.match(w.reports.at(-1) ?? '', /created another of that name/)
 })
 
-it('groups that a promotion would not bring along are named', async () => {
+it('a promotion names the groups whose offsets it would not copy', async () => {
   await using w = await world()
   const [log] = w.source.create('t') as [SourceLog]
   log.write(Array(10).fill('x'))

@@ -18,7 +18,7 @@ import { describeLinks } from './target-links.ts'
 import { inTransaction, world } from './testing/world.ts'
 
 describe('a link', () => {
-  it('copies batches as they are, past gaps, limits and a start above 2^32 in the middle of a batch', async () => {
+  it('copies batches unchanged, despite offset gaps, size limits and a log start above 2^32 inside a batch', async () => {
     await using w = await world({ 'message.max.bytes': '200' })
     const [log] = w.source.create('t', 1, {
       'message.timestamp.type': 'LogAppendTime',
@@ -48,7 +48,7 @@ describe('a link', () => {
     assert.deepEqual([outcome.error, w.node.partition(1).logEndOffset], ['OUT_OF_ORDER_SEQUENCE_NUMBER', log.end])
   })
 
-  it('gives every partition its turn with large batches, and fetches little twice', async () => {
+  it('does not starve a partition with large batches, and fetches little data twice', async () => {
     await using w = await world()
     const [busy, large] = w.source.create('t', 2) as [SourceLog, SourceLog]
     for (let i = 0; i < 3000; i++) busy.write(['record'])
@@ -111,7 +111,7 @@ describe('a link', () => {
     assert.equal(w.member().engine.node.metadata.featureLevel, 13)
   })
 
-  it('is refused onto another topic and from this cluster, and copies need a linked topic', async () => {
+  it('refuses an unlinked target topic, and a source that is the target cluster itself', async () => {
     await using w = await world()
     await w.node.create(1)
     w.source.create('t')
@@ -127,7 +127,7 @@ describe('a link', () => {
     assert.ok(w.member().engine.node.metadata.featureLevel < 13)
   })
 
-  it('needs more than WRITE', async () => {
+  it('refuses copy and promotion requests from a user who has only WRITE', async () => {
     await using w = await world({
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       'super.users': 'User:ANONYMOUS',
@@ -160,7 +160,7 @@ describe('a link', () => {
     ])
   })
 
-  it('that is idle writes nothing, and is noticed when its source or its copier is gone', async () => {
+  it('writes nothing while idle, and reports LINK_SILENT while its source is down', async () => {
     await using w = await world()
     const [log] = w.source.create('t') as [SourceLog]
     log.write(['one'])
@@ -185,7 +185,7 @@ describe('a link', () => {
   })
 })
 
-describe('a source that lies or changes stops the partition, and leaves the copy as it was', () => {
+describe('a corrupt or diverged source stops the partition, and leaves the copy unchanged', () => {
   const changed = (change: (batch: Buffer) => unknown) => (log: SourceLog) => {
     log.write(['bad'])
     change(log.batches.at(-1) as Buffer)
@@ -206,7 +206,7 @@ describe('a source that lies or changes stops the partition, and leaves the copy
     [/created another of that name/, (_, source, name) => source.create(name)[0]?.write(['a', 'b', 'c', 'd'])],
   ]
 
-  it('with a reason for each case', async () => {
+  it('and each kind of fault is reported with its reason', async () => {
     await using w = await world()
     const logs = cases.map((_, i) => w.source.create(`t${i}`)[0] as SourceLog)
     for (const log of logs) log.write(['one', 'two'], inTransaction(9))
@@ -223,7 +223,7 @@ describe('a source that lies or changes stops the partition, and leaves the copy
     assert.deepEqual(w.notes(), ['LINK_STOPPED'])
   })
 
-  it('also while the copier runs: a truncation, offsets that go back, and another cluster at the address', async () => {
+  it('also while the copier runs: a truncation, offsets that go backwards, or another cluster at the address', async () => {
     await using w = await world()
     const [log, back] = w.source.create('t', 3) as [SourceLog, SourceLog]
     log.write(['one'])
@@ -248,7 +248,7 @@ describe('a source that lies or changes stops the partition, and leaves the copy
     )
   })
 
-  it('but compaction does not, and deleted offsets are reported and skipped', async () => {
+  it('but compaction at the source does not stop it, and deleted offsets are reported and skipped', async () => {
     await using w = await world()
     const [log] = w.source.create('t', 1, { 'cleanup.policy': 'compact' }) as [SourceLog]
     log.write(['a', 'b'])
@@ -267,7 +267,7 @@ describe('a source that lies or changes stops the partition, and leaves the copy
   })
 })
 
-it('the link goes on after the source has erased the trimmed records of the last copied batch', async () => {
+it('a link continues after the source has erased the trimmed records of the last copied batch', async () => {
   await using w = await world()
   const [log] = w.source.create('t') as [SourceLog]
   log.write(['a', 'b'])
@@ -278,7 +278,7 @@ it('the link goes on after the source has erased the trimmed records of the last
   assert.deepEqual([w.reports, (await w.node.read()).slice(-2)], [[], ['b=b', 'c=c']])
 })
 
-it('a copy is compacted here, and the link goes on', async () => {
+it('a link continues after the target has compacted its copy', async () => {
   await using w = await world({ 'log.cleaner.backoff.ms': '100' })
   const configs = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01', 'max.compaction.lag.ms': '1000' }
   const [log] = w.source.create('t', 1, configs) as [SourceLog]
@@ -295,8 +295,8 @@ it('a copy is compacted here, and the link goes on', async () => {
   assert.deepEqual([await w.node.read(), w.reports], [['b=b', 'a=a', 'c=c', 'd=d'], []])
 })
 
-describe('the offsets of a group', () => {
-  it('stay within the copy, and have no leader epoch', async () => {
+describe('the copied offsets of a group', () => {
+  it('never exceed the end of the copy, and have no leader epoch', async () => {
     await using w = await world()
     const [log] = w.source.create('t') as [SourceLog]
     // All records have expired, and the group's offset is beyond the end.
@@ -393,7 +393,7 @@ describe('a promotion', () => {
     assert.equal(w.node.partition(1).highWatermark, log.end - 1)
   })
 
-  it('that is repeated notices late records, also at the offsets of its own abort markers', async () => {
+  it('that is repeated notices late records at the source, also at the offsets of its own abort markers', async () => {
     await using w = await world()
     const logs = w.source.create('t', 5) as [SourceLog, SourceLog, SourceLog, SourceLog, SourceLog]
     const [late, hidden, committed, aborted] = logs
@@ -467,7 +467,7 @@ describe('a promotion', () => {
     assert.deepEqual(offsets, [0, 1, 4, 5])
   })
 
-  it("aborts open transactions, which no local coordinator ends before, and forgets the source's producers", async () => {
+  it("aborts open transactions, which local markers cannot end earlier, and forgets the source's producers", async () => {
     await using w = await world({ 'transaction.state.log.num.partitions': '1' })
     const [log] = w.source.create('t') as [SourceLog]
     log.write(['committed'], inTransaction(1))

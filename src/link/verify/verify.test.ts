@@ -174,16 +174,16 @@ describe('link verify accepts', () => {
     { isLonger: true },
   )
   check(
-    'retention by time here',
+    'retention by time at the target',
     { before: s => Object.assign(s.configs, { 'retention.ms': '50000' }), after: s => s.trimCopy(3) },
     { equal: 5, expired: 3 },
   )
   check(
-    'retention by size here',
+    'retention by size at the target',
     { before: s => Object.assign(s.configs, { 'retention.bytes': '300' }), after: s => s.trimCopy(3) },
     { expired: 3 },
   )
-  check('compaction here', { policy, missed: [2, 4, 5, 8] }, { equal: 5, compacted: 3 })
+  check('compaction at the target', { policy, missed: [2, 4, 5, 8] }, { equal: 5, compacted: 3 })
   check(
     'compaction at the source',
     { policy, after: s => [s.remove(2, 4, 5, 8), s.replace(0, [{ key: 'b', value: 'b', offsetDelta: 1 }])] },
@@ -228,7 +228,7 @@ describe('link verify accepts', () => {
     assert.partialDeepStrictEqual(await s.verify({ hasGroup: () => false }), { findings: '', partitions: 2 })
   })
 
-  it('a config that it is told to ignore', async () => {
+  it('a difference in a config that it is told to ignore', async () => {
     await using s = await scene()
     await s.copyWithout()
     s.configs['retention.ms'] = '5'
@@ -240,7 +240,7 @@ describe('link verify finds', () => {
   const changes: RecordDraft[] = [{ key: 'x' }, { value: 'x' }, { timestampMs: 5 }, { headers: [['h', '']] }]
   for (const change of changes)
     check(
-      `another ${Object.keys(change)}`,
+      `a record with different ${Object.keys(change)}`,
       { policy, after: s => s.replace(3, [{ key: 'd', value: 'd', ...change }]) },
       /^different t-0: offset 3 has another record/,
     )
@@ -283,11 +283,15 @@ describe('link verify finds', () => {
     /^different t-0: offset 4 is aborted in the source, and committed in the copy$/,
   )
   check(
-    'the same, after the source has removed it',
+    'an aborted record that became committed, after the source has removed it',
     { policy, missed: [5], after: s => s.remove(4, 5) },
     /^different .*offset 4 has that value in the copy/,
   )
-  check('a transaction that hangs', { policy, missed: [7] }, /^different .*offset 6 is open only in the copy/)
+  check(
+    'a transaction that stays open in the copy',
+    { policy, missed: [7] },
+    /^different .*offset 6 is open only in the copy/,
+  )
   check(
     'a record after the promotion',
     { policy, after: s => s.promote().then(() => s.log.write(['y'])) },
@@ -321,12 +325,12 @@ describe('link verify finds', () => {
     /^note group g has offsets only here/,
   )
   check(
-    'another config',
+    'a different config',
     { after: s => Object.assign(s.configs, { 'retention.ms': '5' }) },
     /^different t: retention.ms is 5 in the source, and 3600000 here$/,
   )
   check(
-    'another config, but not those of tables and schema validation',
+    'a different config, but not those of tables and schema validation',
     {
       after: s =>
         Object.assign(s.configs, {
@@ -343,12 +347,12 @@ describe('link verify finds', () => {
     /^different t: retention.ms is not set/,
   )
   check(
-    'another inherited config',
+    'a different inherited config',
     { after: s => Object.assign(s.source.defaults, { 'max.message.bytes': '5' }) },
     /^different t: max.message.bytes is 5 in the source, and 1048588 here$/,
   )
   check(
-    'another inherited config of a share group',
+    'a different inherited config of a share group',
     {
       before: s => s.source.groups.set('q', { state: 'Empty', isShare: true, offsets: { t: [0] } }),
       after: s =>
@@ -367,7 +371,7 @@ describe('link verify finds', () => {
   check('a missing topic', { after: s => s.source.create('u') }, /^different u: it has no copy$/)
   check('a deleted topic', { after: s => s.source.topics.clear() }, /^different t: the source does not list it$/)
   check(
-    'another cluster',
+    'a copy from another cluster',
     { after: s => Object.assign(s.source, { clusterId: 'other' }) },
     /^different t: it is a copy from another cluster/,
   )
