@@ -20,14 +20,14 @@ describe('records that are appended one by one', () => {
     return { batches, turn }
   }
 
-  it('share a batch when they are made in one go, and none with those that come later', async () => {
+  it('share a batch when they are appended in the same tick, but not with later ones', async () => {
     const { batches, turn } = logOf()
     assert.deepEqual(await Promise.all(['a', 'b', 'c'].map(value => turn.append(record(value)))), [0, 1, 2])
     assert.equal(await turn.append(record('d')), 3)
     assert.deepEqual(batches, [['a', 'b', 'c'], ['d']])
   })
 
-  it('keep their order with what is appended together, long, or has a time of its own', async () => {
+  it('keep their order with appendAll(), large records and records that have their own timestamp', async () => {
     const { batches, turn } = logOf()
     const long = 'x'.repeat(20_000)
     const offsets = await Promise.all([
@@ -43,7 +43,7 @@ describe('records that are appended one by one', () => {
     assert.deepEqual(batches, [['a'], ['b', 'c'], ['d'], [long], ['e'], ['f'], ['g']])
   })
 
-  it('with a key are in no batch with others, which a compacted log would refuse', async () => {
+  it('are batched apart with and without a key, because a compacted log refuses keyless records', async () => {
     const { batches, turn } = logOf()
     const key = Buffer.from('k')
     await Promise.all([
@@ -58,7 +58,7 @@ describe('records that are appended one by one', () => {
     ])
   })
 
-  it('make no batch that is longer than the log takes', async () => {
+  it('never form a batch that exceeds the size limit of the log', async () => {
     const { batches, turn } = logOf(400)
     await Promise.all(Array.from({ length: 5 }, (_, i) => turn.append(record(String(i).repeat(100)))))
     assert.deepEqual(
@@ -67,7 +67,7 @@ describe('records that are appended one by one', () => {
     )
   })
 
-  it('are as they were at the call', async () => {
+  it('are copied at the call, so a later change of the buffer has no effect', async () => {
     const { batches, turn } = logOf()
     const value = Buffer.from('before')
     const appending = turn.append({ value })
@@ -76,13 +76,13 @@ describe('records that are appended one by one', () => {
     assert.deepEqual(batches, [['before']])
   })
 
-  it('make no batch of more records than a segment is to have', async () => {
+  it('never form a batch that exceeds the record limit of a segment', async () => {
     const { batches, turn } = logOf(1 << 20, 2)
     assert.deepEqual(await Promise.all(['a', 'b', 'c'].map(value => turn.append(record(value)))), [0, 1, 2])
     assert.deepEqual(batches, [['a', 'b'], ['c']])
   })
 
-  it('fail together, each with an error of its own, and later ones do not', async () => {
+  it('fail together, each with its own error object, without affecting later records', async () => {
     const answers = [
       { error: 'KAFKA_STORAGE_ERROR', message: 'full' },
       { error: 'NONE', baseOffset: 0 },

@@ -33,12 +33,12 @@ describe('an embedded broker', () => {
   })
   after(() => broker.close())
 
-  it('listens on loopback, on a port of its own, and opens no other door', () => {
+  it('listens on a loopback port, and opens no text or HTTP listener', () => {
     assert.match(broker.bootstrap, /^127\.0\.0\.1:\d+$/)
     assert.deepEqual([broker.text, broker.http], [null, null])
   })
 
-  it('tells where each record lies, and gives all of them back', async () => {
+  it('returns the partition and offset of each produced record, and reads the records back', async () => {
     await broker.createTopic('places', { partitions: 3, configs: { 'retention.ms': 60_000 } })
     const at = new Date(Date.now() - 1000)
     const places = await broker.produce('places', [
@@ -62,7 +62,7 @@ describe('an embedded broker', () => {
     assert.equal(records[1]?.value, null)
   })
 
-  it('cuts what does not fit into one batch', async () => {
+  it('splits a produce() call that does not fit into one batch', async () => {
     await broker.createTopic('many', { configs: { 'max.message.bytes': 2000 } })
     const values = Array.from({ length: 100 }, (_, i) => ({ value: `${i}`.padEnd(100) }))
     const places = await broker.produce('many', values)
@@ -73,7 +73,7 @@ describe('an embedded broker', () => {
     await assert.rejects(broker.produce('many', { value: 'x'.repeat(3000) }), { code: 'TOO_LARGE' })
   })
 
-  it('takes in one call more than its memory for records holds', async () => {
+  it('accepts a produce() call that is larger than its log cache', async () => {
     await using small = await startBroker({ configs: { 'tidelog.log.cache.bytes': 8 << 20 } })
     await small.createTopic('large', { partitions: 2 })
     const value = Buffer.alloc(256 * 1024, 'x')
@@ -84,7 +84,7 @@ describe('an embedded broker', () => {
     assert.deepEqual([places.length, (await valuesOf(small, 'large')).length], [96, 96])
   })
 
-  it('reads from an offset, from a time, and on and on until somebody has enough', async () => {
+  it('reads from an offset or a time, and tails a topic until the signal is aborted', async () => {
     await broker.createTopic('reads')
     const startMs = Date.now() - 10_000
     await broker.produce(
@@ -109,7 +109,7 @@ describe('an embedded broker', () => {
     assert.deepEqual(live, ['3', '4'])
   })
 
-  it('says in one sentence what cannot be', async () => {
+  it('refuses invalid calls with an error code and a one-line message', async () => {
     await broker.createTopic('exists')
     const read = (options: object, topic = 'exists') => valuesOf(broker, topic, options)
     const wrong: readonly (readonly [code: string, work: () => Promise<unknown>])[] = [
@@ -149,7 +149,7 @@ describe('an embedded broker', () => {
 })
 
 describe('the options of a broker', () => {
-  it('are refused with what is wrong', async () => {
+  it('are refused with the reason if they are invalid', async () => {
     const wrong: readonly (readonly [options: object, message: RegExp])[] = [
       [{ storag: 'memory' }, /has no option 'storag'; did you mean storage\?/],
       [{ storage: 'disk' }, /storage must be 'memory' or/],
@@ -165,7 +165,7 @@ describe('the options of a broker', () => {
     for (const [options, message] of wrong) await assert.rejects(startBroker(options), { code: 'CONFIG', message })
   })
 
-  it('may be configs of the broker', async () => {
+  it('may include broker configs', async () => {
     await using broker = await startBroker({ configs: { 'num.partitions': 4 } })
     await broker.createTopic('t')
     const places = await Promise.all([0, 1, 2, 3].map(() => broker.produce('t', { value: 'x' })))
@@ -175,13 +175,13 @@ describe('the options of a broker', () => {
     )
   })
 
-  it('a port that is taken is an error', async () => {
+  it('fail the start if the port is in use', async () => {
     await using broker = await startBroker()
     await assert.rejects(startBroker({ port: portOf(broker) }), { code: 'LISTEN' })
   })
 })
 
-describe('faults and calls', () => {
+describe('fault injection and the call log', () => {
   let broker: EmbeddedBroker
   before(async () => {
     broker = await startBroker({ callsMax: 50 })
@@ -189,7 +189,7 @@ describe('faults and calls', () => {
   })
   after(() => broker.close())
 
-  it('answer the next request of an API with an error, and nothing happens to the topic', async () => {
+  it('a fault fails the next request of an API, and the request has no effect', async () => {
     await using client = await connect(broker)
     const rule = broker.faults.once('Produce', { error: 'NOT_LEADER_OR_FOLLOWER' })
     assert.equal((await client.produce('t', 0, batch('a'))).error, 'NOT_LEADER_OR_FOLLOWER')
@@ -198,7 +198,7 @@ describe('faults and calls', () => {
     assert.deepEqual(await valuesOf(broker, 't'), ['b'])
   })
 
-  it('answer for each partition of a fetch, also within a session, which goes on', async () => {
+  it('a fault fails the partitions of a fetch, and the fetch session continues', async () => {
     await using client = await connect(broker)
     const topics = [{ topic: 't', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }] }]
     const fetch = (more: object) => client.call(apis.fetch, 11, { maxWaitMs: 0, minBytes: 0, topics: [], ...more })
@@ -214,7 +214,7 @@ describe('faults and calls', () => {
     assert.equal(kafkaErrorName(fourth.errorCode), 'FETCH_SESSION_ID_NOT_FOUND')
   })
 
-  it('drop a connection, for one client id only', async () => {
+  it('a fault drops the connection of one client id only', async () => {
     await using client = await connect(broker)
     const other = broker.faults.always('*', { drop: true, clientId: 'somebody else' })
     assert.equal((await client.produce('t', 0, batch('c'))).error, 'NONE')
@@ -223,7 +223,7 @@ describe('faults and calls', () => {
     await assert.rejects(client.call(apis.metadata, 9, { topics: null }), ConnectionClosed)
   })
 
-  it('delay a request and what comes behind it', async () => {
+  it('a fault delays a request, and clear() releases delayed requests', async () => {
     await using client = await connect(broker)
     const rule = broker.faults.always('Metadata', { delayMs: 60 })
     const startMs = performance.now()
@@ -240,7 +240,7 @@ describe('faults and calls', () => {
     await Promise.all([held, other])
   })
 
-  it('drop all connections at once', async () => {
+  it('dropConnections() closes open connections, and clients can connect again', async () => {
     await using client = await connect(broker)
     await client.latest('t', 0)
     broker.faults.dropConnections()
@@ -249,7 +249,7 @@ describe('faults and calls', () => {
     await again.latest('t', 0)
   })
 
-  it('are refused when there is no such API or error', () => {
+  it('an invalid fault, API name or error name is refused', () => {
     const { faults } = broker
     assert.throws(() => faults.once('Produce', { loseResponse: true, drop: true }), { code: 'USAGE' })
     assert.throws(() => faults.once('Prodcue', { drop: true }), { code: 'USAGE', message: /did you mean Produce\?/ })
@@ -258,7 +258,7 @@ describe('faults and calls', () => {
     assert.throws(() => faults.once('Produce', { delayMs: -1 }), { code: 'USAGE' })
   })
 
-  it('requests are remembered, the newest of them', async () => {
+  it('the call log keeps the newest requests, and a reset clears it', async () => {
     await using client = await connect(broker)
     await client.produce('t', 0, batch('e'))
     const call = broker.calls.findLast(({ api }) => api === 'Produce')
@@ -287,7 +287,7 @@ for (const kind of ['memory', 'directory'] as const) {
       await rm(dir, { recursive: true })
     })
 
-    it('put back what was kept, to the record and the commit, while clients stay connected', async () => {
+    it('a reset restores the records and committed offsets of a snapshot, while clients stay connected', async () => {
       await using client = await connect(broker)
       const commit = (offset: number) =>
         client.call(apis.offsetCommit, 8, {
@@ -314,7 +314,7 @@ for (const kind of ['memory', 'directory'] as const) {
       }
     })
 
-    it('empty the broker, which stays of the same cluster, and never give a producer id twice', async () => {
+    it('a reset empties the broker, keeps the cluster id, and never reuses a producer id', async () => {
       await using client = await connect(broker)
       const clusterId = async () => (await client.call(apis.metadata, 9, { topics: [] })).clusterId
       const producerId = async () =>
@@ -327,7 +327,7 @@ for (const kind of ['memory', 'directory'] as const) {
       if (kind === 'directory') assert.ok((await readdir(dir)).includes('notes.txt'))
     })
 
-    it('requests under way are answered first, and those that come meanwhile wait', async () => {
+    it('a reset responds to pending requests first, and new calls wait for it', async () => {
       await using client = await connect(broker)
       await client.createTopic('t')
       const waiting = client.fetch('t', 0, 0, { maxWaitMs: 10_000, minBytes: 1 })
@@ -341,7 +341,7 @@ for (const kind of ['memory', 'directory'] as const) {
       await assert.rejects(reading, { code: 'NOT_FOUND' })
     })
 
-    it('a reading that a reset comes upon ends with an error', async () => {
+    it('a reset ends a running read() with an error', async () => {
       await broker.createTopic('live')
       await broker.produce('live', { value: 'x' })
       const reading = assert.rejects(valuesOf(broker, 'live', { until: 'never' }), { code: 'CLOSED' })
@@ -352,8 +352,8 @@ for (const kind of ['memory', 'directory'] as const) {
   })
 }
 
-describe('the end of a broker', () => {
-  it('is final, may be asked for twice, and leaves no handle', async () => {
+describe('closing an embedded broker', () => {
+  it('is final, may be called twice, and leaves no open handle', async () => {
     const handles = () => process.getActiveResourcesInfo().filter(name => /TCP|Timeout|Pipe/.test(name)).length
     const before = handles()
     const broker = await startBroker()
@@ -370,7 +370,7 @@ describe('the end of a broker', () => {
     await eventually(30_000, 'everything is closed', () => handles() <= before)
   })
 
-  it('what a directory holds is there at the next start, and only one broker has it at a time', async () => {
+  it('keeps the data in its directory for the next start, and only one broker can use the directory', async () => {
     const dir = await mkdtemp(join(tmpdir(), 'tidelog-embed-'))
     try {
       {
@@ -386,7 +386,7 @@ describe('the end of a broker', () => {
     }
   })
 
-  it('comes by itself when the disk fails: nothing is acknowledged any more, and every call says why', async t => {
+  it('happens automatically when the disk fails: nothing more is acknowledged, and calls fail with DISK_FAILED', async t => {
     let isBroken = false
     const open = MemoryDisk.prototype.open
     t.mock.method(MemoryDisk.prototype, 'open', async function (this: MemoryDisk, ...asked: Parameters<typeof open>) {

@@ -16,8 +16,8 @@ async function refusal(node: string): Promise<string | null> {
   }
 }
 
-describe('a Node that is too old', () => {
-  it('is told so in words, from the version on that package.json names', async () => {
+describe('a Node.js version that is too old', () => {
+  it('is refused with a message that names the minimum version from package.json', async () => {
     const manifest = readFileSync(new URL('../../package.json', import.meta.url), 'utf8')
     const [, major, minor] = /"engines": \{\s*"node": ">=(\d+)\.(\d+)\.0"/.exec(manifest) ?? []
     assert.equal(await refusal(`${major}.${minor}.0`), null)
@@ -27,7 +27,7 @@ describe('a Node that is too old', () => {
     }
   })
 
-  it('is told so before anything else is looked at', () => {
+  it('is detected by the first import of the package', () => {
     const index = readFileSync(new URL('../index.ts', import.meta.url), 'utf8')
     assert.equal(/^(?:import|export) .*$/m.exec(index)?.[0], "import './embed/check-node.ts'")
   })

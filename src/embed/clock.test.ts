@@ -42,8 +42,8 @@ for (const kind of ['broker', 'stateless broker', 'cluster']) {
     return { broker, clock: host.clock, queue: host.queue, [Symbol.asyncDispose]: () => host.close() }
   }
 
-  describe(`the clock of a ${kind}`, () => {
-    it('ends delays and id windows, and not early', async () => {
+  describe(`advancing the clock of a ${kind}`, () => {
+    it('ends job delays and id windows on time, and not early', async () => {
       await using host = await start()
       const queue = await host.queue('jobs', { idWindowMs: 3 * day })
       const add = () => queue.add({ value: 1, id: 'a' }, { delayMs: 3 * day })
@@ -54,7 +54,7 @@ for (const kind of ['broker', 'stateless broker', 'cluster']) {
       assert.deepEqual([(await queue.take()).length, (await add()).offset], [1, 1])
     })
 
-    it('runs each tick and each backoff before retention could delete the job', async () => {
+    it('runs each schedule tick and each retry before retention could delete the job', async () => {
       await using host = await start()
       const digests = await host.queue('digests', { partitions: 2 })
       await digests.schedule('nightly', nightly, { value: 1 })
@@ -67,7 +67,7 @@ for (const kind of ['broker', 'stateless broker', 'cluster']) {
       assert.partialDeepStrictEqual(await failing.info(), { dead: 1, expired: 0, delayed: 0 })
     })
 
-    it('opens rate windows', async () => {
+    it('opens the next windows of a rate limit', async () => {
       await using host = await start()
       const queue = await host.queue('jobs', { rateMax: 2, ratePerMs: hour })
       await queue.add(Array.from({ length: 12 }, (_, value) => ({ value })))
@@ -80,7 +80,7 @@ for (const kind of ['broker', 'stateless broker', 'cluster']) {
       assert.equal(runs.length, 10)
     })
 
-    it('deletes records by their arrival, and leaves their timestamps', async () => {
+    it('deletes records by their arrival time, and leaves their timestamps unchanged', async () => {
       await using host = await start()
       const { broker, clock } = host
       await broker.createTopic('t', { partitions: 2, configs: { 'retention.ms': day } })
@@ -93,7 +93,7 @@ for (const kind of ['broker', 'stateless broker', 'cluster']) {
       assert.deepEqual(await valuesOf(broker, 't'), [])
     })
 
-    it('compacts after the lag', async () => {
+    it('compacts a topic after its compaction lag', async () => {
       await using host = await start()
       const { broker, clock } = host
       const lags = { 'min.compaction.lag.ms': day, 'max.compaction.lag.ms': 2 * day }
@@ -121,8 +121,8 @@ for (const kind of ['broker', 'stateless broker', 'cluster']) {
   })
 }
 
-describe('the clock', () => {
-  it('gives a schedule 1,000 ticks, and the other schedules all of theirs', async () => {
+describe('the test clock', () => {
+  it('limits a frequent schedule to 1,000 ticks in one advance, and runs all ticks of the others', async () => {
     await using broker = await startBroker({ now })
     await (await broker.queue('often')).schedule('s', { everyMs: minute }, { value: 1 })
     await (await broker.queue('rare')).schedule('s', nightly, { value: 1 })
@@ -167,7 +167,7 @@ describe('the clock', () => {
     assert.deepEqual([seen, joins], [['a', 'b'], 1])
   })
 
-  it('keeps a queue that nobody uses for a year', async () => {
+  it('keeps a queue that is unused for a year', async () => {
     await using broker = await startBroker({ now: 0 })
     const queue = await broker.queue('jobs', { retentionMs: -1 })
     await queue.add([{ value: 1, id: 'a' }, { value: 2 }])
@@ -186,7 +186,7 @@ describe('the clock', () => {
     assert.equal((await queue.info()).delayed, 1)
   })
 
-  it('waits for a permit that is slow to store', async t => {
+  it('waits for a rate-limit permit that is slow to store', async t => {
     const ask = t.mock.method(StoredWindow.prototype, 'ask')
     for (const call of [1, 2, 3]) ask.mock.mockImplementationOnce(async () => ({ count: 0, waitMs: 20 }), call)
     await using broker = await startBroker({ now })
@@ -197,7 +197,7 @@ describe('the clock', () => {
     assert.equal(runs.length, 2)
   })
 
-  it('is real until it moves, and then ages earlier records from their arrival too', async () => {
+  it('follows real time until it is advanced, and then ages earlier records from their arrival too', async () => {
     await using broker = await startBroker()
     await broker.createTopic('t')
     assert.ok(Date.now() <= broker.clock.now() && broker.clock.now() <= Date.now())
@@ -208,7 +208,7 @@ describe('the clock', () => {
     assert.deepEqual(await valuesOf(broker, 't'), ['x'])
   })
 
-  it('goes back with a reset, which ends an advance', async () => {
+  it('is rewound by a reset, which aborts a running advance()', async () => {
     await using broker = await startBroker({ now: new Date(now) })
     const queue = await broker.queue('jobs')
     await queue.schedule('nightly', nightly, { value: 1 })
@@ -227,7 +227,7 @@ describe('the clock', () => {
     assert.ok(isNear(broker.clock.now(), now))
   })
 
-  it('misses no tick through kills, and stays without a majority', async () => {
+  it('misses no schedule tick when brokers are killed, and does not advance without a majority', async () => {
     await using cluster = await startCluster({ now })
     const queue = await cluster.queue('jobs', { retentionMs: -1 })
     await queue.schedule('nightly', nightly, { value: 1 })
@@ -244,7 +244,7 @@ describe('the clock', () => {
     assert.ok(isNear(cluster.clock.now(), now + 6 * day))
   })
 
-  it('refuses time that goes back or is no number', async () => {
+  it('refuses negative and invalid times', async () => {
     await using broker = await startBroker({ now })
     for (const bad of [-1, Number.NaN, Infinity, 1e15, '5', null, 5n, new Date(Number.NaN)] as never[]) {
       await assert.rejects(broker.clock.advance(bad), { code: 'USAGE' })
@@ -256,7 +256,7 @@ describe('the clock', () => {
     await assert.rejects(broker.clock.advance(1), { code: 'CLOSED' })
   })
 
-  it('does not move with a data directory, or in tidelog start', async t => {
+  it('cannot be advanced with a data directory, or in tidelog start', async t => {
     const storage = { dir: await mkdtemp(join(tmpdir(), 'tidelog-clock-')) }
     t.after(() => rm(storage.dir, { recursive: true }))
     await assert.rejects(startBroker({ storage, now }), { code: 'CONFIG', message: /data directory/ })
@@ -278,7 +278,7 @@ for (const way of ['in the program', 'over HTTP']) {
 
   describe(`a test of a queue ${way}`, () => {
     for (const date of ['pinned', 'a mocked Date.now', 'past', 'future']) {
-      it(`waits for { at: tomorrow } when the date is ${date}`, async t => {
+      it(`delays a job with { at: tomorrow } for a day when the date is ${date}`, async t => {
         const own = { past: now, future: Date.UTC(2100, 0) }[date]
         if (date === 'pinned') t.mock.timers.enable({ apis: ['Date', 'setTimeout'], now })
         else if (own === undefined) t.mock.method(Date, 'now', () => now)
@@ -293,7 +293,7 @@ for (const way of ['in the program', 'over HTTP']) {
       })
     }
 
-    it('is idle when the jobs of jobs have run elsewhere, while others are delayed or blocked by them', async () => {
+    it('returns from idle() when another worker has run all follow-up jobs, ignoring delayed and blocked jobs', async () => {
       await using host = await start()
       await host.queue.add([
         { key: 'late', value: -1, delayMs: day },
@@ -308,7 +308,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.equal(count, 40)
     })
 
-    it('says at the timeout of idle() what is left', async () => {
+    it('is told which jobs are left when idle() times out', async () => {
       await using host = await start()
       const { queue } = host
       await queue.add([1, 2, 3].map(value => ({ value })))
@@ -321,7 +321,7 @@ for (const way of ['in the program', 'over HTTP']) {
       await assert.rejects(queue.idle({ timeoutMs: 0 }), /does not respond/)
     })
 
-    it('meets faults', async () => {
+    it('can inject faults into the calls of the queue', async () => {
       await using host = await start()
       const { queue, broker } = host
       const foreign = broker.faults.always('*', { drop: true, clientId: 'other' })

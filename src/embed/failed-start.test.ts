@@ -40,7 +40,7 @@ describe('a disk that fails during a start', { timeout: 120_000 }, () => {
     openLog: (dir: string) => openLog(dir),
   }
   for (const [name, start] of Object.entries(starts)) {
-    it(`rejects ${name}, and frees the directory and its files`, async t => {
+    it(`makes ${name} fail, and releases the directory and its files`, async t => {
       const dir = await mkdtemp(join(tmpdir(), 'tidelog-failed-start-'))
       t.after(() => rm(dir, { recursive: true }))
       const disk = failingWrites(t)
@@ -61,7 +61,7 @@ describe('a disk that fails during a start', { timeout: 120_000 }, () => {
     })
   }
 
-  it('rejects although an I/O error is retried at first', async t => {
+  it('fails the start even if the I/O error is retried at first', async t => {
     const dir = await mkdtemp(join(tmpdir(), 'tidelog-failed-start-'))
     t.after(() => rm(dir, { recursive: true }))
     await (await openLog(dir)).close()
@@ -70,7 +70,7 @@ describe('a disk that fails during a start', { timeout: 120_000 }, () => {
     await assert.rejects(openLog(dir), { code: 'DISK_FAILED' })
   })
 
-  it('rejects startCluster', async t => {
+  it('makes startCluster fail', async t => {
     const disk = failingWrites(t)
     disk.writesLeft = 1e6
     const cluster = await startCluster()

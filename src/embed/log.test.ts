@@ -6,7 +6,7 @@ import { after, before, describe, it } from 'node:test'
 import { startBroker } from './broker.ts'
 import { type Log, type LogReadOptions, openLog } from './log.ts'
 
-describe('a log by itself', () => {
+describe('a standalone log', () => {
   let dir: string
   let log: Log
   before(async () => {
@@ -24,14 +24,14 @@ describe('a log by itself', () => {
     return values
   }
 
-  it('lets the disk go on while a program polls without a pause', async () => {
+  it('completes an append while the program polls in a tight loop', async () => {
     const polled = await log.beside('polled')
     const appending = polled.append('late')
     for (let polls = 0; (await valuesOf({}, polled)).length === 0; polls++) assert.ok(polls < 20_000, 'the append ends')
     await appending
   })
 
-  it('appends one or many, in order, and gives them back from an offset or a time', async () => {
+  it('appends one or many records in order, and reads them from an offset or a time', async () => {
     assert.equal(await log.append('0'), 0)
     const timestampMs = Date.now() + 60_000
     assert.equal(await log.appendAll([Buffer.from('1'), { key: 'k', value: '2', timestampMs }]), 1)
@@ -42,7 +42,7 @@ describe('a log by itself', () => {
     assert.deepEqual(await valuesOf({ from: 'latest' }), [])
   })
 
-  it('takes what was appended right before it is sealed or closed, in the order of the calls', async () => {
+  it('stores appends that were made just before seal() or close(), in the order of the calls', async () => {
     const other = await log.beside('hurried')
     const appended = [other.append('a'), (await log.beside('hurried')).append('b'), other.appendAll(['c', 'd'])]
     await other.seal()
@@ -58,7 +58,7 @@ describe('a log by itself', () => {
     assert.deepEqual(await valuesOf({}, await log.beside('hurried')), ['a', 'b', 'c', 'd', 'e'])
   })
 
-  it('cursors are where they were saved, also after a restart', async () => {
+  it('keeps the saved position of a cursor across a restart', async () => {
     const cursor = log.cursor('billing')
     assert.equal(await cursor.position(), null)
     for await (const { offset } of cursor.read()) {
@@ -75,7 +75,7 @@ describe('a log by itself', () => {
     assert.deepEqual(rest, ['3', '4'])
   })
 
-  it('seals and trims, and says what it has', async () => {
+  it('seals and trims, and reports its segments in stats()', async () => {
     await log.seal()
     await log.seal()
     await log.append('5')
@@ -101,21 +101,21 @@ describe('a log by itself', () => {
     assert.deepEqual(left, [5], 'a cursor below the start goes on at the start')
   })
 
-  it('several logs share a directory', async () => {
+  it('shares its directory with other logs', async () => {
     const other = await log.beside('audit')
     await other.append('a')
     assert.deepEqual([await valuesOf({}, other), other.directory], [['a'], log.directory])
     assert.deepEqual(await valuesOf(), ['5'])
   })
 
-  it('a tail ends with its signal, or with the log', async () => {
+  it('ends a tailing read when its signal is aborted', async () => {
     const over = new AbortController()
     const tail = valuesOf({ from: 'latest', until: 'never', signal: over.signal })
     over.abort()
     assert.deepEqual(await tail, [])
   })
 
-  it('says in one sentence what cannot be', async () => {
+  it('refuses invalid calls with an error code and a one-line message', async () => {
     const wrong: readonly (readonly [code: string, work: () => Promise<unknown>])[] = [
       ['CONFIG', () => openLog('')],
       ['CONFIG', () => openLog(dir, { nam: 'x' } as object)],
@@ -141,7 +141,7 @@ describe('a log by itself', () => {
     }
   })
 
-  it('is a topic for a broker on the same directory, with its cursors', async () => {
+  it('is served as a topic, with its cursors as groups, by a broker on the same directory', async () => {
     await log.close()
     await using broker = await startBroker({ storage: { dir } })
     const values = []

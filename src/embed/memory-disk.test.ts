@@ -54,7 +54,7 @@ async function contents(disk: Disk): Promise<unknown> {
   return files
 }
 
-test('does what the machine’s disk does', async () => {
+test('the memory disk behaves like a real disk under random operations', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 8 }), async steps => {
       const root = await mkdtemp(join(tmpdir(), 'tidelog-memory-'))
@@ -71,7 +71,7 @@ test('does what the machine’s disk does', async () => {
   )
 })
 
-test('what was kept aside does not change, and neither does what was made of it', async () => {
+test('a snapshot of a memory disk is isolated from the original and from restored disks', async () => {
   const disk = new MemoryDisk(mib)
   const write = async (to: Disk, text: string, at = 0) => {
     const file = await to.open('a', 'create')
@@ -90,7 +90,7 @@ test('what was kept aside does not change, and neither does what was made of it'
   assert.deepEqual([await read(disk), await read(new MemoryDisk(mib, image))], ['other', 'first'])
 })
 
-test('zeros take no room; a full disk says so, and has room again', async () => {
+test('zeros use no space, a full disk fails with ENOSPC, and a removed file frees its space', async () => {
   const disk = new MemoryDisk(mib)
   const zeros = await disk.open('zeros', 'create')
   await zeros.write([Buffer.alloc(8 * mib)], 0)
@@ -104,7 +104,7 @@ test('zeros take no room; a full disk says so, and has room again', async () => 
   assert.equal((await disk.space()).freeBytes, mib)
 })
 
-test('a file that is not there, or in no folder', async () => {
+test('a missing file or folder fails with ENOENT, except in remove() and list()', async () => {
   const disk = new MemoryDisk(mib)
   await assert.rejects(disk.open('a', 'read'), { code: 'ENOENT' })
   await assert.rejects(disk.open('no/a', 'create'), { code: 'ENOENT' })

@@ -68,7 +68,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([job.id, job.value, (await queue.info()).ready], ['order-17', 'first', 0])
     })
 
-    it('stores an id again after its window', async () => {
+    it('stores a job with the same id again after the id window', async () => {
       await using queue = await open('window', { idWindowMs: 1 })
       const add = () => queue.add({ value: 1, id: 'again' })
       const first = await add()
@@ -76,7 +76,7 @@ for (const way of ['in the program', 'over HTTP']) {
       await assert.rejects(open('window', { idWindowMs: 0 }), { code: 'REFUSED', message: /idWindowMs/ })
     })
 
-    it('sets, lists and removes schedules, and stores none that is wrong', async () => {
+    it('sets, lists and removes schedules, and refuses invalid ones', async () => {
       await using queue = await open<string>('ticks')
       const job = { key: 'k', value: 'tick', headers: { binary: Buffer.from([0xff]) } }
       const { nextMs } = await queue.schedule('yearly', { cron: '0 9 1 7 *', timeZone: 'Asia/Tokyo' }, job)
@@ -103,7 +103,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([await queue.unschedule('often'), await queue.unschedule('often')], [true, false])
     })
 
-    it('keeps why a job failed, on its letter and in the counts', async () => {
+    it('keeps the error of a failed job in its dead letter and in info()', async () => {
       await using queue = await open<string>('why', { attempts: 1, deadLetters: 'dlq.why', onError: () => {} })
       await using letters = await open<string>('dlq.why', { group: 'why-readers' })
       assert.equal((await queue.info()).lastError, null)
@@ -119,7 +119,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.equal((await one(letters)).headers['tidelog-error'], 'No such address.')
     })
 
-    it('cancels a job that waits, and no other', async () => {
+    it('cancels a job only while it is ready or delayed', async () => {
       await using queue = await open<string>('cancelled')
       const [running, ready, delayed] = [
         await queue.add({ value: 'running' }),
@@ -139,7 +139,7 @@ for (const way of ['in the program', 'over HTTP']) {
       }
     })
 
-    it('creates no second queue for a producer that leaves the group out, and refuses its controls', async () => {
+    it('creates no second queue for a producer that omits the group, and refuses its cancel() and pause()', async () => {
       await using early = await open('early')
       await using senders = await open('late', { group: 'senders' })
       await using _ = await open('early', { group: 'senders' })
@@ -160,7 +160,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.equal(await meant.cancel({ partition: 0, offset: 0 }), 'cancelled')
     })
 
-    it('lets timers fire while a program polls without a pause', async () => {
+    it('lets timers fire while a program polls in a tight loop', async () => {
       await using queue = await open<string>('polled')
       await queue.add({ value: 'first' })
       await (await one(queue)).accept()
@@ -205,7 +205,7 @@ for (const way of ['in the program', 'over HTTP']) {
       await one(free)
     })
 
-    it('gives back at no cost what was taken when it is closed', async () => {
+    it('gives back taken jobs when it is closed, without counting an attempt', async () => {
       const closed = await open('closed', { attempts: 1, lockMs: 3_600_000 })
       await closed.add({ value: 1 })
       await one(closed)
@@ -232,7 +232,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([second?.key, second?.value, second?.headers], [text, Buffer.from(text), {}])
     })
 
-    it('holds a delayed job back, and refuses a delay that the topic cannot keep', async () => {
+    it('holds back a delayed job, and refuses a delay that the topic does not allow', async () => {
       await using queue = await open<string>('delayed')
       await queue.add([
         { value: 'tomorrow', delayMs: 86_400_000 },
@@ -295,7 +295,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([again.value, again.attempt], ['hard', 1])
     })
 
-    it('says when a lock is lost', async () => {
+    it('refuses to accept a job whose lock has expired, with LOCK_LOST', async () => {
       await using queue = await open('slow', { lockMs: 100 })
       await queue.add({ value: 1 })
       const stale = await one(queue)
@@ -303,7 +303,7 @@ for (const way of ['in the program', 'over HTTP']) {
       await assert.rejects(stale.accept(), { code: 'LOCK_LOST' })
     })
 
-    it('creates nothing for settings that are refused', async () => {
+    it('creates no topic if its settings are refused', async () => {
       const refused = [
         [{ attempts: 0 }, /share\.delivery\.count\.limit/],
         [{ order: 'fifo' }, /tidelog\.share\.order/],
@@ -327,7 +327,7 @@ for (const way of ['in the program', 'over HTTP']) {
       }
     })
 
-    it('costs no attempt for the jobs that an aborted worker did not start', async () => {
+    it('counts no attempt for the jobs that an aborted worker did not start', async () => {
       await using queue = await open<number>('aborted', { attempts: 1 })
       await queue.add([0, 1, 2].map(value => ({ value })))
       const controller = new AbortController()
@@ -342,7 +342,7 @@ for (const way of ['in the program', 'over HTTP']) {
       )
     })
 
-    it('runs a job alone whose lock has run out, but not one that was released', async () => {
+    it('retries jobs whose locks expired one at a time, and released jobs concurrently', async () => {
       await using queue = await open<string>('suspects', { attempts: 2, lockMs: 100 })
       await queue.add(['released', 'released', 'silent', 'silent'].map(value => ({ value })))
       const jobs = await queue.take({ max: 4, waitMs })
@@ -362,7 +362,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.equal(events.join(' '), '+released +released -released -released +silent -silent +silent -silent')
     })
 
-    it('goes on after a reset, and ends a worker whose topic is deleted', async () => {
+    it('keeps working after a reset, and stops a worker whose topic is deleted', async () => {
       await using queue = await open('kept')
       const snapshot = await broker.snapshot()
       const got = Promise.withResolvers<unknown>()
@@ -377,7 +377,7 @@ for (const way of ['in the program', 'over HTTP']) {
   })
 }
 
-it('a worker ends with its broker', async () => {
+it('a worker stops when its broker closes', async () => {
   const broker = await startBroker()
   const queue = await broker.queue('mail')
   const worker = queue.work(() => {})
@@ -422,7 +422,7 @@ for (const [name, start] of Object.entries(hosts)) {
   })
 }
 
-it('a broker closes although a handler waits for that', async () => {
+it('a broker closes although a handler is waiting for the close', async () => {
   const broker = await startBroker()
   const queue = await broker.queue('mail', { onError: () => {} })
   await queue.add({ value: 1 })
@@ -431,7 +431,7 @@ it('a broker closes although a handler waits for that', async () => {
   assert.equal((await closed.promise).signal.aborted, true)
 })
 
-it('a program that uses nothing new leaves the feature level where release 0.3.0 can follow', async () => {
+it('a program that uses no newer queue feature keeps the feature level compatible with release 0.3.0', async () => {
   await using broker = await startBroker()
   const queue = await broker.queue('mail')
   await queue.add([{ value: 1 }, { value: 2, delayMs: 86_400_000 }])

@@ -74,7 +74,7 @@ describe('a running consumer', { concurrency: true }, () => {
     }
   }
 
-  it('gets the first record although it has only just joined', async () => {
+  it('gets the first record after a reset although it has only just joined', async () => {
     await using broker = await startBroker()
     await broker.createTopic('t')
     broker.faults.once('OffsetFetch', { delayMs: 60_000 })
@@ -100,7 +100,7 @@ describe('a running consumer', { concurrency: true }, () => {
     assert.deepEqual([app.got, late.got], [['new'], ['new']])
   })
 
-  it('lets a test create its topic once after each reset, and leaves nothing when it has stopped', async () => {
+  it('lets a test create its topic once after each reset, and keeps no topic alive once it has stopped', async () => {
     await using broker = await startBroker()
     await broker.createTopic('t', { partitions: 2 })
     await using app = await withKafkajs(broker)
@@ -121,7 +121,7 @@ describe('a running consumer', { concurrency: true }, () => {
     assert.deepEqual(broker.engine.topics(), [])
   })
 
-  it('is forgotten if it has ended without leaving its group', async () => {
+  it('is forgotten at a reset if it has disconnected without leaving its group', async () => {
     await using broker = await startBroker()
     await broker.createTopic('t')
     {
@@ -137,7 +137,7 @@ describe('a running consumer', { concurrency: true }, () => {
   })
 })
 
-it('a transactional producer goes on', async () => {
+it('a transactional producer keeps working across resets', async () => {
   await using broker = await startBroker({ configs: { 'transaction.state.log.num.partitions': 1 } })
   const kafka = new kafkajs.Kafka({ brokers: [broker.bootstrap], logLevel: kafkajs.logLevel.NOTHING })
   const producer = kafka.producer({ transactionalId: 'app' })
@@ -154,7 +154,7 @@ it('a transactional producer goes on', async () => {
   }
 })
 
-it('an open queue gets its settings back on a topic of the snapshot', async () => {
+it('an open queue restores its settings on a topic that a reset brings back from a snapshot', async () => {
   await using broker = await startBroker()
   await broker.createTopic('t')
   const snapshot = await broker.snapshot()
@@ -164,7 +164,7 @@ it('an open queue gets its settings back on a topic of the snapshot', async () =
   assert.deepEqual(await queue.take(), [])
 })
 
-it('a consumer goes on when the clock moves between resets', async () => {
+it('a consumer keeps working when the clock advances between resets', async () => {
   await using broker = await startBroker()
   await broker.createTopic('t')
   await using app = await withKafkajs(broker)
@@ -177,7 +177,7 @@ it('a consumer goes on when the clock moves between resets', async () => {
   assert.deepEqual(app.got, ['1', '2', '3'])
 })
 
-it('a share consumer gets a record that was produced before it rejoined', async () => {
+it('a share consumer gets a record that was produced after a reset, before it rejoined', async () => {
   await using broker = await startBroker()
   await broker.createTopic('t')
   const topicId = broker.engine.topicByName('t')!.id
@@ -202,7 +202,7 @@ it('a share consumer gets a record that was produced before it rejoined', async 
   assert.equal(responses[0]?.partitions[0]?.acquiredRecords.at(-1)?.lastOffset, 1)
 })
 
-it('a take over HTTP goes on waiting, although its queue was never set up', async () => {
+it('a take over HTTP keeps waiting through a reset, although its queue was never set up', async () => {
   await using broker = await startBroker({ http: true })
   await broker.createTopic('t')
   const request = {
@@ -229,7 +229,7 @@ for (const way of ['in the process', 'over frames', 'over plain HTTP']) {
       return { broker, queue: host.queue, [Symbol.asyncDispose]: () => host.close().then(() => broker.close()) }
     }
 
-    it('keeps its worker and its settings, and forgets its ids and its pause', async () => {
+    it('keeps its worker and its settings across a reset, and forgets its job ids and its pause', async () => {
       await using site = await start()
       const { broker } = site
       const empty = await broker.snapshot()
@@ -255,7 +255,7 @@ for (const way of ['in the process', 'over frames', 'over plain HTTP']) {
       )
     })
 
-    it('reports no error when a test ends within the handler', async () => {
+    it('reports no error when a reset happens while a handler runs', async () => {
       await using site = await start()
       const errors: unknown[] = []
       let handled = Promise.withResolvers<unknown>()
@@ -283,7 +283,7 @@ for (const way of ['in the process', 'over frames', 'over plain HTTP']) {
       assert.deepEqual(got, [1, 2])
     })
 
-    it('without a worker comes back only when it is used', async () => {
+    it('that has no worker is created again after a reset only when it is used', async () => {
       await using site = await start()
       const queue = await site.queue('t', { partitions: 3 })
       const other = await site.queue('t', { group: 'other' })
@@ -299,7 +299,7 @@ for (const way of ['in the process', 'over frames', 'over plain HTTP']) {
       await assert.rejects(queue.add({ value: 1 }), { code: 'NOT_FOUND' })
     })
 
-    it('does not let a job from before a reset finish the job in its place', async () => {
+    it('does not let a job from before a reset acknowledge the new job at the same offset', async () => {
       await using site = await start()
       const queue = await site.queue('t', { partitions: 1 })
       const take = async () => {
@@ -362,7 +362,7 @@ describe('a topic after a reset', () => {
     })
   }
 
-  it('is accepted once by CreateTopics if it was kept for a consumer', async () => {
+  it('is accepted once by CreateTopics if the reset kept it for a running consumer', async () => {
     await using broker = await startBroker()
     await using client = await clientOf(broker)
     const create = async (numPartitions: number, configs: Record<string, string> = {}, validateOnly = false) => {

@@ -39,8 +39,8 @@ async function send(wish: Wish, topic: string): Promise<void> {
 
 const notAllowed = /not authorized|Topic authorization failed/i
 
-describe('a broker with users', () => {
-  it('lets in who has a password, to do what rules allow; the program may do everything', async () => {
+describe('an embedded broker with users', () => {
+  it('requires a password and enforces ACLs for clients, but not for the embedding program', async () => {
     await using broker = await startBroker({ users })
     const brokers = [broker.bootstrap]
     await broker.createTopic('orders')
@@ -56,7 +56,7 @@ describe('a broker with users', () => {
     assert.equal((await broker.produce('orders', { value: 'own' }))[0]?.offset, 2)
   })
 
-  it('has others while it runs, and after a reset those that it began with', async () => {
+  it('adds and removes users while it runs, and a reset restores the initial users', async () => {
     await using broker = await startBroker({ users })
     const listed = (user: Wish['user'] & string, password?: string) => {
       const admin = kafkaOf({ brokers: [broker.bootstrap], user, ...(password ? { password } : {}) }).admin()
@@ -74,7 +74,7 @@ describe('a broker with users', () => {
     await assert.rejects(broker.removeUser('admin'), { code: 'REFUSED' })
   })
 
-  it('says what cannot be, and no password', async () => {
+  it('refuses invalid users, TLS options and ACLs with a clear error', async () => {
     const refusals: [BrokerStartOptions, RegExp][] = [
       [{ users: { alice: '' } }, /'alice' must have a name and a password/],
       [{ tls: { cert: 'mine' } }, /no key for it/],
@@ -89,8 +89,8 @@ describe('a broker with users', () => {
   })
 })
 
-describe('a broker with TLS', () => {
-  it('takes certificates for logins, at the text door as well', async () => {
+describe('an embedded broker with TLS', () => {
+  it('authenticates clients by certificate, also at the text listener', async () => {
     await using broker = await startBroker({ users, tls: { clientAuth: 'required' }, text: true })
     const brokers = [broker.bootstrap]
     await broker.createTopic('orders')
@@ -107,7 +107,7 @@ describe('a broker with TLS', () => {
   })
 })
 
-it('a cluster has the same users and one authority at all of its brokers', async () => {
+it('all brokers of an embedded cluster share their users and their certificate authority', async () => {
   await using cluster = await startCluster({ users, tls: true })
   await cluster.createTopic('orders', { partitions: 3 })
   await cluster.broker(2).addRule({ user: 'alice', operations: ['write'], topic: 'orders' })

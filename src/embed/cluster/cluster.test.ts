@@ -33,14 +33,14 @@ function knock(address: string): Promise<'refused' | 'turned away' | 'answered'>
 
 const others = (id: number) => [1, 2, 3].filter(other => other !== id)
 
-describe('a cluster in a program', () => {
+describe('an embedded cluster', () => {
   let cluster: TestCluster
   before(async () => {
     cluster = await startCluster()
   })
   after(() => cluster.close())
 
-  it('has three brokers on loopback, and what one takes all of them give back', async () => {
+  it('has three brokers on loopback, and each serves the records that any of them accepted', async () => {
     assert.equal(new Set(cluster.brokers).size, 3)
     for (const address of cluster.brokers) assert.match(address, /^127\.0\.0\.1:\d+$/)
     assert.equal(cluster.bootstrap, cluster.brokers.join())
@@ -49,7 +49,7 @@ describe('a cluster in a program', () => {
     for (const id of [1, 2, 3]) assert.deepEqual(await valuesOf(cluster, id, 'shared'), ['by 1', 'by 2', 'by 3'])
   })
 
-  it('goes on when a writer is killed, which has everything when it comes back', async () => {
+  it('fails over when a leader is killed, and that broker serves all records after its restart', async () => {
     await cluster.createTopic('killed')
     const writer = await cluster.writerOf('killed', 0)
     const address = cluster.brokers[writer - 1]
@@ -103,7 +103,7 @@ describe('a cluster in a program', () => {
       .finally(() => cluster.heal())
   })
 
-  it('a broker that comes back takes no client before it can answer, as Kafka', async () => {
+  it('refuses connections to a restarting broker until it can respond, as Kafka does', async () => {
     const address = cluster.brokers[1] as string
     await cluster.kill(2)
     const met = new Set([await knock(address)])
@@ -117,7 +117,7 @@ describe('a cluster in a program', () => {
     assert.deepEqual([...met], ['refused', 'answered'])
   })
 
-  it('keeps what was acknowledged when all of them are killed, in whatever order they come back', async () => {
+  it('keeps acknowledged records when all brokers are killed and restarted out of order', async () => {
     await cluster.createTopic('all')
     await cluster.broker(1).produce('all', { value: 'kept' })
     await cluster.kill(1, 2, 3)
@@ -128,7 +128,7 @@ describe('a cluster in a program', () => {
     assert.deepEqual(await valuesOf(cluster, 3, 'all'), ['kept'])
   })
 
-  it('a restart of one that runs hands over first', async () => {
+  it('moves the leadership away when a running broker is restarted', async () => {
     await cluster.createTopic('rolling')
     const writer = await cluster.writerOf('rolling', 0)
     await cluster.broker(writer).produce('rolling', { value: 'x' })
@@ -137,7 +137,7 @@ describe('a cluster in a program', () => {
     assert.deepEqual(await valuesOf(cluster, writer, 'rolling'), ['x'])
   })
 
-  it('a broker that is cut off acknowledges nothing, and has what the others have when the network heals', async () => {
+  it('a partitioned broker acknowledges nothing, and catches up when the network heals', async () => {
     await cluster.createTopic('parted')
     const alone = await cluster.writerOf('parted', 0)
     await cluster.broker(alone).produce('parted', { value: 'before' })
@@ -163,7 +163,7 @@ describe('a cluster in a program', () => {
     }
   })
 
-  it('says what is wrong with a number, a topic, a group, an option', async () => {
+  it('refuses invalid broker ids, topics, network partitions and options with a clear error', async () => {
     await assert.rejects(cluster.kill(4), { code: 'USAGE', message: 'There is no broker 4; this cluster has 1, 2, 3.' })
     await assert.rejects(cluster.restart('1' as never), { code: 'USAGE' })
     assert.throws(() => cluster.broker(0), { code: 'USAGE' })
@@ -180,7 +180,7 @@ describe('a cluster in a program', () => {
   })
 })
 
-it('a cluster leaves nothing open, whatever state it is in', async () => {
+it('closing a cluster leaves no open handle, even with a killed broker and a running read', async () => {
   const before = process.getActiveResourcesInfo()
   const cluster = await startCluster({ text: true, http: true })
   await cluster.createTopic('t')
@@ -197,7 +197,7 @@ it('a cluster leaves nothing open, whatever state it is in', async () => {
 })
 
 describe('add()', () => {
-  it('grows a cluster of one, two brokers at once, and the added brokers outlive the first', async () => {
+  it('grows a one-broker cluster by two brokers at once, and survives the loss of the first broker', async () => {
     await using cluster = await startCluster({ brokers: 1 })
     await assert.rejects(cluster.add({ rack: '' }), /rack must be a name/)
     await assert.rejects(cluster.add({ configs: { 'num.partitions': 'many' } }), /num\.partitions/)

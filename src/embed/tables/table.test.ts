@@ -15,7 +15,7 @@ async function valuesOf(broker: EmbeddedBroker): Promise<string[]> {
   return values.sort()
 }
 
-test('a test waits for its table, which follows snapshots and resets, and is deleted at the end', async () => {
+test('waitForTable() returns a table that follows snapshots and resets, and close() deletes it', async () => {
   await using broker = await startBroker({ tables: true })
   await broker.createTopic('orders', { partitions: 2, configs })
   assert.deepEqual(await valuesOf(broker), [])
@@ -37,7 +37,7 @@ test('a test waits for its table, which follows snapshots and resets, and is del
   assert.ok(!existsSync(metadataFile))
 })
 
-test('a test is told which option or config its table lacks', async () => {
+test('errors name the option or config that a table needs', async () => {
   await using broker = await startBroker()
   await assert.rejects(broker.createTopic('orders', { configs }), /tidelog\.table cannot be true.*tables: true/)
   await assert.rejects(broker.waitForTable('orders'), { code: 'NOT_FOUND' })
