@@ -107,8 +107,8 @@ const aMessage = fc
   })
   .map(fields => fields as unknown as Message)
 
-describe('a message', () => {
-  it('never makes the core throw, whatever its fields say, and never takes back what is promised', () => {
+describe('a Raft message', () => {
+  it('with arbitrary fields never makes the core throw, or lower its term or commit index', () => {
     fc.assert(
       fc.property(fc.constantFrom(1, 2), fc.array(aMessage, { maxLength: 15 }), (nodeId, messages) => {
         const { raft } = group().node(nodeId)
@@ -129,8 +129,8 @@ describe('a message', () => {
   })
 })
 
-describe('the state', () => {
-  it('is plain data: a copy does what the original does', () => {
+describe('the Raft state', () => {
+  it('is plain data: a clone behaves like the original', () => {
     const cluster = group()
     const events: RaftEvent[] = [
       { type: 'propose', token: 20, data: Buffer.from('c') },
@@ -151,14 +151,14 @@ describe('the state', () => {
     }
   })
 
-  it('answers what a driver asks', () => {
+  it('exposes the leader, the term, the commit and applied indexes, and the members', () => {
     const { raft } = group().node(1)
     assert.ok(raft !== null)
     assert.deepEqual([isLeader(raft), leaderOf(raft)?.nodeId, termOf(raft)], [true, 1, 1])
     assert.deepEqual([commitOf(raft), appliedOf(raft), membershipOf(raft)], [4, 4, seats])
   })
 
-  it('starts from what is durable only if that fits together', () => {
+  it('cannot be restored with an entry of a higher term than the stored term', () => {
     const nothing = { term: 0 as Term, votedFor: null }
     const entry = { term: 2 as Term, index: 1 as LogIndex, type: entryTypes.noop, data: Buffer.alloc(0) }
     const restored = { hardState: nothing, snapshot: null, entries: [entry] }
@@ -202,7 +202,7 @@ describe('checksums of the applied state', () => {
   const apply = (raft: Raft, index: number, checksum: number | null) =>
     divergedAt(raft, { type: 'applied', index: index as LogIndex, checksum })
 
-  it('are compared where both took one, now or when this member gets there', () => {
+  it('are compared at indexes where both members have one, also when the follower gets there later', () => {
     const raft = follower()
     apply(raft, 10, 100)
     assert.deepEqual(divergedAt(raft, beat(10, 100)), [])
@@ -218,7 +218,7 @@ describe('checksums of the applied state', () => {
     assert.deepEqual(divergedAt(raft, beat(13, 8)), [])
   })
 
-  it('are remembered for the newest sixteen', () => {
+  it('are kept for the newest sixteen indexes', () => {
     const raft = follower()
     for (let index = 5; index <= 21; index++) apply(raft, index, index)
     assert.deepEqual(divergedAt(raft, beat(5, 0)), [])
@@ -239,8 +239,8 @@ function plain(value: unknown): unknown {
   )
 }
 
-describe('a network that turns the order of messages upside down', () => {
-  it('does not make messages breed', () => {
+describe('a network that reorders messages', () => {
+  it('does not make the number of messages in flight grow without bound', () => {
     const prng = new Prng(7)
     const cluster = new Cluster()
     cluster.settings = { ...defaultSettings, inflightMessagesMax: 64, appendBytesMax: 1, heartbeatTicks: 1 }
@@ -265,8 +265,8 @@ describe('a network that turns the order of messages upside down', () => {
   })
 })
 
-describe('a group in a world where everything goes wrong', () => {
-  it('keeps what Raft promises, and works again when the world heals', () => {
+describe('a Raft group under random faults', () => {
+  it('keeps the guarantees of Raft, and makes progress again when the faults end', () => {
     const total = {
       elections: 0,
       committed: 0,
@@ -286,7 +286,7 @@ describe('a group in a world where everything goes wrong', () => {
   })
 })
 
-it('repeats a probe once, however many heartbeats have queued behind it', () => {
+it('a leader repeats a probe only once, however many heartbeats were queued behind it', () => {
   const cluster = group()
   cluster.stabilize([1, 2, 3])
   cluster.feed(1, { type: 'unreachable', nodeId: 3 as NodeId })

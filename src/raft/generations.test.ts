@@ -60,7 +60,7 @@ describe('members that are restored from backups', () => {
     return cluster
   }
 
-  it('wait for the newest one, although the others are a majority', () => {
+  it('wait for the member with the newest log, although the others are a majority', () => {
     const cluster = restored(all)
     tick(cluster, [2, 3], 60)
     assert.deepEqual(leadersOf(cluster), [])
@@ -69,7 +69,7 @@ describe('members that are restored from backups', () => {
     assert.deepEqual([leadersOf(cluster), cluster.node(3).state], [[1], 'abc'])
   })
 
-  it('go on without it in the end, in a new generation of terms', () => {
+  it('elect a leader without that member after a timeout, in a new generation of terms', () => {
     const cluster = restored([2, 3])
     tick(cluster, [2, 3], 130)
     assert.deepEqual([leadersOf(cluster), cluster.node(3).state], [[2], 'ab'])

@@ -41,8 +41,8 @@ const rising = fc
   .array(fc.nat({ max: 4 }), { maxLength: 12 })
   .map(terms => terms.map(at => at + 1).sort((a, b) => a - b))
 
-describe('a log', () => {
-  it('is restored dense, with terms that do not fall, and all of it durable', () => {
+describe('a Raft log', () => {
+  it('is restored as durable, and only without gaps or decreasing terms', () => {
     const log = restoredLog(index(7), term(2), [entry(8, 2), entry(9, 5)])
     assert.deepEqual([lastIndex(log), lastTerm(log), log.durable], [9, 5, 9])
     assert.deepEqual([termAt(log, index(7)), termAt(log, index(9)), termAt(log, index(6))], [2, 5, null])
@@ -50,7 +50,7 @@ describe('a log', () => {
     assert.throws(() => restoredLog(index(7), term(2), [entry(8, 1)]), InvariantViolation)
   })
 
-  it('gives out as many entries as fit, and one at least', () => {
+  it('returns as many entries as fit the size limit, and at least one', () => {
     const log = logOf(1, 1, 1, 1)
     const each = entryBytes(entry(1, 1))
     assert.deepEqual(
@@ -68,7 +68,7 @@ describe('a log', () => {
     )
   })
 
-  it('is up to date by last term, then by length', () => {
+  it('is comparable with any other log, and ties only with the same last term and index', () => {
     fc.assert(
       fc.property(rising, rising, (ours, theirs) => {
         const [a, b] = [logOf(...ours), logOf(...theirs)]
@@ -80,7 +80,7 @@ describe('a log', () => {
     )
   })
 
-  it('finds where two logs part in a round per term of disagreement, and never passes the place', () => {
+  it('finds where two logs diverge in one round per conflicting term, without going too far back', () => {
     fc.assert(
       fc.property(rising, rising, rising, (common, left, right) => {
         const base = common.at(-1) ?? 1
@@ -104,8 +104,8 @@ describe('a log', () => {
 /** What the disk holds if it does these writes one after the other: a cut and the entries from there on. */
 type Step = { readonly cut: number; readonly terms: readonly number[] } | { readonly finish: number }
 
-describe('what is durable', () => {
-  it('is no more than a disk that does the writes in order holds of the log, whatever is cut off and put back meanwhile', () => {
+describe('the durable index of a Raft log', () => {
+  it('never exceeds what the disk holds, for random truncations and appends', () => {
     const aStep: fc.Arbitrary<Step> = fc.oneof(
       fc.record({ cut: fc.nat({ max: 3 }), terms: fc.array(fc.nat({ max: 1 }), { minLength: 1, maxLength: 3 }) }),
       fc.record({ finish: fc.nat({ max: 3 }) }),
@@ -146,7 +146,7 @@ describe('what is durable', () => {
     )
   })
 
-  it('stays when the log is compacted, and is nothing when a snapshot replaces the log', () => {
+  it('is kept by compaction, and is 0 until a snapshot that replaces the log is written', () => {
     const log = logOf(1, 1, 2)
     compact(log, index(2))
     assert.deepEqual([log.beforeIndex, log.beforeTerm, lastIndex(log), log.durable], [2, 1, 3, 3])

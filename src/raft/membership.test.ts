@@ -44,8 +44,8 @@ function majorities(membership: Membership): MemberWithRole[][] {
   return sets.filter(set => set.length >= majorityOf(membership))
 }
 
-describe('a change of members', () => {
-  it('leaves any majority before it and any after it a voter in common', () => {
+describe('a membership change', () => {
+  it('leaves a common voter in every majority before it and every majority after it', () => {
     fc.assert(
       fc.property(aMembership, aChange, (before, change) => {
         const after = applyMembershipChange(before, change)
@@ -60,7 +60,7 @@ describe('a change of members', () => {
     )
   })
 
-  it('keeps members ordered, a node once, and never takes the last voter away', () => {
+  it('keeps the members sorted and unique, and never removes the last voter', () => {
     fc.assert(
       fc.property(aMembership, fc.array(aChange, { maxLength: 20 }), (start, changes) => {
         let membership = start
@@ -79,7 +79,7 @@ describe('a change of members', () => {
     )
   })
 
-  it('takes a node with another disk for another member', () => {
+  it('treats a node with another disk as another member', () => {
     const [old, young] = ['old', 'young'].map(disk => ({ nodeId: 3 as NodeId, diskId: disk as DiskId })) as [
       Member,
       Member,
@@ -104,7 +104,7 @@ describe('a change of members', () => {
 })
 
 describe('a majority', () => {
-  it('has reached a number exactly when more than half of the voters have', () => {
+  it('has reached an index exactly when more than half of the voters have', () => {
     fc.assert(
       fc.property(aMembership, fc.array(fc.nat({ max: 5 }), { minLength: 9, maxLength: 9 }), (membership, reached) => {
         const voters = votersIn(membership)
@@ -134,14 +134,14 @@ describe('a majority', () => {
   })
 })
 
-describe('members in the log', () => {
+describe('encoded memberships', () => {
   it('read back as they were written', () => {
     fc.assert(
       fc.property(aMembership, members => assert.deepEqual(decodeMembership(encodeMembership(members)), members)),
     )
   })
 
-  it('are members or an error, whatever the bytes', () => {
+  it('decode to sorted members or throw a ProtocolError, for arbitrary bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), bytes => {
         try {

@@ -75,8 +75,8 @@ function perform(progress: Progress, act: Act): void {
   }
 }
 
-describe('what a leader knows of a follower', () => {
-  it('keeps its relations, and never takes back what was acknowledged, whatever comes in whatever order', () => {
+describe('the replication progress of a follower', () => {
+  it('keeps its invariants and never lowers the match index, for events in any order', () => {
     fc.assert(
       fc.property(fc.array(anAct, { maxLength: 40 }), acts => {
         const progress = freshProgress(member, index(5))
@@ -90,7 +90,7 @@ describe('what a leader knows of a follower', () => {
     )
   })
 
-  it('begins by asking where the logs part, one append at a time', () => {
+  it('starts by probing for where the logs diverge, one append at a time', () => {
     const progress = freshProgress(member, index(9))
     assert.equal(isPaused(progress, settings), false)
     appendSent(progress, index(9), 1, 20, 0)
@@ -105,7 +105,7 @@ describe('what a leader knows of a follower', () => {
     assert.deepEqual([progress.state, progress.match, progress.next], ['replicate', 5, 6])
   })
 
-  it('runs ahead of the acks within a window of messages and of bytes', () => {
+  it('allows unacknowledged appends up to a limit of messages and of bytes', () => {
     const progress = freshProgress(member, index(1))
     acknowledged(progress, index(0))
     for (const last of [1, 2, 3]) appendSent(progress, index(last), 1, 20, 0)
@@ -118,7 +118,7 @@ describe('what a leader knows of a follower', () => {
     assert.equal(progress.inflight.length, 2, 'an empty append takes no room')
   })
 
-  it('goes back to asking when an append ahead was lost, and not for an old reject', () => {
+  it('returns to probing when an append was lost, but not for an outdated rejection', () => {
     const progress = freshProgress(member, index(1))
     acknowledged(progress, index(4))
     appendSent(progress, index(6), 2, 40, 0)
@@ -127,7 +127,7 @@ describe('what a leader knows of a follower', () => {
     assert.deepEqual([progress.state, progress.next, progress.inflightBytes], ['probe', 5, 0])
   })
 
-  it('goes back once until a later round is answered, however many appends are rejected', () => {
+  it('returns to probing only once per heartbeat round, however many appends are rejected', () => {
     const progress = freshProgress(member, index(1))
     acknowledged(progress, index(4))
     appendSent(progress, index(9), 5, 20, 0)
@@ -140,7 +140,7 @@ describe('what a leader knows of a follower', () => {
     assert.equal(rejected(progress, index(7), index(4), 3), true)
   })
 
-  it('sends nothing else while a snapshot is under way, and goes on behind it', () => {
+  it('pauses appends while a snapshot is sent, and continues after it', () => {
     const progress = freshProgress(member, index(1))
     becomeSnapshot(progress, snapshotAt(7), 3)
     assert.equal(isPaused(progress, settings), true)

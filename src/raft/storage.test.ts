@@ -7,7 +7,7 @@ import { decodeHardState, decodeRaftEntry, encodeHardState, encodeRaftEntry, ent
 
 const count = fc.maxSafeNat()
 
-describe('what Raft keeps on disk', () => {
+describe('a stored Raft entry or vote', () => {
   it('reads back as it was written', () => {
     const bytes = fc.uint8Array({ maxLength: 300 }).map(data => Buffer.from(data))
     fc.assert(
@@ -24,7 +24,7 @@ describe('what Raft keeps on disk', () => {
     )
   })
 
-  it('cut short or with something behind it is an error, never something else', () => {
+  it('throws a ProtocolError if it is truncated or has trailing bytes', () => {
     const entry = encodeRaftEntry({ term: 1 as Term, index: 2 as LogIndex, type: 1, data: Buffer.from('command') })
     const state = encodeHardState({ term: 3 as Term, votedFor: 1 as NodeId })
     for (const [bytes, decode] of [
