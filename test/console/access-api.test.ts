@@ -70,7 +70,7 @@ describe('a session', () => {
     assert.equal((await infoOf(ada)).authentication, 'required')
   })
 
-  it('sets no cookie, and challenges with Basic everyone but the console', async () => {
+  it('sets no cookie, and every client but the console gets a Basic challenge', async () => {
     await using broker = await startBroker({ http: true, users })
     const port = portOf(broker)
     assert.equal((await apiAt(port, asAda)('POST', '/api/v1/session', {})).headers['set-cookie'], undefined)
@@ -84,7 +84,7 @@ describe('a session', () => {
     }
   })
 
-  it('holds at every node, through a restart of each, until a logout at any of them', async () => {
+  it('is valid at every node, through a restart of each, until a logout at any of them', async () => {
     await using cluster = await startCluster({ http: true, users })
     const at = (id: number, headers: Record<string, string>) => apiAt(portOf(cluster.broker(id)), headers)
     const everywhere = (session: Record<string, string>) => Promise.all([1, 2, 3].map(id => listing(at(id, session))))
@@ -104,7 +104,7 @@ describe('a session', () => {
     assert.deepEqual(await everywhere(other), ['OK', 'OK', 'OK'])
   })
 
-  it('holds at every stateless node, also at one that was wiped, until the password changes', async () => {
+  it('is valid at every stateless node, also at one that was wiped, until the password changes', async () => {
     await using cluster = await startCluster({ http: true, users, stateless: true })
     const at = (id: number, headers: Record<string, string>) => apiAt(portOf(cluster.broker(id)), headers)
     const ada = await sessionAt(portOf(cluster.broker(1)), asAda)
@@ -116,7 +116,7 @@ describe('a session', () => {
     await eventually(slowestMsMax, 'the end of the session', async () => (await everywhere()) === ended)
   })
 
-  it('begins and ends on both sides of a network partition, and the other side follows when it heals', async () => {
+  it('can begin and end on either side of a network partition, and both sides agree when it heals', async () => {
     await using cluster = await startCluster({ http: true, users })
     const [one, three] = [portOf(cluster.broker(1)), portOf(cluster.broker(3))]
     const [first, second] = [await sessionAt(three, asAda), await sessionAt(one, asAda)]
@@ -158,7 +158,7 @@ describe('a session', () => {
     assert.deepEqual([await listing(again), await listing(admin)], ['LOGIN_REQUIRED', 'OK'])
   })
 
-  it('takes a running export with it when it ends', async () => {
+  it('aborts a running export when it ends', async () => {
     await using broker = await startBroker({ http: true, users })
     await broker.createTopic('large')
     // Far more than the sockets' buffers hold.
@@ -190,7 +190,7 @@ describe('a session', () => {
     }
   })
 
-  it('is logged at an address of the certificate, where a browser without its own is told so in words', async () => {
+  it('requires a client certificate if configured: the logged console URL tells a browser without one why', async () => {
     await using dir = await tempDir()
     const authority = await TestAuthority.make(dir.path)
     const files = await authority.files('node', { hosts: ['node.localhost'] })
@@ -269,10 +269,10 @@ describe('a broker process', () => {
   })
 })
 
-describe('the setting console', () => {
+describe('the console setting', () => {
   const record = { records: [{ value: 'a' }] }
 
-  it('read-only: refuses what a page produces, and leaves queues to programs', async () => {
+  it('read-only: refuses records from a web page, but accepts them from programs', async () => {
     await using broker = await startBroker({ http: true, console: 'read-only' })
     await broker.createTopic('mail')
     const produce = (headers = {}) =>
@@ -282,13 +282,13 @@ describe('the setting console', () => {
     assert.equal(await produce(), 'OK')
   })
 
-  it('off: serves no page, also to a browser', async () => {
+  it('off: serves no page, even to a browser', async () => {
     await using broker = await startBroker({ http: true, console: 'off' })
     const { headers } = await ask(portOf(broker), '/', { headers: { accept: 'text/html' } })
     assert.match(headers['content-type'] ?? '', /^application\/json/)
   })
 
-  it('takes no other value', async () => {
+  it('refuses any other value', async () => {
     await assert.rejects(startBroker({ console: false as never }), /console must be one of on, read-only, off/)
   })
 })
@@ -327,7 +327,7 @@ describe('ACLs', () => {
   const read = { principal: 'ada', operation: 'read', resourceType: 'topic', resourceName: 'orders' }
   const onCluster = { principal: 'ada', resourceType: 'cluster', resourceName: 'kafka-cluster' }
 
-  it('are created all or none, and deleted one by one', async () => {
+  it('are created atomically, and deleted by exact match', async () => {
     await using broker = await startBroker({ http: true, users })
     const admin = apiAt(portOf(broker), asAdmin)
     const list = async (query = '') => (await admin<AclList>('GET', `/api/v1/acls${query}`)).body.acls
@@ -352,7 +352,7 @@ describe('ACLs', () => {
     assert.deepEqual(body, { allowed: true, reason: 'not-enforced', acl: null })
   })
 
-  it('name the one that decides, as the broker then does', async () => {
+  it('are evaluated by the decision route as by the broker, and the deciding ACL is named', async () => {
     await using broker = await startBroker({ http: true, users })
     const admin = apiAt(portOf(broker), asAdmin)
     const write = { ...read, operation: 'write' }
@@ -387,7 +387,7 @@ describe('ACLs', () => {
     assert.deepEqual(await decide({ resourceName: 'orders-eu', principal: 'admin' }), [true, 'super-user', undefined])
   })
 
-  it('say in a preview what the client would lose', async () => {
+  it('have a preview that lists the permissions which the client would lose', async () => {
     await using broker = await startBroker({ http: true, users })
     const [admin, ada] = [apiAt(portOf(broker), asAdmin), apiAt(portOf(broker), asAda)]
     const alter = { ...onCluster, operation: 'alter' }

@@ -13,7 +13,7 @@ import { logIn } from './login.ts'
 const users = { admin: 'admin-secret', ada: 'pä:ss wörd' }
 
 describe('the login page', () => {
-  it('refuses a wrong password, leads to the URL that was asked for, and returns after the logout', async () => {
+  it('refuses a wrong password, leads to the requested URL, and appears again after a logout', async () => {
     await using broker = await startBroker({ http: true, users })
     await using tab = await openConsole(broker, '/access/acls?q=x')
     const { page } = tab
@@ -45,7 +45,7 @@ describe('the login page', () => {
     assert.equal(await status(), 401)
   })
 
-  it('repeats a logout that a balancer has lost, and says so if no node confirms it', async () => {
+  it('retries a logout that a load balancer has lost, and warns if no node confirms it', async () => {
     await using broker = await startBroker({ http: true, users })
     await using tab = await openConsole(broker, '/topics')
     const { page } = tab
@@ -68,7 +68,7 @@ describe('the login page', () => {
     await tab.check('logout-unconfirmed')
   })
 
-  it('returns when the password is changed, and when the session expires', async () => {
+  it('appears again when the password is changed, and when the session expires', async () => {
     await using broker = await startBroker({ http: true, users })
     await using tab = await openConsole(broker, '/access')
     await logIn(tab, 'ada', users.ada)
@@ -84,7 +84,7 @@ describe('the login page', () => {
     await other.page.getByText('Your session has ended.').waitFor()
   })
 
-  it('takes a token', async () => {
+  it('accepts an OAuth token', async () => {
     await using dir = await tempDir()
     const issuer = new TokenIssuer('key')
     const keys = join(dir.path, 'keys.json')
@@ -101,7 +101,7 @@ describe('the login page', () => {
   })
 })
 
-describe('the screen of users', () => {
+describe('the users screen', () => {
   it('creates the first user and stays logged in, then adds, changes and deletes another', async () => {
     await using broker = await startBroker({ http: true })
     await using tab = await openConsole(broker, '/access')
@@ -153,8 +153,8 @@ describe('the screen of users', () => {
   })
 })
 
-describe('the screen of ACLs', () => {
-  it('marks an ACL without effect, deletes only that one, and shows the ACLs of a new name', async () => {
+describe('the ACLs screen', () => {
+  it('marks an ACL that has no effect, deletes only that one, and shows the existing ACLs of a new user', async () => {
     await using broker = await startBroker({ http: true, users })
     await broker.addRule({ user: 'system:billing', operations: 'read', topic: 'orders', isDenied: true })
     await broker.addRule({ user: 'bob', operations: 'write', topic: 'orders' })

@@ -57,7 +57,7 @@ test('a user who may see one topic learns nothing of the others, and may not dra
     assert.equal((await ada(method, '/api/v1/cluster/nodes/2/drain', {})).status, 403)
 })
 
-test('every node tells the same chain and timeline; bad input is refused; a node that is cut off is not known', async () => {
+test('all nodes return the same chain and timeline, refuse bad input, and report a partitioned node as unknown', async () => {
   await using cluster = await startCluster({ http: true })
   await cluster.createTopic('orders', { partitions: 3, configs: { 'tidelog.segment.records': 5 } })
   for (let i = 0; i < 3; i++) await fill(cluster.broker(1), 'orders', [3, 3, 3])

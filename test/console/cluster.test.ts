@@ -7,7 +7,7 @@ import { portOf } from './groups.ts'
 
 const card = ({ page }: ConsoleTab, id: number) => page.getByRole('region', { name: `Node ${id}`, exact: true })
 
-test('a drain asks first, says why it cannot work, shows its end, and can be cancelled', async () => {
+test('a drain asks for confirmation, says why it is refused, shows its completion, and can be cancelled', async () => {
   await using cluster = await startCluster({ http: true, racks: ['<img src=x>', 'b', 'c'] })
   await cluster.createTopic('orders', { partitions: 6 })
   await cluster.broker(1).produce('orders', [{ value: 'one' }])
@@ -45,7 +45,7 @@ test('a drain asks first, says why it cannot work, shows its end, and can be can
   await page.getByRole('button', { name: 'Drain node 3' }).waitFor()
 })
 
-test('a node that goes away is shown as down with what it lacks; so is the node that serves the page', async () => {
+test('a dead node is shown as down with its missing replicas, and a banner appears if the serving node dies', async () => {
   await using cluster = await startCluster({ http: true })
   await cluster.createTopic('orders', { partitions: 3 })
   await cluster.broker(1).produce('orders', [{ value: 'one' }])
@@ -72,7 +72,7 @@ test('a node that goes away is shown as down with what it lacks; so is the node 
   assert.match(other ?? '', new RegExp(`^http://[^/]+:${portOf(cluster.broker(2).http)}/#/cluster$`))
 })
 
-test('a stateless cluster shows its store and what that costs', async () => {
+test('a stateless cluster shows its object store and the monthly cost', async () => {
   await using cluster = await startCluster({ http: true, stateless: true })
   await cluster.createTopic('orders', { partitions: 3, configs: { 'tidelog.segment.records': 2 } })
   for (let i = 0; i < 18; i++)

@@ -149,7 +149,7 @@ const isChange = (request: Request) => isWrite(request) && !/\/(session|preview)
 const users = { admin: 'admin-secret', ada: 'ada-secret' }
 
 describe('every route', () => {
-  it('succeeds for a super user, and responds as described', async () => {
+  it('succeeds for a super user, and responds as the OpenAPI description says', async () => {
     await using cluster = await startCluster({
       brokers: 2,
       http: true,
@@ -208,7 +208,7 @@ describe('every route', () => {
     assert.deepEqual([...unseen], ['POST /api/v1/groups/{name}/discard'])
   })
 
-  it('needs a login where there are users, except those that say nothing about the data', async () => {
+  it('requires authentication if the broker has users, except the routes that reveal no data', async () => {
     await using broker = await startBroker({ http: true, users })
     const open = [
       '/',
@@ -349,7 +349,7 @@ describe('every route', () => {
     assert.deepEqual(await showing(), ['GET /api/v1/topics/{name}', 'GET /api/v1/topics/{name}/configs'])
   })
 
-  it('refuses a foreign Host; and changes and records to a foreign page, and off loopback without a login', async () => {
+  it('refuses foreign hosts and origins, and serves no records or changes to unauthenticated remote clients', async () => {
     await using broker = await startBroker({ http: true })
     const requests = requestsFor(await populate(broker, 'some'))
     const as = (headers: Record<string, string>) => apiAt(portOf(broker.http), headers)
@@ -381,7 +381,7 @@ describe('every route', () => {
     assert.deepEqual(await outcomes(apiAt(portOf(broker.http), admin), added), { WRITES_DISABLED: keysOf(added) })
   })
 
-  it('that the console has added is gone if the console is off', async () => {
+  it('that only the console needs is absent if the console is off', async () => {
     await using broker = await startBroker({ http: true, console: 'off' })
     const requests = requestsFor(await populate(broker, 'some'))
     const found = await outcomes(apiAt(portOf(broker.http)), requests)

@@ -46,7 +46,7 @@ describe('a web page at the WebSocket', () => {
     assert.deepEqual(await from('http://site.example', 'site.example'), refused)
   })
 
-  it('only reads if the console is read-only, while a program still writes', async () => {
+  it('can only read if the console is read-only, while a program can still write', async () => {
     await using broker = await startBroker({ http: true, text: true, console: 'read-only' })
     const port = portOf(broker.http)
     assert.deepEqual(await repliesTo(port, ['REGISTER t', 'PUT t one']), ['OK', 'OK'])
@@ -114,7 +114,7 @@ describe('--metrics-port', () => {
     assert.match((await ask(httpPort, '/api/v1/topics/1/records')).text, /secret/)
   })
 
-  it('works without the HTTP port, and asks for the same login', async () => {
+  it('works without the HTTP port, and requires the same authentication for metrics', async () => {
     await using dir = await tempDir()
     const env = { TIDELOG_FIRST_USER: 'admin:admin-secret', TIDELOG_METRICS_PORT: '0' }
     await using tidelog = await Tidelog.start({ dataDir: dir.path, env })

@@ -90,7 +90,7 @@ test('the fields of a value with a schema are those of its decoded form, and bad
     assert.equal((await get(query)).status, 400)
 })
 
-test("a super user ends a user's sessions, and the audit topic shows who did what", async () => {
+test("a super user ends a user's sessions, and the audit topic shows each action with its user", async () => {
   await using dir = await tempDir()
   const issuer = new TokenIssuer('key')
   await writeFile(join(dir.path, 'keys.json'), issuer.keySet)

@@ -36,7 +36,7 @@ async function shownLines({ page }: ConsoleTab): Promise<string[]> {
   return page.locator('.first-steps .code-block > .text').allTextContents()
 }
 
-test('the lines for a first record work, and the overview then shows the topic', async () => {
+test('the commands for a first record work, and the overview then shows the topic', async () => {
   await using broker = await startBroker({ http: true, configs: { 'auto.create.topics.enable': false } })
   await using tab = await openConsole(broker)
   const lines = await shownLines(tab)
@@ -50,7 +50,9 @@ test('the lines for a first record work, and the overview then shows the topic',
   assert.equal(tab.path, '/topics/hello/records')
 })
 
-test('with TLS and users the lines authenticate, and hold no password', { skip: withoutKcat }, async () => {
+test('with TLS and users, the commands for a first record authenticate and contain no password', {
+  skip: withoutKcat,
+}, async () => {
   const password = 'it’s $ecret'
   await using broker = await startBroker({ http: true, tls: true, users: { ada: password } })
   await using tab = await openConsole(`https://${broker.http}`, '/', { ignoreHTTPSErrors: true })
@@ -67,7 +69,9 @@ test('with TLS and users the lines authenticate, and hold no password', { skip: 
   assert.equal(await paste(lines, { KAFKA_PASSWORD: password }, { CA_FILE: broker.tlsFor().ca }), record.repeat(3))
 })
 
-test('with client certificates the lines present one', { skip: withoutKcat }, async () => {
+test('the commands for a first record present a client certificate if the broker requires one', {
+  skip: withoutKcat,
+}, async () => {
   await using broker = await startBroker({ http: true, tls: { clientAuth: 'required' } })
   const { ca, cert, key } = broker.tlsFor('ada')
   const [response] = await once(

@@ -8,7 +8,7 @@ import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 import { openConsole } from './browser.ts'
 
-test('a newcomer sends a record with the line from the overview, and finds it by its text', async () => {
+test('a new user sends a record with the command from the overview, and finds it by its text', async () => {
   await using dir = await tempDir()
   await using tidelog = await Tidelog.start({ dataDir: dir.path, httpPort: 0 })
   const [, url = ''] = await tidelog.logs(/the console is at (http:\/\/localhost:\d+\/)/)

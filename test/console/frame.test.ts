@@ -56,7 +56,7 @@ test('the theme follows the system until the user chooses one', async () => {
   assert.equal(await ground(), light)
 })
 
-test('a hidden tab asks for nothing, and catches up when it is shown', async () => {
+test('a hidden tab sends no requests, and catches up when it is shown', async () => {
   await using broker = await startBroker({ http: true })
   await broker.createTopic('before')
   await using tab = await openConsole(broker, '/nowhere')
@@ -85,7 +85,7 @@ test('a hidden tab asks for nothing, and catches up when it is shown', async () 
   assert.match(banner, /since 12:00:00 UTC/)
 })
 
-test('a node that goes away leaves its data under a banner, which goes when a node is back', async () => {
+test('a banner appears over the last data when the node goes down, and disappears when a node is back', async () => {
   await using broker = await startBroker({ http: true })
   await broker.createTopic('tides')
   await using tab = await openConsole(broker, '/topics')
@@ -143,7 +143,7 @@ test("the console works below a proxy's path prefix", async () => {
   }
 })
 
-test('the browser refuses markup in strings, and the kit notices that, overflow and missing labels', async t => {
+test('the browser refuses HTML strings, and the test kit detects that, overflow and missing labels', async t => {
   t.mock.method(console, 'error', () => {})
   await using broker = await startBroker({ http: true })
   await using tab = await openConsole(broker, '/nowhere')

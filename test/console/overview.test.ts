@@ -6,7 +6,7 @@ import { openConsole } from './browser.ts'
 import { commit, fill } from './groups.ts'
 import { logIn } from './login.ts'
 
-test('rates, lag and the groups that lag most; a lost node leaves its part unknown', async () => {
+test('the overview shows rates, lag and the groups that lag most, and marks the share of a dead node as unknown', async () => {
   await using cluster = await startCluster({ http: true })
   const broker = cluster.broker(1)
   await cluster.createTopic('orders', { partitions: 3 })

@@ -36,7 +36,7 @@ test('a queue whose workers are not members is not called empty, and has no coun
   assert.doesNotMatch(String(await page.getByRole('main').textContent()), /empty|members/i)
 })
 
-test('finished jobs after the first unfinished one are not painted as lag', async () => {
+test('finished jobs after the first unfinished one are not drawn as lag', async () => {
   await using broker = await busyQueue()
   await using tab = await openConsole(broker, '/queues/senders')
   const [bar, finished] = [tab.page.locator('.log-bar'), tab.page.locator('.log-before')]

@@ -7,7 +7,7 @@ import { readRecordFile } from '../../src/console/records/record-file.ts'
 const read = (content: string | Buffer) => readRecordFile(Buffer.from(content), null)
 const exported = (fields: object) => JSON.stringify({ topic: 't', partition: 1, offset: 7, timestampMs: 5, ...fields })
 
-test('however an editor saved a file, its records are the same', () => {
+test('a file gives the same records with any line endings, byte order mark or UTF-16 encoding', () => {
   const lines = ['Grüße', '007', '{"a":1}']
   const records = [
     exported({ key: 'é', value: null }),
@@ -92,7 +92,7 @@ test('records that were never committed are not produced again, and the user is 
   assert.deepEqual(notes, ['2 records are left out: their transactions were not committed.'])
 })
 
-test('the tree keeps digits, order and repeated names, and takes no nesting that would overflow the stack', () => {
+test('the JSON tree keeps digits, order and duplicate names, and refuses nesting that would overflow the stack', () => {
   assert.deepEqual(parseJson(' {"2":9007199254740993, "1":[1.10,"a\\"]"],"1":null}'), {
     type: 'object',
     members: [

@@ -48,7 +48,7 @@ async function exported(api: Api, query = ''): Promise<Record<string, unknown>[]
     .map(line => JSON.parse(line))
 }
 
-test('every codec is read and searched; a batch that is corrupt or decompresses to too much is named and passed', async () => {
+test('every codec is read and searched; a batch that is corrupt or decompresses too large is reported and skipped', async () => {
   await using broker = await startBroker({ http: true })
   await using client = await KafkaClient.connect(portOf(broker.bootstrap))
   const api = apiAt(portOf(broker.http))
@@ -83,7 +83,7 @@ test('every codec is read and searched; a batch that is corrupt or decompresses 
   assert.equal((await walk(api)).length, 6)
 })
 
-test('a 10 MiB value is cut in previews, found by its last bytes, and downloaded and exported whole', async () => {
+test('a 10 MiB value is truncated in previews, found by its last bytes, and downloaded and exported whole', async () => {
   await using broker = await startBroker({ http: true })
   const api = apiAt(portOf(broker.http))
   await broker.createTopic('t', { configs: { 'max.message.bytes': 11 << 20 } })
@@ -105,7 +105,7 @@ test('a 10 MiB value is cut in previews, found by its last bytes, and downloaded
   for (const path of ['2/value', '3']) assert.equal((await api('GET', `${at}/${path}`)).body['code'], 'UNKNOWN_RECORD')
 })
 
-test('an export has what paging from its start would show', async () => {
+test('an export selects records by search, time, offset and partition, and can be CSV', async () => {
   await using broker = await startBroker({ http: true })
   const api = apiAt(portOf(broker.http))
   await broker.createTopic('t', { partitions: 2 })
@@ -122,7 +122,7 @@ test('an export has what paging from its start would show', async () => {
   assert.equal(text, `${head}"t";0;0;${new Date(timestampMs).toISOString()};;"v0";;;\r\n`)
 })
 
-test('wrong requests are refused with their cause, also where there is no record', async () => {
+test('invalid requests are refused with the reason, even on an empty topic', async () => {
   await using broker = await startBroker({ http: true })
   const api = apiAt(portOf(broker.http))
   await broker.createTopic('t')
@@ -170,7 +170,7 @@ test('reading needs Read on the topic, and does not tell whether a hidden topic 
   }
 })
 
-test('what a search reads counts against the fetch quota, although it returns nothing', async () => {
+test('the bytes that a search reads count against the fetch quota, even if it finds nothing', async () => {
   await using broker = await startBroker({ http: true })
   await using client = await KafkaClient.connect(portOf(broker.bootstrap))
   const api = apiAt(portOf(broker.http))
@@ -187,7 +187,7 @@ test('what a search reads counts against the fetch quota, although it returns no
   for (const path of ['records', 'export']) assert.equal((await api('GET', `/api/v1/topics/t/${path}`)).status, 429)
 })
 
-test('compacted and trimmed logs page both ways, and a cursor that a trim has overtaken continues at the start', async () => {
+test('compacted and trimmed logs page both ways, and a cursor below the log start continues at the start', async () => {
   await using broker = await startBroker({ http: true, configs: { 'log.cleaner.backoff.ms': 50 } })
   await using client = await KafkaClient.connect(portOf(broker.bootstrap))
   const api = apiAt(portOf(broker.http))

@@ -103,7 +103,7 @@ test('a search shows its progress, can be cancelled and continued, and finds a r
   await page.getByText('No record matches').waitFor()
 })
 
-test('markup, control characters, invalid UTF-8, 10 MiB, tombstones and transactions are shown for what they are', async () => {
+test('HTML, control characters, invalid UTF-8, 10 MiB values, tombstones and transactions are displayed correctly', async () => {
   await using broker = await startBroker({ http: true })
   await broker.createTopic('odd', { configs: { 'max.message.bytes': 11 << 20 } })
   const markup = '<img src=x onerror=alert(1)><script>alert(2)</script>'
@@ -209,7 +209,7 @@ test('a record and a file are produced, arrive live, and an export can be produc
   assert.deepEqual(await recordsOf('copy'), await recordsOf('notes'))
 })
 
-test('the live view passes over a burst and says so, and keeps its records when the node goes away', async () => {
+test('the live view skips part of a burst and says so, and keeps its records when the node goes down', async () => {
   await using broker = await startBroker({ http: true })
   await broker.createTopic('busy')
   await using tab = await openConsole(broker, '/topics/busy/records')

@@ -13,7 +13,7 @@ import { logIn } from './login.ts'
 const users = { admin: 'admin-secret', ada: 'ada-secret' }
 
 describe('the console', () => {
-  it('that is read-only lets users log in and look, and says why its buttons are disabled', async () => {
+  it('in read-only mode lets users log in and browse, and says why its buttons are disabled', async () => {
     await using broker = await startBroker({ http: true, users, console: 'read-only' })
     await using tab = await openConsole(broker, '/access')
     await logIn(tab, 'admin', users.admin)
@@ -44,7 +44,7 @@ describe('the console', () => {
     await tab.check('not-local')
   })
 
-  it('gives a page on another port of the same host no session, no record and no way to change something', async () => {
+  it('gives a page on another port of the same host no session, no records and no write access', async () => {
     await using broker = await startBroker({ http: true })
     await broker.createTopic('orders')
     const received: string[] = []
@@ -81,7 +81,7 @@ describe('the console', () => {
     assert.ok(received.length >= 2 && !received.join().includes(session))
   })
 
-  it('is not served under a foreign name that resolves to this machine', async () => {
+  it('is not served under a foreign host name that resolves to this machine', async () => {
     await using broker = await startBroker({ http: true })
     const args = ['--disable-background-networking', '--no-proxy-server', '--host-resolver-rules=MAP * 127.0.0.1']
     await using browser = await chromium.launch({ executablePath: chromiumPath ?? '', args })

@@ -68,7 +68,7 @@ test('a schedule whose tick cannot add its job says why, and a read-only console
   await tab.check('schedule-stuck')
 })
 
-test('a user sees the schedules of the topics that it may describe, by page, and removes those it may write', async () => {
+test('a user sees the schedules of topics with Describe in pages, and can remove those of topics with Write', async () => {
   await using broker = await startBroker({ http: true, configs, users })
   for (const topic of ['own', 'seen', 'secret']) {
     await broker.createTopic(topic)

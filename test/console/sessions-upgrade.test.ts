@@ -18,7 +18,7 @@ import { eventually, slowestMsMax } from '../support/waiting.ts'
 const skip = isHistoryMissing('001570d')
 const env = { TIDELOG_FIRST_USER: 'admin:low water' }
 
-test('a login holds at the upgraded nodes, leaves nothing on a disk, and does not prevent a downgrade', {
+test('a session works at upgraded nodes, leaves nothing on disk, and does not prevent a downgrade', {
   skip,
 }, async () => {
   await using source = await tempDir()
@@ -59,7 +59,7 @@ test('a login holds at the upgraded nodes, leaves nothing on a disk, and does no
   await assertNoTrace(dir.path, [atNew, kept])
 })
 
-test('release 0.6.0 gets no session with groups, its own sessions do not skip them, and health names it', {
+test('sessions with groups are not shared with a node of release 0.6.0 in either direction, and health names it', {
   skip: isHistoryMissing('1db316c'),
 }, async () => {
   await using source = await tempDir()
@@ -95,7 +95,7 @@ test('release 0.6.0 gets no session with groups, its own sessions do not skip th
   assert.doesNotMatch(await health(), /CONFIGS_DIFFER/)
 })
 
-test('a backup has nothing of a session, and a broker that is restored from it accepts none', async () => {
+test('a backup contains no trace of a session, and a restored broker refuses the session', async () => {
   await using dir = await tempDir()
   const at = (name: string) => join(dir.path, name)
   await using tidelog = await Tidelog.start({ dataDir: at('data'), httpPort: 0, env })

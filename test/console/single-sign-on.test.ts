@@ -56,7 +56,7 @@ function assertOnlyProviderVisited(tab: ConsoleTab): void {
     assert.ok(fault.startsWith(`request to another origin: ${provider.issuer}/`), fault)
 }
 
-it("leads back to the screen that the user wanted, with the permissions of the user's groups", async () => {
+it("single sign-on returns to the requested screen, with the permissions of the user's groups", async () => {
   await using tab = await openConsole(consoleUrl, '/topics')
   const { page } = tab
   await button(page).waitFor()
@@ -73,7 +73,7 @@ it("leads back to the screen that the user wanted, with the permissions of the u
   assertOnlyProviderVisited(tab)
 })
 
-it('recovers from the Back button and a cancelled login, while another tab logs in too', async () => {
+it('single sign-on recovers from the Back button and a cancelled login, while another tab also logs in', async () => {
   await using tab = await openConsole(consoleUrl, '/topics')
   const { page } = tab
   await button(page).click()
@@ -92,7 +92,7 @@ it('recovers from the Back button and a cancelled login, while another tab logs 
   assertOnlyProviderVisited(tab)
 })
 
-it("does not finish a login that began elsewhere, as from a stranger's link", async () => {
+it('single sign-on does not finish a login that began in another browser', async () => {
   const begun = await fetch(`${consoleUrl}api/v1/session/sso`)
   const query = await provider.visit(((await begun.json()) as { login: { url: string } }).login.url, 'admin')
   await using tab = await openConsole(`${consoleUrl}?${query}`)

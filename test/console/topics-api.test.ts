@@ -62,7 +62,7 @@ test('the list of topics is filtered, sorted and paged, and has sizes, groups an
     assert.match(await refused('GET', `summaries/topics?${query}`), /^400 /, query)
 })
 
-test('wrong changes are refused with their cause, and change nothing', async () => {
+test('invalid changes are refused with the reason, and change nothing', async () => {
   await using broker = await startBroker({ http: true, configs })
   const { get, ok, refused } = clientOf(broker)
   await ok('POST', 'topics', { name: 'orders', partitions: 2 })
@@ -115,7 +115,7 @@ test('wrong changes are refused with their cause, and change nothing', async () 
   assert.ok((await get<T.TopicConfigs>('topics/orders/configs')).configs.every(({ source }) => source !== 'topic'))
 })
 
-test('groups of every kind show their members, and are neither reset nor deleted while they have some', async () => {
+test('groups of every type show their members, and cannot be reset or deleted while they have members', async () => {
   await using broker = await startBroker({ http: true, configs })
   const { get, ok, refused } = clientOf(broker)
   await broker.createTopic('orders', { partitions: 2 })
@@ -236,7 +236,7 @@ describe('in a cluster', () => {
   })
   after(() => cluster.close())
 
-  test('of users who change one config at different nodes, one succeeds and the others are told', async () => {
+  test('of concurrent changes to one config at different nodes, one succeeds and the others get a conflict', async () => {
     await at(1).ok('POST', 'topics', { name: 'raced' })
     let from: string | null = null
     for (let round = 0; round < 10; round++) {
@@ -262,7 +262,7 @@ describe('in a cluster', () => {
     )
   })
 
-  test('no change reaches a newer topic of the same name', async () => {
+  test('no change is applied to a newer topic of the same name', async () => {
     const { id } = await at(1).ok<{ id: string }>('POST', 'topics', { name: 'reborn' })
     await commit(cluster.broker(1), 'survivor', 'reborn', [0])
     await commit(cluster.broker(1), 'survivor', 'raced', [0])
@@ -281,7 +281,7 @@ describe('in a cluster', () => {
     assert.partialDeepStrictEqual(await at(3).get('summaries/topics/reborn'), { records: 5, partitions: 1 })
   })
 
-  test('any node grows and trims a topic, and resets and deletes a group, exactly as previewed', async () => {
+  test('any node expands and trims a topic, and resets and deletes a group, exactly as previewed', async () => {
     const firstMs = Date.now() - 600_000
     await at(1).ok('POST', 'topics', { name: 'orders', partitions: 1 })
     await at(2).ok('POST', 'topics/orders/partitions', { count: 3 })
@@ -358,7 +358,7 @@ describe('in a cluster', () => {
     }
   })
 
-  test('what a lost leader had is unknown, not zero', async () => {
+  test('the size and lag of a partition without a leader are reported as unknown, not as zero', async () => {
     await at(1).ok('POST', 'topics', { name: 'single', partitions: 1, replicationFactor: 1 })
     await fill(cluster.broker(1), 'single', [10])
     await commit(cluster.broker(1), 'reader', 'single', [2])

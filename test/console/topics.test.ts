@@ -69,7 +69,7 @@ test('topics are created, listed, filtered, sorted and paged', async () => {
   await page.locator('tbody tr:first-child', { hasText: 'orders' }).waitFor()
 })
 
-test('a topic is grown, trimmed and deleted, but not a newer one of its name', async () => {
+test('a topic is expanded, trimmed and deleted, and a deletion spares a newer topic of the same name', async () => {
   await using broker = await startBroker({ http: true })
   await broker.createTopic('orders', { partitions: 3 })
   await fill(broker, 'orders', [500, 400, 50])
@@ -118,7 +118,7 @@ test('a topic is grown, trimmed and deleted, but not a newer one of its name', a
   await page.getByText('There is no such topic').waitFor()
 })
 
-test('the second of two users who change one config is told, also at another node', async () => {
+test('the second of two users who change one config sees a conflict, even through another node', async () => {
   await using cluster = await startCluster({ brokers: 3, http: true })
   await cluster.createTopic('orders', { partitions: 3, configs: { 'max.message.bytes': 2_097_152 } })
   await using tab = await openConsole(cluster.broker(1), '/topics/orders/configs?q=.b')
@@ -194,7 +194,7 @@ test('a user who may describe one topic sees that topic, and no change is offere
   await page.getByText('needs DESCRIBE on the topic').waitFor()
 })
 
-test('what goes in and what goes out are both in bytes per second', async () => {
+test('the inbound and outbound rates of a topic are both shown in bytes per second', async () => {
   await using broker = await startBroker({ http: true })
   await broker.createTopic('orders')
   await broker.createTopic('idle')
