@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { image, linesUnder, Operator, rolledOut, skip, tidelog, upgrade } from './operator.ts'
 
-describe('one pod with IPv6', { skip }, () => {
+describe('a Helm release that begins with one pod, on IPv6', { skip }, () => {
   const operator = new Operator()
   const type = operator.type.bind(operator)
   before(() => operator.start('--ipv6'))
   after(() => operator.stop())
 
-  it('starts with a user’s Secret, which stays as it is, and a generated certificate', async () => {
+  it('starts with a generated certificate, and leaves the user’s Secret unchanged', async () => {
     await type('kubectl create namespace streaming', ...linesUnder('Argo CD and helm template'))
     const secret = await type('kubectl get secret tidelog -o yaml')
     const notes = await type(`helm install tidelog deploy/helm/tidelog --set image=${image},replicas=1 --wait`)
@@ -18,7 +18,7 @@ describe('one pod with IPv6', { skip }, () => {
     assert.equal(await type('kubectl get secret tidelog -o yaml'), secret)
   })
 
-  it('grows, loses its volume while DNS has its old address, and founds no second cluster', async () => {
+  it('grows, and founds no second cluster when the first pod loses its volume while DNS is stale', async () => {
     await type(
       'kubectl scale statefulset tidelog --replicas=3',
       rolledOut,
@@ -32,12 +32,12 @@ describe('one pod with IPv6', { skip }, () => {
     await operator.assertWhole()
   })
 
-  it('goes back to Helm after kubectl scale', async () => {
+  it('can be upgraded with Helm again after kubectl scale', async () => {
     await operator.isRefused(upgrade, /needs its first three pods/)
     await operator.writeDuring(type(`${upgrade} --set replicas=3 --wait`, rolledOut))
   })
 
-  it('adds a pod without a crash while DNS remembers that its name does not exist', async () => {
+  it('adds a pod without a crash while DNS caches that its name does not exist', async () => {
     await type('! getent ahosts tidelog-3.tidelog-nodes.streaming.svc.cluster.local && echo 600000 >dns-cache-ms')
     await type(`${upgrade} --set replicas=4 --force-conflicts`)
     await operator.untilLogged('cannot reach it', 3)

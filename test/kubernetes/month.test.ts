@@ -6,7 +6,7 @@ import { after, before, describe, it } from 'node:test'
 import { blocksOf } from '../operations/page.ts'
 import { image, linesUnder, Operator, page, rolledOut, skip, tidelog, upgrade } from './operator.ts'
 
-describe('a release with generated Secrets', { skip }, () => {
+describe('a Helm release with generated Secrets', { skip }, () => {
   const operator = new Operator()
   const type = operator.type.bind(operator)
   const secrets = (names = 'tidelog tidelog-generated-ca tidelog-generated-tls') =>
@@ -84,7 +84,7 @@ describe('a release with generated Secrets', { skip }, () => {
     assert.match(await type(`${tidelog} cluster health --wait 2m`), /metadata survives the loss of: 1 node, 0 machines/)
   })
 
-  it('takes a fix for a rollout that is stuck at its last pod, and the values for pods', async () => {
+  it('accepts a fix for a rollout that is stuck at its last pod, and applies the values for pods', async () => {
     await type(`${upgrade} --set image=tidelog:missing`)
     await operator.until('kubectl get pod tidelog-2 | grep ErrImagePull')
     const volumeMounts = [{ name: 'extra', mountPath: '/extra' }]
@@ -165,7 +165,7 @@ describe('a release with generated Secrets', { skip }, () => {
     await operator.assertWhole()
   })
 
-  it('generates nothing in place of a lost Secret or of a user’s', async () => {
+  it('refuses to regenerate a lost Secret, or to overwrite a user’s Secret', async () => {
     await type('kubectl delete secret tidelog-generated-ca')
     await operator.isRefused(`${upgrade} --set tls.renewal=2`, /would not trust a new CA/)
     await type('kubectl annotate secret tidelog-generated-tls tidelog/generated-')

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { image, linesUnder, Operator, skip, tidelog } from './operator.ts'
 
-describe('an upgrade that fails', { skip }, () => {
+describe('a Helm upgrade whose apply hook fails', { skip }, () => {
   const operator = new Operator()
   const type = operator.type.bind(operator)
   const upgrade = (tag: number, configs: object) =>
@@ -17,7 +17,7 @@ describe('an upgrade that fails', { skip }, () => {
   })
   after(() => operator.stop())
 
-  it('adds no pod for a rollback to stop, if apply needs --allow', async () => {
+  it('adds no pod that a rollback would have to stop, if apply needs --allow', async () => {
     await operator.isRefused(`${upgrade(2, day)} --set replicas=3 --rollback-on-failure`, /rolled back/)
     assert.equal(await nodes(), `${image} 1`)
   })
@@ -37,7 +37,7 @@ describe('an upgrade that fails', { skip }, () => {
     assert.match(await nodes(), /:3 3$/)
   })
 
-  it('is not blocked while the cluster cannot answer', async () => {
+  it('is not blocked while the cluster is down', async () => {
     await type('kubectl delete statefulset tidelog --cascade=foreground', upgrade(3, day))
     assert.match(await type('kubectl logs job/tidelog-apply-check'), /The upgrade continues/)
   })

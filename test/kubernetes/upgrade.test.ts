@@ -11,7 +11,7 @@ import { image, Operator, rolledOut, skip, upgrade } from './operator.ts'
 
 const released = 'bfb291b'
 
-describe('a release with its own Secret', { skip: skip || isHistoryMissing(released) }, () => {
+describe('a Helm release with its own Secret', { skip: skip || isHistoryMissing(released) }, () => {
   const operator = new Operator()
   const type = operator.type.bind(operator)
   const template = `helm template tidelog deploy/helm/tidelog --set image=${image}`
@@ -58,12 +58,12 @@ describe('a release with its own Secret', { skip: skip || isHistoryMissing(relea
     await operator.assertWhole()
   })
 
-  it('is refused a scale-down by the hook', async () => {
+  it('cannot be scaled down to one pod, because the hook refuses', async () => {
     assert.match(await preSync(''), /Complete/)
     assert.match(await preSync(',replicas=1'), /Failed.*needs its first three pods/s)
   })
 
-  it('gets no defaults in the fields that server-side apply compares as a whole', async () => {
+  it('gets no Kubernetes defaults in the fields that server-side apply compares as a whole', async () => {
     const wanted = objectsOf(await type(`${template} --no-hooks`))
     const { items: live } = JSON.parse(await type('kubectl get statefulset,networkpolicy -o json'))
     const [ofChart, ofCluster] = [wanted, live as typeof wanted].map(objects => {

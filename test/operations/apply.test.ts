@@ -33,7 +33,7 @@ async function refusal(cli: Cli, text: string, ...flags: string[]): Promise<stri
   return stderr
 }
 
-test('the example of the manual is previewed, applied, and then makes no difference', async () => {
+test('the example of the manual is previewed and applied, and applying it again changes nothing', async () => {
   assert.equal(blocksOf('docs/apply.md')[0]?.text.trim(), example.trim())
   await using broker = await started(secured)
   const cli = broker.as(admin)
@@ -56,7 +56,7 @@ quotas: [{ user: shop, configs: { request_percentage: 99.5 } }, { ip: <default>,
   assert.match(await refusal(broker.as(shop), example), /line 2: .*AUTHORIZATION_FAILED/)
 })
 
-test('nothing changes unless the broker accepts the whole file, and each risk is allowed', async () => {
+test('nothing changes unless the broker accepts the whole file and --allow names each risk', async () => {
   await using broker = await started({ ...secured, set: { 'allow.everyone.if.no.acl.found': 'true' } })
   const cli = broker.as(admin)
   assert.match(await refusal(cli, example), /line 8: .*open to all so far; this needs --allow less-access/)
@@ -89,7 +89,7 @@ acls: [{ user: a, operations: read, topic: orders }, { user: shop, operations: w
   assert.equal(await apply(broker.as('admin:other-pass'), risky), '')
 })
 
-test('the first user needs its flag, and the command continues as that user', async () => {
+test('creating the first user needs --allow first-user, and the command continues as that user', async () => {
   await using broker = await started()
   const file = join(broker.path, 'all.yaml')
   writeFileSync(join(broker.path, 'admin'), 'admin-pass\r\n')
@@ -100,7 +100,7 @@ test('the first user needs its flag, and the command continues as that user', as
   assert.equal(await broker.as(admin).text(['apply', file]), '')
 })
 
-test('the first user of a tenant needs the flag too, and can apply the tenant’s file', async () => {
+test('the first user of a tenant also needs --allow first-user, and can apply the tenant’s file', async () => {
   await using broker = await started(secured)
   await broker.as(admin).text(['tenant', 'add', 'acme'])
   const users = 'users: [{ name: acme/boss, passwordEnv: OTHER }, { name: acme/app, passwordEnv: OTHER }]'
@@ -113,7 +113,7 @@ acls: [{ user: acme/app, operations: read, topic: acme.t }]`
   assert.equal(await apply(broker.as('acme/boss:other-pass'), text), '')
 })
 
-test('a password that a listener cannot compare is no difference', async () => {
+test('a password that cannot be compared on a listener without SASL is not reported as changed', async () => {
   await using broker = await started({
     ...secured,
     set: { listeners: 'PLAINTEXT://127.0.0.1:0', 'super.users': 'User:ANONYMOUS' },
@@ -125,7 +125,7 @@ test('a password that a listener cannot compare is no difference', async () => {
   assert.match(await apply(broker.as(''), example, '--allow', 'password-change'), /^~ user shop/)
 })
 
-test('two runs at once wait for the broker, and outlast its crash', async () => {
+test('two concurrent runs with --wait wait for the broker, and survive its crash', async () => {
   await using dir = await tempDir()
   const options = { dataDir: dir.path, port: await steadyPort() }
   const text = JSON.stringify({ topics: Array.from({ length: 400 }, (_, at) => ({ name: `t${at}`, partitions: 2 })) })
@@ -141,7 +141,7 @@ test('two runs at once wait for the broker, and outlast its crash', async () => 
   assert.equal(await apply(cliAt(second), text), '')
 })
 
-test('the replication factor is compared rightly while a node is down', async () => {
+test('the replication factor is compared correctly while a node is down', async () => {
   await using all = await site()
   const cli = cliAt(all.first)
   const file = (factor: number, configs = '') =>
@@ -160,7 +160,7 @@ test('the replication factor is compared rightly while a node is down', async ()
   assert.match(await apply(cli, file(3, 'min.insync.replicas: 3'), '--wait', '1m'), /Factor 2 -> 3\n.*insync/)
 })
 
-test('many topics share their requests, and keep their own errors and their order', async () => {
+test('many topics are batched into few requests, and keep their own errors and their order', async () => {
   await using dir = await tempDir()
   await using broker = await Tidelog.start({ dataDir: dir.path, httpPort: 0 })
   const cli = cliAt(broker)

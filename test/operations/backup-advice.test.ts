@@ -27,7 +27,7 @@ async function backUp(node: Tidelog, folder: string, ...flags: string[]): Promis
   return ((await cliAt(node).json(['backup', folder, ...flags, '--output', 'json'])) as { path: string }).path
 }
 
-it('a directory of a newer release is left as it is, and the backup loses only the records written since', async () => {
+it('a directory of a newer release is refused, and restoring a backup loses only the records written since', async () => {
   await using at = await site(small)
   const node = await at.start('node')
   await create(node, 'orders')
@@ -49,7 +49,7 @@ it('a directory of a newer release is left as it is, and the backup loses only t
   assert.deepEqual(await healthyValues(await at.start('another')), ['before'])
 })
 
-it('a backup of a tiered topic gets its merged records back, and the trimmed ones are given up as health says', async () => {
+it('a restored backup of a tiered topic finds its merged records, and health advises giving up trimmed ones', async () => {
   const soon = [
     'log.retention.check.interval.ms',
     'remote.log.manager.task.interval.ms',
@@ -97,7 +97,7 @@ it('a backup of a tiered topic gets its merged records back, and the trimmed one
 })
 
 describe('a corrupt backup', () => {
-  it('of a data directory makes way for an earlier one, in the same directory', async () => {
+  it('of a data directory is refused, and an earlier one is restored into the same directory', async () => {
     await using at = await site(small)
     const node = await at.start('node')
     await create(node, 'orders')
@@ -113,7 +113,7 @@ describe('a corrupt backup', () => {
     assert.deepEqual(await healthyValues(await at.start('node')), ['one'])
   })
 
-  it('of an object store makes way for an earlier one, in an empty store', async () => {
+  it('of an object store is refused, and an earlier one is restored into an empty store', async () => {
     await using at = await site({ 'tidelog.store.ack.ms': 10 })
     const node = await at.start('node', ...at.stateless())
     await create(node, 'orders')
@@ -133,7 +133,7 @@ describe('a corrupt backup', () => {
   })
 })
 
-it('a newer backup that starts late names what is missing; if it starts in time, the cluster continues from it', async () => {
+it('a node with a newer backup logs the lost offsets if it starts late, and supplies them if it starts in time', async () => {
   await using at = await site(small)
   const peers: string[] = []
   for (const id of [1, 2, 3]) peers.push(`${id}@127.0.0.1:${await steadyPort()}`)

@@ -50,7 +50,7 @@ async function startNode(network: Network, packageDir: string, name: string): Pr
 }
 
 describe('docs/cluster.md', { skip: withoutPrivateNetworks() }, () => {
-  it('enables TLS and SASL in a running cluster with host names, and no program has an error', async test => {
+  it('enables TLS and SASL in a running cluster with host names, and no client gets an error', async test => {
     assert.equal(texts.length, 8)
     await using built = await builtPackage()
     await using network = await Network.create()

@@ -104,7 +104,7 @@ describe('a node of a cluster', () => {
     })
   }
 
-  it('whose directory was copied in part starts from a complete copy', async () => {
+  it('whose directory is an incomplete copy is refused, and starts from a complete copy', async () => {
     await at.produce('copied')
     await at.first.stop()
     await cp(at.dir, at.pathOf('complete'), { recursive: true })
@@ -117,7 +117,7 @@ describe('a node of a cluster', () => {
     assert.deepEqual(await healthyValues(at.first, 'sole'), ['sealed'])
   })
 
-  it('whose backup is refused starts empty, and gets what the other nodes have', async () => {
+  it('whose backup is refused starts empty, and catches up from the other nodes', async () => {
     await cliAt(at.first).text(['topic', 'delete', 'sole', '--yes'])
     await cliAt(at.first).text(['backup', at.pathOf('backups')])
     await at.produce('after the backup')
@@ -145,7 +145,7 @@ describe('a node of a cluster', () => {
     assert.deepEqual(await healthyValues(at.second, 'frail'), ['new'])
   })
 
-  it('that another cluster calls is named by the health of every node', async () => {
+  it('that another cluster connects to is named in the health reports of the nodes', async () => {
     const own = await steadyPort()
     await (await at.start('foreign')).stop()
     const called = (at.peers[1] as string).replace('2@', '5@')
@@ -197,7 +197,7 @@ it('the directory of a node that was drained and removed is deleted, and no reco
   assert.deepEqual(await healthyValues(second), ['one', 'two', 'three'])
 })
 
-describe('a lost node, whose removal was interrupted, cannot be drained', () => {
+describe('a lost node whose removal was interrupted cannot be drained', () => {
   const nodeId = 3 as NodeId
   async function follow(count: number, advice: (world: OperatedCluster) => Promise<void>): Promise<void> {
     await using world = await OperatedCluster.start(count)
@@ -219,11 +219,11 @@ describe('a lost node, whose removal was interrupted, cannot be drained', () => 
     assert.deepEqual((await readCommitted(await world.leaderOf('orders'), 'orders', 0)).values, ['one', 'two', 'three'])
   }
 
-  it('and is removed', () =>
+  it('but can be removed', () =>
     follow(4, async ({ any: { engine } }) => {
       assert.equal((await engine.health.departures.change({ nodeId, action: 'remove' })).error, 'NONE')
       assert.equal(engine.health.departures.stateOf(nodeId), 'removed')
     }))
 
-  it('and is replaced', () => follow(3, world => world.cluster.replaceDisk(nodeId)))
+  it('but can be replaced', () => follow(3, world => world.cluster.replaceDisk(nodeId)))
 })

@@ -26,7 +26,7 @@ describe('containers', { skip: withoutPrivateNetworks() }, () => {
   after(() => built[Symbol.asyncDispose]())
 
   for (const { file, outside } of files) {
-    it(`${file} serves the Docker host and other services, and keeps records over a stop`, async () => {
+    it(`${file} serves the Docker host and other services, and keeps records across a restart`, async () => {
       await using network = await Network.create()
       const services = servicesOf(file)
       const names = Object.keys(services)

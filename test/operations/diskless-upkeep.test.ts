@@ -14,7 +14,7 @@ import {
   valuesOf,
 } from '../../src/sim/full/diskless/testing/steps.ts'
 
-test('a restore beside a living cluster fences it, and has all that it acknowledged', async () => {
+test('a restore beside a running cluster fences it, and has all records that the cluster acknowledged', async () => {
   using ground = await DisklessFixture.start({ sharedMs: 500 })
   const { run } = ground
   await ground.createStored('stored', 1)
@@ -35,7 +35,7 @@ test('a restore beside a living cluster fences it, and has all that it acknowled
   assert.match(await valuesOf(ground, 'stored'), new RegExp(`^a{${before},}b$`))
 })
 
-test('a restore has the stored records of a topic whose older segments were replicated', async () => {
+test('a restore has the diskless records of a topic whose other segments were replicated', async () => {
   using ground = await DisklessFixture.start()
   await ground.run.createTopic('stored', 1, {})
   await appendAll(ground, 'stored', 'ab')
@@ -74,7 +74,7 @@ test('the sweep deletes objects that arrive after their journal has ended, and n
   assert.equal(await valuesOf(ground, 'stored'), 'abcd')
 })
 
-test('with small disks the cache copies roll and go, and producers only wait', async () => {
+test('on small disks, cache copies are rolled and deleted, and all appends succeed', async () => {
   using ground = await DisklessFixture.start({ taskIntervalMs: 200 }, 1 << 20)
   const { run } = ground
   await ground.createStored('stored', 1)

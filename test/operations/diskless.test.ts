@@ -31,7 +31,7 @@ async function typeAll(reader: Reader, lines: readonly Typed[]): Promise<string>
 }
 
 describe('docs/diskless.md', () => {
-  it('a cluster with a folder as its store survives rm -r, and takes a volume; the cost counts all its brokers', async () => {
+  it('a cluster with a folder as its store survives rm -r and accepts a volume, and its cost covers all brokers', async () => {
     await using reader = await Reader.at()
     const [withVolume = assert.fail()] = linesOf('Acknowledge in milliseconds with a volume')
     const [first = assert.fail()] = trial.filter(isStart)
@@ -46,7 +46,7 @@ describe('docs/diskless.md', () => {
     assert.equal(await reader.type(assumed?.command ?? ''), assumed?.output)
   })
 
-  it('the same with S3', { skip: skipWithoutS3 }, async () => {
+  it('a cluster with S3 as its store survives rm -r', { skip: skipWithoutS3 }, async () => {
     await using reader = await Reader.at()
     await using s3 = await S3Server.start(reader.path('s3'))
     const [keys, check, start] = linesOf('Move to S3').map(typed => {

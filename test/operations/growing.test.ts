@@ -86,14 +86,14 @@ const shapeOf = (info: string) =>
     .replaceAll(/ +/g, ' ')
     .replaceAll(/ [1-9]\d* [1-9]\d* 0 /g, ' SHARE ')
 
-describe('docs/cluster.md', { skip: withoutPrivateNetworks() }, () => {
+describe('the commands of docs/cluster.md', { skip: withoutPrivateNetworks() }, () => {
   let built: Awaited<ReturnType<typeof builtPackage>>
   before(async () => {
     built = await builtPackage()
   })
   after(() => built[Symbol.asyncDispose]())
 
-  it('founds a cluster, adds nodes of each kind, and replaces, drains and removes nodes', async () => {
+  it('create a cluster, add nodes of each kind, and replace, drain and remove nodes', async () => {
     await using network = await Network.create()
     const site = new Site(network, built.path)
     const founding = firstUnder('Run a cluster on several machines')
@@ -143,7 +143,7 @@ describe('docs/cluster.md', { skip: withoutPrivateNetworks() }, () => {
       assert.match(last, row)
   })
 
-  it('turns a standalone broker into a cluster', async () => {
+  it('turn a standalone broker into a cluster', async () => {
     await using network = await Network.create()
     const site = new Site(network, built.path)
     const [restart = '', ...more] = under('Turn a standalone broker into a cluster').map(({ command }) => command)
@@ -157,5 +157,5 @@ describe('docs/cluster.md', { skip: withoutPrivateNetworks() }, () => {
     assert.equal((await site.check(3)).match(/ 12 +0 /g)?.length, 3, 'each node has a replica of every partition')
   })
 
-  it('has no other command in these sections', () => assert.deepEqual([...untyped], []))
+  it('in these sections are all run by the tests above', () => assert.deepEqual([...untyped], []))
 })

@@ -38,7 +38,9 @@ async function mixedCluster(owned: AsyncDisposableStack, release: string) {
   return { cluster, old }
 }
 
-it(`no node ignores an option while one runs ${commit}`, { skip: whyNoUpgradeFrom(commit) }, async () => {
+it(`newer queue calls are refused, not ignored, while a node runs ${commit}`, {
+  skip: whyNoUpgradeFrom(commit),
+}, async () => {
   await using owned = new AsyncDisposableStack()
   const { cluster, old } = await mixedCluster(owned, commit)
   const post = async (node: number, path: string, body: object) => {
@@ -76,7 +78,7 @@ it(`no node ignores an option while one runs ${commit}`, { skip: whyNoUpgradeFro
   for (const { said } of cluster.nodes) assert.doesNotMatch(said, /"level":"error"/)
 })
 
-it('no running job is cancelled while a node runs release 0.6.0, and its discard is refused', {
+it('no running job is cancelled while a node runs release 0.6.0, and that node refuses to discard dead jobs', {
   skip: whyNoUpgradeFrom('1db316c'),
 }, async () => {
   await using owned = new AsyncDisposableStack()
@@ -102,7 +104,7 @@ it('no running job is cancelled while a node runs release 0.6.0, and its discard
   assert.deepEqual(await outcomesAt(1, 'upgraded'), ['locked', 1, true])
 })
 
-it('what release 0.5.0 lacks is refused at every node, and fails no call beside it', {
+it('every node refuses calls that release 0.5.0 lacks, without failing concurrent calls', {
   skip: whyNoUpgradeFrom('bfb291b'),
 }, async () => {
   await using owned = new AsyncDisposableStack()

@@ -51,7 +51,7 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
       await mustRun({ cwd: root }, 'helm', 'lint', '--strict', '--kube-version', '1.35.0', chart, ...options)
   })
 
-  it('says what is wrong with a value', async () => {
+  it('refuses invalid values with the reason', async () => {
     const refused = {
       'image=': /set image/,
       'replicas=0': /replicas/,
@@ -83,7 +83,7 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
     }
   })
 
-  it('spreads pods over zones, where Kubernetes can tell them their zone', async () => {
+  it('spreads pods over zones, and requires Kubernetes 1.35 for that', async () => {
     const zones = set('zones.enabled=true')
     await assert.rejects(render(...zones, '--kube-version', '1.34.2-gke.1'), /zones need Kubernetes 1\.35/)
     await render(...zones, '--kube-version', '1.35.0-gke.1')
@@ -103,7 +103,7 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
     assert.deepEqual([await labelOf('?credentials=workload-identity'), await labelOf('')], ['true', undefined])
   })
 
-  it('asks for no user or group on OpenShift', async () => {
+  it('sets no fixed user or group id on OpenShift', async () => {
     const detected = ['--api-versions', 'security.openshift.io/v1']
     const fixedIds = async (values: string, ...options: string[]) =>
       (await render(...set(`link.enabled=true,${values}`), ...options)).text.match(/(runAsUser|runAsGroup|fsGroup):/g)
@@ -121,7 +121,7 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
     assert.equal(first.text, second.text)
   })
 
-  it('adds its own term to the affinity, and leaves out a variable that the values set', async () => {
+  it('adds its own term to the affinity, and omits an environment variable that the values set', async () => {
     const required = 'requiredDuringSchedulingIgnoredDuringExecution'
     const values = `affinity.podAntiAffinity.${required}[0].topologyKey=rack,env[0].name=TIDELOG_HOST,env[0].value=0.0.0.0`
     const { text, objectOf } = await render(...set(`onePodPerMachine=true,${values}`))
@@ -201,7 +201,7 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
     })
   })
 
-  it('names Google’s key in its Secret', async () => {
+  it('points GOOGLE_APPLICATION_CREDENTIALS at the key in its Secret', async () => {
     const { text } = await render(
       ...set('store=s3://b?endpoint=https://storage.googleapis.com&credentials=google-file'),
     )
@@ -215,7 +215,7 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
     assert.equal((await policiesWith('jobs.printLogs=true'))?.length, 3)
   })
 
-  it('tells a mesh that no port has plain HTTP, and extends or leaves out its network policy', async () => {
+  it('declares no service port as plain HTTP, and its network policy can be extended or disabled', async () => {
     const { text } = await render(...set('oneAddress.host=kafka.example,oneAddress.http=true'))
     const ports = objectsOf(text).flatMap(({ kind, spec }) => (kind === 'Service' ? spec.ports : []))
     assert.equal(ports.map(({ appProtocol }) => appProtocol).join(), 'tcp,tcp,https,tcp,tcp,tcp,tcp')
@@ -227,7 +227,7 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
     assert.ok((await render(...set('networkPolicy=null'))).objectOf('NetworkPolicy'))
   })
 
-  it('takes a certificate from a Secret of the usual form, for the nodes and for Prometheus', async () => {
+  it('takes a certificate from a standard TLS Secret, for the nodes and for Prometheus', async () => {
     const { objectOf } = await render(...set('tls.secret=mine,podMonitor.enabled=true'))
     assert.equal(objectOf('Certificate'), undefined)
     assert.deepEqual(objectOf('StatefulSet').spec.template.spec.volumes.at(-1), {
@@ -270,7 +270,7 @@ describe('pods of the Helm chart', { skip: withoutPrivateNetworks() || skipWitho
     return { kubernetes, secrets, objectOf, renew, files, host, type, login }
   }
 
-  describe('with zones, one address and a PodMonitor, on OpenShift', () => {
+  describe('with zones, a shared address and a PodMonitor, on OpenShift', () => {
     const values =
       'zones.enabled=true,oneAddress.host=kafka.example,oneAddress.port=9443,oneAddress.http=true,podMonitor.enabled=true,openShift=true,config.num\\.partitions=5'
     let network: Network
@@ -286,7 +286,7 @@ describe('pods of the Helm chart', { skip: withoutPrivateNetworks() || skipWitho
       assert.match(await release.type('tidelog topic create tides'), /with 5 partitions/)
     })
 
-    it('serve the whole cluster at the one address', async () => {
+    it('serve the whole cluster at the shared address', async () => {
       const { kubernetes, objectOf, host, type, login } = release
       await kubernetes.balance('tidelog-external', 'kafka.example')
       const sasl = { mechanism: 'scram-sha-512' as const, username: login.user, password: login.password }
@@ -318,7 +318,7 @@ describe('pods of the Helm chart', { skip: withoutPrivateNetworks() || skipWitho
       await awaitValues(scaled.spec.triggers[0].metadata.query, { '': 25 })
     })
 
-    it('take a renewed certificate without a restart, and a new pod joins with it', async () => {
+    it('reload a renewed certificate without a restart, and a new pod joins with it', async () => {
       const { kubernetes, renew, type } = release
       await renew()
       const reloads = () => kubernetes.logs.match(/the certificate was reloaded/g)?.length
@@ -329,7 +329,7 @@ describe('pods of the Helm chart', { skip: withoutPrivateNetworks() || skipWitho
     })
   })
 
-  it('do not start without their zone', async () => {
+  it('do not start without a zone label if zones are enabled', async () => {
     await using network = await Network.create()
     await assert.rejects(
       install(network, 'replicas=1,zones.enabled=true'),

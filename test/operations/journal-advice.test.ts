@@ -9,13 +9,13 @@ import { at, copyOf, restoreInPlaceOf } from './standalone-copies.ts'
 const newestFile = async (dir: string) => (await findInJournal(dir, 'newest')).path
 const strangersFile = () => at.pathOf('stranger/journal/000001.journal')
 
-describe('a journal that cannot be read', () => {
+describe('following the advice for an unreadable journal', () => {
   for (const [what, damage, said] of [
     ['has a corrupt header', async dir => zeroSector(await newestFile(dir), 0), /header of the journal .* is corrupt/],
     ['is truncated', async dir => truncate(await newestFile(dir), 4096), /is truncated/],
     ['lacks metadata entries', dir => destroyGroup(dir, 'lately'), /metadata entries \d+ to \d+ are missing/],
   ] as [string, (dir: string) => Promise<void>, RegExp][]) {
-    it(`as it ${what} is moved elsewhere, and only its records are lost`, async () => {
+    it(`a journal that ${what} is moved aside, and only its records are lost`, async () => {
       const { dir, journal, refusal, endsWith } = await copyOf('killed')
       await damage(dir)
       const text = await refusal()
@@ -26,7 +26,7 @@ describe('a journal that cannot be read', () => {
     })
   }
 
-  it('is left as it is when the backup is restored into another directory', async () => {
+  it('restoring the backup into another directory gives a healthy broker', async () => {
     const { dir, refusal, endsWith } = await copyOf('killed')
     await zeroSector(await newestFile(dir), 0)
     assert.match(await refusal(), /restore a standalone broker from a backup into another directory/)
@@ -35,12 +35,12 @@ describe('a journal that cannot be read', () => {
   })
 })
 
-describe('a journal that is gone', () => {
+describe('--accept-data-loss with a missing journal', () => {
   for (const [original, left] of [
     ['killed', ['one', 'two']],
     ['stopped', []],
   ] as const) {
-    it(`from a broker that was ${original} is given up with its records`, async () => {
+    it(`starts a broker that was ${original}, without the records of the journal`, async () => {
       const { journal, refusal, endsWith } = await copyOf(original)
       await rm(journal, { recursive: true })
       assert.match(await refusal(), /has no journal, .* start with --accept-data-loss to continue without them/)
@@ -48,7 +48,7 @@ describe('a journal that is gone', () => {
     })
   }
 
-  it('before the metadata was ever saved is given up with all topics', async () => {
+  it('starts a broker without its topics if the metadata was never saved', async () => {
     const first = await at.start('young')
     await create(first, 'orders', 1)
     await append(first, 'orders', 'one')
@@ -62,7 +62,7 @@ describe('a journal that is gone', () => {
     assert.deepEqual(await healthyValues(node), ['after'])
   })
 
-  it('with the disk of --journal-dir is given up with its records', async () => {
+  it('starts a broker whose --journal-dir disk is lost, without the records of the journal', async () => {
     const { dir, refusal, endsWith } = await copyOf('killed')
     await offline.text(['move-journal', '--data-dir', dir, '--to', `${dir}-fast`])
     await rm(`${dir}-fast`, { recursive: true })
@@ -71,8 +71,8 @@ describe('a journal that is gone', () => {
   })
 })
 
-describe('a journal with a group that is destroyed', () => {
-  it('lets the partition take records again after --accept-data-loss', async () => {
+describe('a journal with a destroyed group of entries', () => {
+  it('blocks appends to the partition until a start with --accept-data-loss', async () => {
     const { name, dir, endsWith } = await copyOf('killed')
     await destroyGroup(dir, 'newest')
     const node = await at.start(name)
@@ -82,8 +82,8 @@ describe('a journal with a group that is destroyed', () => {
   })
 })
 
-describe('a journal that lacks a file between others', () => {
-  it('is moved elsewhere, and the records in segment files stay', async () => {
+describe('a journal with a missing file in the middle', () => {
+  it('is moved aside as advised, and the records in segment files survive', async () => {
     const { name, dir, journal, refusal, endsWith } = await copyOf('killed')
     const node = await at.start(name)
     await append(node, 'orders', 'in the first file')
@@ -101,7 +101,7 @@ describe('a journal that lacks a file between others', () => {
 })
 
 describe('a journal that has lost the seal of a segment', () => {
-  it('is left as it is when the backup is restored into another directory', async () => {
+  it('is refused, and restoring the backup into another directory gives a healthy broker', async () => {
     const { name, dir, refusal, endsWith } = await copyOf('killed')
     const node = await at.start(name)
     await create(node, 'sealed', 1)
@@ -116,8 +116,8 @@ describe('a journal that has lost the seal of a segment', () => {
   })
 })
 
-describe('a journal file of another disk', () => {
-  it('is moved elsewhere, and the own one put back', async () => {
+describe('a journal file from another disk', () => {
+  it('is refused, and the broker has all records once its own file is put back', async () => {
     const { dir, refusal, endsWith } = await copyOf('killed')
     const path = await newestFile(dir)
     await rename(path, `${dir}-own`)

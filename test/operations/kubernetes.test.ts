@@ -63,7 +63,7 @@ describe('the Kubernetes manifest', { skip: withoutPrivateNetworks() || skipWith
     )
   })
 
-  it('is closed to clients without TLS or a password', async () => {
+  it('refuses clients without TLS or a password', async () => {
     const { namespace, service, login, firstUser, client } = deployed
     const config = { brokers: [`${service}:9092`], retry: { retries: 0 } }
     const guessed = { ...login.sasl, password: 'a guess' }
@@ -102,7 +102,7 @@ describe('the Kubernetes manifest', { skip: withoutPrivateNetworks() || skipWith
     assert.match(await type('tidelog cluster health --wait 1m'), /^healthy +3 nodes/)
   })
 
-  it('takes a rolling restart while a client in another namespace writes and reads, and loses no record', async test => {
+  it('survives a rolling restart while a client in another namespace writes and reads, and loses no record', async test => {
     const { kubernetes, service, login, client, type } = deployed
     const config = { ...login, brokers: [`${service}:9092`] }
     await type('tidelog topic create orders --partitions 6')

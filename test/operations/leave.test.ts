@@ -16,7 +16,7 @@ function isRunning(pid: number): boolean {
   }
 }
 
-it('five nodes become three: one is drained and removed, and one dies', async () => {
+it('a cluster shrinks from five nodes to three: one is drained and removed, and one is removed as dead', async () => {
   await using cluster = await Cluster.start(['--nodes', '5', '--no-restart'], 0)
   const cli = new Cli([1, 2, 3].map(id => `localhost:${cluster.node(id).kafka}`).join())
   const words = (line: string) => line.split(' ')

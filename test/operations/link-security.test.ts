@@ -28,7 +28,9 @@ function assertEnd({ code, stdout, stderr }: Ended, expected: number, output: Re
   assert.equal(code, expected, stderr)
 }
 
-it('a secured Kafka', { skip: reasonAgainst((await loadLanguage('kafka-tools')).language) ?? false }, async test => {
+it('a link from Apache Kafka with OAUTHBEARER and ACLs', {
+  skip: reasonAgainst((await loadLanguage('kafka-tools')).language) ?? false,
+}, async test => {
   await using cleanups = new AsyncDisposableStack()
   const kafka = await startApacheKafka({
     configs: {
@@ -64,11 +66,11 @@ it('a secured Kafka', { skip: reasonAgainst((await loadLanguage('kafka-tools')).
   }
   await atKafka('topic create orders --partitions 1')
 
-  await test.test('refuses a token', async () => {
+  await test.test('reports a token that Kafka rejects', async () => {
     assertEnd(await as('', () => there.run(['topic', 'ls'])), 4, /rejected the OAuth token: .*invalid_token/)
   })
 
-  await test.test('is copied and verified through many sessions, while it is written and consumed', async () => {
+  await test.test('copies and verifies across many re-authentications, while clients produce and consume', async () => {
     const running = [
       link('copy --topics orders'),
       there.start(['produce', 'orders']),
@@ -94,7 +96,7 @@ it('a secured Kafka', { skip: reasonAgainst((await loadLanguage('kafka-tools')).
     assert.equal((await copier.ended()).stderr, '')
   })
 
-  await test.test('has its ACLs copied', async () => {
+  await test.test('copies the ACLs', async () => {
     await atKafka('acl add billing all --topic orders --group billing --transactional-id billing --prefix')
     await atKafka('acl add * write --topic orders.audit --deny')
     await atKafka('acl add Group:interns read --topic orders --deny')
@@ -120,7 +122,7 @@ it('a secured Kafka', { skip: reasonAgainst((await loadLanguage('kafka-tools')).
     )
   })
 
-  await test.test('is not verified by a user who may not read', async () => {
+  await test.test('cannot be verified by a user who may not read the topic', async () => {
     await atKafka('acl add auditor describe,describe-configs --topic orders')
     assertEnd(
       await as('auditor', () => link('verify --topics orders').ended()),

@@ -77,7 +77,9 @@ async function batchesAt(port: number, topic: string, partition: number): Promis
 
 const { language, folders } = await loadLanguage('kafka-tools')
 
-it('Move from Kafka', { skip: reasonAgainst(language) ?? false }, async test => {
+it('the documented steps of "Move from Kafka" migrate topics and groups from Apache Kafka', {
+  skip: reasonAgainst(language) ?? false,
+}, async test => {
   const [copy, list, verify, promote, ...more] = linesOf('Move from Kafka') as [Typed, Typed, Typed, Typed]
   assert.deepEqual(more, [])
   assert.equal(await prepare(language, folders, 180_000), null)
@@ -216,7 +218,7 @@ it('Move from Kafka', { skip: reasonAgainst(language) ?? false }, async test => 
   )
 })
 
-it('A standby region, 150 ms away, and the loss of the first', async () => {
+it('the documented steps of "A standby region" fail over to a region 150 ms away, and copy back', async () => {
   const [copy, promote, remove, copyBack, ...more] = linesOf('A standby region') as [Typed, Typed, Typed, Typed]
   assert.deepEqual(more, [])
   await using dir = await tempDir()

@@ -30,7 +30,7 @@ test('a command whose broker is gone between two requests fails instead of waiti
   })
 })
 
-test('backups are restored beside a node that joined later: health names it, and its restart ends that', async () => {
+test('health names a node that joined after the restored backups, and its restart advises tidelog rejoin', async () => {
   await using at = await site(small)
   await writeFile(at.pathOf('secret'), 'a secret of sixteen bytes and more\n')
   const secret = ['--cluster-secret-file', at.pathOf('secret')]

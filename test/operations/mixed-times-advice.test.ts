@@ -10,7 +10,7 @@ import { at, copyOf, restoreInPlaceOf } from './standalone-copies.ts'
 describe('a data directory with files of different times', () => {
   const olderCopy = /older copy.* restore a backup into another directory .* start with --accept-data-loss/
 
-  it('is left as it is when the backup is restored', async () => {
+  it('is refused, and restoring the backup gives a healthy broker', async () => {
     const { dir, refusal, endsWith } = await copyOf('killed')
     await cp(at.pathOf('stopped/identity'), join(dir, 'identity'))
     assert.match(
@@ -21,14 +21,14 @@ describe('a data directory with files of different times', () => {
     await endsWith(['one', 'two'])
   })
 
-  it('whose journal lacks the last starts goes on after --accept-data-loss', async () => {
+  it('whose journal is older than its identity file starts with --accept-data-loss', async () => {
     const { name, dir, endsWith } = await copyOf('stopped')
     await cp(at.pathOf('killed/identity'), join(dir, 'identity'))
     await assert.rejects(at.start(name), olderCopy)
     await endsWith(['one'], accept)
   })
 
-  it('whose journal lacks the last starts is left as it is when the backup is restored', async () => {
+  it('whose journal is older than its identity file is refused, and restoring the backup gives a healthy broker', async () => {
     const { name, dir, endsWith } = await copyOf('stopped')
     await cp(at.pathOf('killed/identity'), join(dir, 'identity'))
     await assert.rejects(at.start(name), olderCopy)
@@ -36,7 +36,7 @@ describe('a data directory with files of different times', () => {
     await endsWith(['one', 'two'])
   })
 
-  it('whose identity file lacks the last starts goes on with all records after --accept-data-loss', async () => {
+  it('whose identity file is older than its journal starts with all records after --accept-data-loss', async () => {
     const { dir, endsWith } = await copyOf('killed')
     await cp(at.pathOf('stopped/identity'), join(dir, 'identity'))
     await endsWith(['one', 'two', 'newest'], accept)
@@ -44,7 +44,7 @@ describe('a data directory with files of different times', () => {
 })
 
 describe('a journal directory whose data directory is lost', () => {
-  it('is moved elsewhere with its records, and the backup takes its place', async () => {
+  it('is refused until its files are moved aside, and the restored backup then starts', async () => {
     const { dir, refusal, endsWith } = await copyOf('killed')
     const [fast, aside] = [`${dir}-fast`, `${dir}-aside`]
     const move = ['move-journal', '--data-dir', dir, '--to', fast]
@@ -79,14 +79,14 @@ describe('a journal disk that returns after it was given up', () => {
     return { ...copy, fast }
   }
 
-  it('makes way for the disk that was last used, and no record is lost', async () => {
+  it('is refused, and no record is lost when the most recent disk is mounted again', async () => {
     const { fast, endsWith } = await withEarlierJournal()
     await rename(fast, `${fast}-earlier`)
     await rename(`${fast}-current`, fast)
     await endsWith(['one', 'two', 'after'], '--journal-dir', fast)
   })
 
-  it('is emptied if that disk is lost, and only the records of that disk are lost', async () => {
+  it('can be emptied if the most recent disk is lost, which loses only the records of that disk', async () => {
     const { fast, refusal, endsWith } = await withEarlierJournal()
     await moveFiles(fast, `${fast}-aside`)
     assert.match(await refusal('--journal-dir', fast), /if that disk is lost, start with --accept-data-loss/)

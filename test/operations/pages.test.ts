@@ -132,7 +132,7 @@ sasl.mechanism=SCRAM-SHA-512
 sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="${password}";
 `
 
-describe('what one types who runs a broker', () => {
+describe('the commands in the documentation work', () => {
   const [lost, others] = [true, false].map(isLost =>
     ['operations', 'backup', 'troubleshooting']
       .flatMap(name => typedOf(`docs/${name}.md`))
@@ -171,7 +171,7 @@ describe('what one types who runs a broker', () => {
     await typeAll(reader, more)
   })
 
-  it('docs/cluster.md: four shards', async () => {
+  it('docs/cluster.md: a broker with four shards', async () => {
     await using reader = await Reader.at()
     const [start = '', ...more] = linesUnder('docs/cluster.md', 'One machine with many cores')
     assert.deepEqual(more, [])
@@ -192,7 +192,7 @@ describe('what one types who runs a broker', () => {
     assert.match(await reader.type(`${restored} consume tides`), /^ebb$/m)
   })
 
-  it('docs/log.md: a log that is watched and kept', async () => {
+  it('docs/log.md: the broker log is written to a file and searched', async () => {
     await using reader = await Reader.at()
     const [start, find, ...more] = commandsOf('docs/log.md').map(({ command }) => command)
     assert.deepEqual([typedOf('docs/log.md', /^grep /).length, more], [2, []])
@@ -243,7 +243,7 @@ const { language, folders } = await loadLanguage('kafka-tools')
 describe('with the tools of Apache Kafka', { skip: reasonAgainst(language) ?? false }, () => {
   before(async () => assert.equal(await prepare(language, folders, prepareMsMax), null))
 
-  it('docs/security.md: certificates, users, rules and quotas', async test => {
+  it('docs/security.md: certificates, users, ACLs and quotas', async test => {
     const files = { admin: `admin:${password}`, 'run/secrets/admin': `admin:${password}`, 'admin.properties': login }
     await using reader = await Reader.at(files, 'admin.properties')
     const [outside] = blocksOf('docs/security.md').filter(({ language }) => language === 'properties')
@@ -267,15 +267,15 @@ describe('with the tools of Apache Kafka', { skip: reasonAgainst(language) ?? fa
     assert.match(await reader.type('tidelog user ls'), /alice/)
   })
 
-  it('kafka-acls and kafka-configs do what they do with Apache Kafka', async test => {
+  it('kafka-acls and kafka-configs behave as they do against Apache Kafka', async test => {
     const check = language.checks?.(folders).find(({ name }) => name.startsWith('kafka-acls'))
     await using broker = await startTidelog()
     await check?.run({ broker, bootstrap: bootstrapOf(broker), unique, signal: test.signal })
   })
 })
 
-describe('every page', () => {
-  it('has no line with tidelog or a tool of Kafka that nobody types', () => {
+describe('every page of the documentation', () => {
+  it('has no tidelog or Kafka command that is neither run by a test nor exempt', () => {
     if (reasonAgainst(language) !== null) pagesTyped.add('docs/security.md')
     const pages = ['README.md', ...filesIn('docs').filter(path => path.endsWith('.md'))]
     const left = pages.flatMap(page =>

@@ -59,7 +59,7 @@ async function takeAll(queue: Queue<number>, count: number): Promise<number[]> {
   return values
 }
 
-it('20,000 jobs with priorities, replacements and results go through restarts and kills', async t => {
+it('20,000 jobs with priorities, replacements and results survive restarts and kills', async t => {
   await using dir = await tempDir()
   await using cluster = await Machines.start({ dir: dir.path, canBeCut: false, set: smallInternalTopics })
   await cluster.whole()

@@ -12,7 +12,7 @@ import { eventually } from '../support/waiting.ts'
 const commit = '001570d'
 const waitMsMax = 60_000
 
-it(`ids and schedules wait for the upgrade of a node of ${commit}, and ids allow its downgrade`, {
+it(`job ids and schedules are refused until a node of ${commit} is upgraded, and ids allow its downgrade`, {
   skip: whyNoUpgradeFrom(commit),
 }, async () => {
   await using source = await tempDir()

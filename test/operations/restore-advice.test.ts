@@ -28,7 +28,7 @@ async function withDisklessOrders(node: Tidelog, ...values: string[]): Promise<T
 }
 
 describe('a restore from the object store', () => {
-  it('that fails together with another one succeeds when it is started again', async () => {
+  it('that collides with a concurrent restore fails, and succeeds when it is started again', async () => {
     await using at = await site(quick)
     const flags = ['--store', at.pathOf('store')]
     await at.wipe(await withDisklessOrders(await at.start('node', ...flags), 'one'))
@@ -53,7 +53,7 @@ describe('a restore from the object store', () => {
     assert.deepEqual(await healthyValues(await at.start('one', ...flags, '--restore')), ['one'])
   })
 
-  it('gets the records that only the old broker has, which are copied', async () => {
+  it('lacks the records that only the old broker has, and they can be copied over as advised', async () => {
     await using at = await site(quick)
     const flags = ['--store', at.pathOf('store')]
     const old = await at.start('old', ...flags)
@@ -83,7 +83,7 @@ describe('a restore from the object store', () => {
   })
 })
 
-it('a takeover that lacks a journal object continues when it is put back, or without its records', async () => {
+it('a takeover that lacks a journal object continues when it is put back, or with --accept-data-loss', async () => {
   await using at = await site(quick)
   const flags = ['--store', at.pathOf('store')]
   await (await withDisklessOrders(await at.start('node', ...flags), 'one', 'two', 'three')).kill()

@@ -14,7 +14,7 @@ import { eventually } from '../support/waiting.ts'
 const kills = Number(process.env['KILLS_CYCLES'] ?? 6)
 const at = ({ httpPort }: Machine) => registryAt(`http://127.0.0.1:${httpPort}`)
 
-it(`no schema id has two meanings, through ${kills} kills and two restores`, async t => {
+it(`no schema id is issued for two schemas, through ${kills} kills and two restores`, async t => {
   await using dir = await tempDir()
   await using cluster = await Machines.start({ dir: dir.path, canBeCut: false })
   const issued: (readonly [id: number, schema: string])[] = []

@@ -25,7 +25,7 @@ const schemasOf = (name: string) =>
     ['java', `${name}-java`, payments(`${name}3`).ofJava],
   ] as const
 
-it('each id keeps its schema, and only a producer whose indexes it does not fit gets another', {
+it('schema ids of release 0.4.0 survive an upgrade, and a new id is issued only if Protobuf indexes differ', {
   skip: whyNoUpgradeFrom(release),
 }, async () => {
   await using source = await tempDir()

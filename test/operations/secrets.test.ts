@@ -49,7 +49,7 @@ test('the cluster secret rotates by two rolling restarts where files cannot chan
   assert.doesNotMatch(all.cluster.nodes.map(({ said }) => said).join(), /another cluster secret/)
 })
 
-test('health names a node whose file was forgotten, and a file from Windows repairs it', async () => {
+test('health names a node that still has the old secret, and a new file in UTF-16 with CRLF repairs it', async () => {
   await using all = await site()
   const [file, own] = [join(all.path, 'secret'), join(all.path, 'own')]
   await copyFile(file, own)
@@ -67,7 +67,7 @@ test('health names a node whose file was forgotten, and a file from Windows repa
   await healthy(all.first)
 })
 
-test('commands log in with the mounted files, and a changed first password is explained', async () => {
+test('commands authenticate with mounted files, and errors explain that a changed first password is ignored', async () => {
   await using dir = await tempDir()
   const authority = await TestAuthority.make(dir.path)
   const file = join(dir.path, 'first-user')

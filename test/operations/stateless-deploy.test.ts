@@ -39,7 +39,9 @@ async function survives(type: (line: string, input?: string) => Promise<string>,
   assert.equal(await type('tidelog consume tides --group billing -n 2 2>/dev/null'), 'two\nthree\n')
 }
 
-describe('without volumes', { skip: withoutPrivateNetworks() || skipWithoutS3 || skipWithout('openssl') }, () => {
+describe('a deployment without volumes', {
+  skip: withoutPrivateNetworks() || skipWithoutS3 || skipWithout('openssl'),
+}, () => {
   let built: TempDir
   const shellOn =
     (host: Host, env = {}, mounts: readonly string[] = []) =>

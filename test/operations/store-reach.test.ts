@@ -8,7 +8,7 @@ import { s3Environment } from '../support/s3-server.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { eventually } from '../support/waiting.ts'
 
-it('the partition of a node whose requests get no response moves, and health names the node until they do', async () => {
+it('a node that cannot reach the object store loses its partition, and health names it until it can', async () => {
   await using dir = await tempDir()
   await using s3 = await CarelessS3.start({ isAtomic: true })
   await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false, flags: ['--store', s3.storeUrl] })

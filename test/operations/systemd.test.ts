@@ -89,7 +89,7 @@ describe('the systemd unit', { skip: withoutPrivateNetworks() }, () => {
     })
   }
 
-  it('does not restart with a wrong setting', async () => {
+  it('does not restart a broker that exits because of an invalid setting', async () => {
     await using network = await Network.create()
     const service = new SystemdService(network, network.gateway, built.path, '/usr/local')
     writeFileSync(join(service.folders.etc, 'environment'), 'TIDELOG_PROT=9092\n')

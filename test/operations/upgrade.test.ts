@@ -25,7 +25,7 @@ const commits =
 
 for (const commit of commits)
   describe(`a cluster of ${commit}`, { skip: whyNoUpgradeFrom(commit) }, () => {
-    it('is upgraded and goes back, and no program has an error', async test => {
+    it('is upgraded and downgraded node by node, and no client gets an error', async test => {
       await using source = await tempDir()
       await using dir = await tempDir()
       const earlier = { program: programOf(commit, source.path), under: [process.execPath] }
@@ -48,7 +48,7 @@ for (const commit of commits)
   })
 
 describe('a cluster of c701309', { skip: whyNoUpgradeFrom('c701309') }, () => {
-  it('takes a fourth node once no running node has the old release', async () => {
+  it('accepts a fourth node once no running node has the old release', async () => {
     await using source = await tempDir()
     await using dir = await tempDir()
     const earlier = { program: programOf('c701309', source.path), under: [process.execPath] }
