@@ -33,7 +33,7 @@ describe('Azurite', { skip: skipWithout('azurite-blob'), timeout: 120_000 }, () 
     return store
   }
 
-  it('takes a SAS token in each form that tools print, for every kind of request', async t => {
+  it('accepts a SAS token in each form that tools print, for every kind of request', async t => {
     const token = server.sasToken('rwdl', '2099-01-01T00:00:00Z')
     for (const form of [token, `?${token}`, `${server.endpoint}/tide/logs?${token}`, decodeURIComponent(token)]) {
       const store = await open(t, server.storeUrl('sas'), { AZURE_STORAGE_SAS_TOKEN: form })
@@ -64,7 +64,7 @@ describe('Azurite', { skip: skipWithout('azurite-blob'), timeout: 120_000 }, () 
     for (const after of ['', 'y & é+/~']) assert.equal((await store.list('', after)).entries.at(-1)?.key, 'zz')
   })
 
-  it('never takes a missing container or an archived blob for a missing object', async t => {
+  it('never mistakes a missing container or an archived blob for a missing object', async t => {
     const other = await open(t, server.storeUrl().replace('/logs/', '/other/'))
     for (const request of [() => other.get('a', { last: 1 }), () => other.remove(['a']), () => put(other, 'a', 'x')])
       await assert.rejects(request(), { code: 'STORE_UNFIT', message: /ContainerNotFound/ })
@@ -74,7 +74,7 @@ describe('Azurite', { skip: skipWithout('azurite-blob'), timeout: 120_000 }, () 
     await assert.rejects(store.get('a', { last: 1 }), { code: 'STORE_UNFIT', message: /BlobArchived/ })
   })
 
-  it('deletes the other blobs where one has a snapshot, and names the cause', async t => {
+  it('deletes the other blobs if one has a snapshot, and names the cause', async t => {
     const store = await open(t, server.storeUrl('kept'))
     for (const key of ['a', 'b']) await put(store, key, 'x')
     assert.equal(await server.put('/kept/a?comp=snapshot'), 201)

@@ -8,7 +8,7 @@ import { skipWithout } from '../support/tools.ts'
 const faults = ['one is frozen while the wiped others restart the cluster']
 
 for (const { name, Kind, program } of otherStores) {
-  it(`stateless nodes on ${name} lose and repeat nothing (KILLS_SEED=${seed})`, {
+  it(`stateless nodes on ${name} lose and duplicate nothing (KILLS_SEED=${seed})`, {
     skip: skipWithout(program, 'kcat'),
   }, async test => {
     await using dir = await tempDir()

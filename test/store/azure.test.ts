@@ -54,7 +54,7 @@ async function service(t: TestContext, reply: (request: IncomingMessage, body: s
   return { server, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
 }
 
-describe('Azure Blob Storage', () => {
+describe('the client of Azure Blob Storage', () => {
   for (const ignoresStartFrom of [false, true]) {
     it(`lists after a key through empty pages${ignoresStartFrom ? ', where startFrom is ignored' : ''}`, async t => {
       const { store } = await azure(t, { emptyPages: 2, ignoresStartFrom })
@@ -65,7 +65,7 @@ describe('Azure Blob Storage', () => {
     })
   }
 
-  it("does not take a proxy's page for an empty list or a missing object", async t => {
+  it("does not mistake a proxy's page for an empty list or a missing object", async t => {
     const { store, mock } = await azure(t, { change: () => [200, {}, '<html>Welcome</html>'] })
     await assert.rejects(store.list('', ''), { code: 'STORE_UNFIT' })
     mock.change = () => [404, {}, 'Not Found']
@@ -85,7 +85,7 @@ describe('Azure Blob Storage', () => {
     await assert.rejects(store.get('a', { last: 3 }), { code: 'STORE_BUSY' })
   })
 
-  it('says whether a failed put may have taken effect, and takes no other conflict for an existing object', async t => {
+  it('says whether a failed put may have taken effect, and mistakes no other conflict for an existing object', async t => {
     const { store, mock } = await azure(t)
     for (const [status, name, code] of [
       [500, 'OperationTimedOut', 'STORE_UNKNOWN'],
@@ -123,7 +123,7 @@ describe('Azure Blob Storage', () => {
     })
   }
 
-  it('refuses a hierarchical namespace at the start', async t => {
+  it('refuses a hierarchical namespace at startup', async t => {
     const { store } = await azure(t, { isHierarchical: true })
     await assert.rejects(checkReadsBack(store), { code: 'STORE_UNFIT', message: /hierarchical namespace/ })
   })
@@ -141,7 +141,7 @@ describe('Azure Blob Storage', () => {
     assert.equal(await putting, 'stored')
   })
 
-  it('is reached through HTTPS_PROXY', async t => {
+  it('connects through HTTPS_PROXY', async t => {
     const [proxy, target] = [await service(t, () => [400, {}]), await service(t, () => [400, {}])]
     proxy.server.on('connect', (_, socket: Socket) => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n'))
     const url = `azure://tide/logs?endpoint=${target.url.replace('http', 'https')}`
@@ -152,7 +152,7 @@ describe('Azure Blob Storage', () => {
 })
 
 describe("Azure's credentials", () => {
-  it('are refused before any request where they are missing or mixed up, without quoting them', async () => {
+  it('that are missing or mixed up are refused before any request, and are not quoted', async () => {
     const sas = 'sv=2022-11-02&sp=rwdl&sig=hush'
     for (const [environment, message, query = ''] of [
       [
@@ -209,7 +209,7 @@ describe("Azure's credentials", () => {
     await assert.rejects(put(store, 'a', 'x'), { code: 'STORE_DENIED', message: /AADSTS700213: … / })
   })
 
-  it('of a managed identity wait for an agent that is being updated, and heed the earlier expiry', async t => {
+  it('of a managed identity are retried while the agent is updated, and use the earlier of two expiry times', async t => {
     const replies: [number, object][] = []
     const agent = await service(
       t,

@@ -56,12 +56,12 @@ function pausesOf(s3: CarelessS3) {
   }
 }
 
-describe('the check of a store', () => {
-  it('finds nothing wrong with a sound one', async () => {
+describe('store check', () => {
+  it('finds nothing wrong with a correct store', async () => {
     assert.deepEqual(await resultsOf(() => ({})), allGood)
   })
 
-  it('finds out puts for new objects that are not atomic', async () => {
+  it('detects conditional puts that are not atomic', async () => {
     const results = await resultsOf(sound => ({
       async put(key, body, crc32c, onlyNew) {
         if (!onlyNew) return sound.put(key, body, crc32c, false)
@@ -81,7 +81,7 @@ describe('the check of a store', () => {
     ['is Google Cloud Storage', { keyPauseMs: 1000, isGoogle: true }, '&provider=gcs'],
     ['does not implement checksums', { refusesChecksums: true }, ''],
   ] as const) {
-    it(`passes a store that ${name}, also at a start`, async () => {
+    it(`passes a store that ${name}, also at startup`, async () => {
       await using s3 = await CarelessS3.start({ isAtomic: true, ...habits })
       const store = (await openStore(s3.storeUrl + query, s3Environment)) as ObjectStore
       const pause = pausesOf(s3)
@@ -98,14 +98,14 @@ describe('the check of a store', () => {
     ['is Google Cloud Storage behind another name', { isGoogle: true, keyPauseMs: 1000 }, /second put/],
     ['does not implement the condition', { conditions: 'not implemented' }, /such a put fails.*NotImplemented/],
   ] as const) {
-    it(`finds out a store that ${name}`, async () => {
+    it(`rejects a store that ${name}`, async () => {
       await using s3 = await CarelessS3.start({ isAtomic: true, ...habits })
       assert.match((await findingsAt(s3.storeUrl, pausesOf(s3))).get('only new') ?? '', sentence)
     })
   }
 
   for (const lost of ['done', 'undone'] as const) {
-    it(`takes no verdict from the first racer's put, which is ${lost} and gets no response`, async () => {
+    it(`draws no conclusion from a racing put that is ${lost} and gets no response`, async () => {
       await using s3 = await CarelessS3.start({ isAtomic: true })
       let racers = 0
       s3.loses = (_, key) => (key.includes('race') && ++racers === 1 ? lost : null)
@@ -113,7 +113,7 @@ describe('the check of a store', () => {
     })
   }
 
-  it('finds out that nobody looks at checksums', async () => {
+  it('detects a store that ignores checksums', async () => {
     const results = await resultsOf(sound => ({
       put: (key, body, _crc32c, onlyNew) => sound.put(key, body, crc32cOfRope(body, 0, body.length), onlyNew),
     }))
@@ -132,14 +132,14 @@ describe('the check of a store', () => {
     ['denied', /AccessDenied: Access Denied.*s3:DeleteObject/],
     ['ignored', /still listed/],
   ] as const) {
-    it(`names deletes that are ${deletes}`, async () => {
+    it(`reports deletes that are ${deletes}`, async () => {
       await using s3 = await CarelessS3.start()
       s3.deletes = deletes
       assert.match((await findingsAt(s3.storeUrl)).get('deletes') ?? '', sentence)
     })
   }
 
-  it('names a bucket with versioning, as long as that is enabled', { skip: skipWithoutS3 }, async () => {
+  it('reports a bucket with versioning, as long as that is enabled', { skip: skipWithoutS3 }, async () => {
     await using folder = await tempDir()
     await using server = await S3Server.start(folder.path, { canVersion: true })
     const versions = async () => (await findingsAt(server.storeUrl())).get('no versions') ?? ''
@@ -150,13 +150,13 @@ describe('the check of a store', () => {
     assert.equal(await versions(), 'good')
   })
 
-  it('does not take version IDs for versioning where deletes leave no marker', async () => {
+  it('does not mistake version IDs for versioning if deletes leave no marker', async () => {
     await using s3 = await CarelessS3.start()
     s3.sendsVersionIds = true
     assert.equal((await findingsAt(s3.storeUrl)).get('no versions'), 'good')
   })
 
-  it('refuses a store whose lists are old', async () => {
+  it('refuses a store whose listings are stale', async () => {
     const old = (): Partial<ObjectStore> => ({ list: async () => ({ entries: [], isAll: true, storeTimeMs: 0 }) })
     assert.deepEqual(await resultsOf(old), { 'reads back': false })
     await using folder = await tempDir()

@@ -61,7 +61,7 @@ async function opened(t: TestContext, query: string, environment: Environment, r
 const formOf = (request: Asked | undefined) => Object.fromEntries(new URLSearchParams(request?.body))
 const keys = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'secret' }
 
-describe('Google', { timeout: 50_000 }, () => {
+describe('authentication at Google Cloud Storage', { timeout: 50_000 }, () => {
   const [fromFile, fromMetadata] = ['file', 'metadata'].map(name => `provider=gcs&credentials=google-${name}`) as [
     string,
     string,
@@ -74,7 +74,7 @@ describe('Google', { timeout: 50_000 }, () => {
     return { publicKey, environment: fileWith({ type: 'service_account', ...key }) }
   }
 
-  it('exchanges a service account’s key for a token, and renews it with the key that the file has by then', async t => {
+  it('exchanges a service account’s key for a token, and renews it with the rotated key', async t => {
     const oauth = await mock(t, () => [200, { access_token: `t${oauth.asked.length}`, expires_in: 3599 }])
     const { clock, write } = await opened(t, fromFile, serviceAccount(oauth.origin, 'first').environment)
     const headers = await write(true)
@@ -194,7 +194,7 @@ describe('the role of an EC2 instance', { timeout: 50_000 }, () => {
       return [200, url?.endsWith('/security-credentials/tide') ? credentials() : 'tide']
     }
 
-  it('signs requests, and outlasts an outage in which the service repeats expired credentials', async t => {
+  it('signs requests, and survives an outage in which the service repeats expired credentials', async t => {
     let role = { AccessKeyId: 'ONE', SecretAccessKey: 's', Token: 't', Expiration: '1970-01-01T00:00:00Z' }
     const { agent, clock, write } = await instance(
       t,
@@ -218,7 +218,7 @@ describe('the role of an EC2 instance', { timeout: 50_000 }, () => {
       await assert.rejects((await instance(t, respond)).write(), { code, message })
   })
 
-  it('is never looked for at another endpoint than the caller’s', async t => {
+  it('is refused if the given metadata endpoint differs from the one in process.env', async t => {
     const { agent } = await instance(t, () => [500])
     const environment = { AWS_EC2_METADATA_SERVICE_ENDPOINT: `${agent.origin}/other` }
     await assert.rejects(opened(t, 'credentials=instance', environment), /process\.env/)
@@ -252,7 +252,7 @@ describe('an SSO profile', { timeout: 50_000 }, () => {
     return { portal, ...(await opened(t, 'credentials=sso', process.env)) }
   }
 
-  it('refreshes its login, and asks nothing but the two services of SSO', async t => {
+  it('refreshes its token, and contacts only the two SSO services', async t => {
     const { portal, write } = await profile(t, { ...login, expiresAt: '2020-01-01T00:00:00Z' }, ({ url, headers }) => {
       if (url === '/token') return [200, { accessToken: 'fresh', expiresIn: 3600, refreshToken: 'r2' }]
       const sessionToken = headers['x-amz-sso_bearer_token']
@@ -266,7 +266,7 @@ describe('an SSO profile', { timeout: 50_000 }, () => {
     assert.match(readFileSync(join(dir.path, cache), 'utf8'), /"r2"/)
   })
 
-  it('advises a new login, and takes it without a restart', async t => {
+  it('advises aws sso login, and picks up the new token without a restart', async t => {
     const roleCredentials = { accessKeyId: 'SSO', secretAccessKey: 's', sessionToken: 't', expiration: 9e12 }
     const replies: Reply[] = [[401, { message: 'hush is revoked' }], [429], [200, { roleCredentials }]]
     const { clock, write } = await profile(t, {}, () => replies.shift() ?? [500])
@@ -280,7 +280,7 @@ describe('an SSO profile', { timeout: 50_000 }, () => {
     assert.equal(signerOf(await write()), 'SSO t')
   })
 
-  it('follows no other kind of profile', async t => {
+  it('is required: a profile of another kind is refused without a request', async t => {
     const { portal, write } = await profile(t, login, () => [500], 'chained')
     await assert.rejects(write(), { code: 'STORE_DENIED', message: /chained is not configured with SSO/ })
     assert.deepEqual(portal.asked, [])
@@ -288,7 +288,7 @@ describe('an SSO profile', { timeout: 50_000 }, () => {
 })
 
 describe('STS', { timeout: 50_000 }, () => {
-  it('is asked again after a passing error with status 400', async t => {
+  it('errors with status 400 are retriable only if they are transient', async t => {
     for (const [error, message, code] of [
       ['Throttling', 'Rate exceeded', 'STORE_BUSY'],
       ['IDPCommunicationError', 'The provider is slow', 'STORE_BUSY'],
@@ -309,7 +309,7 @@ describe('STS', { timeout: 50_000 }, () => {
 describe('sse=kms', { timeout: 50_000 }, () => {
   const sse = 'x-amz-server-side-encryption'
 
-  it('names the key in every put, under the signature', async t => {
+  it('names the KMS key in a signed header of every put', async t => {
     const key = 'arn:aws:kms:eu-west-1:111122223333:key/7c1f'
     const { write } = await opened(t, `sse=kms&kmsKey=${key}`, keys, () => [200, '', { [sse]: 'aws:kms' }])
     for (const headers of [await write(), await write(true)]) {

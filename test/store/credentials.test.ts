@@ -17,7 +17,7 @@ import { put } from './contract.ts'
 const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = s3Environment
 const keys = (name: string) => `aws_access_key_id = ${name}\naws_secret_access_key = secret of ${name}\n`
 
-describe('credentials', { timeout: 50_000 }, () => {
+describe('S3 credentials', { timeout: 50_000 }, () => {
   let folder: string
   let clock: ManualClock
   before(async () => {
@@ -33,7 +33,7 @@ describe('credentials', { timeout: 50_000 }, () => {
     return { AWS_SHARED_CREDENTIALS_FILE: path }
   }
 
-  it('of a file have the form of Amazon’s tools', () => {
+  it('in a file are parsed in the format of the AWS tools', () => {
     const text = `# mine\n[default]\n${keys('a')}\r\n[profile other]\r\nAWS_Access_Key_Id=b\r\nregion = x\r\nodd line\r\n`
     const profiles = parseProfiles(text)
     assert.deepEqual(Object.fromEntries(profiles.get('default') ?? []), {
@@ -43,7 +43,7 @@ describe('credentials', { timeout: 50_000 }, () => {
     assert.equal(profiles.get('other')?.get('aws_access_key_id'), 'b')
   })
 
-  it('of a file follow it when it changes', async () => {
+  it('in a file are reloaded when the file changes', async () => {
     const environment = await written(`[default]\n${keys('first')}[mine]\n${keys('mine')}`)
     const source = await credentialsOfFile(environment, clock)
     assert.equal((await source.current()).accessKeyId, 'first')
@@ -62,7 +62,7 @@ describe('credentials', { timeout: 50_000 }, () => {
     assert.equal((await source.current()).accessKeyId, 'third')
   })
 
-  it('of a program are asked for again before they end', async () => {
+  it('from credential_process are renewed before they expire', async () => {
     const counter = join(folder, 'count')
     await writeFile(counter, '')
     const ends = (ms: number) => new Date(clock.nowMs() + ms).toISOString()
@@ -77,7 +77,7 @@ describe('credentials', { timeout: 50_000 }, () => {
     assert.equal(await now(), 'xx')
   })
 
-  it('that are no credentials are told of without what is in them', async () => {
+  it('that are invalid are reported without their content', async () => {
     const refused = async (text: string, sentence: RegExp) => {
       const opened = written(text).then(environment => credentialsOfFile(environment, clock))
       const asked = opened.then(source => source.current())
@@ -96,7 +96,7 @@ describe('credentials', { timeout: 50_000 }, () => {
     await assert.rejects(credentialsOfFile(nowhere, clock), { code: 'CONFIG', message: /cannot be read \(ENOENT\)/ })
   })
 
-  it('of an identity are exchanged where the environment says, and nowhere else', async () => {
+  it('for a web identity are requested only from the configured STS endpoint, without redirects', async () => {
     const asked: { headers: IncomingHttpHeaders; body: URLSearchParams }[] = []
     let answer = { status: 200, text: '', location: '' }
     const service = createServer(async (request, response) => {
@@ -149,7 +149,7 @@ describe('credentials', { timeout: 50_000 }, () => {
     }
   })
 
-  it('that change are used by a store that is open', { skip: skipWithoutS3 }, async () => {
+  it('that change are picked up by an open store', { skip: skipWithoutS3 }, async () => {
     await using server = await S3Server.start(join(folder, 's3'))
     const environment = await written(
       '[default]\naws_access_key_id = OLDKEY\naws_secret_access_key = old\n',

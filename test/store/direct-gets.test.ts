@@ -45,8 +45,8 @@ function served(answer: RequestListener) {
   return { server, counts }
 }
 
-describe('a long get', { timeout: 50_000 }, () => {
-  it('comes in the pieces that are wanted, over one connection, into memory that is used again', async () => {
+describe('a large get', { timeout: 50_000 }, () => {
+  it('arrives in the requested pieces, over one connection, into reused buffers', async () => {
     const { server, counts } = served((_, response) => response.writeHead(206, head).end(wanted))
     const store = await storeAt(server)
     const memory = new Set<unknown>()
@@ -67,7 +67,7 @@ describe('a long get', { timeout: 50_000 }, () => {
     assert.deepEqual(counts, { connections: 1, requests: 5 })
   })
 
-  it('goes on over a new connection when the server has closed the one that was kept', async () => {
+  it('uses a new connection when the server has closed the idle one', async () => {
     const { server, counts } = served((_, response) => response.writeHead(206, head).end(wanted))
     const store = await storeAt(server)
     for (let i = 0; i < 3; i++) {
@@ -77,7 +77,7 @@ describe('a long get', { timeout: 50_000 }, () => {
     assert.equal(counts.requests, 3)
   })
 
-  it('comes all the same from a server that answers in another way, which is not asked twice each time', async () => {
+  it('works with a server that sends chunked responses, which costs only one extra request', async () => {
     const { 'content-length': _, ...unsized } = head
     const { server, counts } = served((_, response) => {
       response.writeHead(206, unsized)
@@ -89,13 +89,13 @@ describe('a long get', { timeout: 50_000 }, () => {
     assert.equal(counts.requests, 5)
   })
 
-  it('is refused in the words of the store', async () => {
+  it('fails with the error message of the store', async () => {
     const words = '<Error><Code>NoSuchKey</Code><Message>There is no such key.</Message></Error>'
     const { server } = served((_, response) => response.writeHead(404).end(words))
     await assert.rejects((await storeAt(server)).get('a', range), { code: 'STORE_MISSING', message: /no such key/ })
   })
 
-  it('that is cut off is told as such, and leaves nothing behind for the next', async () => {
+  it('that is interrupted fails with STORE_UNKNOWN, and does not affect the next one', async () => {
     let isCut = true
     const { server } = served((_, response) => {
       response.writeHead(206, head)
@@ -108,7 +108,7 @@ describe('a long get', { timeout: 50_000 }, () => {
     assert.ok(flattenRope((await store.get('a', range)).bytes).equals(wanted))
   })
 
-  it('comes over TLS, from a server whose certificate is good', {
+  it('works over TLS, and only with a trusted certificate', {
     skip: skipWithout('openssl'),
   }, async () => {
     await using dir = await tempDir()

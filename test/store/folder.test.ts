@@ -34,7 +34,7 @@ storeContract('a folder', {
 })
 
 describe('a folder as an object store', () => {
-  it('is not made anew when it goes away, and is used again when it is back', async () => {
+  it('is not recreated when it disappears, and is used again when it is back', async () => {
     await using folder = await tempDir()
     const path = join(folder.path, 'volume')
     const store = await open(path)
@@ -49,7 +49,7 @@ describe('a folder as an object store', () => {
     assert.equal((await store.get('a/b', { last: 1 })).size, 1)
   })
 
-  it('is away, and not emptied, while a mount point is there without its volume', async () => {
+  it('counts as unavailable, not as empty, while its volume is unmounted', async () => {
     await using folder = await tempDir()
     const path = join(folder.path, 'volume')
     const store = await open(path)
@@ -66,7 +66,7 @@ describe('a folder as an object store', () => {
     assert.equal((await store.list('', '')).entries.length, 1)
   })
 
-  it('is left as it is by who starts while the volume is not there, and is used when it is back', async () => {
+  it('is left untouched by a broker that starts while the volume is missing, and is used when it is back', async () => {
     await using folder = await tempDir()
     const path = join(folder.path, 'volume')
     await put(await open(path), 'a/b', 'x')
@@ -84,7 +84,7 @@ describe('a folder as an object store', () => {
     }
   })
 
-  it('is not made anew by what is under way when it goes away', async () => {
+  it('is not recreated by puts that are in flight when it disappears', async () => {
     await using folder = await tempDir()
     const path = join(folder.path, 'volume')
     const store = await open(path)
@@ -123,7 +123,7 @@ describe('a folder as an object store', () => {
   })
 
   // Nodes that share a store try it when they start: each puts objects there and removes its own.
-  it('lets several remove their objects from one folder at a time, which goes with the last of them', async () => {
+  it('allows concurrent removals in one subfolder, which is deleted with its last object', async () => {
     await using folder = await tempDir()
     const store = await open(folder.path)
     const keys = ['a/b/1', 'a/b/2', 'a/b/3', 'a/b/4', 'a/b/5']
@@ -137,7 +137,7 @@ describe('a folder as an object store', () => {
     }
   })
 
-  it('shows nobody what is unfinished, and clears away what a killed process left long ago', async () => {
+  it('lists no unfinished uploads, and deletes old ones that a killed process left', async () => {
     await using folder = await tempDir()
     await open(folder.path)
     const left = join(folder.path, '.unfinished')

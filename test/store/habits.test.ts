@@ -16,7 +16,7 @@ async function storeWith(habits: Partial<CarelessS3>) {
   return Object.assign(store, { [Symbol.asyncDispose]: () => store.close().then(() => s3[Symbol.asyncDispose]()) })
 }
 
-it('a range that comes with status 200 is read as a range', async () => {
+it('a ranged response with status 200 is read as a range', async () => {
   await using store = await storeWith({ rangeStatus: 200 })
   await put(store, 'a', '0123456789')
   for (const range of [{ last: 3 }, { from: 7, length: 3 }, { from: 7, length: 3, pieces: [3] }]) {
@@ -25,12 +25,12 @@ it('a range that comes with status 200 is read as a range', async () => {
   }
 })
 
-it('a server that sends a range as if it were the whole object fails the check of a start', async () => {
+it('a server that sends a range as if it were the whole object fails the startup check', async () => {
   await using store = await storeWith({ rangeStatus: 200, sendsContentRange: false })
   await assert.rejects(checkReadsBack(store), { code: 'STORE_UNFIT', message: /range .* size of the object/ })
 })
 
-it('the end of an empty object has no bytes, also with a malformed range', async () => {
+it('reading the end of an empty object returns no bytes, even with a malformed range in the response', async () => {
   await using store = await storeWith({ sendsEmptyRanges: true })
   await put(store, 'a', ropeOf())
   const { bytes, size } = await store.get('a', { last: 100 })
@@ -39,13 +39,13 @@ it('the end of an empty object has no bytes, also with a malformed range', async
 
 // Garage returns InvalidDigest for a damaged upload. MinIO can return NoSuchKey while it removes an empty folder.
 for (const putError of ['InvalidDigest', 'NoSuchKey']) {
-  it(`an upload that is refused with ${putError} is worth a prompt retry`, async () => {
+  it(`an upload that is refused with ${putError} is retriable`, async () => {
     await using store = await storeWith({ putError })
     await assert.rejects(put(store, 'a', 'x'), { code: 'STORE_BUSY' })
   })
 }
 
-it('a request does not use the connection on which MinIO has refused a put', async () => {
+it('the connection on which MinIO has refused a put is not reused', async () => {
   await using store = await storeWith({ hangsUpAs: 'MinIO' })
   await put(store, 'a', 'first')
   assert.equal(await put(store, 'a', 'second', true), 'exists')
@@ -59,17 +59,17 @@ it('the error of a connection that has worked does not advise TLS', async () => 
   await assert.rejects(put(store, 'b', 'third'), { code: 'STORE_UNKNOWN', message: /socket hang up$/ })
 })
 
-it('an unsorted list is named as such at a start', async () => {
+it('the startup check reports unsorted listings', async () => {
   await using store = await storeWith({ order: keys => keys })
   await assert.rejects(checkReadsBack(store), { code: 'STORE_UNFIT', message: /not sorted/ })
 })
 
-it('store check finds unsorted lists although two keys happen to be in order', async () => {
+it('store check detects unsorted listings although two keys happen to be in order', async () => {
   await using store = await storeWith({ order: keys => keys.reverse() })
   assert.match((await checkStore(store))[0]?.sentence ?? '', /not sorted/)
 })
 
-it('store check finds a second winner in the last of a hundred races, and says how many it ran', async () => {
+it('store check detects two winners of a conditional put in the last of 100 races, and reports the count', async () => {
   await using store = await storeWith({})
   const sound = store.put.bind(store)
   const raced = new Set<string>()

@@ -110,7 +110,7 @@ describe('HTTPS_PROXY', { timeout: 50_000 }, () => {
     })
   })
 
-  it('that breaks down fails the request as retriable, and nothing else', async t => {
+  it('that drops the connection or returns 502 causes a retriable error', async t => {
     const { open } = await network(t)
     const breakdowns: ((socket: Socket) => void)[] = [
       socket => socket.end(),

@@ -59,7 +59,7 @@ describe('credentials that the store refuses', () => {
     })
   }
 
-  it('cause about one renewal a minute if the refusals go on', async () => {
+  it('cause about one renewal a minute if the refusals continue', async () => {
     const clock = new ManualClock()
     let loads = 0
     const source = new RefreshingCredentialSource(async () => ({ endMs: clock.nowMs() + dayMs + loads++ }), clock)
@@ -72,8 +72,8 @@ describe('credentials that the store refuses', () => {
   })
 })
 
-describe('the end of credentials', () => {
-  it('is announced from half of their time on while renewals fail, and no longer once one succeeds', async () => {
+describe('the expiry of credentials', () => {
+  it('causes a warning from half of their lifetime on while renewals fail, until one succeeds', async () => {
     const clock = new ManualClock()
     const endMs = clock.nowMs() + hourMs
     let [loads, isFailing] = [0, false]
@@ -101,7 +101,7 @@ describe('the end of credentials', () => {
     await eventually(5_000, 'the end of the warning without a request', () => source.warning() === null)
   })
 
-  it("is put off when Entra ID's refresh_in says so", async t => {
+  it('is preceded by a renewal at the time that Entra ID gives in refresh_in', async t => {
     let issued = 0
     using agent = await serve((_, response) =>
       response.end(JSON.stringify({ access_token: `${++issued}`, expires_in: 86_399, refresh_in: 3_600 })),
@@ -118,7 +118,7 @@ describe('the end of credentials', () => {
     })
   })
 
-  it('is announced for a SAS token 30 days or a quarter of its time before, and for a session token', async t => {
+  it('causes a warning for a session token, and for a SAS token 30 days or a quarter of its lifetime ahead', async t => {
     await using mock = await AzureMock.start()
     const clock = new ManualClock()
     const after = (ms: number) => new Date(clock.nowMs() + ms).toISOString()
@@ -143,7 +143,7 @@ describe('the end of credentials', () => {
 })
 
 describe('a pasted secret', () => {
-  it('in the place of its path is in no message', async t => {
+  it('appears in no error message if it is given instead of a file path', async t => {
     await using mock = await AzureMock.start()
     const endpoint = mock.storeUrl.split('endpoint=')[1] as string
     const services = {
@@ -175,7 +175,7 @@ describe('a pasted secret', () => {
     assert.deepEqual(mock.requests, [])
   })
 
-  it('works as a SAS token with quotes or in a connection string, or the message names the cause', async t => {
+  it('works as a SAS token in quotes or in a connection string, and a stray quote is reported', async t => {
     const sas = 'sp=rwdl&sv=2024-11-04&sig=a%2Bb%3D'
     await using mock = await AzureMock.start({
       change: (reply, { url }) => (url?.endsWith(`?${sas}`) ? reply : azureError(403, 'AuthenticationFailed')),

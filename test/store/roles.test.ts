@@ -27,7 +27,7 @@ const irsa = {
 const ecs = { AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: '/v2/credentials/7c1f' }
 const full = (url: string) => ({ AWS_CONTAINER_CREDENTIALS_FULL_URI: url })
 
-describe('the URL that gives credentials', () => {
+describe('the credentials endpoint', () => {
   it('is the regional STS for an EKS service account', () => {
     const chosen = (more: object) => stsEndpointOf({ ...irsa, ...more }, 'eu-west-1').href
     assert.equal(chosen({}), 'https://sts.us-west-2.amazonaws.com/')
@@ -91,8 +91,8 @@ async function mock(t: TestContext, respond: RequestListener): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-describe('the credentials of a container', { timeout: 50_000 }, () => {
-  it('sign requests, and are renewed with the token that the file has by then', async t => {
+describe('container credentials', { timeout: 50_000 }, () => {
+  it('sign requests, and are renewed with the rotated token file', async t => {
     const dir = await tempDir()
     t.after(() => dir[Symbol.asyncDispose]())
     const clock = new ManualClock()
@@ -127,7 +127,7 @@ describe('the credentials of a container', { timeout: 50_000 }, () => {
     )
   })
 
-  it('that cannot be had fail with the cause, without secrets, and as retriable where the agent is not ready', async t => {
+  it('that cannot be fetched fail with the cause and no secret, and are retriable if the agent is not ready', async t => {
     for (const [status, body, code, message] of [
       [400, '{"code":"InvalidToken","message":"hush is old"}', 'STORE_DENIED', /InvalidToken: … is old \(HTTP 400\)/],
       [400, 'no association for hush\n', 'STORE_DENIED', /no association for …/],
@@ -144,7 +144,7 @@ describe('the credentials of a container', { timeout: 50_000 }, () => {
     }
   })
 
-  it('are not waited for without end', async t => {
+  it('time out after 10 s without a response', async t => {
     const clock = new ManualClock()
     const agent = await mock(t, () => clock.advance(10_000))
     const asked = async () => credentialsOfContainer(full(agent), clock).current()

@@ -45,7 +45,7 @@ describe('an S3 server', { skip: skipWithoutS3, timeout: 60_000 }, () => {
     await folder?.[Symbol.asyncDispose]()
   })
 
-  it('refuses keys that it does not know, and the refusal does not repeat them', async () => {
+  it('refuses wrong credentials, and the error does not quote them', async () => {
     for (const wrong of [
       { AWS_SECRET_ACCESS_KEY: 'a-wrong-secret-it-is' },
       { AWS_ACCESS_KEY_ID: 'UNKNOWNACCESSKEY' },
@@ -63,7 +63,7 @@ describe('an S3 server', { skip: skipWithoutS3, timeout: 60_000 }, () => {
     }
   })
 
-  it('takes a prefix with an equals sign', async () => {
+  it('accepts a prefix with an equals sign', async () => {
     const store = await open(server.storeUrl('env=prod/a'))
     await put(store, 'b', 'signed')
     for (const range of [{ last: 6 }, { from: 0, length: 6, pieces: [6] }])
@@ -74,7 +74,7 @@ describe('an S3 server', { skip: skipWithoutS3, timeout: 60_000 }, () => {
     await store.close()
   })
 
-  it('takes the bucket in the host name', async t => {
+  it('accepts the bucket in the host name', async t => {
     const names = new Set<string>()
     t.mock.method(dns, 'lookup', (name: string, _: unknown, done: (error: null, found: LookupAddress[]) => void) => {
       names.add(name)
@@ -91,14 +91,14 @@ describe('an S3 server', { skip: skipWithoutS3, timeout: 60_000 }, () => {
     await Promise.all([store.close(), byPath.close()])
   })
 
-  it('has no such bucket', async () => {
+  it('without the bucket fails requests with STORE_UNFIT', async () => {
     const store = await open(server.storeUrl().replace('//tide/', '//other-bucket/'))
     await assert.rejects(store.list('', ''), { code: 'STORE_UNFIT' })
     await assert.rejects(store.get('a', { last: 1 }), { code: 'STORE_UNFIT' })
     await store.close()
   })
 
-  it('may stop answering, be killed and come back', async () => {
+  it('gives STORE_UNKNOWN while it is frozen and STORE_BUSY while it is dead, and works after a restart', async () => {
     const store = await open(server.storeUrl('life'))
     await put(store, 'a', 'before')
     await freeze(server.pid)

@@ -32,13 +32,13 @@ describe('the simulated store', () => {
     return { bucket, store: bucket.connect(), misuses }
   }
 
-  it('may have done what it did not answer', async () => {
+  it('may store an object although the response is lost', async () => {
     const { bucket, store } = opened({ answerLost: 1 })
     await assert.rejects(put(store, 'a', 'x'), { code: 'STORE_UNKNOWN' })
     assert.ok(bucket.objects.has('a'))
   })
 
-  it('may do later what it did not answer, after the death of who asked, too', async () => {
+  it('may apply a request late, even after its sender has died', async () => {
     const { bucket } = opened({ late: 1 })
     let isAlive = true
     const store = bucket.connect(() => isAlive)
@@ -61,7 +61,7 @@ describe('the simulated store', () => {
     assert.ok(pages.some(page => page.length === 0))
   })
 
-  it('garbles what is read, and not what it keeps', async () => {
+  it('corrupts the bytes of a read, but not the stored object', async () => {
     const { bucket, store } = opened({ flipped: 1 })
     await put(store, 'a', '0123456789')
     assert.notEqual(textOf((await store.get('a', { last: 10 })).bytes), '0123456789')
@@ -69,7 +69,7 @@ describe('the simulated store', () => {
     assert.equal(textOf((await store.get('a', { last: 10 })).bytes), '0123456789')
   })
 
-  it('tells of a name with two contents, also when the first is gone', async () => {
+  it('reports a key that is written with two different contents, also after a delete', async () => {
     const { store, misuses } = opened({})
     await put(store, 'a', 'x')
     await put(store, 'a', 'x')
@@ -79,7 +79,7 @@ describe('the simulated store', () => {
     assert.equal(misuses.length, 1)
   })
 
-  it('leaves behind what it does not remove, and says which', async () => {
+  it('may fail to remove some objects, and returns their keys', async () => {
     const { bucket, store } = opened({ notRemoved: 0.5 })
     const keys = Array.from({ length: 40 }, (_, index) => `a/${index}`)
     for (const key of keys) await put(store, key, 'x')

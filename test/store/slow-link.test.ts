@@ -35,8 +35,8 @@ async function polled(): Promise<void> {
   for (let i = 0; i < 4; i++) await turn()
 }
 
-describe('a slow link to the store', { timeout: 50_000 }, () => {
-  it('keeps the memory of an upload that it still sends after the response', async t => {
+describe('a store client on a slow link', { timeout: 50_000 }, () => {
+  it('holds the buffer of an upload that it is still sending after the response', async t => {
     const { store, nextRequest } = await linked(t)
     const pool = new BufferPool(0)
     const [buffer, small] = [pool.take(48 << 20), pool.take(4096)]
@@ -56,7 +56,7 @@ describe('a slow link to the store', { timeout: 50_000 }, () => {
     [500_000, 16_000],
     [24 << 20, 100_000],
   ] as const) {
-    it(`takes an upload of ${bytes} bytes at ${bytesPerSecond} bytes a second`, async t => {
+    it(`completes an upload of ${bytes} bytes at ${bytesPerSecond} bytes a second`, async t => {
       const { store, clock, nextRequest } = await linked(t)
       const receive = async () => {
         const [request, response] = await nextRequest()
@@ -79,7 +79,7 @@ describe('a slow link to the store', { timeout: 50_000 }, () => {
     await failed
   })
 
-  it('sends an upload without a response again, and closes the connection of the first', async t => {
+  it('repeats an upload that gets no response, and closes the first connection', async t => {
     const { store, clock, nextRequest } = await linked(t)
     const stored = put(withSecondAttempts(store, clock), 'a', ropeOf(Buffer.alloc(1_000_000)))
     const [first] = await nextRequest()
