@@ -25,11 +25,26 @@ interface Condition {
 }
 
 const conditions: Readonly<Record<string, Condition>> = {
-  'each node has a twentieth of a core': { fault: littleCpu, isSteady: true, skip: await withoutCpuLimits() },
-  'all nodes stall for 2 s in every 8': { fault: allStall },
-  'one node loses large packets': { fault: packetLoss('meta length gt 1400'), sick: 'follower', valueBytes: 3000 },
-  'the controller loses a quarter of its packets': { fault: packetLoss('numgen random mod 4 0'), sick: 'controller' },
-  'one link carries two thirds of the load': { fault: thinLink, sick: 'follower', valueBytes: 30_000 },
+  'a cluster copes when each node has a twentieth of a core': {
+    fault: littleCpu,
+    isSteady: true,
+    skip: await withoutCpuLimits(),
+  },
+  'a cluster copes when all nodes stall for 2 s in every 8': { fault: allStall },
+  'a cluster copes when one node loses large packets': {
+    fault: packetLoss('meta length gt 1400'),
+    sick: 'follower',
+    valueBytes: 3000,
+  },
+  'a cluster copes when the controller loses a quarter of its packets': {
+    fault: packetLoss('numgen random mod 4 0'),
+    sick: 'controller',
+  },
+  'a cluster copes when one link carries two thirds of the load': {
+    fault: thinLink,
+    sick: 'follower',
+    valueBytes: 30_000,
+  },
 }
 
 /** A fault lasts beyond the minimum only while health has not yet shown all that is expected. */

@@ -20,7 +20,7 @@ function stored(baseOffset: number, records: readonly string[]): StoredBatch {
   return batch
 }
 
-describe('the checker', () => {
+describe('the checker of the kill tests', () => {
   /** Three records, all acknowledged, by a plain and an idempotent producer. */
   function start() {
     const history = new History(['strict'])
@@ -31,33 +31,33 @@ describe('the checker', () => {
   }
   const judge = (history: History, log: ReadLog) => findAnomalies(history, [log]).join('\n')
 
-  it('has nothing against a log that is as it was told', () => {
+  it('accepts a log that matches the acknowledgements', () => {
     const { history, log, all } = start()
     log.addWhole(0, [stored(0, valuesFor(...all.slice(0, 2))), stored(2, valuesFor(...all.slice(2)))])
     assert.equal(judge(history, log), '')
   })
 
-  it('accepts a duplicate of a plain producer, and records whose outcome nobody knows', () => {
+  it('accepts a duplicate of a non-idempotent producer, and records of unknown outcome', () => {
     const { history, log, all } = start()
     const unknown = history.send('plain', place)
     log.addWhole(0, [stored(0, valuesFor(...all)), stored(4, valuesFor(all[3]!, unknown))])
     assert.equal(judge(history, log), '')
   })
 
-  it('finds what is lost', () => {
+  it('detects a lost record', () => {
     const { history, log, all } = start()
     log.addWhole(0, [stored(0, valuesFor(...all.slice(0, 3)))])
     assert.match(judge(history, log), /^lost: plain's number 0 for tides-0 was acknowledged at 3 and is nowhere$/)
   })
 
-  it('finds what is lost of a client that does not tell offsets', () => {
+  it('detects a lost record of a client that does not report offsets', () => {
     const { history, log, all } = start()
     history.acknowledge(history.send('plain', place), null)
     log.addWhole(0, [stored(0, valuesFor(...all))])
     assert.match(judge(history, log), /^lost: plain's number 1 .* nowhere$/)
   })
 
-  it('finds an offset that a client was told of and that holds nothing of its own', () => {
+  it('detects an acknowledged offset that holds no record of that client', () => {
     const { history, log, all } = start()
     history.tell('plain', place, 3)
     log.addWhole(0, [stored(0, valuesFor(...all))])
@@ -71,27 +71,27 @@ describe('the checker', () => {
     assert.match(found, /lost: plain was told of a record at 4/)
   })
 
-  it('finds what is moved', () => {
+  it('detects a record at another offset than acknowledged', () => {
     const { history, log, all } = start()
     log.addWhole(0, [stored(0, valuesFor(all[0]!, all[1]!, all[3]!, all[2]!))])
     assert.match(judge(history, log), /moved: .*was acknowledged at 3 and is at 2/)
   })
 
-  it('finds what is changed between two readings', () => {
+  it('detects a batch that changes between two reads', () => {
     const { history, log, all } = start()
     log.add([stored(0, valuesFor(all[0]!, all[1]!, all[3]!, all[2]!))])
     log.addWhole(0, [stored(0, valuesFor(...all))])
     assert.match(judge(history, log), /^tides-0: changed: the batch at 0/)
   })
 
-  it('finds what was readable and is gone', () => {
+  it('detects records that were readable and are gone', () => {
     const { history, log, all } = start()
     log.add([stored(0, valuesFor(...all)), stored(4, valuesFor(all[3]!))])
     log.addWhole(0, [stored(0, valuesFor(...all))])
     assert.match(judge(history, log), /^tides-0: lost: ends at 4, and was read up to 5/)
   })
 
-  it('finds what a consumer was not given, or given wrongly', () => {
+  it('detects records that a consumer missed or received wrongly', () => {
     const { history, log, all } = start()
     const values = valuesFor(...all)
     for (const [offset, value] of values.entries()) if (offset !== 1) log.hear(offset, value)
@@ -104,7 +104,7 @@ describe('the checker', () => {
     assert.ok(judge(history, log).includes(found))
   })
 
-  it('finds what is there twice and was sent once', () => {
+  it('detects a duplicate of a record that was sent only once', () => {
     const history = new History([], ['once'])
     const sent = [history.send('once', place), history.send('once', place), history.send('once', place)] as const
     const log = new ReadLog(place)
@@ -123,7 +123,7 @@ describe('the checker', () => {
     assert.match(judge(other.history, other.log), /^tides-0: lost: strict's number 4 .* follows number 2 at 2$/)
   })
 
-  it('takes no gap for a loss where an idempotent producer gave up', () => {
+  it('does not count a gap as a loss if an idempotent producer gave up on that record', () => {
     const { history, log, all } = start()
     const [first, second, third] = Array.from({ length: 3 }, () => history.send('strict', place)) as [Sent, Sent, Sent]
     history.giveUp(first)
@@ -133,7 +133,7 @@ describe('the checker', () => {
     assert.match(judge(history, log), /lost: strict's number 5/)
   })
 
-  it('finds what nobody sent, or not there, or not like that', () => {
+  it('detects records that were never sent, were sent to another partition, or were altered', () => {
     const { history, log, all } = start()
     const never = { ...place, producer: 'strict', number: 3 }
     const elsewhere = { ...place, partition: 1, producer: 'strict', number: 0 }
@@ -144,20 +144,20 @@ describe('the checker', () => {
     assert.match(found, /invented: the record at 6 is not as anybody sent it/)
   })
 
-  it('finds holes, between batches and at the start', () => {
+  it('detects offset gaps between batches and at the start', () => {
     const { history, log, all } = start()
     log.addWhole(0, [stored(1, valuesFor(all[1]!, all[2]!)), stored(5, valuesFor(all[3]!))])
     assert.match(judge(history, log), /hole: begins at 0, and the first batch at 1/)
     assert.match(judge(history, log), /hole: nothing from 3 to 5/)
   })
 
-  it('lets retention take the head', () => {
+  it('accepts that retention deletes the oldest records', () => {
     const { history, log, all } = start()
     log.addWhole(2, [stored(2, valuesFor(...all.slice(2)))])
     assert.equal(judge(history, log), '')
   })
 
-  it('knows its own values', () => {
+  it('recovers the sender from a value that it generated', () => {
     const sent = { producer: 'p', topic: 't', partition: 3, number: 17 }
     assert.deepEqual(senderOf(valueFor(sent)), sent)
     assert.equal(senderOf('anything'), null)

@@ -25,7 +25,7 @@ const seed = Number(KILLS_SEED)
 const endMsMax = 40_000
 const batchesMin = 100
 
-it(`large batches stay where they were acknowledged, whatever dies (KILLS_SEED=${seed})`, async test => {
+it(`acknowledged large batches keep their offsets through cluster faults (KILLS_SEED=${seed})`, async test => {
   const prng = new Prng(seed)
   const story: string[] = []
   const note = (what: string) => story.push(`${new Date().toISOString()} ${what}`)

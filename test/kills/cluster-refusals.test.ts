@@ -55,7 +55,7 @@ describe('a cluster refuses', () => {
     return intruder.stderr.trimEnd().split('\n').at(-1) ?? ''
   }
 
-  it('who has the id of a node that is up, be it with an empty directory or with a copy of its own', async () => {
+  it('a process with the id of a running node, whether its directory is empty or a copy', async () => {
     const empty = join(dir.path, 'empty')
     const told = await Promise.all([refusalOf(2, empty), refusalOf(3, await copyOf(3, 'copy'))])
     for (const [i, line] of told.entries()) {
@@ -68,7 +68,7 @@ describe('a cluster refuses', () => {
     )
   })
 
-  it('garbage on the port for nodes, and versions that it has nothing in common with', async () => {
+  it('garbage on the inter-node port, and a peer with incompatible feature levels', async () => {
     const { options, process } = cluster.node(1)
     const port = Number(/1@127\.0\.0\.1:(\d+)/.exec(options.flags?.join(' ') ?? '')?.[1])
     const garbage = ['GET / HTTP/1.1\r\n\r\n', '\x7f\xff\xff\xff', '\0\0\0\u0010aaaabbbbccccdddd']
@@ -83,7 +83,7 @@ describe('a cluster refuses', () => {
     await process.logs(/the peer at .* is not a tidelog node: --peers needs the inter-node ports, not the client ports/)
   })
 
-  it('in the place of a node that is down: another secret, none, the data of another cluster', async () => {
+  it('a replacement for a stopped node that has another secret, no secret, or the data of another cluster', async () => {
     const third = cluster.node(3)
     await third.process.stop()
     const alone = { dataDir: join(dir.path, 'alone'), flags: ['--node-id', '3'] }
@@ -126,7 +126,7 @@ describe('a cluster refuses', () => {
     }
   })
 
-  it('to write with fewer than a quorum, says so, and goes on when there is one again', async () => {
+  it('writes without a quorum, reports NO_QUORUM, and is ready again when the quorum returns', async () => {
     const first = await cluster.leaderOf('tides', 0)
     const others = cluster.nodes.filter(node => node !== first)
     await Promise.all(others.map(node => node.kill()))
@@ -149,7 +149,7 @@ describe('a cluster refuses', () => {
     assert.equal((await ask(first.httpPort, '/readyz')).status, 200)
   })
 
-  it('what `tidelog produce` sends to fewer than a quorum, and that says why, soon and in the end', async () => {
+  it('records from `tidelog produce` without a quorum, and the command says why after 5 s and when it fails', async () => {
     const first = await cluster.leaderOf('tides', 0)
     const cli = new Cli(`127.0.0.1:${first.port}`)
     const typed = cli.start(['produce', 'tides', '--delivery-timeout', '15s'])

@@ -64,7 +64,9 @@ class Load {
   }
 }
 
-it(`transactions are whole, whatever dies (KILLS_SEED=${seed})`, { timeout: 240_000 }, async () => {
+it(`transactions stay atomic through kills and network partitions (KILLS_SEED=${seed})`, {
+  timeout: 240_000,
+}, async () => {
   const prng = new Prng(seed)
   await using cluster = await startCluster({ brokers: 3 })
   await cluster.createTopic(topic, { partitions: partitions.length })

@@ -77,15 +77,15 @@ const loads: readonly Load[] = [
     : []),
 ]
 
-describe(`a cluster of three, and ${cycles} faults`, () => {
+describe(`a cluster of three nodes under ${cycles} faults`, () => {
   // When something went wrong, clients are left that would try again for ever.
   after(() => setTimeout(() => process.exit(), 3_000).unref())
 
   let givenTwice: readonly string[] = []
 
-  it('kcat takes part', { skip: withoutKcat }, () => undefined)
+  it('is also tested with kcat, if available', { skip: withoutKcat }, () => undefined)
 
-  it(`lose, move, change and repeat nothing (KILLS_SEED=${seed})`, async test => {
+  it(`loses, moves, changes and duplicates no record (KILLS_SEED=${seed})`, async test => {
     const prng = new Prng(seed)
     const history = new History(
       loads.filter(({ isIdempotent }) => isIdempotent).map(({ name }) => name),
@@ -188,7 +188,7 @@ describe(`a cluster of three, and ${cycles} faults`, () => {
     }
   })
 
-  it('give nothing out twice by GET while all nodes are restarted in turns', () => {
+  it('delivers no record twice by GET during a rolling restart', () => {
     assert.deepEqual(givenTwice, [])
   })
 })

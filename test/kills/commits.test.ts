@@ -48,10 +48,10 @@ interface Running {
   stopped: boolean
 }
 
-describe(`${cycles} kills under committing consumers`, () => {
+describe(`a broker that is killed ${cycles} times while consumers commit`, () => {
   after(() => setTimeout(() => process.exit(), 3_000).unref())
 
-  it(`take no position back (KILLS_SEED=${seed})`, async test => {
+  it(`never moves a committed offset back (KILLS_SEED=${seed})`, async test => {
     const prng = new Prng(seed)
     await using dir = await tempDir()
     const options = { dataDir: dir.path, port: await steadyPort(), set }

@@ -42,7 +42,9 @@ const set = {
 // When something went wrong, clients are left that would try again for ever.
 after(() => setTimeout(() => process.exit(), 3_000).unref())
 
-it(`1, 3, 6 and 3 nodes lose and repeat nothing (KILLS_SEED=${seed})`, { skip: withoutKcat }, async test => {
+it(`resizing to 1, 3, 6 and 3 nodes loses and duplicates nothing (KILLS_SEED=${seed})`, {
+  skip: withoutKcat,
+}, async test => {
   const prng = new Prng(seed)
   await using dir = await tempDir()
   // Written at once, so that a run that hangs can be looked into.

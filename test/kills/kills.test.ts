@@ -100,14 +100,14 @@ const loads: readonly Load[] = [
     : []),
 ]
 
-describe(`${cycles} kills`, () => {
+describe(`a broker that is killed ${cycles} times under load`, () => {
   // When something went wrong, clients are left that would try again for ever.
   after(() => setTimeout(() => process.exit(), 3_000).unref())
 
-  it('kcat takes part', { skip: withoutKcat }, () => undefined)
-  it('an S3 server takes part', { skip: skipWithoutS3 }, () => undefined)
+  it('is also tested with kcat, if available', { skip: withoutKcat }, () => undefined)
+  it('is also tested with an S3 server, if available', { skip: skipWithoutS3 }, () => undefined)
 
-  it(`lose, move, change and repeat nothing (KILLS_SEED=${seed})`, async test => {
+  it(`loses, moves, changes and duplicates no record (KILLS_SEED=${seed})`, async test => {
     const prng = new Prng(seed)
     const history = new History(loads.filter(({ isIdempotent }) => isIdempotent).map(({ name }) => name))
     const logs = places.map(each => new ReadLog(each))

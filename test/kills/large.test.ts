@@ -19,7 +19,7 @@ const { KILLS_CYCLES = 6, KILLS_SEED = Date.now() % 1_000_000_000 } = process.en
 const seed = Number(KILLS_SEED)
 const progressMsMax = 20_000
 
-it(`large batches stay where one node acknowledged them, however often it is killed (KILLS_SEED=${seed})`, async test => {
+it(`acknowledged large batches keep their offsets through kills of a standalone broker (KILLS_SEED=${seed})`, async test => {
   const prng = new Prng(seed)
   await using dir = await tempDir()
   const set = { 'tidelog.journal.bytes': 64 << 20, 'tidelog.log.cache.bytes': 64 << 20 }

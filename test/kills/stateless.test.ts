@@ -17,7 +17,9 @@ const { KILLS_CYCLES = 50, KILLS_FAULT = '' } = process.env
 const faults = Object.keys(statelessFaults).filter(name => name.includes(KILLS_FAULT))
 const skip = skipWithoutS3 || withoutKcat
 
-it(`stateless nodes lose and repeat nothing in ${KILLS_CYCLES} faults (KILLS_SEED=${seed})`, { skip }, async test => {
+it(`stateless nodes lose and duplicate nothing in ${KILLS_CYCLES} faults (KILLS_SEED=${seed})`, {
+  skip,
+}, async test => {
   await using dir = await tempDir()
   await using store = await S3Server.start(dir.path)
   await killStatelessNodes(test, store, faults, Number(KILLS_CYCLES))

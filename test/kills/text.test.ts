@@ -33,10 +33,10 @@ interface Run {
   readonly received: Map<string, number[]>
 }
 
-describe(`${cycles} kills under the shared cursor`, () => {
+describe(`the shared cursor of a broker that is killed ${cycles} times`, () => {
   after(() => setTimeout(() => process.exit(), 3_000).unref())
 
-  it(`skip nothing and give nothing out twice in one life (KILLS_SEED=${seed})`, async () => {
+  it(`skips no record, and repeats records only after a kill (KILLS_SEED=${seed})`, async () => {
     const prng = new Prng(seed)
     await using dir = await tempDir()
     const textPort = await steadyPort()

@@ -48,7 +48,9 @@ const layouts: readonly (FileSystem & { readonly nodes: number })[] = [
 // Forces the exit, because a failure leaves clients that would retry forever.
 after(() => setTimeout(() => process.exit(), 3_000).unref())
 
-it('the drive keeps a flushed write, and loses one that only reached its cache', { skip: withoutDrives }, async () => {
+it('the simulated drive keeps a flushed write, and loses one that only reached its cache', {
+  skip: withoutDrives,
+}, async () => {
   await using dir = await tempDir()
   await using drive = await Drive.create(join(dir.path, 'drive'), ext4, seed)
   const [path, flushed] = [join(dir.path, 'drive', 'file'), Buffer.alloc(4096, 1)]
@@ -61,7 +63,7 @@ it('the drive keeps a flushed write, and loses one that only reached its cache',
 
 for (const { nodes, ...fileSystem } of layouts) {
   const skip = withoutDrives || skipWithout('kcat', `mkfs.${fileSystem.type}`)
-  it(`nothing is lost by ${nodes === 1 ? 'one broker' : 'a cluster'} on ${fileSystem.type} (KILLS_SEED=${seed})`, {
+  it(`${nodes === 1 ? 'one broker' : 'a cluster'} on ${fileSystem.type} loses nothing in power cuts (KILLS_SEED=${seed})`, {
     skip,
   }, async test => {
     const prng = new Prng(seed)
