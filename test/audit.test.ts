@@ -95,7 +95,7 @@ describe('the audit trail', () => {
     assert.equal(linesOf(tidelog, 'acl created').length, 300)
   })
 
-  it('lets no client write, trim, grow, configure or delete the topic, and needs an ACL for reading it', async () => {
+  it('lets no client write, trim, expand, configure or delete its topic, and needs an ACL for reading it', async () => {
     await using client = await kafka()
     const name = auditTopicName
     const configs = [{ name: 'retention.ms', configOperation: 0, value: '1' }]
@@ -153,7 +153,7 @@ describe('the audit trail', () => {
     assert.equal((await eve.fetch(name, 0, 0)).error, 'NONE')
   })
 
-  it('records the reads of the topics that ask for it', async () => {
+  it('records reads only of topics with tidelog.audit.reads', async () => {
     await using client = await kafka()
     await client.createTopic('salaries', 1, { 'tidelog.audit.reads': 'true' })
     await client.produce('salaries', 0, buildBatch([{ key: 'key-secret', value: 'value-secret' }]))
@@ -172,7 +172,7 @@ describe('the audit trail', () => {
     )
   })
 
-  it("keeps every count and no secret through a restart, and a client's text forges nothing", async () => {
+  it('keeps all events and counts across a restart, contains no secret, and escapes text from clients', async () => {
     const hostile = 'x"}\n{"msg":"forged"}\r\u001b[2J\u009b2J\u202e\u2028\u007f'
     await http()('POST', '/api/v1/acls', {
       acls: [{ principal: 'User:eve', operation: 'all', permission: 'deny', resourceType: 'group', resourceName: '*' }],
@@ -212,7 +212,7 @@ describe('the audit trail', () => {
   })
 })
 
-it('has no denial for a user who lists groups', async t => {
+it('the audit trail records no denial for a user who lists groups', async t => {
   await using broker = await startBroker({
     users: { admin: password, eve: 'secret' },
     configs: { 'tidelog.audit.topic.enable': true },
@@ -223,7 +223,7 @@ it('has no denial for a user who lists groups', async t => {
   assert.deepEqual([...new Set(events)], ['logged in'])
 })
 
-it('records the logins of client certificates, and those that fail', async () => {
+it('the audit trail records successful and failed authentication by client certificate', async () => {
   await using dir = await tempDir()
   const [authority, foreign] = [await TestAuthority.make(dir.path), await TestAuthority.make(dir.path, 'foreign')]
   const flags = tlsFlags(await authority.files('broker'), authority)
@@ -258,7 +258,7 @@ it('records the logins of client certificates, and those that fail', async () =>
   )
 })
 
-it('has an event or an exemption for every route of the schema registry', async t => {
+it('every changing route of the schema registry has an audit event or an exemption', async t => {
   await using broker = await startBroker({ http: true, configs: { 'tidelog.audit.topic.enable': true } })
   const changes = Object.keys(restOperations).filter(key => !key.startsWith('GET '))
   assert.deepEqual(changes.sort(), Object.keys(eventsOfRegistry).sort())

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { problemsOf } from '../bench/history/workload.ts'
 
-it('a figure may reach each kind of bound, but not pass it', () => {
+it('a benchmark result may reach each kind of bound, but not exceed it', () => {
   const compared = { kafka: { cost: 4 }, smaller: { cost: 3 } }
   for (const bound of [{ max: 8 }, { timesKafka: 2 }, { timesSmaller: 2, noise: 2 }]) {
     assert.deepEqual(problemsOf({ cost: bound }, { cost: 8 }, compared), [])
@@ -13,7 +13,7 @@ it('a figure may reach each kind of bound, but not pass it', () => {
   assert.deepEqual(problemsOf({ cost: { min: 8 } }, { cost: 7.9 }, compared), ['cost is 7.9, below 8'])
 })
 
-it('a figure that was not measured breaks its bound', () => {
+it('a benchmark result that was not measured violates its bound', () => {
   assert.equal(problemsOf({ cost: { max: 8 } }, {}, {}).length, 1)
   assert.equal(problemsOf({ cost: { min: 8 } }, { cost: Number.NaN }, {}).length, 1)
   assert.equal(problemsOf({ cost: { timesKafka: 2 } }, { cost: 1 }, { kafka: {} }).length, 1)

@@ -39,14 +39,14 @@ describe('tidelog', () => {
 
   const dataDir = () => join(folder.path, 'data')
 
-  describe('told to stop', () => {
+  describe('that is signalled to stop', () => {
     it('before it is ready exits with 0', async () => {
       await using tidelog = Tidelog.spawn({ dataDir: dataDir() })
       while (!(await readdir(folder.path)).includes('data')) await sleep(5)
       assert.deepEqual(await tidelog.stop(), { code: 0, signal: null })
     })
 
-    it('twice exits at once, with a client that will not read its answers', async () => {
+    it('twice exits at once, even with a client that does not read its responses', async () => {
       await using tidelog = await Tidelog.start({ dataDir: dataDir() })
       await using client = await KafkaClient.connect(tidelog.port)
       client.pause()
@@ -66,7 +66,7 @@ describe('tidelog', () => {
       assert.ok(performance.now() - stoppingMs < 2 * soonMs)
     })
 
-    it('twice by one Ctrl-C, as under npm, stops like once', async () => {
+    it('twice by one Ctrl-C, as under npm, still stops gracefully', async () => {
       await using tidelog = await Tidelog.start({ dataDir: dataDir(), env: { npm_lifecycle_event: 'start' } })
       tidelog.signal('SIGINT')
       tidelog.signal('SIGINT')
@@ -74,7 +74,7 @@ describe('tidelog', () => {
     })
   })
 
-  describe('refuses in one line', () => {
+  describe('refuses with a one-line error', () => {
     async function assertRefused(
       words: readonly string[],
       code: number,
@@ -109,7 +109,7 @@ describe('tidelog', () => {
       await assertRefused(['--config', file], 78, /did you mean data-dir\?/)
     })
 
-    it('to go on when the disk fails a sync, with exit code 70', async () => {
+    it('to continue when the disk fails a sync, with exit code 70', async () => {
       const trigger = join(folder.path, 'fail')
       const failing = `
         import fs from 'node:fs'
@@ -135,8 +135,8 @@ describe('tidelog', () => {
     })
   })
 
-  describe('is found', () => {
-    it('from any folder and through symbolic links; relative paths are the caller’s', async () => {
+  describe('is launched', () => {
+    it('from any folder and through symbolic links, and resolves relative paths from the caller’s folder', async () => {
       await symlink(program, join(folder.path, 'first'))
       await mkdir(join(folder.path, 'bin'))
       await symlink('../first', join(folder.path, 'bin/second'))
@@ -172,7 +172,7 @@ describe('tidelog', () => {
       return `${bin}:/usr/bin:/bin`
     }
 
-    it('as the install compiled it, unless a source is younger', async () => {
+    it('from the code that the install compiled, unless a source file is newer', async () => {
       const path = await pathWithNode('v24.0.0')
       const installed = await bareCheckout()
       const compiled = join(folder.path, 'checkout/dist/main.js')
@@ -183,12 +183,12 @@ describe('tidelog', () => {
       assert.equal((await run(installed, ['a source'], { path })).stdout, 'a source\n')
     })
 
-    it('with the Node of the path where that is new enough', async () => {
+    it('with the Node.js on the PATH if that is new enough', async () => {
       const { stdout } = await run(await bareCheckout(), ['an argument'], { path: await pathWithNode('v24.0.0') })
       assert.equal(stdout, 'an argument\n')
     })
 
-    it('but not with one that is too old', async () => {
+    it('with an error if the Node.js on the PATH is too old', async () => {
       const ended = await run(await bareCheckout(), [], { path: await pathWithNode('v20.19.0') })
       assert.equal(ended.code, 1)
       assert.equal(ended.stdout, '')
@@ -208,7 +208,7 @@ describe('tidelog', () => {
     }
   })
 
-  it('lets npm check the Node that it runs its scripts with', async () => {
+  it('has a Node.js version check for npm scripts, which passes silently on this version', async () => {
     const { code, stderr } = await run(process.execPath, [join(root, 'src/cli/check-node.cjs')])
     assert.equal(code, 0)
     assert.equal(stderr, '')

@@ -151,7 +151,7 @@ function reasons(of: 'unused' | 'fixed'): string {
 }
 
 describe('docs/configs.md', () => {
-  it('tells the configs as they are', () => {
+  it('matches the config tables in the code', () => {
     const expected = page()
     if (REWRITE === '1') writeFileSync(path, expected)
     assert.equal(readFileSync(path, 'utf8'), expected, 'REWRITE=1 writes it anew')

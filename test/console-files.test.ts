@@ -18,7 +18,7 @@ describe('the files of the console', () => {
   })
   after(() => broker.close())
 
-  it('go to a browser without a login, under a strict policy', async () => {
+  it('are served without authentication, under a strict content security policy', async () => {
     const { status, headers, text } = await get('/', { accept: ofBrowser })
     assert.deepEqual([status, headers['content-type']], [200, 'text/html; charset=utf-8'])
     assert.match(headers.vary ?? '', /\baccept,/)
@@ -46,7 +46,7 @@ describe('the files of the console', () => {
     assert.equal((await get('/console/console.css', { 'if-none-match': String(headers.etag) })).status, 200)
   })
 
-  it('are all that is below /console/, and are refused for a foreign host', async () => {
+  it('are the only paths below /console/, and are refused for a foreign host', async () => {
     for (const path of ['/console/main.tsx', '/console/../package.json', '/console/%2e%2e/main.js']) {
       assert.equal((await get(path)).status, 404, path)
     }
@@ -62,13 +62,13 @@ describe('the files of the console', () => {
   })
 })
 
-describe('the console writes', () => {
-  it('what is not known as a dash, and zero as zero', () => {
+describe('the console formats', () => {
+  it('unknown values as a dash, and zero as zero', () => {
     assert.deepEqual([bytes(null), compact(undefined), duration(Number.NaN), ago(null)], ['–', '–', '–', '–'])
     assert.deepEqual([bytes(0), compact(0), duration(0)], ['0 B', '0', '0 s'])
   })
 
-  it('sizes and times in the unit that fits', () => {
+  it('sizes and times in a suitable unit', () => {
     assert.deepEqual([999, 1536, 2 ** 20 - 1, 5 * 2 ** 40].map(bytes), ['999 B', '1.5 KiB', '1 MiB', '5 TiB'])
     const durations = [250, 1_500, 61_000, 7_500_000, 604_800_000].map(duration)
     assert.deepEqual(durations, ['250 ms', '1.5 s', '1 min 1 s', '2 h 5 min', '7 d'])
@@ -76,7 +76,7 @@ describe('the console writes', () => {
     assert.equal(dateTime(2 ** 53), '9007199254740992')
   })
 
-  it('messages as sentences, without changing a name', () => {
+  it('messages as sentences, without capitalizing a config name', () => {
     assert.deepEqual(['there is none', 'retention.ms is wrong'].map(sentence), [
       'There is none.',
       'retention.ms is wrong.',

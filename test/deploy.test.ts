@@ -33,18 +33,18 @@ function settingsInImage(given: Readonly<Record<string, string | number>>): Sett
   return settings
 }
 
-describe('files for running a broker', () => {
-  it('the image keeps its data in its volume, and tells clients on its machine where they came from', () => {
+describe('the deployment files', () => {
+  it('the image keeps its data in its volume, listens on all interfaces and advertises localhost', () => {
     const { dataDir, host, advertise } = settingsInImage({ TIDELOG_INSECURE_LISTEN: 'true' })
     assert.deepEqual([dataDir, host, advertise], ['/var/lib/tidelog', '0.0.0.0', { host: 'localhost', port: 9092 }])
   })
 
-  it('the image that a build without a target gives does not start open to other machines', () => {
+  it('the default build target of the image does not allow insecure access from other machines', () => {
     assert.doesNotMatch(imageEnvironment.join() + read('image', 'tidelog.conf'), /insecure.listen|http.writes/i)
     assert.match(dockerfile.match(/^FROM .*/gm)?.at(-1) ?? '', /^FROM node:\S+$/)
   })
 
-  it('the image is built by every Docker and Podman that distributions have, which know no others of its check', () => {
+  it('the HEALTHCHECK of the image uses only options that older Docker and Podman versions know', () => {
     const options = dockerfile.match(/^HEALTHCHECK (.*) CMD/m)?.[1]?.match(/--[a-z-]+/g) ?? []
     assert.ok(options.length > 0)
     const known = ['--interval', '--timeout', '--start-period', '--retries']
@@ -83,7 +83,7 @@ describe('files for running a broker', () => {
     }
   })
 
-  it('Kubernetes starts nodes that know each other', () => {
+  it('the Kubernetes manifest gives each pod its node id, its peers and its advertised address', () => {
     const manifest = readManifest()
     for (const index of Array(manifest.statefulSet.spec.replicas).keys()) {
       const { cluster, nodeId, advertise } = settingsInImage(environmentOf(manifest, 'orders', index))
@@ -93,7 +93,7 @@ describe('files for running a broker', () => {
     }
   })
 
-  it('Kubernetes has a listener for kubectl port-forward, as closed as the first', () => {
+  it('the Kubernetes manifests have a listener for kubectl port-forward that also requires SASL_SSL', () => {
     for (const file of ['tidelog.yaml', 'stateless.yaml']) {
       const environment = environmentOf(readManifest(`deploy/kubernetes/${file}`), 'orders', 1)
       const { listeners } = settingsInImage({ ...environment, TIDELOG_STORE: 's3://bucket?region=eu-west-1' })
@@ -114,7 +114,7 @@ describe('files for running a broker', () => {
     }
   })
 
-  it('Kubernetes has the pods beyond the founders join them', () => {
+  it('the Kubernetes manifest makes pods beyond the first three join the cluster', () => {
     const [founder, later] = [2, 3].map(
       index => settingsInImage(environmentOf(readManifest(), 'orders', index)).cluster,
     )
@@ -127,7 +127,7 @@ describe('files for running a broker', () => {
     assert.deepEqual(later?.nodes, [{ nodeId: 3, address }])
   })
 
-  it('Kubernetes goes on with a rollout when the restarted node has its replicas, and gives it hours for that', () => {
+  it('a Kubernetes rollout waits until the restarted node has its replicas, for at least 12 hours', () => {
     const objects = parseAllDocuments(read('kubernetes', 'tidelog.yaml')).map(document => document.toJS())
     const [{ startupProbe, readinessProbe }] = objects.find(({ kind }) => kind === 'StatefulSet').spec.template.spec
       .containers
@@ -135,7 +135,7 @@ describe('files for running a broker', () => {
     assert.ok(startupProbe.periodSeconds * startupProbe.failureThreshold >= 12 * 3600)
   })
 
-  it('Kubernetes accepts the manifests over those of earlier releases, because no immutable field has changed', () => {
+  it('the Kubernetes manifests change no immutable field of earlier releases', () => {
     const selector = { matchLabels: { app: 'tidelog' } }
     const fixed = { serviceName: 'tidelog-nodes', podManagementPolicy: 'Parallel', selector }
     const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '100Gi' } } }
@@ -163,12 +163,12 @@ describe('files for running a broker', () => {
     assert.deepEqual([chart.version, chart.appVersion], [version(), version()])
   })
 
-  it('systemd does not start again what somebody has to look at first', () => {
+  it('systemd does not restart a broker after a usage, storage or config error', () => {
     const [, codes = ''] = /^RestartPreventExitStatus=(.*)$/m.exec(read('systemd', 'tidelog.service')) ?? []
     assert.deepEqual(codes.split(' ').map(Number), [exitCodes.usage, exitCodes.storage, exitCodes.config])
   })
 
-  it('alerts and dashboard ask for metrics and labels that there are', () => {
+  it('the alerts and the dashboard use only metrics and labels that exist', () => {
     const rules: { expr: string }[] = yaml('prometheus', 'alerts.yaml').groups.flatMap(
       ({ rules }: { rules: unknown[] }) => rules,
     )

@@ -31,7 +31,7 @@ function broken(page: string): string[] {
   })
 }
 
-it('the pages link to what is there', () => {
+it('all links in the documentation lead to existing pages and headings', () => {
   const pages = ['README.md', 'CHANGELOG.md', ...filesIn('docs'), ...filesIn('conformance')].filter(
     path => path.endsWith('.md') && !path.includes('/.cache/'),
   )

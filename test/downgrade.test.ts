@@ -32,8 +32,8 @@ async function live(options: TidelogOptions, topic: string) {
 }
 
 for (const commit of earlier) {
-  describe(`the program of ${commit}`, { skip: isHistoryMissing(commit) }, () => {
-    it('goes on from what this one leaves, and this one from there', async () => {
+  describe(`a downgrade to ${commit}`, { skip: isHistoryMissing(commit) }, () => {
+    it('keeps all data, and so does the upgrade after it', async () => {
       await using source = await tempDir()
       await using dir = await tempDir()
       const now = { dataDir: dir.path }
@@ -47,8 +47,8 @@ for (const commit of earlier) {
   })
 }
 
-describe(`the program of ${withoutUsers}`, { skip: isHistoryMissing(withoutUsers) }, () => {
-  it('refuses what has a user in one line, and harms nothing', async () => {
+describe(`a downgrade to ${withoutUsers}`, { skip: isHistoryMissing(withoutUsers) }, () => {
+  it('is refused with a one-line error if a user exists, and leaves the data directory usable', async () => {
     await using source = await tempDir()
     await using dir = await tempDir()
     {

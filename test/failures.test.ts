@@ -24,22 +24,22 @@ test at src/log/read.test.ts:9:3
   'test timed out after 50ms'
 `
 
-describe('the failures of a suite', () => {
-  it('are its tests, each with its error', () => {
+describe('the failure summary of CI', () => {
+  it('lists each failed test with its error', () => {
     assert.deepEqual(failuresIn(tests), [
       'src/log/journal.test.ts:4:3 ✖ grows (8.4 ms) AssertionError [ERR_ASSERTION]: Expected values to be strictly equal: 1 !== 2',
       "src/log/read.test.ts:9:3 ✖ reads (50 ms) 'test timed out after 50ms'",
     ])
   })
 
-  it('are the differences of clients, and what a simulation found', () => {
+  it('lists conformance differences and simulation failures', () => {
     const difference = 'DIFFERS: kafkajs 2.2.4, restart: a record is missing'
     assert.deepEqual(failuresIn(`kafkajs 2.2.4, restart: ${difference}\n\n${difference}\n`), [difference])
     const run = 'seed 7 kills 1f 9 events 12 ms: BROKEN: npm run sim -- --seed 7'
     assert.deepEqual(failuresIn(`${run}\n  3.1 lost: a record\n500 runs, 1 bad\n`), [`${run} 3.1 lost: a record`])
   })
 
-  it('are the tests that had failed and the last words, where it was ended', () => {
+  it('lists the failed tests and the last lines of a suite that was killed', () => {
     assert.deepEqual(failuresIn('  ✔ reads\n  ✖ grows (8 ms)\nstill going\n'), [
       '✖ grows (8 ms)',
       '✔ reads',
@@ -47,7 +47,7 @@ describe('the failures of a suite', () => {
     ])
   })
 
-  it('share fifteen lines', () => {
+  it('shares at most fifteen lines among the failed suites', () => {
     const output = Array.from({ length: 40 }, (_, i) => `DIFFERS: ${i}`).join('\n')
     const lines = summaryOf([
       { name: 'one', output },

@@ -104,7 +104,7 @@ const marker = (field: number) => 0x11_1213_1415_1600 + field
 const salt = 0xdead_beef
 
 describe('docs/formats/journal.md', () => {
-  it('has the file header as it is written', () => {
+  it('describes the file header as the code writes it', () => {
     const clusterId = Buffer.alloc(16, 0xc1)
     const diskId = Buffer.alloc(16, 0xd2)
     const sector = encodeFileHeader({
@@ -129,7 +129,7 @@ describe('docs/formats/journal.md', () => {
     assert.deepEqual(sector.subarray(fileHeaderBytes), Buffer.alloc(sectorBytes - fileHeaderBytes))
   })
 
-  it('has the group header as it is written', () => {
+  it('describes the group header as the code writes it', () => {
     const bytes = Buffer.alloc(groupHeaderBytes, 0xff)
     const [fileSeq, groupSeq, durableThrough] = [marker(1), marker(2), marker(3)]
     const small = { position: 0x2122_2324, bytes: 0x3132_3334, entries: 0x4142_4344, entriesChecksum: 0x5152_5354 }
@@ -148,7 +148,7 @@ describe('docs/formats/journal.md', () => {
   })
 
   for (const kind of [entryKinds.batch, entryKinds.checkpoint]) {
-    it(`has the entry header as it is written, for kind ${kind}`, () => {
+    it(`describes the entry header as the code writes it, for kind ${kind}`, () => {
       const body = Buffer.alloc(300, 0xb0)
       const bytes = Buffer.alloc(entryHeaderBytes, 0xff)
       const [segmentId, base, end, sequence] = [marker(1), marker(2), marker(3), marker(4)]
@@ -168,14 +168,14 @@ describe('docs/formats/journal.md', () => {
     })
   }
 
-  it('has the kinds of entries', () => {
+  it('lists all kinds of entries', () => {
     const kinds = tableUnder('journal#Kinds').map(([number, name]) => [name, Number(number)])
     assert.deepEqual(Object.fromEntries(kinds), entryKinds)
   })
 })
 
 describe('docs/formats/whole-file.md', () => {
-  it('has the envelope as it is written', () => {
+  it('describes the envelope as the code writes it', () => {
     const table = message({ name: 'Something', versions: [0, 0x1122], ...onDisk, body: { field: int32 } })
     const [header, body] = encodeWhole(table, { field: 1 }) as [Buffer, Buffer]
     assertLayout('whole-file', header, {

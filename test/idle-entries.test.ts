@@ -63,7 +63,7 @@ const many = 40
 
 for (const kind of Object.keys(idleEntries) as IdleKind[]) {
   describe(kind === 'id' ? 'idle transactional ids' : `empty ${kind} groups`, () => {
-    it('are small, and at their bound only new ones are refused, after a warning', async () => {
+    it('use little memory, and at the limit only new ones are refused, after a warning', async () => {
       const { start, notes, logged, config } = await scene(kind)
       const node = start(5_000)
       const codes = new Set<string | undefined>()
@@ -89,7 +89,7 @@ for (const kind of Object.keys(idleEntries) as IdleKind[]) {
     })
 
     if (kind !== 'share') {
-      it('expire by their final state, at a start and at the regular check', async () => {
+      it('expire by the time of their last use, at startup and at the periodic check', async () => {
         const { start, clock } = await scene(kind)
         const node = start()
         for (let n = 0; n < 2 * many; n++) await node.use(n)
@@ -108,7 +108,7 @@ for (const kind of Object.keys(idleEntries) as IdleKind[]) {
     }
 
     if (kind === 'simple' || kind === 'share') {
-      it('give up the memory of a deleted topic, and all of it when they are deleted', async () => {
+      it('free the memory of a deleted topic, and all their memory when they are deleted', async () => {
         const { start, clock } = await scene(kind)
         const node = start()
         for (let n = 0; n < many; n++) await node.use(n)
@@ -129,7 +129,7 @@ for (const [kind, config, stateTopic, nameOf] of [
   ['id', 'tidelog.transactional.ids.bytes', transactionTopicName, transactionalIdOf],
   ['simple', 'tidelog.groups.bytes', offsetsTopicName, groupIdOf],
 ] as const) {
-  it(`a node at ${config} takes over the entries of a failed one, and refuses only new ones`, async () => {
+  it(`a node at its limit ${config} takes over the entries of a failed node, and refuses only new ones`, async () => {
     const partitions = { 'offsets.topic.num.partitions': '2', 'transaction.state.log.num.partitions': '2' }
     const all = await TestCluster.open(3, { ...partitions, [config]: '1' })
     await all.node(1).storage.createTopic({ name: topic, partitions: 1, replicationFactor: 3, configs: new Map() })
@@ -153,7 +153,7 @@ for (const [kind, config, stateTopic, nameOf] of [
   })
 }
 
-it('an id with an open transaction survives a start after its expiration time, and fences its producer', async () => {
+it('an id with an open transaction survives a restart after its expiration time, and fences its producer', async () => {
   const { start, clock } = await scene('id')
   const node = start()
   const client = new TransactionClient(node.host, transactionalIdOf(0))
@@ -168,7 +168,7 @@ it('an id with an open transaction survives a start after its expiration time, a
   await next.close()
 })
 
-it('the consumers of a few groups can return after a long stop, until the first regular check', async () => {
+it('the expired offsets of a few groups survive a long broker stop, until the first periodic check', async () => {
   const { start, clock } = await scene('simple')
   const node = start()
   await node.use(7)
@@ -182,7 +182,7 @@ it('the consumers of a few groups can return after a long stop, until the first 
   await next.close()
 })
 
-it('a short transactional.id.expiration.ms makes room within twice that time', async () => {
+it('a short transactional.id.expiration.ms frees capacity for new ids within twice that time', async () => {
   const { start, clock } = await scene('id')
   const node = start(1)
   assert.deepEqual([await node.use(0), await node.use(1)], ['NONE', 'POLICY_VIOLATION'])
@@ -191,7 +191,7 @@ it('a short transactional.id.expiration.ms makes room within twice that time', a
   await node.close()
 })
 
-it('a request for all groups or ids is served a part at a time, and other work goes on meanwhile', async () => {
+it('a request for very many groups or ids is served in parts, and yields to other work', async () => {
   const { start } = await scene('simple')
   const node = start(1 << 20)
   const ids = Array.from({ length: 1_100 }, (_, n) => groupIdOf(n))

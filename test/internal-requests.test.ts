@@ -9,7 +9,7 @@ import { TestCluster } from '../src/broker/testing/test-cluster.ts'
 import { isForTools } from '../src/engine/api/peer-api.ts'
 import recorded from './internal-requests.json' with { type: 'json' }
 
-test('every internal request, response and failure has its recorded bytes', async () => {
+test('every internal request, response and failure is encoded as recorded in internal-requests.json', async () => {
   await using broker = (await TestCluster.open(2)).node(2).broker
   const found = broker.internalHandlers.map(handler => {
     const { api } = handler

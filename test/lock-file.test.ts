@@ -20,7 +20,7 @@ function isFound(path: string, name: string): boolean {
 }
 
 describe('package-lock.json', () => {
-  it('has what every package asks for, also those of other platforms', () => {
+  it('has the dependencies of every package, also those for other platforms', () => {
     const missing = Object.entries(packages).flatMap(([path, { dependencies, optionalDependencies }]) =>
       Object.keys({ ...dependencies, ...optionalDependencies })
         .filter(name => !isFound(path, name))
@@ -29,7 +29,7 @@ describe('package-lock.json', () => {
     assert.deepEqual(missing, [])
   })
 
-  it('has the form that every npm leaves as it is, and names no registry', () => {
+  it('is in the form that every npm version leaves unchanged, and names no registry', () => {
     assert.equal(text, settled(text), 'run: node scripts/lock.ts')
     assert.doesNotMatch(text, /"resolved": "http/)
   })

@@ -87,7 +87,7 @@ describe('a search of the manual', () => {
   })
 })
 
-describe('the manual names only what exists', () => {
+describe('the manual names only existing', () => {
   it('flags', async () => {
     const program = new Command('tidelog')
     for (const { load } of verbs) (await load()).define(program)

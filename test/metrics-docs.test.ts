@@ -93,13 +93,13 @@ function table(metrics: readonly Metric[]): string {
 }
 
 describe('docs/metrics.md', () => {
-  it('tells the metrics as they are', () => {
+  it('matches the metric tables in the code', () => {
     const expected = page()
     if (REWRITE === '1') writeFileSync(path, expected)
     assert.equal(readFileSync(path, 'utf8'), expected, 'REWRITE=1 writes it anew')
   })
 
-  it('has units in names, and a sentence for each', () => {
+  it('has well-formed metric names, with _total only for counters, and a sentence of help for each', () => {
     for (const { name, type, help } of [...nodeMetrics, ...exporterMetrics]) {
       assert.equal(name.endsWith('_total'), type === 'counter', name)
       assert.match(name, /^[a-z][a-z_]+$/)

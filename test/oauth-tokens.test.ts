@@ -45,7 +45,7 @@ async function logIn({ authenticate }: SASLOptions, sessionMs: number, challenge
   return { sent, socket, sessionMs: Number(response?.sessionLifetimeMs) }
 }
 
-describe('client credentials', () => {
+describe('OAuth client credentials', () => {
   for (const [dialect, lines] of Object.entries({
     'Kafka 3': `${o}.token.endpoint.url=URL\n${jaas} clientId="link" clientSecret="${secret}" scope="a b" extension_logicalCluster="c" extension_identityPoolId="p";`,
     'Kafka 4': `${o}.token.endpoint.url=URL\n${o}.client.credentials.client.id=link\n${o}.client.credentials.client.secret=${secret}\n${o}.scope=a b\n${jaas} extension_logicalCluster=c extension_identityPoolId=p;`,
@@ -62,7 +62,7 @@ describe('client credentials', () => {
     })
   }
 
-  it('are encoded on request, as the refusal advises without showing them', async () => {
+  it('are URL-encoded if configured, which a refusal advises without showing the secret', async () => {
     const encoded = `Basic ${btoa('link:%3E%3E%3E%3F%3F%3F%2B%25%3A')}`
     const refusal = [401, { error: 'invalid_client', error_description: `not ${secret}` }] as const
     using provider = await tokenEndpoint((): readonly [number, unknown] =>
@@ -75,7 +75,7 @@ describe('client credentials', () => {
     assert.equal(await tokenOf(clientAt(provider.url, `${o}.header.urlencode=true`)), 'opaque')
   })
 
-  it('go into the body if the provider refuses them in the header', async () => {
+  it('are sent in the body if the provider refuses them in the header', async () => {
     using provider = await tokenEndpoint((): readonly [number, unknown] => {
       const { authorization, body } = provider.requests.at(-1) ?? assert.fail()
       const isRight = authorization === undefined && new URLSearchParams(body).get('client_secret') === secret
@@ -106,7 +106,7 @@ describe('client credentials', () => {
       await assert.rejects(tokenOf(clientAt(provider.url)), message)
     })
 
-  it('go only to a provider with a trusted certificate', async () => {
+  it('are sent only to a provider with a trusted certificate', async () => {
     await using dir = await tempDir()
     const authority = await TestAuthority.make(dir.path)
     const { certificate: cert, key } = authority.issue('provider', { hosts: ['127.0.0.1'] })
@@ -134,21 +134,21 @@ describe('client credentials', () => {
   }
 })
 
-it('a provider or a command that hangs is given up', async () => {
+it('a token provider or token command that hangs times out', async () => {
   using provider = await tokenEndpoint(() => null)
   const limit = 'sasl.login.read.timeout.ms=50'
   await assert.rejects(tokenOf(clientAt(provider.url, limit)), /within 50 ms/)
   await assert.rejects(tokenOf(saslOf('tidelog.oauthbearer.token.command=sleep 600 | cat', limit)), /within 50 ms/)
 })
 
-it('incomplete settings are refused with the missing name', () => {
+it('incomplete OAuth settings are refused with the name of the missing setting', () => {
   assert.throws(() => saslOf(), /needs sasl\.oauthbearer\.token\.endpoint\.url/)
   assert.throws(() => saslOf(`${o}.token.endpoint.url=http://127.0.0.1:0`), /needs .*client\.id/)
   assert.throws(() => saslOf(`${o}.extensions=auth=x`), /SASL extension/)
   assert.throws(() => saslOf('sasl.mechanism=AWS_MSK_IAM'), /token\.command/)
 })
 
-describe('a token', () => {
+describe('an OAuth token', () => {
   function scene(seconds?: number) {
     const state = { nowMs: 0, reads: 0, failure: null as null | (() => Promise<string>), warnings: [] as string[] }
     const read = async () => {
@@ -185,7 +185,7 @@ describe('a token', () => {
     await assert.rejects(at(100), /its token expired at 1970-01-01T00:01:30/)
   })
 
-  it('is renewed before a session ends that is shorter, as when the AWS credentials behind it expire', async () => {
+  it('is renewed before the SASL session ends, if that is shorter than its lifetime', async () => {
     const { at, sasl } = scene(900)
     await logIn(sasl, 100_000)
     assert.equal(await at(80), 't2')
@@ -197,13 +197,13 @@ describe('a token', () => {
     assert.equal(await at(1), 't2')
   })
 
-  it('for a year, or for a millisecond, causes no loop of logins', async () => {
+  it('with a session of a year or of a millisecond causes no re-authentication loop', async () => {
     const { sasl } = scene()
     assert.ok((await logIn(sasl, 365 * 86_400_000)).sessionMs < 2 ** 31)
     assert.ok((await logIn(sasl, 1)).sessionMs * 0.8 > 1000)
   })
 
-  it('ends its connection at a broker without re-authentication', async () => {
+  it('closes its connection when it expires, if the broker does not support re-authentication', async () => {
     const { socket } = await logIn(scene(1).sasl, 0)
     await within(60_000, 'the end of the connection', once(socket, 'close'))
   })

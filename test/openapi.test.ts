@@ -34,7 +34,7 @@ describe('the OpenAPI file', () => {
     assert.deepEqual([...describedOperations.keys()].sort(), routes.map(key => key.replace(/:(\w+)/g, '{$1}')).sort())
   })
 
-  it('is valid OpenAPI 3.1, with a name of its own for each operation', async () => {
+  it('is valid OpenAPI 3.1, with a unique id for each operation', async () => {
     const validator = new Validator()
     assert.deepEqual(await validator.validate(JSON.parse(JSON.stringify(await openApi()))), { valid: true })
     assert.equal(validator.version, '3.1')

@@ -55,7 +55,7 @@ describe('a port', { skip }, () => {
     ['darwin', 'localhost'],
     ['win32', '127.0.0.1'],
   ] as const) {
-    it(`is in use if another program has its clients, and free afterwards (${system})`, async () => {
+    it(`counts as in use while another program listens on it, and as free afterwards (${system})`, async () => {
       await using other = await otherProgram()
       const port = portOf(other)
       play(system)
@@ -145,7 +145,7 @@ describe('a file that a virus scanner holds', { skip }, () => {
     assert.equal(loadRoster(dir.path)?.founders, 3)
   })
 
-  it('is given up in the end, and other failures are not retried', async () => {
+  it('fails after many retries, and other errors are not retried', async () => {
     await using dir = await tempDir()
     const attemptsAt = async (error: Error) => {
       const call = mock.fn(() => Promise.reject(error))
@@ -165,7 +165,7 @@ describe('a file that a virus scanner holds', { skip }, () => {
 })
 
 describe('a folder', { skip }, () => {
-  it('stays, without an error, while a terminal of Windows is in it', async () => {
+  it('that a Windows terminal is in is left in place without an error', async () => {
     await using dir = await tempDir()
     const rmdir = mock.method(fs, 'rmdir', (_: string, done: (error: Error) => void) => done(failure('EBUSY')))
     syncBuiltinESMExports()
@@ -174,7 +174,7 @@ describe('a folder', { skip }, () => {
     rmdir.mock.restore()
   })
 
-  it('gets one volume id, although Windows answers the second rename with EPERM', async () => {
+  it('gets one volume id, although Windows fails the second rename with EPERM', async () => {
     await using dir = await tempDir()
     const { rename } = fs.promises
     mock.method(fs.promises, 'rename', (from: string, to: string) =>
@@ -193,7 +193,7 @@ describe('a folder', { skip }, () => {
     }
   }
 
-  it('of a store has no more objects after a file manager has shown it', async () => {
+  it('of a store does not list the files that Finder or Explorer leave as objects', async () => {
     await using dir = await tempDir()
     const { store } = await volumeAt(dir.path)
     await store.put('a/b', emptyRope, 0, true)
@@ -204,7 +204,7 @@ describe('a folder', { skip }, () => {
     )
   })
 
-  it('of a broker opens after a file manager has shown it', async () => {
+  it('of a broker opens despite the files that Finder or Explorer leave', async () => {
     await using dir = await tempDir()
     {
       await using broker = await startBroker({ storage: { dir: dir.path } })

@@ -112,7 +112,7 @@ describe('after a retriable refusal', () => {
     [600, 10],
     [40, mib / 2],
   ] as const) {
-    it(`${count} batches of ${bytes} bytes under way get the same error, and their retries are written in order`, async () => {
+    it(`${count} in-flight batches of ${bytes} bytes get the same error, and their retries are written in order`, async () => {
       await using node = await startNode(new MemoryDisk())
       await using t = await serve(node)
       const batches = Array<Buffer>(count).fill(batch(Buffer.alloc(bytes)))
@@ -127,7 +127,7 @@ describe('after a retriable refusal', () => {
     })
   }
 
-  it('other partitions go on', async () => {
+  it('other partitions are not affected', async () => {
     await using node = await startNode(new MemoryDisk())
     await using t = await serve(node)
     t.refuseOnce('NOT_ENOUGH_REPLICAS')
@@ -156,7 +156,7 @@ describe('after a retriable refusal', () => {
   })
 
   for (const isKnown of [true, false]) {
-    it(`an idempotent producer that is ${isKnown ? 'known' : 'new'} is never told of a gap in its sequence`, async () => {
+    it(`a ${isKnown ? 'known' : 'new'} idempotent producer gets no false sequence error`, async () => {
       await using node = await startNode(new MemoryDisk())
       await using t = await serve(node)
       const send = (baseSequence: number) => t.send(batch('x', { producerId: 7, producerEpoch: 0, baseSequence }))

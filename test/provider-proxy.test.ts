@@ -95,7 +95,7 @@ async function logIn(t: TestContext, onTunnel: OnTunnel, environment: Record<str
   return { tunnels, warnings }
 }
 
-it('the keys for tokens and every request of a login go through the proxy', async t => {
+it('the requests for token keys and for single sign-on all go through HTTPS_PROXY', async t => {
   assert.deepEqual(await logIn(t, (_, pass) => pass()), { tunnels: 4, warnings: [] })
 })
 

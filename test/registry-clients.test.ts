@@ -42,7 +42,7 @@ describe('a nested Protobuf message after a map field', () => {
     ['javascript', false, descriptor, 0],
   ] as const
   for (const [client, normalize, schema, index] of producers) {
-    it(`is the same for all, from ${client} as ${schema === ofJava ? 'text' : 'a descriptor'} with normalize=${normalize}`, async () => {
+    it(`has the same index for all readers, from ${client} as ${schema === ofJava ? 'text' : 'a descriptor'} with normalize=${normalize}`, async () => {
       const { id } = await as(client).ok(`POST /subjects/payments/versions?normalize=${normalize}`, schema)
       assert.equal((await as(client).ok(`POST /subjects/payments?normalize=${normalize}`, schema)).id, id)
       for (const [reader, names] of Object.entries(await readersOf(r, id)))
@@ -58,7 +58,7 @@ describe('a nested Protobuf message after a map field', () => {
     })
   }
 
-  it('of a .proto file is found only by producers that count as its readers do', async () => {
+  it('in a .proto file is found only by producers that number messages as its readers do', async () => {
     const id = await r.add('files', source)
     assert.equal((await r.ok(`GET /schemas/ids/${id}`)).schema, source.schema)
     const { java, python, javascript } = await readersOf(r, id)
@@ -71,7 +71,7 @@ describe('a nested Protobuf message after a map field', () => {
     assert.equal((await r.ok('POST /subjects/files', await r.ok(`GET /schemas/ids/${id}?format=serialized`))).id, id)
   })
 
-  it('of a .proto file is shown only if one message can be meant', async () => {
+  it('in a .proto file is decoded only if its index is unambiguous', async () => {
     const id = await r.add('unclear', source)
     assert.deepEqual([(await nested(id, 0)).json, (await nested(id, 2)).json], ['{"charged":5}', '{"refunded":5}'])
     assert.match((await nested(id, 1)).problem, /shop\.Payment\.Charged or shop\.Payment\.Refunded/)
@@ -86,7 +86,7 @@ describe('a nested Protobuf message after a map field', () => {
     await r.add('imported', protoOf(`${payments('old').source.schema} message More {}`))
   })
 
-  it('costs no second id where no index depends on it', async () => {
+  it('gets no second schema id if no message index differs', async () => {
     const file = protoOf('syntax = "proto3"; message A { message B {} map<string, B> m = 1; }')
     const id = await r.add('plain', file)
     for (const client of ['python', 'javascript'] as const)
@@ -94,7 +94,7 @@ describe('a nested Protobuf message after a map field', () => {
   })
 })
 
-describe('a lookup finds', () => {
+describe('a schema lookup finds', () => {
   const avro = (type: unknown, more = {}) => ({
     schema: JSON.stringify({ type: 'record', name: 'User', fields: [{ name: 'a', type, ...more }] }),
   })
@@ -143,10 +143,10 @@ describe('a lookup finds', () => {
   })
 })
 
-describe('a GUID', () => {
+describe('a schema GUID', () => {
   const header = (guid: string, indexes = '') => Buffer.from(`01${guid.replaceAll('-', '')}${indexes}`, 'hex')
 
-  it("is returned and served, and is Confluent's for the same text", async () => {
+  it("is returned and served, and equals Confluent's for the same text", async () => {
     const schema = avroOf('guid')
     const { id, guid } = await r.ok('POST /subjects/g/versions', schema)
     assert.equal(guid.replaceAll('-', ''), hash('md5', schema.schema))
@@ -159,14 +159,14 @@ describe('a GUID', () => {
     for (const unknown of [guid, 'nonsense']) await r.refuses(40403, `GET /schemas/guids/${unknown}`)
   })
 
-  it('tells one text in two formats apart', async () => {
+  it('differs for the same text as Avro and as JSON Schema', async () => {
     for (const schemaType of [undefined, 'JSON']) {
       const { guid } = await r.ok(`POST /subjects/${schemaType}/versions`, { schemaType, schema: '{"type":"string"}' })
       assert.equal((await r.ok(`GET /schemas/guids/${guid}`)).schemaType, schemaType)
     }
   })
 
-  it('is kept from old Java clients, which fail on an unknown field', async () => {
+  it('is hidden from old Java clients, which fail on an unknown field', async () => {
     const { id, ...rest } = await as('java').ok('POST /subjects/j/versions', avroOf('j'))
     assert.deepEqual([rest, await as('java').ok(`GET /schemas/ids/${id}?fetchMaxId=false`)], [{}, avroOf('j')])
     assert.ok((await as('java').ok('POST /subjects/j/versions?normalize=false', avroOf('j'))).guid)
@@ -191,7 +191,7 @@ describe('a GUID', () => {
   })
 })
 
-it('a config with only normalize is accepted, and leaves the level', async () => {
+it('a registry config with only normalize is accepted, and leaves the compatibility level unchanged', async () => {
   await r.ok('PUT /config/strict', { compatibility: 'FULL' })
   for (const path of ['/config', '/config/strict'])
     assert.deepEqual(await r.ok(`PUT ${path}`, { normalize: true, compatibility: null }), { normalize: true })
@@ -199,7 +199,7 @@ it('a config with only normalize is accepted, and leaves the level', async () =>
   await r.refuses(42203, 'PUT /config', { compatibilty: 'FULL' })
 })
 
-it('long lists arrive whole, and in pages', async () => {
+it('long lists of subjects and schemas arrive complete, and can be paged', async () => {
   const schema = JSON.stringify({ type: 'long', note: '"😀\\x'.repeat(20_000) })
   const names = Array.from({ length: 140 }, (_, n) => `long-${100 + n}`.padEnd(250, 'x'))
   for (const [n, name] of names.entries()) await r.add(name, n < 3 ? { schema } : avroOf())

@@ -31,7 +31,7 @@ const isTaken = (topic: string, record: ProducerRecord) =>
   )
 
 describe('a topic that validates schema ids', () => {
-  it('takes the ids and GUIDs of its subject, also of softly deleted versions, and null values', async () => {
+  it('accepts the ids and GUIDs of its subject, also of soft-deleted versions, and null values', async () => {
     await broker.createTopic('orders', { configs: values })
     const [id, ofOther] = [await r.add('orders-value', avroOf('a')), await r.add('other-value', avroOf('b'))]
     const ofKeys = await r.add('orders-key', avroOf('c'))
@@ -54,7 +54,7 @@ describe('a topic that validates schema ids', () => {
     assert.deepEqual(await taken(good), [false, false, false])
   })
 
-  it('checks keys by a config of their own', async () => {
+  it('validates keys if confluent.key.schema.validation is set', async () => {
     await broker.createTopic('keyed', { configs: { 'confluent.key.schema.validation': true } })
     const [ofKeys, ofValues] = [await r.add('keyed-key', avroOf('k')), await r.add('keyed-value', avroOf('v'))]
     const keys = [framed(ofKeys, '02'), null, framed(ofValues, '02'), 'text']
@@ -108,7 +108,7 @@ describe('a topic that validates schema ids', () => {
     }
   })
 
-  it('checks HTTP and the text protocol', async () => {
+  it('validates records from HTTP and the text protocol', async () => {
     await broker.createTopic('plain', { configs: values })
     const { status, text } = await ask(portOf(broker.http), '/api/v1/topics/plain/records', {
       method: 'POST',
@@ -122,7 +122,7 @@ describe('a topic that validates schema ids', () => {
     socket.destroy()
   })
 
-  it('checks jobs, and a schedule when it is set', async () => {
+  it('validates jobs, and the job of a schedule when it is set', async () => {
     await using queue = await broker.queue('jobs', { codec: 'bytes' })
     const good = withId(await r.add('jobs-value', avroOf('a')))
     await using client = await KafkaClient.connect(portOf(broker.bootstrap))
@@ -137,7 +137,7 @@ describe('a topic that validates schema ids', () => {
   })
 
   for (const where of ['a standalone broker', 'a cluster']) {
-    it(`takes dead letters and results, and nothing else without an id, on ${where}`, async () => {
+    it(`accepts dead letters and results, but no other record without a schema id, on ${where}`, async () => {
       await using cluster = where === 'a cluster' ? await startCluster({ brokers: 3 }) : null
       const node = cluster?.broker(1) ?? broker
       await node.createTopic('dlq.work', { configs: { ...values, 'errors.deadletterqueue.group.enable': true } })

@@ -57,7 +57,7 @@ describe('the schema registry', () => {
     await r.refuses(404, 'GET /associations/resources/-/b')
   })
 
-  it('checks by each of the seven levels, and names the field', async () => {
+  it('checks compatibility at each of the seven levels, and names the incompatible field', async () => {
     await using r = await started()
     await r.refuses(40408, 'GET /config/s')
     assert.deepEqual(await r.ok('GET /config/s?defaultToGlobal=true'), { compatibilityLevel: 'BACKWARD' })
@@ -103,7 +103,7 @@ describe('the schema registry', () => {
     assert.match((await r.ok('GET /schemas/ids/2')).schema, /uint64 id = 1;/)
   })
 
-  it('deletes softly and then permanently, keeps what is referred to, and reuses no id', async () => {
+  it('deletes softly and then permanently, keeps referenced schemas, and reuses no id', async () => {
     await using r = await started()
     await r.add('part', avroOf('a'))
     await r.add('whole', referring('part', -1))
@@ -128,7 +128,7 @@ describe('the schema registry', () => {
     assert.deepEqual([await r.ok('GET /schemas/ids/1'), await r.add('whole', avroOf('b'))], [served(avroOf('a')), 3])
   })
 
-  it('takes given ids only in mode IMPORT, and never for a second schema', async () => {
+  it('accepts explicit ids only in mode IMPORT, and never for a second schema', async () => {
     await using r = await started()
     const given = (id: number, version: number, name: string) => ({ ...avroOf(name), id, version })
     await r.add('own', avroOf('own'))
@@ -192,7 +192,7 @@ describe('the schema registry', () => {
     await r.add('s', padded(512 * 1024))
   })
 
-  it('guards a registration like producing, and a lookup like a preview', async () => {
+  it('restricts a registration over HTTP as it does a produce, but allows a remote lookup', async () => {
     await using r = await started({ console: 'read-only' })
     await r.add('s', avroOf())
     const from = (headers: Record<string, string>) => registryAt(r.broker.schemaRegistry, headers)
@@ -245,7 +245,7 @@ describe('the schema registry', () => {
     assert.doesNotMatch((await page('acme/admin')).text, /wage/)
   })
 
-  it('decodes records for pages, searches and exports, and says why it cannot', async () => {
+  it('decodes records for pages, searches and exports, or says why it cannot', async () => {
     await using r = await started()
     await r.add('part', avroOf('amount'))
     for (const [n, one] of [referring('part'), proto, { schemaType: 'JSON', schema: '{}' }].entries())
@@ -291,7 +291,7 @@ describe('the schema registry', () => {
     assert.match(await get('export?format=csv'), /"\{""id"":18446744073709551615\}".*value decoded with schema 3/)
   })
 
-  it('registers at three nodes at once, and without a controller serves only what it knows', async () => {
+  it('registers at three nodes at once, and without a controller serves only known ids and versions', async () => {
     await using cluster = await startCluster({ http: true })
     const at = (n: number) => registryAt(cluster.broker((n % 3) + 1).schemaRegistry)
     const ids = await Promise.all(Array.from({ length: 60 }, (_, n) => at(n).add('s', avroOf(`f${n % 20}?`))))
@@ -332,7 +332,7 @@ describe('the schema registry', () => {
     assert.deepEqual(await r.ok('GET /config/a%2Fversions%2Fb.proto'), { compatibilityLevel: 'FULL' })
   })
 
-  it('keeps schemas through a stateless restart, and goes on with other ids', async () => {
+  it('keeps schemas through a stateless restart, and then issues ids from a new range', async () => {
     await using r = await started({ stateless: true })
     const id = await r.add('s', avroOf('a'))
     await r.broker.wipe()

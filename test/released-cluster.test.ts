@@ -8,11 +8,11 @@ import { releasesWith } from './released/releases.ts'
 
 for (const release of releasesWith('cluster')) {
   describe(`a cluster of release ${release}`, () => {
-    it('opens whole from its data directories, and goes on', () => assertOpens(release, 'cluster'))
+    it('starts with all its data from its data directories, and keeps working', () => assertOpens(release, 'cluster'))
   })
 }
 
 for (const release of releasesWith('joined')) {
-  it(`release ${release}: a cluster with a joined node opens whole from its data directories, and goes on`, () =>
+  it(`release ${release}: a cluster with a joined node starts with all its data, and keeps working`, () =>
     assertOpens(release, 'joined'))
 }

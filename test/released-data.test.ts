@@ -72,7 +72,7 @@ for (const release of releases)
     for (const name of ['stopped', 'killed'] as const) {
       const { leftAtMs, contents } = JSON.parse(readFileSync(join(folder, `${name}.json`), 'utf8')) as Left
 
-      it(`opens whole where the release was ${name}, and goes on`, async () => {
+      it(`is complete and writable after the broker was ${name}`, async () => {
         await using dir = await tempDir()
         unpack(join(folder, `${name}.tar.gz`), dir.path)
         const options = { dataDir: dir.path, textPort: 0, env: soonAfter(leftAtMs) }
@@ -89,7 +89,7 @@ for (const release of releases)
       })
 
       if ('mail' in contents.groups)
-        it(`has each job in its state, and what later levels add, where the release was ${name}`, async () => {
+        it(`has each job in its state, and the data of later feature levels, after the broker was ${name}`, async () => {
           await using dir = await tempDir()
           unpack(join(folder, `${name}.tar.gz`), dir.path)
           const startAfter = (atMs: number) => Tidelog.start({ dataDir: dir.path, httpPort: 0, env: soonAfter(atMs) })

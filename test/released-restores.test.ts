@@ -15,7 +15,7 @@ for (const release of releasesWith('cluster')) {
   describe(`a cluster of release ${release}`, () => {
     const { contents, unpacked } = recorded(release, 'cluster')
 
-    it('comes back whole from its backups, and goes on', async () => {
+    it('is restored completely from its backups, and keeps working', async () => {
       await using dir = await tempDir()
       await using cluster = await unpacked(dir.path)
       for (const { nodeId, options } of cluster.nodes) {
@@ -31,7 +31,7 @@ for (const release of releasesWith('cluster')) {
       await goOn(cluster, contents)
     })
 
-    it('comes back from its object store with tiered topics, groups, users, ACLs and quotas', async () => {
+    it('is restored from its object store with tiered topics, groups, users, ACLs and quotas', async () => {
       await using dir = await tempDir()
       await using cluster = await unpacked(dir.path)
       for (const { options } of cluster.nodes) rmSync(options.dataDir, { recursive: true })

@@ -4,6 +4,6 @@ import { assertOpens } from './released/cluster-checks.ts'
 import { releasesWith } from './released/releases.ts'
 
 for (const release of releasesWith('stateless')) {
-  it(`release ${release}: a stateless cluster comes back whole from its object store, and goes on`, () =>
+  it(`release ${release}: a stateless cluster starts with all its data from its object store, and keeps working`, () =>
     assertOpens(release, 'stateless'))
 }

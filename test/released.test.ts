@@ -65,22 +65,22 @@ before(async () => {
 })
 
 for (const release of releases) {
-  describe(`what release ${release} offered`, () => {
+  describe(`compared with release ${release}, this version`, () => {
     const released = JSON.parse(readFileSync(join(folderOf(release), 'surface.json'), 'utf8')) as Surface
 
-    it('has every function, exit code, token and template', () => {
+    it('keeps every export, exit code, format token and template field', () => {
       for (const list of ['exports', 'formatTokens', 'templateFields'] as const) {
         assert.ok(has(released[list], now[list]), `${list}: ${now[list]}`)
       }
       assertKept('exit codes', released.exitCodes, now.exitCodes, Object.is)
     })
 
-    it('has every command with its flags', () => {
+    it('keeps every command with its flags', () => {
       assertKept('commands', released.commands, now.commands, takesTheSame)
       assertKept('flags of start', released.flags, now.flags, (then, now) => (then === null) === (now === null))
     })
 
-    it('takes every setting from a flag, the environment and a file', () => {
+    it('accepts every setting from a flag, the environment and a file', () => {
       for (const [name, value] of Object.entries(released.brokerConfigs)) {
         const none = { flags: new Map<string, string[]>(), environment: {}, readFile: () => Buffer.alloc(0) }
         readSettings({ ...none, flags: new Map([['set', [`${name}=${value}`]]]) })
@@ -99,23 +99,23 @@ for (const release of releases) {
       }
     })
 
-    it('has every route with the fields of its answer', () => {
+    it('keeps every HTTP route with the fields of its response', () => {
       const isSame = (then: string, now: string) => then === now || then === 'null' || now === 'null'
       for (const [path, fields] of Object.entries(released.routes)) {
         assertKept(`fields of ${path}`, fields, now.routes[path] ?? {}, isSame)
       }
     })
 
-    it('has every metric with its labels', () => {
+    it('keeps every metric with its labels', () => {
       assertKept('metrics', released.metrics, now.metrics, has)
     })
 
-    it('has every command of the text protocol', () => {
+    it('keeps every command of the text protocol', () => {
       const lost = released.textCommands.filter(usage => !now.textCommands.some(each => each.startsWith(usage)))
       assert.deepEqual(lost, [])
     })
 
-    it('speaks every version of every API', () => {
+    it('supports every version of every API', () => {
       assertKept('APIs', released.apis, now.apis, (then, now) => now[0] <= then[0] && now[1] >= then[1])
     })
   })

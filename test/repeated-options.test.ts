@@ -48,7 +48,7 @@ async function parse(words: readonly string[], options: readonly string[]) {
   return { values: command.opts(), warnings }
 }
 
-it('each option keeps both values, or keeps the last and says so', async () => {
+it('each repeated option keeps both values, or keeps the last and warns', async () => {
   const program = await buildProgram(() => true, assert.fail as never)
   const wrong: string[] = []
   let count = 0
@@ -78,7 +78,7 @@ for (const [words, options, dropped] of [
   ['topic trim', '-p 0 -p 1', '--partition'],
   ['topic ls', '-b a -b a', null],
 ] as const) {
-  it(`${words} ${options}`, async () => {
+  it(`a warning is given only if a value is dropped: ${words} ${options}`, async () => {
     const { warnings } = await parse(words.split(' '), options.split(' '))
     assert.deepEqual(
       warnings.map(text => text.split(' is repeated')[0]),
@@ -87,7 +87,7 @@ for (const [words, options, dropped] of [
   })
 }
 
-it('ACLs and headers get every value, and a wrapper’s flag can be overridden', async () => {
+it('repeated ACL and header options keep every value, and a repeated --log-level keeps the last', async () => {
   await using dir = await tempDir()
   const flags = ['--log-level', 'error', '--log-level', 'warn']
   const env = { TIDELOG_FIRST_USER: 'admin:low-water' }

@@ -59,7 +59,7 @@ test('a URL with a password is not quoted, whichever setting it is given for', (
   assert.match(said({ store: 's3//key:hunter2@bucket' }), /holds credentials/)
 })
 
-test('a damaged config file is reported by line, and not quoted', () => {
+test('a malformed config file is reported by line, and not quoted', () => {
   const files = [
     'port=1\nhunter2',
     'ssl.key.password=\nHunter2==',
@@ -78,7 +78,7 @@ test('a damaged config file is reported by line, and not quoted', () => {
   assert.doesNotMatch(said({ set: 'ssl.key.password:hunter2' }), secret)
 })
 
-test('a secret in the place of its file is not quoted', async () => {
+test('a secret that is given instead of its file path is not quoted', async () => {
   for (const name of ['first-user-file', 'cluster-secret-file', 'old-cluster-secret-file'])
     assert.match(said({ [name]: 'hunter2' }), /^(?!.*hunter2).*cannot be read \(ENOENT\)/)
   await assert.rejects(readPassword('ada', 'hunter2'), { message: /^(?!.*hunter2).*cannot be read/ })
@@ -93,7 +93,7 @@ test('a key or token of the store that was pasted with a line break is named, an
   }
 })
 
-test('a damaged file of apply is not quoted', async () => {
+test('a malformed file for tidelog apply is not quoted', async () => {
   for (const entry of ['{ name: a, password=hunter2 }', 'password: >hunter2', 'password: |hunter2']) {
     const { problems } = await readWanted(Buffer.from(`users:\n- ${entry}`), '.', {})
     assert.match(JSON.stringify(problems), /^(?!.*hunter2).*"line":2/)

@@ -19,7 +19,7 @@ it('every test file is in a suite, and every pattern has a file', () => {
   for (const pattern of Object.values(suites).flat()) assert.ok(globSync(pattern, { cwd: root }).length > 0, pattern)
 })
 
-it('.ci/full runs every suite, and the gate every test in src/ and at the top of test/', () => {
+it('.ci/full runs every suite, and .ci/run every test in src/ and at the top of test/', () => {
   const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> }
   for (const suite of Object.keys(suites)) {
     assert.match(

@@ -39,7 +39,7 @@ async function until<T>(find: () => Promise<T | undefined | false>): Promise<T> 
   return assert.fail(`waited in vain for ${find}`)
 }
 
-test('a table has each committed record once, and keeps the rows that a restore takes from the topic', async () => {
+test('a table has each committed record once, and keeps the rows that its topic loses in a restore', async () => {
   await using dir = await tempDir()
   const store = join(dir.path, 'the store')
   const options = { dataDir: join(dir.path, 'data'), set: quick, flags: ['--store', store] }
@@ -92,7 +92,7 @@ test('a table has each committed record once, and keeps the rows that a restore 
   await expect()
 })
 
-test('a backup, a rolled-back directory and a wrong store each wait for the operator, and no row is lost or repeated', async () => {
+test('a table waits for the operator after a restore, a rollback or a wrong store, and loses or repeats no row', async () => {
   await using dir = await tempDir()
   const at = (name: string) => join(dir.path, name)
   const start = (name: string, store = 'store', ...flags: string[]) =>

@@ -36,7 +36,7 @@ async function serve(options?: object) {
 
 const connect = ({ bootstrap }: { bootstrap: string }) => KafkaClient.connect(Number(bootstrap.split(':')[1]))
 
-it('takes the calls of the embedded API, goes on after a bad line, and ends with its input', async () => {
+it('test-server serves the calls of the embedded API, survives a bad line, and exits when its input ends', async () => {
   await using server = await serve({ now: 1000 })
   const { call, send, addresses } = server
   assert.match(addresses.bootstrap, /^127\.0\.0\.1:\d+$/)
@@ -68,7 +68,7 @@ it('takes the calls of the embedded API, goes on after a bad line, and ends with
   await assert.rejects(call('read', 't'), { code: 'NOT_FOUND' })
 })
 
-it('runs a cluster, whose calls go to any broker that serves', async () => {
+it('test-server runs a cluster, and sends its calls to any running broker', async () => {
   await using server = await serve({ brokers: 3 })
   assert.equal(server.addresses.brokers.length, 3)
   await server.call('createTopic', 't')
@@ -79,7 +79,7 @@ it('runs a cluster, whose calls go to any broker that serves', async () => {
   await assert.rejects(server.call('reset'), /A cluster has no call/)
 })
 
-it('reruns a test of another process under faults, and says which run has failed', async () => {
+it('test-server reruns a test of another process under faults, and says which run has failed', async () => {
   await using server = await serve()
   let step = await server.call('underFaults', { kinds: ['lost-response'] })
   const stored = []
@@ -100,7 +100,7 @@ it('reruns a test of another process under faults, and says which run has failed
   await server.call('underFaults')
 })
 
-it('ends when its parent dies, although another process holds its input open', async () => {
+it('test-server exits when its parent dies, although another process holds its input open', async () => {
   const parent = spawn('sh', ['-c', '"$0" test-server <&3 & wait', join(root, 'bin/tidelog')], {
     stdio: ['ignore', 'pipe', 'inherit', 'pipe'],
   })

@@ -175,7 +175,7 @@ describe('the code base', () => {
     assertNone('Each module imports only from those before it:', findings)
   })
 
-  it('ships nothing that is for tests', () => {
+  it('imports no test code from product code', () => {
     const findings = eachImport(shipped, (source, entry) => {
       const target = targetOf(source, entry)
       if (target === null || (moduleOf(source.path) === 'sim' && isSimulatorFake(target))) return null
@@ -232,7 +232,7 @@ describe('the code base', () => {
     )
   })
 
-  it('names files with their ending, Node’s modules with node:, and only packages that are declared', () => {
+  it('imports only existing files by their full name, built-in modules with node:, and declared packages', () => {
     const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest
     const dependencies = new Set(Object.keys(manifest.dependencies))
     const devDependencies = new Set(Object.keys(manifest.devDependencies))
@@ -261,7 +261,7 @@ describe('the code base', () => {
     assertNone(`Tests take fast-check from ${seeded}, which sets its seed:`, findings)
   })
 
-  it('keeps what is simulated free of the machine', () => {
+  it('uses no real clock, timer, randomness or I/O in the simulated modules', () => {
     const pure = shipped.filter(({ path }) => pureModules.has(moduleOf(path) ?? ''))
     const modules = eachImport(pure, ({ path }, { specifier }) => {
       const mayHash = moduleOf(path) === hashingModule && specifier === 'node:crypto'
@@ -277,7 +277,7 @@ describe('the code base', () => {
     assertNone(`${[...pureModules].join(', ')} touch the world through io/ only:`, [...modules, ...globals])
   })
 
-  it('has no file too long to read', () => {
+  it('has no source file over the line limit', () => {
     const long = shipped.flatMap(({ path, text }) => {
       const lines = text.split('\n').length
       return lines > linesMax ? [`${path} has ${lines} lines`] : []
@@ -285,7 +285,7 @@ describe('the code base', () => {
     assertNone(`A file has at most ${linesMax} lines; longer ones have a second subject to move out:`, long)
   })
 
-  it('says at the head of each file what it is for', () => {
+  it('begins each file with a comment that says what it is for', () => {
     // A scenario says it in its title.
     const silent = shipped.filter(
       ({ path, text }) => !path.startsWith('src/sim/single/scenarios/') && !/^\s*\/\*\*/.test(text),
@@ -300,7 +300,7 @@ describe('the code base', () => {
     assertNone('Names use the terms of Kafka and of docs/glossary.md:', shipped.flatMap(retiredNamesIn))
   })
 
-  it('leaves no marks for later and switches no check off', () => {
+  it('has no to-do markers, and disables no type check or lint for a file', () => {
     const files = [...filesIn('src'), ...filesIn('test'), ...filesIn('bench'), ...filesIn('bin'), ...filesIn('docs')]
     const findings = files.flatMap(path => {
       const text = readFileSync(join(root, path), 'utf8')
@@ -312,7 +312,7 @@ describe('the code base', () => {
   })
 })
 
-describe('the scanner of these tests', () => {
+describe('the source scanner of these tests', () => {
   const parse = (text: string) => parseSource('src/x/y.ts', text)
 
   it('finds every kind of import, in code only', () => {
@@ -340,7 +340,7 @@ describe('the scanner of these tests', () => {
     )
   })
 
-  it('sees code and not what stands in literals and comments', () => {
+  it('ignores the text of literals and comments', () => {
     const { code } = parse(
       [
         "const a = 'Date.now' // Date.now",
