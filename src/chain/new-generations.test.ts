@@ -73,8 +73,8 @@ class Lives {
 }
 
 for (const nodes of [1, 3] as const) {
-  describe(`a new life of ${nodes === 1 ? 'one node' : 'three nodes'}`, () => {
-    it('knows all that a producer may have in flight, also when it goes on', () => {
+  describe(`a new cluster generation of ${nodes === 1 ? 'one node' : 'three nodes'}`, () => {
+    it('detects retries of the last five batches of a producer, also after a new batch', () => {
       const lives = new Lives(nodes)
       const five = [0, 1, 2, 3, 4]
       for (const sequence of five) assert.equal(lives.produce(sequence), sequence)
@@ -91,7 +91,7 @@ for (const nodes of [1, 3] as const) {
       )
     })
 
-    it('takes nothing into the segment of the life before', () => {
+    it('refuses appends until the open segment of the earlier generation is recovered', () => {
       const lives = new Lives(nodes)
       assert.equal(lives.produce(0), 0)
       lives.begin()
@@ -107,7 +107,7 @@ for (const nodes of [1, 3] as const) {
       assert.deepEqual([before?.end, now?.leaderEpoch], [1, lives.world.record?.leaderEpoch])
     })
 
-    it('still knows it when its first segments end without a record', () => {
+    it('still detects retries after its first segments are rolled without a record', () => {
       const lives = new Lives(nodes)
       for (const sequence of [0, 1, 2]) assert.equal(lives.produce(sequence), sequence)
       lives.begin()

@@ -117,8 +117,8 @@ const plain = (crc: number) => ({
   payload: null,
 })
 
-describe('nonsense', () => {
-  it('is ignored, refused, or stops the node; it never throws, and leaves no state that cannot be', () => {
+describe('invalid messages and events', () => {
+  it('never make the chain throw or break its invariants', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 3 }), fc.array(happening, { maxLength: 40 }), (id, happenings) => {
         const world = busyWorld()

@@ -29,7 +29,7 @@ function worldOfOne() {
 }
 
 describe('idempotent producers of a partition', () => {
-  it('can be asked for, across a roll', () => {
+  it('can be looked up and listed after a roll', () => {
     const { world, chain, produce } = worldOfOne()
     produce(7, 0)
     produce(8, 0)
@@ -42,7 +42,7 @@ describe('idempotent producers of a partition', () => {
     assert.deepEqual([...producersOf(chain, partition)].map(({ producerId }) => producerId).sort(), [7, 8])
   })
 
-  it('are forgotten when they were silent for long, by the time of day', () => {
+  it('expire by the wall-clock time of their last batch', () => {
     const { world, chain, produce } = worldOfOne()
     world.feed(1, { type: 'tick', nowMs: 1, wallMs: 1000 })
     produce(7, 0)

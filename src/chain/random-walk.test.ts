@@ -24,41 +24,41 @@ function walks(options: WalkOptions, count: number): Map<string, number> {
 
 const count = Number(WALKS ?? 60)
 
-describe('random walks', () => {
-  it('three nodes, three copies', () => {
+describe('random walks keep the invariants', () => {
+  it('with three nodes and three replicas', () => {
     const reached = walks({ nodes: 3, copies: 3, minInsync: 2, steps: 600, wipes: 0 }, count)
     for (const what of ['sealAndOpen', 'beginRecovery', 'completeRecovery', 'acknowledged', 'open transactions'])
       assert.ok(reached.has(what), what)
   })
 
-  it('four nodes, three copies, one disk wiped', () => {
+  it('with four nodes, three replicas and a wiped disk', () => {
     const reached = walks({ nodes: 4, copies: 3, minInsync: 2, steps: 600, wipes: 1 }, count)
     assert.ok(reached.has('addReplica'))
   })
 
-  it('three nodes, two copies of which both are needed', () => {
+  it('with three nodes, two replicas and min.insync.replicas=2', () => {
     walks({ nodes: 3, copies: 2, minInsync: 2, steps: 500, wipes: 0 }, count)
   })
 
-  it('three copies that acknowledge before they sync, and one crash', () => {
+  it('with three replicas that acknowledge before they sync, and one crash', () => {
     walks({ nodes: 3, copies: 3, minInsync: 2, steps: 500, wipes: 0, isRelaxed: true }, count)
   })
 
-  it('one writer with a lease, which acknowledges at once', () => {
+  it('with one writer that has a lease and acknowledges at once', () => {
     walks({ nodes: 4, copies: 3, minInsync: 2, steps: 500, wipes: 0, isOneWriter: true }, count)
   })
 
-  it('retention over all that is sealed, and producers that repeat', () => {
+  it('with retention of all sealed segments, and producers that retry', () => {
     walks({ nodes: 4, copies: 3, minInsync: 2, steps: 700, wipes: 0, isTrimmed: true }, count)
   })
 
-  it('sealed segments that go to an archive, and then from all disks', () => {
+  it('with sealed segments that are uploaded and then released from all disks', () => {
     const options = { nodes: 4, copies: 3, minInsync: 2, steps: 900, wipes: 1, isUploaded: true }
     const reached = walks(options, count)
     assert.ok((reached.get('releases') ?? 0) > count / 10, `only ${reached.get('releases')} releases`)
   })
 
-  it('one copy', () => {
+  it('with one replica', () => {
     walks({ nodes: 2, copies: 1, minInsync: 1, steps: 400, wipes: 0 }, count)
   })
 })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { partition, ScriptWorld } from './testing/script-world.ts'
 
-it('begins again when the only replica is replaced by the disk that has rejoined', () => {
+it('a recovery begins again when the disk of a rejoined node replaces the only replica', () => {
   const world = new ScriptWorld()
   world.addNodes(1)
   world.apply({ do: 'create', config: { replicas: 1, minInsync: 1, flush: 'sync', uncleanSeal: false } })

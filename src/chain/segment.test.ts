@@ -32,8 +32,8 @@ const replicas = (count: number) => Array.from({ length: count }, () => segment(
 const chain = [segment(1, 10, 15, 0), segment(2, 15, 20, 0), segment(3, 20, 30, 2), segment(4, 30, null, 2)]
 const [first, , third, open] = chain as [Segment, Segment, Segment, Segment]
 
-describe('the arithmetic of quorums', () => {
-  it('acknowledges by a majority, or more where min.insync.replicas wants more', () => {
+describe('the quorum of a segment', () => {
+  it('for acknowledgements is a majority, or min.insync.replicas if that is higher', () => {
     const quorums = [1, 2, 3, 4, 5].map(copies => [1, 2, 3].map(minInsync => ackQuorumOf(copies, minInsync)))
     assert.deepEqual(quorums, [
       [1, 2, 3],
@@ -44,7 +44,7 @@ describe('the arithmetic of quorums', () => {
     ])
   })
 
-  it('fences so many that one of them has whatever was acknowledged', () => {
+  it('for fencing overlaps every quorum for acknowledgements', () => {
     const of = (copies: number, ackQuorum: number) => fenceQuorumOf({ replicas: replicas(copies), ackQuorum })
     assert.deepEqual([of(3, 2), of(3, 3), of(2, 2), of(1, 1), of(3, 1), of(5, 3)], [2, 1, 1, 1, 3, 3])
     for (let copies = 1; copies <= 7; copies++) {
@@ -53,22 +53,22 @@ describe('the arithmetic of quorums', () => {
   })
 })
 
-describe('a chain', () => {
-  it('is asked for the segment of an offset', () => {
+describe('a segment chain', () => {
+  it('finds the segment of an offset', () => {
     const at = (offset: number) => segmentAt({ chain }, offset as Offset)?.id ?? null
     assert.deepEqual([9, 10, 14, 15, 29, 30, 99].map(at), [null, 1, 1, 2, 3, 4, 4])
     assert.equal(segmentAt({ chain: [first] }, 15 as Offset), null)
     assert.equal(segmentAt({ chain: [] }, 0 as Offset), null)
   })
 
-  it('knows its unsealed segment, and who comes before whom', () => {
+  it('finds its unsealed segment and the predecessor of a segment', () => {
     assert.equal(unsealed({ chain }), open)
     assert.equal(unsealed({ chain: [first] }), null)
     assert.equal(unsealed({ chain: [] }), null)
     assert.deepEqual([predecessor({ chain }, open.id), predecessor({ chain }, first.id)], [third, undefined])
   })
 
-  it('counts another disk of the same node as another replica', () => {
+  it('does not count another disk of the same node as a replica', () => {
     const node = { nodeId: 1 as NodeId, diskId: 'd1' as DiskId }
     assert.deepEqual([isReplica(open, node), isReplica(open, { ...node, diskId: 'd2' as DiskId })], [true, false])
   })

@@ -10,7 +10,7 @@ describe('the settings of the chain', () => {
     }
   })
 
-  it('are taken at their bounds and refused beyond them', () => {
+  it('are accepted at their bounds, and refused below the minimum or as NaN', () => {
     for (const [name, { min, max }] of Object.entries(chainSettingBounds)) {
       assert.notEqual(chainSettings({ [name]: min }), null, name)
       assert.notEqual(chainSettings({ [name]: max }), null, name)

@@ -77,8 +77,8 @@ class Node {
   }
 }
 
-describe('batches that wait for other nodes', () => {
-  it('are no more on their way than may be left of all partitions, and none stands still', () => {
+describe('batches that wait for replication', () => {
+  it('share one size limit across partitions, but each partition may always send one', () => {
     const node = new Node(10)
     for (let round = 0; round < 2; round++) for (let i = 0; i < 10; i++) node.produce(i)
     // One of each partition, whatever the bound; of the others as many wait as there is room for.
@@ -89,14 +89,14 @@ describe('batches that wait for other nodes', () => {
     assert.equal(node.results.filter(result => result?.ok === true).length, 20 - refused)
   })
 
-  it('are no more together with those on their way than twice the bound, however many come', () => {
+  it('are limited to twice the size limit, counting both queued and sent batches', () => {
     const node = new Node(1)
     for (let i = 0; i < 20; i++) node.produce(0)
     const waiting = node.results.filter(result => result === null).length
     assert.equal(waiting, 2 * Math.floor(stuckBytesMax / bytes))
   })
 
-  it('go on with what others have committed', () => {
+  it('are appended when commits of other partitions free capacity', () => {
     const node = new Node(3)
     for (const index of [0, 0, 1, 1, 2]) node.produce(index)
     assert.equal(node.appended(), 5)
