@@ -93,7 +93,7 @@ async function becomeMember(groups: GroupCoordinator, clock: ManualClock) {
   return { groupId: 'g', memberId, generation, instanceId: null }
 }
 
-test("a group belongs to the partition that Kafka's rule says", () => {
+test('a group maps to the same __consumer_offsets partition as in Kafka', () => {
   // What Java's String.hashCode, made positive as Kafka does, comes to modulo 50.
   const byJava = {
     '': 0,
@@ -125,7 +125,7 @@ describe('a classic group with large subscriptions', () => {
   }
   const delayed = { set: { 'group.initial.rebalance.delay.ms': '5000' } }
 
-  test('becomes stable above max.message.bytes, and is stable at the next coordinator', async () => {
+  test('becomes stable although it exceeds max.message.bytes, and stays so at the next coordinator', async () => {
     const { groups, clock, start } = await scene(delayed)
     assert.equal(await rebalance(groups, clock, 3, 100), 'NONE')
     await groups.close()
@@ -135,7 +135,7 @@ describe('a classic group with large subscriptions', () => {
     assert.deepEqual([state, members.length], ['Stable', 3])
   })
 
-  test('is told, as is the log, which limit a member or an assignment exceeds', async () => {
+  test('refuses an oversized member or assignment, and reports which limit it exceeds', async () => {
     const { groups, clock, news } = await scene({ ...delayed, bounds: { memberBytesMax: 3 << 20 } })
     assert.equal(await rebalance(groups, clock, 1, 2 << 20), 'GROUP_MAX_SIZE_REACHED')
     assert.equal((await groups.join(joinWith(2 << 20))).error, 'GROUP_MAX_SIZE_REACHED')
@@ -148,8 +148,8 @@ describe('a classic group with large subscriptions', () => {
   })
 })
 
-describe('the topic of offsets', () => {
-  test('is made when a group is first looked for, once, as the configs say', async () => {
+describe('the __consumer_offsets topic', () => {
+  test('is created once, at the first coordinator lookup, with the configured settings', async () => {
     const { storage, groups } = await scene({ set: { 'offsets.topic.segment.bytes': '2000000' } })
     assert.equal(storage.created.length, 0)
     assert.deepEqual(await Promise.all([groups.find('g'), groups.find('h'), groups.find('g')]), [
@@ -163,7 +163,7 @@ describe('the topic of offsets', () => {
     ])
   })
 
-  test('is not made by questions', async () => {
+  test('is not created by requests about groups that do not exist', async () => {
     const { storage, groups } = await scene()
     assert.deepEqual((await groups.fetchOffsets(fetchAll('g'))).partitions, [])
     assert.equal((await groups.describe('g')).state, 'Dead')
@@ -174,7 +174,7 @@ describe('the topic of offsets', () => {
     assert.equal(storage.created.length, 0)
   })
 
-  test('that cannot be made is a reason to try again', async () => {
+  test('causes COORDINATOR_NOT_AVAILABLE while it cannot be created', async () => {
     const { storage, groups } = await scene()
     storage.createRefusal = { error: 'KAFKA_STORAGE_ERROR', message: 'full' }
     assert.equal(await groups.find('g'), 'COORDINATOR_NOT_AVAILABLE')
@@ -184,7 +184,7 @@ describe('the topic of offsets', () => {
     assert.equal(await groups.find('g'), 'NONE')
   })
 
-  test('that takes too long is a reason to try again', async () => {
+  test('causes COORDINATOR_NOT_AVAILABLE if its creation takes too long', async () => {
     const { storage, groups, clock } = await scene()
     const made = Promise.withResolvers<void>()
     storage.creating = made.promise
@@ -198,7 +198,7 @@ describe('the topic of offsets', () => {
 })
 
 describe('a group', () => {
-  test('rebalances, commits as a member, and is there after a restart, with its member', async () => {
+  test('keeps its member, assignment and committed offset across a restart', async () => {
     const { clock, start, groups } = await scene()
     const member = await becomeMember(groups, clock)
     assert.deepEqual((await groups.commit(commit('g', 7, member))).errors, ['NONE'])
@@ -222,7 +222,7 @@ describe('a group', () => {
     })
   })
 
-  test('keeps what it was told although the bytes of the requests are gone', async () => {
+  test("keeps a member's metadata after the request buffer is overwritten", async () => {
     const { clock, groups } = await scene()
     const metadata = Buffer.from('mine')
     const { memberId } = await groups.join(join)
@@ -232,7 +232,7 @@ describe('a group', () => {
     assert.equal(`${(await joining).members[0]?.metadata}`, 'mine')
   })
 
-  test('whose member is silent loses it', async () => {
+  test('removes a member whose session times out', async () => {
     const { clock, groups } = await scene()
     const member = await becomeMember(groups, clock)
     await clock.run(9_000)
@@ -244,7 +244,7 @@ describe('a group', () => {
     assert.equal((await groups.heartbeat(member)).error, 'UNKNOWN_MEMBER_ID')
   })
 
-  test('is told of a commit when that is durable, and tells of it not before', async () => {
+  test('acknowledges and serves a committed offset only once it is durable', async () => {
     const { storage, groups } = await scene()
     await groups.find('g')
     for (const partition of storage.topicByName(offsetsTopicName)?.partitions ?? []) partition.hold()
@@ -261,7 +261,7 @@ describe('a group', () => {
     assert.equal(await committedOffset(groups, 'g'), 5)
   })
 
-  test('that is deleted stays away', async () => {
+  test('stays deleted after a restart', async () => {
     const { clock, start, groups } = await scene()
     await groups.commit(commit('g', 5))
     assert.equal((await groups.deleteGroup('g')).error, 'NONE')
@@ -273,7 +273,7 @@ describe('a group', () => {
     assert.deepEqual((await next.list()).groups, [])
   })
 
-  test('loses single offsets when told to', async () => {
+  test('deletes individual offsets on request', async () => {
     const { groups } = await scene()
     await groups.commit(commit('g', 5))
     const deleted = await groups.deleteOffsets('g', [{ topic: 'tides', partition: 0 }])
@@ -281,7 +281,7 @@ describe('a group', () => {
     assert.equal(await committedOffset(groups, 'g'), -1)
   })
 
-  test('without members loses what is older than the retention', async () => {
+  test('without members expires offsets that are older than the retention', async () => {
     const { clock, groups } = await scene({ set: { 'offsets.retention.minutes': '10' } })
     await groups.commit(commit('g', 5))
     await clock.run(600_000 - 1)
@@ -290,7 +290,7 @@ describe('a group', () => {
     assert.equal(await committedOffset(groups, 'g'), -1)
   })
 
-  test('does not begin where there are too many of which nothing is durable', async () => {
+  test('is not created while too many groups have no durable state', async () => {
     const { groups } = await scene({ bounds: { fleetingMax: 2 } })
     for (const groupId of ['a', 'b']) {
       assert.equal((await groups.join({ ...join, groupId })).error, 'MEMBER_ID_REQUIRED')
@@ -300,7 +300,7 @@ describe('a group', () => {
     assert.equal((await groups.join({ ...join, groupId: 'a' })).error, 'MEMBER_ID_REQUIRED')
   })
 
-  test('takes nobody whose bytes are too many, until others are gone', async () => {
+  test("refuses a member above the node's member memory limit until other members leave", async () => {
     const { clock, groups } = await scene({ bounds: { memberBytesMax: 10_000 } })
     const fat = { protocols: [{ name: 'range', metadata: Buffer.alloc(5_000) }], requiresKnownMember: false }
     const first = groups.join({ ...join, ...fat, groupId: 'a' })
@@ -314,7 +314,7 @@ describe('a group', () => {
     assert.equal((await second).error, 'NONE')
   })
 
-  test('counts with its name and all that is kept for it, as long as anybody is in it or about to be', async () => {
+  test('counts its id and pending members toward the member memory limit until they expire', async () => {
     const { clock, groups } = await scene({ bounds: { memberBytesMax: 100_000 } })
     const long = 'g'.repeat(30_000)
     const errors = []
@@ -328,7 +328,7 @@ describe('a group', () => {
     assert.ok(members < 300, `${members} ids are given out`)
   })
 
-  test('sends requests away when too many wait', async () => {
+  test('refuses requests when too many are waiting', async () => {
     const { storage, groups } = await scene({ bounds: { waitingMax: 3 } })
     await groups.find('g')
     for (const partition of storage.topicByName(offsetsTopicName)?.partitions ?? []) partition.hold()
@@ -340,7 +340,7 @@ describe('a group', () => {
   })
 })
 
-describe('while a partition is loaded', () => {
+describe('while the coordinator loads a partition', () => {
   const loading = async () => {
     const all = await scene()
     await all.groups.commit(commit('g', 5))
@@ -354,7 +354,7 @@ describe('while a partition is loaded', () => {
     return { ...all, next, finish }
   }
 
-  test('requests wait, and find everything there', async () => {
+  test('requests wait, and then see the loaded offsets', async () => {
     const { clock, next, finish } = await loading()
     const fetching = next.fetchOffsets(fetchAll('g'))
     const finding = next.find('g')
@@ -364,7 +364,7 @@ describe('while a partition is loaded', () => {
     assert.equal(await finding, 'NONE')
   })
 
-  test('for too long, they are told so, and a heartbeat is left in peace', async () => {
+  test('requests that wait too long get COORDINATOR_LOAD_IN_PROGRESS, but a heartbeat succeeds', async () => {
     const { clock, next } = await loading()
     const asked = Promise.all([
       next.fetchOffsets(fetchAll('g')),
@@ -386,7 +386,7 @@ describe('while a partition is loaded', () => {
     assert.equal(await finding, 'COORDINATOR_NOT_AVAILABLE')
   })
 
-  test('a close answers those that wait', async () => {
+  test('closing the coordinator fails the waiting requests', async () => {
     const { clock, next } = await loading()
     const fetching = next.fetchOffsets(fetchAll('g'))
     await settle()
@@ -398,8 +398,8 @@ describe('while a partition is loaded', () => {
   })
 })
 
-describe('the end', () => {
-  test('answers who waits, and leaves no timer', async () => {
+describe('stopping the group coordinator', () => {
+  test('fails waiting requests and leaves no timers', async () => {
     const { clock, storage, groups } = await scene()
     const member = await becomeMember(groups, clock)
     // A second member makes the first one's group rebalance; it waits for that one.
@@ -418,7 +418,7 @@ describe('the end', () => {
     assert.equal(await groups.find('g'), 'COORDINATOR_NOT_AVAILABLE')
   })
 
-  test('comes when the storage breaks: nobody is answered as if nothing had happened', async () => {
+  test('is triggered by a storage failure, after which no commit succeeds', async () => {
     const { storage, groups, fatal } = await scene()
     await groups.commit(commit('g', 5))
     const fault = new Error('the sync failed')
@@ -432,13 +432,13 @@ describe('the end', () => {
   })
 })
 
-describe('a topic that is deleted', () => {
+describe('deleting a topic', () => {
   const committedTo = (topicId: TopicId) => {
     const place = { topic: 'tides', topicId, partition: 0, leaderEpoch: -1, metadata: '' }
     return commit('g', 0, { offsets: [{ ...place, offset: 5 }] })
   }
 
-  test('takes its offsets along', async () => {
+  test('deletes its committed offsets', async () => {
     const { id, groups } = await scene()
     await groups.commit(committedTo(id))
     await groups.deletedTopics.now('tides', id)
@@ -446,7 +446,7 @@ describe('a topic that is deleted', () => {
     assert.equal(await committedOffset(groups, 'g'), -1)
   })
 
-  test('and made again has none of them, although it is not yet durable that they are gone, or never will be', async () => {
+  test('hides its offsets from a recreated topic, even before their deletion is durable', async () => {
     const { storage, id, groups } = await scene()
     await groups.commit(committedTo(id))
     const offsets = storage.topicByName(offsetsTopicName)!.partitions[partitionFor('g', 2)]!
@@ -460,7 +460,7 @@ describe('a topic that is deleted', () => {
     assert.equal((await groups.fetchOffsets(asked)).partitions[0]?.offset, -1)
   })
 
-  test('takes them along at the next start, when the process ended in between', async () => {
+  test('deletes its offsets at the next start if the coordinator stopped first', async () => {
     const { clock, storage, id, groups, start } = await scene()
     await groups.commit(committedTo(id))
     await groups.close()
@@ -471,7 +471,7 @@ describe('a topic that is deleted', () => {
     assert.equal(await committedOffset(next, 'g'), -1)
   })
 
-  test('while a commit waits for the first partition to be made takes nothing that could go with it', async () => {
+  test("fails only that topic's part of a commit that waits for __consumer_offsets to be created", async () => {
     const { storage, id, groups } = await scene()
     const other = await storage.add('ebb')
     const making = Promise.withResolvers<void>()
@@ -492,7 +492,7 @@ describe('a topic that is deleted', () => {
     )
   })
 
-  test('leaves those that were committed of the one that came after it', async () => {
+  test('keeps the offsets that were committed for a recreated topic of the same name', async () => {
     const { clock, storage, id, groups, start } = await scene()
     await groups.commit(committedTo(id))
     await storage.deleteTopic(id)
@@ -507,7 +507,7 @@ describe('a topic that is deleted', () => {
   })
 })
 
-test('damage of the log is reported, and the rest is there', async () => {
+test('corruption in the offsets log is reported, and the remaining offsets are loaded', async () => {
   const { clock, storage, groups, start, reports } = await scene({ set: { 'offsets.topic.num.partitions': '1' } })
   for (let i = 0; i < 3; i++) await groups.commit(commit(`g${i}`, 5))
   await groups.close()

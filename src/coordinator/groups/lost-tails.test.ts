@@ -44,7 +44,7 @@ function reader(record: Partition, link?: Pick<TopicLink, 'state' | 'ends'>, clo
 }
 
 describe('a committed offset', () => {
-  it('falls back to the lowest cut that followed it', () => {
+  it('falls back to the lowest offset at which its partition was truncated after the commit', () => {
     const read = reader(cutAt([120, 100, 150]))
     assert.deepEqual(
       [read(), read({ cutEpoch: 10 }), read({ cutEpoch: 20 }), read({ cutEpoch: 30 })],
@@ -53,11 +53,11 @@ describe('a committed offset', () => {
     assert.equal(read({ offset: 99 }), 99)
   })
 
-  it('stays after a loss below the feature level', () => {
+  it('does not fall back if the feature level is too low to record truncations', () => {
     assert.equal(reader(cutAt([100], recordedCuts - 1))(), 200)
   })
 
-  it('stays if a link copied it, as far as the link brings the records back', () => {
+  it('that a link copied is kept as far as the link restores the records', () => {
     const linked = reader(cutAt([100]), { state: 'linked', ends: new Map() })
     assert.deepEqual([linked({ isCopied: true }), linked()], [200, 100])
     const promoted = (offset: number, leaderEpoch: number) => {
@@ -67,7 +67,7 @@ describe('a committed offset', () => {
     assert.deepEqual([promoted(250, 10), promoted(150, 10), promoted(250, 9)], [200, 150, 100])
   })
 
-  it('is withheld from consumers for a bounded time during a failover that may cut it', () => {
+  it('is withheld from consumers for a bounded time during a failover that may truncate its partition', () => {
     const sealing = { id: 1, base: 50, end: null, state: 'sealing', leaderEpoch: 0, replicas: [] }
     let nowMs = 0
     const read = reader({ ...cutAt([]), chain: [sealing as never] }, undefined, { monotonicMs: () => nowMs })
@@ -76,7 +76,7 @@ describe('a committed offset', () => {
     assert.equal(read(), 200)
   })
 
-  it('keeps its cut and its own expiry time in the log and in a packed group', () => {
+  it('keeps its cutEpoch and expiry time in the log, and its cutEpoch in a packed group', () => {
     const value = { ...committed, cutEpoch: 10, expireMs: 99 }
     const record = { of: 'offset', groupId: 'g', topic: 't', partition: 0, value } as const
     const encoded = encodeGroupRecord(record)
@@ -90,7 +90,7 @@ describe('a committed offset', () => {
   })
 })
 
-it('a partition keeps a bounded number of cuts, and one for repeated losses at the same offset', () => {
+it('a partition records a bounded number of truncations, and only one for repeats at the same offset', () => {
   assert.equal(cutAt(Array.from({ length: 100 }, (_, i) => i)).cuts?.length, cutsMax)
   assert.deepEqual(
     cutAt([5, 7, 7, 7]).cuts?.map(({ offset }) => offset),

@@ -44,8 +44,8 @@ const asMember = ({ memberId, generationId }: Placed) => ({ memberId, generation
 
 const secondId = (firstId: number) => (firstId % 3) + 1
 
-describe('the coordinator', () => {
-  test('is found by way of every node, and the others do not answer for it', async () => {
+describe('the group coordinator', () => {
+  test('is found through every node, and the other nodes return NOT_COORDINATOR', async () => {
     const { all, first, firstId, second } = await scene()
     for (const id of [1, 2, 3]) assert.equal(await coordinatorOf(all.node(id)), firstId)
     assert.deepEqual(await commit(first, [7]), ['NONE'])
@@ -73,7 +73,7 @@ describe('the coordinator', () => {
     assert.deepEqual(await committed(first), [9, 6])
   })
 
-  test('that ceases to be one answers who waits for a join or a sync', async () => {
+  test('fails waiting joins and syncs with NOT_COORDINATOR when it moves', async () => {
     const { first, firstId, second, move } = await scene()
     const [member] = await stableGroup(first)
     const memberId = await newMemberId(first)
@@ -97,7 +97,7 @@ describe('the coordinator', () => {
 
   for (const keepsTail of [true, false]) {
     const what = keepsTail ? 'is there all the same' : 'is lost'
-    test(`does not vouch for a commit that was under way: it ${what}`, async () => {
+    test(`fails a commit in flight with NOT_COORDINATOR when it moves, and the commit ${what}`, async () => {
       const { all, first, firstId, second, move } = await scene()
       assert.deepEqual(await commit(first, [1]), ['NONE'])
       all.cluster.partition(offsetsTopicName, partition).hold()
@@ -109,7 +109,7 @@ describe('the coordinator', () => {
     })
   }
 
-  test('that is one again at once has forgotten what it did not write', async () => {
+  test('discards its unwritten commits when it moves away and straight back', async () => {
     const { all, first, firstId, move } = await scene()
     await commit(first, [1])
     const log = all.cluster.partition(offsetsTopicName, partition)
@@ -124,7 +124,7 @@ describe('the coordinator', () => {
     assert.equal(log.batches.length, 1)
   })
 
-  test('that does not know its log yet lets members wait, and tells them so in the end', async () => {
+  test('makes requests wait while it loads its log, and then returns COORDINATOR_LOAD_IN_PROGRESS', async () => {
     const { all, first, firstId, second, move } = await scene()
     await commit(first, [4])
     const log = all.cluster.partition(offsetsTopicName, partition)
@@ -138,7 +138,7 @@ describe('the coordinator', () => {
     assert.deepEqual(await committed(second), [4])
   })
 
-  test('that is cut off, and may have a successor, does not answer from memory', async () => {
+  test('does not respond from memory after it has lost its lease', async () => {
     const { first, firstId, second, move } = await scene()
     const [member] = await stableGroup(first)
     await commit(first, [5], asMember(member!))
@@ -152,7 +152,7 @@ describe('the coordinator', () => {
     assert.equal(errorIn(await described(first)), 'COORDINATOR_NOT_AVAILABLE')
   })
 
-  test('lists its own groups', async () => {
+  test('lists only its own groups', async () => {
     const { all } = await scene()
     const groups = ['a', 'b', 'c', 'd']
     const owners = new Map<string, number>()
@@ -172,8 +172,8 @@ describe('the coordinator', () => {
   })
 })
 
-describe('the topic of offsets', () => {
-  test('has a replica on each node, up to the factor that is set, also when nodes come later', async () => {
+describe('the __consumer_offsets topic', () => {
+  test('gains replicas as nodes join, up to the configured replication factor', async () => {
     const { all, first } = await scene(1)
     const replicas = () => all.cluster.partition(offsetsTopicName, partition).replicas.length
     await commit(first, [3])
@@ -188,7 +188,7 @@ describe('the topic of offsets', () => {
     assert.deepEqual(await committed(first), [3])
   })
 
-  test('that another node made is not made again', async () => {
+  test('is not created again by a node with stale metadata', async () => {
     const all = await TestCluster.open(3, { 'offsets.topic.num.partitions': '2' })
     all.node(2).storage.fallBehind()
     const owner = await coordinatorOf(all.node(1))
@@ -196,7 +196,7 @@ describe('the topic of offsets', () => {
     assert.equal(all.cluster.shared.created.length, 1)
   })
 
-  test('loses the offsets of a topic that was deleted through another node', async () => {
+  test('drops the offsets of a topic that was deleted through another node', async () => {
     const { all, first, second } = await scene()
     await commit(first, [3])
     await first.clock.run(1_000)
@@ -253,11 +253,11 @@ async function storm(seed: number): Promise<void> {
   await closing
 }
 
-describe('what was acknowledged survives every move', () => {
+describe('acknowledged commits survive random coordinator moves', () => {
   for (let seed = 1; seed <= 40; seed++) test(`seed ${seed}`, () => storm(seed))
 })
 
-test('a node that cannot give its groups more copies, for lack of a majority, goes on', async () => {
+test('a coordinator still accepts commits if it lacks the quorum to add replicas to __consumer_offsets', async () => {
   const { all, first } = await scene(1)
   assert.deepEqual(await commit(first, [1]), ['NONE'])
   all.cluster.node(1).isCutOff = true

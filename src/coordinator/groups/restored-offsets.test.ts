@@ -29,18 +29,18 @@ const offsetOf = (record: GroupRecord) => (record.of === 'offset' ? record.value
 describe('offsets that groups had committed before a restore', () => {
   const setBack = restoredOffsetAdjuster(restored, offsetsTopic)
 
-  it('go back to where their partition ended, and no further', () => {
+  it('are lowered to the restored end of their partition if they exceed it', () => {
     assert.equal(offsetOf(setBack(committed(25), 99 as Offset)), 20)
     assert.equal(offsetOf(setBack(committed(20), 99 as Offset)), 20)
     assert.equal(offsetOf(setBack(committed(5), 99 as Offset)), 5)
   })
 
-  it('are left alone when they were committed since, and of topics that are gone', () => {
+  it('are unchanged if they were committed after the restore, or their topic is gone', () => {
     assert.equal(offsetOf(setBack(committed(25), 100 as Offset)), 25)
     assert.equal(offsetOf(setBack(committed(25, 2, 'gone'), 99 as Offset)), 25)
   })
 
-  it('are left alone where nothing was restored', () => {
+  it('are unchanged if nothing was restored', () => {
     const history = { ...restored.history, restoredEnd: () => null }
     assert.equal(
       offsetOf(restoredOffsetAdjuster({ ...restored, history }, offsetsTopic)(committed(25), 0 as Offset)),

@@ -64,7 +64,7 @@ async function isLoaded(groups: GroupCoordinator): Promise<boolean> {
 }
 
 describe('offsets in a transaction', () => {
-  test('hold when it commits, whoever coordinates between the steps', async () => {
+  test('take effect only when it commits, even if the coordinator changes between the steps', async () => {
     const { start, after } = await scene()
     let groups = start()
     const partition = (await groups.partitionOf('g'))!
@@ -86,7 +86,7 @@ describe('offsets in a transaction', () => {
     }
   })
 
-  test('survive the rewriting of the log, however often', async () => {
+  test('survive repeated rewrites of the log', async () => {
     const { start, after, log } = await scene({ rewriteBytesMin: 3000 })
     let groups = start()
     const partition = (await groups.partitionOf('g'))!
@@ -105,7 +105,7 @@ describe('offsets in a transaction', () => {
     assert.deepEqual(await offsetsIn(await after(groups)), [5])
   })
 
-  test('are taken without a question where something of it lies already, and only there', async () => {
+  test('are verified with the transaction coordinator unless the transaction already has staged offsets', async () => {
     const { start } = await scene()
     const groups = start()
     const partition = (await groups.partitionOf('g'))!
@@ -126,7 +126,7 @@ describe('offsets in a transaction', () => {
     assert.deepEqual(await offsetsIn(groups), [2])
   })
 
-  test('are not staged on an answer that the marker has overtaken', async () => {
+  test('are not staged on a verification that a marker has overtaken', async () => {
     const { start, log } = await scene()
     const groups = start()
     const partition = (await groups.partitionOf('g'))!
@@ -152,7 +152,7 @@ describe('offsets in a transaction', () => {
     assert.deepEqual(await offsetsIn(groups), [2])
   })
 
-  test('are staged at once though the marker of the transaction before comes late, where each has its own epoch', async () => {
+  test("are not verified again after the previous transaction's late marker (transaction version 2)", async () => {
     // A marker with a higher epoch ends this very transaction. The coordinator is asked again, and the log fences the producer.
     for (const [higher, questions, error] of [
       [0, 1, 'NONE'],
@@ -170,7 +170,7 @@ describe('offsets in a transaction', () => {
     }
   })
 
-  test('are all that a group begins anew with that is deleted while the marker is on its way', async () => {
+  test('are the only offsets left in a group that is deleted while the marker is being written', async () => {
     const { start, log } = await scene()
     const groups = start()
     const partition = (await groups.partitionOf('g'))!
@@ -189,7 +189,7 @@ describe('offsets in a transaction', () => {
     assert.deepEqual((await groups.commit(request(6))).errors, ['NONE'])
   })
 
-  test('of a topic that went meanwhile go when it commits', async () => {
+  test('are dropped at the commit if their topic was deleted meanwhile', async () => {
     const { storage, start, after } = await scene()
     const groups = start()
     const partition = (await groups.partitionOf('g'))!
@@ -204,7 +204,7 @@ describe('offsets in a transaction', () => {
     assert.deepEqual((await (await after(groups)).list()).groups, [])
   })
 
-  test('leave the positions in a topic alone that was made anew with the same name', async () => {
+  test('do not overwrite the offsets of a recreated topic of the same name', async () => {
     const { storage, start, after } = await scene()
     const groups = start()
     const partition = (await groups.partitionOf('g'))!
@@ -218,7 +218,7 @@ describe('offsets in a transaction', () => {
     assert.deepEqual(await offsetsIn(await after(groups)), [3])
   })
 
-  test('are ended only where they lie', async () => {
+  test('accept a marker only at an existing offsets partition of a running coordinator', async () => {
     const { start } = await scene()
     const groups = start()
     assert.equal(await groups.appendMarker(0, commit), 'UNKNOWN_TOPIC_OR_PARTITION')
@@ -304,6 +304,6 @@ async function storm(seed: number): Promise<void> {
   await closing
 }
 
-describe('transactions hold as a whole while their groups move', () => {
+describe('transactional offset commits are atomic under random coordinator moves', () => {
   for (let seed = 1; seed <= 40; seed++) test(`seed ${seed}`, () => storm(seed))
 })

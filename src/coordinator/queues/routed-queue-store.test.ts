@@ -26,7 +26,7 @@ async function summaries(store: QueueStore) {
   return error === 'NONE' ? queues.map(({ start, frontier, unfinished }) => [start, frontier, unfinished]) : error
 }
 
-test('the start is set once, and each load fences the owner before it, also across a restart', async () => {
+test("a queue's start offset is set once, and each load fences the previous owner, also across a restart", async () => {
   const { node, store, id } = await scene()
   assert.equal((await store.load('g', { ...id, leaderEpoch: 0, start: null })).error, 'OFFSET_NOT_AVAILABLE')
   assert.equal(await summaries(store), 'GROUP_ID_NOT_FOUND')
@@ -58,7 +58,7 @@ test('an acknowledgement writes at most 150 bytes, and rounds of many partitions
   assert.equal(log().acks.length - appendsBefore, 2)
 })
 
-test('a deleted topic takes its queues along, and a new topic of that name starts anew', async () => {
+test('deleting a topic deletes its queues, and a recreated topic starts with a fresh queue', async () => {
   const { node, store, id } = await scene()
   const owner = await own(store, id, { start: 7 })
   await node.ask(apis.deleteTopics, 4, { topicNames: ['jobs'], timeoutMs: 1000 })
@@ -72,7 +72,7 @@ test('a deleted topic takes its queues along, and a new topic of that name start
   assert.equal(await summaries((await restart(node)).broker.queueStore), 'GROUP_ID_NOT_FOUND')
 })
 
-test('a restore cuts the state back to the end of the partition, and a second restore does not undo that', async () => {
+test("a restore truncates a queue to the partition's end, and a second restore does not undo that", async () => {
   const { node, store, id, log } = await scene()
   await (await own(store, id)).write({ frontier: 100, finished: [{ from: 1, to: 100 }] })
   const restore = (before: TestBroker, end: number) => {
@@ -124,7 +124,7 @@ test('a state of megabytes survives rewrites of the log and a new coordinator, a
   assert.deepEqual(nodes.faults, [])
 })
 
-test('clients cannot send the internal requests', async () => {
+test('clients cannot send the internal queue requests', async () => {
   const { node } = await scene()
   const body = { groupId: 'g', topicId: 'ab'.repeat(16) as TopicId, partition: 0, leaderEpoch: 0, start: 0 }
   const all = { ...body, ownerEpoch: 1, fromPage: 0, round: 1, changes: [], queues: [] }

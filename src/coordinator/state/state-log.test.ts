@@ -149,8 +149,8 @@ async function append(store: TestPartition, records: readonly RecordDraft[], opt
   assert.equal((await store.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)).error, 'NONE')
 }
 
-describe('writing', () => {
-  test('is answered when it is durable, and what comes meanwhile rides in the next batch', async () => {
+describe('a write to the state log', () => {
+  test('is acknowledged once it is durable, and writes that arrive meanwhile share the next batch', async () => {
     const { store, write, outcomes } = await scene()
     store.hold()
     write(committed('g', 0, 1))
@@ -168,7 +168,7 @@ describe('writing', () => {
     assert.deepEqual(store.acks, [-1, -1])
   })
 
-  test('gives records that Kafka reads', async () => {
+  test("produces records in Kafka's format", async () => {
     const { store, write } = await scene()
     write(committed('g', 3, 7, 'm'), { of: 'group', groupId: 'g', value: null })
     await settle()
@@ -180,7 +180,7 @@ describe('writing', () => {
   })
 
   for (const refusal of ['KAFKA_STORAGE_ERROR', 'NOT_ENOUGH_REPLICAS', 'UNKNOWN_TOPIC_OR_PARTITION'] as const) {
-    test(`that is refused with ${refusal} is told so, and the next is tried`, async () => {
+    test(`that is refused with ${refusal} reports that error, and the next write is still tried`, async () => {
       const { store, write, outcomes, model } = await scene()
       store.appendRefusal = { error: refusal, message: '' }
       write(committed('g', 0, 1))
@@ -193,7 +193,7 @@ describe('writing', () => {
     })
   }
 
-  test('of more than a batch holds takes several; of one record that fits into none, is refused', async () => {
+  test('is split across batches if it is large, and is refused if one record exceeds a batch', async () => {
     const { store, write, outcomes } = await scene({ batchBytesMax: 1000 })
     write(...Array.from({ length: 20 }, (_, i) => committed('g', i, 1)))
     write(committed('g', 0, 2, 'x'.repeat(1000)))
@@ -204,7 +204,7 @@ describe('writing', () => {
     assert.ok(store.batches.every(({ bytes }) => bytes.length <= 1000))
   })
 
-  test('of several batches leaves a prefix when one is refused, and lies before the marker behind it', async () => {
+  test('of several batches leaves a prefix if one is refused, and precedes a later marker', async () => {
     const { store, write, stage, mark, outcomes } = await scene({ batchBytesMax: 1000 })
     const records = Array.from({ length: 40 }, (_, i) => committed('g', i, 1))
     const appendAll = store.append.bind(store)
@@ -225,7 +225,7 @@ describe('writing', () => {
     )
   })
 
-  test('of what is too long for its field is refused', async () => {
+  test('is refused if a string is too long for its field', async () => {
     const { write, outcomes, failures } = await scene()
     write(committed('g', 0, 1, 'x'.repeat(40_000)))
     write({ of: 'group', groupId: 'g'.repeat(40_000), value: null })
@@ -234,7 +234,7 @@ describe('writing', () => {
     assert.deepEqual(failures, [])
   })
 
-  test('is refused at once when too much waits', async () => {
+  test('is refused at once when the write queue is full', async () => {
     const { store, write, outcomes } = await scene()
     store.hold()
     const large = committed('g', 0, 1, 'x'.repeat(30_000))
@@ -248,7 +248,7 @@ describe('writing', () => {
     assert.equal(outcomes.filter(error => error === 'NONE').length, 200 - refused.length)
   })
 
-  test('that is larger than the queue waits beside others, so that a busy log does not refuse it every time', async () => {
+  test('that is larger than the write queue is still accepted beside small writes, one at a time', async () => {
     const { store, write, outcomes } = await scene()
     store.hold()
     const large = Array.from({ length: 200 }, (_, i) => committed('large', i, 1, 'x'.repeat(30_000)))
@@ -260,7 +260,7 @@ describe('writing', () => {
     assert.deepEqual(outcomes.slice(1), ['NONE', 'NONE', 'NONE'])
   })
 
-  test('ends when the storage breaks: nothing is acknowledged, and the owner is told', async () => {
+  test('fails after a storage failure, as do later writes, and the failure is reported', async () => {
     const { store, write, outcomes, failures } = await scene()
     const fault = new Error('the sync failed')
     store.fault = fault
@@ -274,7 +274,7 @@ describe('writing', () => {
     assert.equal(store.batches.length, 0)
   })
 
-  test('after a close is refused; what was under way is waited for', async () => {
+  test('is refused after a close, which waits for the append in flight', async () => {
     const { store, write, outcomes, log } = await scene()
     store.hold()
     write(committed('g', 0, 1))
@@ -293,7 +293,7 @@ describe('writing', () => {
     assert.deepEqual(outcomes.at(-1), 'NONE')
   })
 
-  test('that never comes back does not keep a close', async () => {
+  test('that never completes does not block a close', async () => {
     const { store, write, log, clock } = await scene()
     store.hold()
     write(committed('g', 0, 1))
@@ -304,13 +304,13 @@ describe('writing', () => {
   })
 })
 
-describe('transactions', () => {
+describe('transactions in the state log', () => {
   const now = async (action: () => void) => {
     action()
     await settle()
   }
 
-  test('are staged until their marker comes, by each producer for itself', async () => {
+  test('are staged separately for each producer until their marker arrives', async () => {
     const { store, stage, mark, write, outcomes, model, open } = await scene()
     await now(() => stage(7, committed('g', 0, 1), committed('h', 0, 1)))
     await now(() => stage(8, committed('g', 1, 2)))
@@ -329,7 +329,7 @@ describe('transactions', () => {
     assert.deepEqual(new Set(outcomes), new Set(['NONE']))
   })
 
-  test('end as they did where their marker is lost', async () => {
+  test('keep their outcome on replay if their marker is corrupt', async () => {
     const { store, stage, mark, model, open } = await scene()
     for (const [producerId, isCommit] of [
       [7, true],
@@ -348,7 +348,7 @@ describe('transactions', () => {
     assert.deepEqual([...after.model.staged.keys()], [9])
   })
 
-  test('whose marker is lost wait for whoever says how they ended', async () => {
+  test('with a corrupt marker are replayed once a retried lookup returns their outcome', async () => {
     const { store, stage, mark, model, open } = await scene()
     await now(() => stage(7, committed('g', 0, 1)))
     const marker = store.highWatermark
@@ -364,7 +364,7 @@ describe('transactions', () => {
     assert.deepEqual(after.model.sorted, model.sorted)
   })
 
-  test('share a round of appends, their markers behind all that was written', async () => {
+  test('share a round of appends, with their markers after all records', async () => {
     const { store, stage, mark, write, outcomes } = await scene()
     store.hold()
     stage(7, committed('g', 0, 1))
@@ -390,7 +390,7 @@ describe('transactions', () => {
     assert.deepEqual(outcomes, Array(7).fill('NONE'))
   })
 
-  test('that cannot be ended now stay as they are', async () => {
+  test('stay staged if their marker is refused', async () => {
     const { store, stage, mark, outcomes, model } = await scene()
     await now(() => stage(7, committed('g', 0, 1)))
     store.markerRefusal = { error: 'NOT_ENOUGH_REPLICAS', message: '' }
@@ -402,7 +402,7 @@ describe('transactions', () => {
     assert.equal(model.held.size, 1)
   })
 
-  test('are not ended when the log is over', async () => {
+  test('refuse a marker after the log is closed', async () => {
     const { log, mark, outcomes } = await scene()
     await log.close()
     await now(() => mark(7, true))
@@ -410,8 +410,8 @@ describe('transactions', () => {
   })
 })
 
-describe('replay', () => {
-  test('gives what was written, in order, and gives the memory back', async () => {
+describe('replaying the state log', () => {
+  test('returns the written records in order, and releases its buffers', async () => {
     const { store, write, model, open } = await scene()
     write(committed('g', 0, 1), committed('h', 0, 1))
     await settle()
@@ -425,7 +425,7 @@ describe('replay', () => {
     assert.equal(store.lent, 0)
   })
 
-  test('passes over what it does not know, and says so', async () => {
+  test('skips and reports records of an unknown kind', async () => {
     const { store, write, open } = await scene()
     await append(store, [{ key: Buffer.from([0, 3, 0, 1, 97]), value: Buffer.from([0, 0]) }])
     await append(store, [{ key: Buffer.from([0, 3, 0, 1, 98]), value: null }])
@@ -463,7 +463,7 @@ describe('replay', () => {
     ])
   })
 
-  test('goes on behind what is lost, and says which offsets', async () => {
+  test('continues after corrupt records, and reports the lost offsets', async () => {
     const { store, write, open } = await scene()
     for (let i = 0; i < 6; i++) {
       write(committed('g', i, 1), committed('h', i, 1))
@@ -482,7 +482,7 @@ describe('replay', () => {
     assert.match(reports[1] ?? '', /offsets 10 to 11 are lost/)
   })
 
-  test('tries again while the disk does not answer', async () => {
+  test('retries while reads fail with a storage error', async () => {
     const { store, clock, write, open } = await scene()
     write(committed('g', 0, 1))
     await settle()
@@ -498,7 +498,7 @@ describe('replay', () => {
     assert.match(reports.join(), /KAFKA_STORAGE_ERROR/)
   })
 
-  test('does not take a partition that is gone for an empty one, and ends when the log is closed', async () => {
+  test('does not mistake a missing partition for an empty one, and ends when the log is closed', async () => {
     const { store, clock, write, open } = await scene()
     write(committed('g', 0, 1))
     await settle()
@@ -513,7 +513,7 @@ describe('replay', () => {
     assert.deepEqual([hasEnded, reports], [true, []])
   })
 
-  test('reports no read that failed once and then succeeded', async () => {
+  test('does not report a read that failed once and then succeeded', async () => {
     const { store, clock, write, open } = await scene()
     write(committed('g', 0, 1))
     await settle()
@@ -527,7 +527,7 @@ describe('replay', () => {
     assert.deepEqual([model.held.size, reports], [1, []])
   })
 
-  test('waits for records that a slow object store has not given yet, as long as the log is open', async () => {
+  test('waits for a slow object store until the log is closed', async () => {
     const { store, clock, write, open } = await scene()
     write(committed('g', 0, 1))
     await settle()
@@ -562,14 +562,14 @@ function damage(store: TestPartition, holes: readonly (readonly [Offset, Offset]
   }
 }
 
-describe('a log that has grown', () => {
+describe('a state log that has grown', () => {
   const written = async (rewriteBytesMin: number) => {
     const all = await scene({ rewriteBytesMin })
     await all.replay()
     return all
   }
 
-  test('is rewritten, and begins where that does', async () => {
+  test('is rewritten, which advances its start offset and keeps its state', async () => {
     const { store, write, model, open } = await written(5000)
     for (let i = 0; i < 200; i++) {
       write(committed(`g${i % 3}`, 0, i))
@@ -581,7 +581,7 @@ describe('a log that has grown', () => {
     assert.deepEqual(next.model.sorted, model.sorted)
   })
 
-  test('that holds nothing begins at its end', async () => {
+  test('with no live records advances its start offset and replays as empty', async () => {
     const { store, write, open } = await written(5000)
     for (let i = 0; i < 100; i++) {
       write(committed('g', 0, i), committed('g', 0, null))
@@ -593,7 +593,7 @@ describe('a log that has grown', () => {
     assert.equal(next.model.held.size, 0)
   })
 
-  test('keeps what was written while it was rewritten', async () => {
+  test('keeps the records that were written during its rewrite', async () => {
     const { store, write, model, open } = await written(300_000)
     const groups = Array.from({ length: 40 }, (_, i) => `group-${i}`)
     for (const group of groups) write(committed(group, 0, 0, 'x'.repeat(4000)))
@@ -612,7 +612,7 @@ describe('a log that has grown', () => {
     assert.deepEqual(next.model.sorted, model.sorted)
   })
 
-  test('keeps its start until the rewrite is durable', async () => {
+  test('keeps its start offset until the rewrite is durable', async () => {
     const { store, write } = await written(3000)
     const append = store.append.bind(store)
     const rewrites = Promise.withResolvers<void>()
@@ -631,7 +631,7 @@ describe('a log that has grown', () => {
     assert.ok(store.logStartOffset > 0)
   })
 
-  test('keeps its start until the object store has the rewrite, and is not rewritten again meanwhile', async () => {
+  test('keeps its start offset until the object store has the rewrite, and is not rewritten meanwhile', async () => {
     const stored = Promise.withResolvers<boolean>()
     let asked = 0
     const whenStored = () => {
@@ -651,7 +651,7 @@ describe('a log that has grown', () => {
     assert.ok(store.logStartOffset > 0)
   })
 
-  test('allows no more segments after a rewrite that the object store took long to get', async t => {
+  test('does not raise its segment limit after a rewrite that was slow to reach the object store', async t => {
     const stored = Promise.withResolvers<boolean>()
     const whenStored = t.mock.fn(() => stored.promise)
     const { store, clock, write, replay } = await scene({ whenStored })
@@ -697,7 +697,7 @@ describe('a log that has grown', () => {
       await lead(0)
     })
 
-  test('is left as it is when the rewrite is refused, and rewritten later', async () => {
+  test('is unchanged if the rewrite is refused, and is rewritten later', async () => {
     const { store, clock, write, outcomes, model, open } = await written(3000)
     let appends = 0
     const append = store.append.bind(store)
@@ -724,7 +724,7 @@ describe('a log that has grown', () => {
     assert.deepEqual(next.model.sorted, model.sorted)
   })
 
-  test('is rewritten again, but not at once, when its start could not be moved', async () => {
+  test('is rewritten again after a delay if advancing its start offset fails', async () => {
     const { store, clock, write } = await written(3000)
     store.deleteRefusal = 'KAFKA_STORAGE_ERROR'
     for (let i = 0; i < 100; i++) {
@@ -740,7 +740,7 @@ describe('a log that has grown', () => {
     assert.ok(store.logStartOffset > 0)
   })
 
-  test('is rewritten again, but not at once, when nobody decides in time where it starts', async () => {
+  test('is rewritten again after a delay if advancing its start offset times out', async () => {
     const { store, clock, write, failures } = await written(3000)
     const { deleteRecords } = store
     let asked = 0
@@ -760,7 +760,7 @@ describe('a log that has grown', () => {
     assert.ok(store.logStartOffset > 0)
   })
 
-  test('says the same from wherever it is replayed, whatever was refused and however it ended', async () => {
+  test('replays to the same state after random writes, markers, refusals and rewrites', async () => {
     for (let seed = 1; seed <= 15; seed++) {
       const prng = new Prng(seed)
       const { store, clock, open } = await scene({
@@ -796,7 +796,7 @@ describe('a log that has grown', () => {
   })
 })
 
-test('a batch of another program with a codec is passed over', async () => {
+test('replay reports a compressed batch that another program wrote', async () => {
   const { store, open } = await scene()
   const compression = { codec: 'gzip', compress: gzipSync } as const
   await append(store, [{ key: 'k', value: 'v' }], { compression })

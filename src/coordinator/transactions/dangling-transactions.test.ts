@@ -67,7 +67,7 @@ class Scene {
 }
 
 for (const version of [3, 5]) {
-  test(`what was committed with EndTxn ${version} is committed where the restore lacks the end`, async () => {
+  test(`a transaction committed with EndTxn ${version} is committed again if a restore lost its marker`, async () => {
     const scene = await Scene.open()
     const identity = await scene.client.init()
     await scene.client.add(identity, { t: [0] }, { version })
@@ -78,7 +78,7 @@ for (const version of [3, 5]) {
     assert.deepEqual(scene.outcomes(), [true, undefined])
   })
 
-  test(`with EndTxn ${version}, too, what no coordinator knows to be committed is aborted`, async () => {
+  test(`a restore aborts a transaction that no coordinator knows as committed (EndTxn ${version})`, async () => {
     const scene = await Scene.open()
     const identity = await scene.client.init()
     await scene.client.add(identity, { t: [0] }, { version })
@@ -97,7 +97,7 @@ for (const version of [3, 5]) {
   })
 }
 
-test('a transaction that ran is aborted, though its producer is there', async () => {
+test('a restore aborts an ongoing transaction and fences its producer', async () => {
   const scene = await Scene.open()
   const identity = await scene.client.init()
   await scene.client.add(identity, { t: [0, 1] })
@@ -108,7 +108,7 @@ test('a transaction that ran is aborted, though its producer is there', async ()
   assert.equal((await scene.client.end(identity, true)).error, 'PRODUCER_FENCED')
 })
 
-test('what was written since the restore is left alone', async () => {
+test('a transaction that began after the restore stays open', async () => {
   const scene = await Scene.open()
   await scene.restore()
   const identity = await scene.client.init()
@@ -118,7 +118,7 @@ test('what was written since the restore is left alone', async () => {
   assert.deepEqual(scene.outcomes(), [undefined, undefined])
 })
 
-test('a leader that does not know its producers yet is asked again', async () => {
+test('a restored transaction is aborted once its partition leader has loaded the producer state', async () => {
   const scene = await Scene.open()
   const identity = await scene.client.init()
   await scene.client.add(identity, { t: [0] })

@@ -5,7 +5,7 @@ import { batchOf, testBroker } from '../../broker/testing/test-broker.ts'
 import { readBatchHeaderOfRope } from '../../wire/record-batch.ts'
 import { MarkerWriter } from './marker-writer.ts'
 
-test('a later transaction’s marker does not end the one that a restore brought back without its end', async () => {
+test('a later transaction’s marker does not end a transaction that was restored without its marker', async () => {
   const { storage } = await testBroker()
   await storage.add('t', 1)
   Object.assign(storage, { history: { restoredEnd: () => 1 as Offset, whenStored: () => Promise.resolve(true) } })

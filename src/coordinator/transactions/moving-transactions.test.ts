@@ -42,8 +42,8 @@ async function coordinatorOf(node: TestNode): Promise<number> {
 
 const everywhere = (isCommit: boolean) => [[isCommit], [isCommit], [isCommit]]
 
-describe('the coordinator of transactions', () => {
-  test('that has moved is not taken to deny a commit whose marker a restore has lost', async () => {
+describe('the transaction coordinator', () => {
+  test('completes a commit whose marker a restore has lost, even after a move', async () => {
     const { all, first, firstId, secondId, data, identity } = await scene()
     const open = data.find(({ leader }) => leader !== firstId && leader !== secondId)!
     const { appendMarker } = open
@@ -70,7 +70,7 @@ describe('the coordinator of transactions', () => {
     await all.close()
   })
 
-  test('lets an abort right after a commit wait for the markers of the commit', async () => {
+  test("makes an abort right after a commit wait for the commit's markers", async () => {
     const { all, first, identity, data, markers } = await scene()
     data[0]!.hold()
     const next = await first.end(identity, true, 5)
@@ -81,7 +81,7 @@ describe('the coordinator of transactions', () => {
     assert.deepEqual(markers(), everywhere(true))
   })
 
-  test('is found by way of every node, and the others do not answer for it', async () => {
+  test('is found through every node, and the other nodes return NOT_COORDINATOR', async () => {
     const { all, firstId, second, identity } = await scene()
     for (const id of [1, 2, 3]) assert.equal(await coordinatorOf(all.node(id)), firstId)
     assert.deepEqual(await second.add(identity, { t: [0] }), ['NOT_COORDINATOR'])
@@ -91,7 +91,7 @@ describe('the coordinator of transactions', () => {
     await all.close()
   })
 
-  test('brings markers to the leaders of all partitions, whichever nodes they are', async () => {
+  test('sends markers to the leaders of all partitions, on any node', async () => {
     const { all, first, data, identity, markers } = await scene()
     assert.equal(new Set(data.map(({ leader }) => leader)).size, 3)
     assert.equal((await first.end(identity, true)).error, 'NONE')
@@ -101,7 +101,7 @@ describe('the coordinator of transactions', () => {
     await all.close()
   })
 
-  test('that moves while a transaction runs lets it go on', async () => {
+  test('can move during a transaction, which then commits at the new coordinator', async () => {
     const { all, first, second, identity, move, markers } = await scene()
     move()
     assert.equal((await first.end(identity, true)).error, 'NOT_COORDINATOR')
@@ -114,7 +114,7 @@ describe('the coordinator of transactions', () => {
 
   for (const keepsTail of [true, false]) {
     const what = keepsTail ? 'was durable all the same' : 'is lost'
-    test(`that dies while it writes a decision does not vouch for it: it ${what}`, async () => {
+    test(`returns NOT_COORDINATOR if it moves while it writes a decision, which ${what}`, async () => {
       const { all, first, second, identity, move, markers } = await scene()
       all.cluster.partition(transactionTopicName, partition).hold()
       const ending = first.end(identity, true)
@@ -131,7 +131,7 @@ describe('the coordinator of transactions', () => {
   }
 
   for (const marked of [0, 1, 2]) {
-    test(`that dies when ${marked} of 3 partitions have their marker: the next one finishes it`, async () => {
+    test(`that takes over when ${marked} of 3 partitions have their marker completes the transaction`, async () => {
       const { all, first, second, data, identity, move, markers } = await scene()
       for (const each of data.slice(marked)) each.markerRefusal = refusal
       assert.equal((await first.end(identity, true)).error, 'NONE')
@@ -149,7 +149,7 @@ describe('the coordinator of transactions', () => {
     })
   }
 
-  test('whose node dies is replaced, and markers find the new leaders of its partitions', async () => {
+  test('is replaced when its node dies, and markers reach the new partition leaders', async () => {
     const { all, first, firstId, data, identity, markers } = await scene()
     for (const each of data) each.markerRefusal = refusal
     assert.equal((await first.end(identity, false)).error, 'NONE')
@@ -167,7 +167,7 @@ describe('the coordinator of transactions', () => {
     await all.close()
   })
 
-  test('that cannot be sure to be one any more tells nothing out of its memory', async () => {
+  test('does not respond from memory after it has lost its lease', async () => {
     const { all, first, firstId, identity } = await scene()
     all.node(firstId).storage.isLeased = false
     assert.deepEqual(await first.add(identity, { t: [0] }, { version: 5, verifyOnly: true }), [
@@ -177,7 +177,7 @@ describe('the coordinator of transactions', () => {
     await all.close()
   })
 
-  test('hears nothing of markers whose answers are lost, and sends them again', async () => {
+  test('resends markers whose responses are lost', async () => {
     const { all, first, identity, markers } = await scene()
     all.loses = 'answers'
     assert.equal((await first.end(identity, true)).error, 'NONE')
@@ -191,8 +191,8 @@ describe('the coordinator of transactions', () => {
   })
 })
 
-describe('the topic of transactions', () => {
-  test('gets its replicas, and then the condition on them, when there are nodes for them', async () => {
+describe('the __transaction_state topic', () => {
+  test('gains replicas and min.insync.replicas=2 as nodes join', async () => {
     const all = await TestCluster.open(1)
     await coordinatorOf(all.node(1))
     const topic = () => all.node(1).storage.topicByName(transactionTopicName)!

@@ -19,7 +19,7 @@ function outcomesOf(...changes: readonly Omit<StoredTransaction, keyof typeof no
   return outcomes
 }
 
-test('without epochs for each, the time tells which of a producer’s transactions were committed', () => {
+test('without an epoch bump per transaction, timestamps identify a producer’s committed transactions', () => {
   const at = { producerId: 7, producerEpoch: 3, version: 0 }
   const outcomes = outcomesOf(
     { ...at, state: 'Ongoing', startMs: 100, updatedMs: 100 },
@@ -41,7 +41,7 @@ test('without epochs for each, the time tells which of a producer’s transactio
   assert.equal(outcomes.isCommitted({ producerId: 8, producerEpoch: 3, openMs: 110 }), false)
 })
 
-test('where the epoch is raised with each transaction, that tells it', () => {
+test('with an epoch bump per transaction, the epoch identifies the committed transactions', () => {
   const at = { producerId: 7, version: 2, startMs: 100, updatedMs: 100 }
   const outcomes = outcomesOf(
     { ...at, state: 'PrepareCommit', producerEpoch: 4 },
@@ -56,7 +56,7 @@ test('where the epoch is raised with each transaction, that tells it', () => {
   )
 })
 
-test('a log that is damaged tells what is left of it', () => {
+test('malformed records in the transaction log are skipped, and count as no commit', () => {
   const outcomes = new StoredTransactionOutcomes()
   outcomes.note(0, buildBatch([{ key: Buffer.from([0]), value: Buffer.from('nothing of ours'), timestampMs: 1 }]))
   outcomes.note(0, buildBatch([{ value: 'without a key', timestampMs: 1 }]))

@@ -18,7 +18,7 @@ const running: StoredTransaction = {
   version: 0,
 }
 
-test("a record is Kafka's, byte for byte", () => {
+test('a transaction record has the same bytes as in Kafka', () => {
   const { key, value } = encodeTransactionRecord({ transactionalId: 'tx', value: running })
   assert.equal(key.toString('hex'), '000000027478')
   const wanted = [
@@ -51,7 +51,7 @@ const stored: fc.Arbitrary<StoredTransaction> = fc.record(
   { noNullPrototype: true },
 )
 
-test('what was written is read', () => {
+test('any transaction record is decoded as it was encoded', () => {
   fc.assert(
     fc.property(fc.string(), fc.option(stored), (transactionalId, value) => {
       const record = { transactionalId, value }
@@ -61,7 +61,7 @@ test('what was written is read', () => {
   )
 })
 
-test('what cannot be understood is named, whatever it is', () => {
+test('a malformed transaction record is decoded as unknown with a reason, and never throws', () => {
   const { key, value } = encodeTransactionRecord({ transactionalId: 'tx', value: running })
   const unknownState = Buffer.from(value as Buffer)
   unknownState.writeInt8(9, 16)
@@ -80,7 +80,7 @@ test('what cannot be understood is named, whatever it is', () => {
   )
 })
 
-test('what Apache Kafka 4.3.1 has written is read', () => {
+test('transaction records that Apache Kafka 4.3.1 wrote are decoded', () => {
   const key = Buffer.from('0000000162', 'hex')
   const written = [
     '0001000000000000000100000000ea600000000001a2a4007dcaffffffffffffffff0100080000000000000001',

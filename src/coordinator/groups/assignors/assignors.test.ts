@@ -49,7 +49,7 @@ const anyGroup = fc.record({
 const assignors: Record<string, Assignor> = { uniform: uniformAssignor, range: rangeAssignor, share: shareAssignor }
 
 for (const [name, assignor] of Object.entries(assignors)) {
-  it(`${name} gives all subscribed partitions to subscribers, ignores order, and keeps its own result`, () => {
+  it(`${name} assigns all subscribed partitions to subscribers, ignores input order, and is stable`, () => {
     fc.assert(
       fc.property(anyGroup, ({ members, counts }) => {
         const targets = assignor(members, counts)
@@ -71,8 +71,8 @@ for (const [name, assignor] of Object.entries(assignors)) {
   })
 }
 
-describe('uniform', () => {
-  it('leaves no chain of moves that would take a partition to a member with two fewer', () => {
+describe('the uniform assignor', () => {
+  it('leaves no chain of moves that would give a partition to a member with two fewer partitions', () => {
     fc.assert(
       fc.property(anyGroup, ({ members, counts }) => {
         const targets = uniformAssignor(members, counts)
@@ -132,8 +132,8 @@ describe('uniform', () => {
   })
 })
 
-describe('range', () => {
-  it('gives consecutive ranges, the same ones of topics with equal partition counts', () => {
+describe('the range assignor', () => {
+  it('gives consecutive ranges, which are the same for topics with equal partition counts', () => {
     const targets = rangeAssignor(newMembers(3, ['a', 'b', 'c']), countsOf({ a: 5, b: 5, c: 2 }))
     assert.deepEqual(
       [...targets.values()].map(target => named(target).join(' ')),
@@ -156,7 +156,7 @@ describe('range', () => {
 })
 
 describe('the assignor of share groups', () => {
-  it('moves the former sole consumer of a partition, if that evens out the members of the partitions', () => {
+  it("moves a partition's former sole consumer if that evens out the members per partition", () => {
     const both = { memberId: 'm4', topics: ['a', 'c'], previous: new Map([['c', new Set([0])]]) }
     const members = [...newMembers(2, ['c']), ...newMembers(2, ['a'], 2), both]
     assert.deepEqual(sharersOf(shareAssignor(members, countsOf({ a: 2, c: 1 }))).sort(), [1, 2, 2])
@@ -175,7 +175,7 @@ describe('the assignor of share groups', () => {
     )
   })
 
-  it('stays even while members come and go, and moves at most one other member once partitions are shared', () => {
+  it('stays balanced as members join and leave, and moves at most one other member once partitions are shared', () => {
     const changes = fc.array(fc.option(fc.nat(), { freq: 2 }), { maxLength: 40, size: 'max' })
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 5 }), fc.integer({ min: 1, max: 20 }), changes, (count, first, leavers) => {
@@ -211,7 +211,7 @@ describe('a group of 1,000 members and 10,000 partitions', () => {
       })),
   }
   for (const [shape, poolsOf] of Object.entries(shapes)) {
-    it(`${shape} takes about ten times the steps of a tenth of it`, () => {
+    it(`(${shape}) takes under 20 times the steps of a group a tenth of its size`, () => {
       const [small, large] = [balance(100, poolsOf(100)), balance(1000, poolsOf(1000))]
       assert.ok(large.steps < 20 * small.steps, `${large.steps} and ${small.steps}`)
       const loads = [...Map.groupBy(large.placements.flat(), bin => bin).values()].map(({ length }) => length)

@@ -8,7 +8,7 @@ function matching(source: string, ...names: string[]): string[] | string {
   return pattern.ok ? names.filter(pattern.matches) : pattern.message
 }
 
-test('the library is loaded for the first pattern', () => {
+test('the RE2 library is loaded only when the first pattern is compiled', () => {
   const require = createRequire(import.meta.url)
   assert.equal(require.resolve('re2js') in require.cache, false)
   topicPattern('a')
@@ -23,11 +23,11 @@ test('a pattern matches whole names, in the syntax of RE2', () => {
   assert.deepEqual(matching('\\Qa.b\\E', 'a.b', 'axb'), ['a.b'])
 })
 
-test('a pattern that would make a backtracking engine run for ever is answered', () => {
+test('a pattern that causes catastrophic backtracking in other engines is evaluated', () => {
   assert.deepEqual(matching('(a+)+b', 'a'.repeat(249)), [])
 })
 
-test('an invalid pattern gives the reason', () => {
+test('an invalid pattern is refused with the reason', () => {
   assert.equal(matching('['), 'SubscribedTopicRegex `[` is not a valid regular expression: missing closing ].')
   for (const source of ['(?=a)a', '(a)\\1', 'a{1001}', '*', 'a)']) assert.match(String(matching(source)), /not a valid/)
 })

@@ -16,8 +16,8 @@ const stored: StoredGroup = {
   members: [memberNamed('a'), memberNamed('b')],
 }
 
-describe('a group of old or odd records', () => {
-  it('takes the session for the rebalance timeout where there was none', () => {
+describe('a classic group loaded from old or inconsistent records', () => {
+  it('uses the session timeout if the record has no rebalance timeout', () => {
     const group = load(stored)
     assert.deepEqual(
       Array.from(group.members.values(), ({ rebalanceMs }) => rebalanceMs),
@@ -27,18 +27,18 @@ describe('a group of old or odd records', () => {
     assert.equal(group.state, 'Stable')
   })
 
-  it('has a leader among its members, whatever the record says', () => {
+  it('picks a member as leader if the record names no valid one', () => {
     assert.equal(load({ ...stored, leader: 'nobody' }).leader, 'a')
     assert.equal(load({ ...stored, leader: null }).leader, 'a')
   })
 
-  it('counts from each commit where it does not say since when it is empty', () => {
+  it('expires offsets by their commit time if the record does not say when the group became empty', () => {
     const group = load({ ...stored, protocol: null, leader: null, members: [] })
     const value = { commitMs: 5, expireMs: -1 } as CommittedOffset
     assert.equal(expiryMs(group, 't', value), 5 + groupDefaults.offsetsRetentionMs)
   })
 
-  it('takes a record without a protocol type for a simple group', () => {
+  it('is a simple group if the record has no protocol type', () => {
     const group = load({ ...stored, protocolType: '', protocol: null, leader: null, members: [] })
     assert.equal(group.protocolType, null)
   })

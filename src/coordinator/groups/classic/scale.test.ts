@@ -9,7 +9,7 @@ import { subscription } from './testing/commands.ts'
 const count = 10_000
 
 describe('a group of ten thousand members', () => {
-  it('is joined, assigned, kept alive and left in a moment', () => {
+  it('joins, syncs, sends heartbeats and leaves within 2 s of CPU time', () => {
     const began = process.cpuUsage()
     const crowd = new Crowd()
     const ids = crowd.join()

@@ -4,7 +4,7 @@ import { Prng } from '../../../base/prng.ts'
 import { subscribedTopics } from './subscription.ts'
 import { subscription } from './testing/commands.ts'
 
-describe('the topics of subscriptions', () => {
+describe('the subscribed topics of a classic group', () => {
   it('are those of all members, of any version of the protocol', () => {
     const newer = Buffer.concat([subscription(['t', 'v']), Buffer.from('what later versions add')])
     newer.writeInt16BE(3)
@@ -12,16 +12,16 @@ describe('the topics of subscriptions', () => {
     assert.deepEqual(all, new Set(['t', 'u', 'v']))
   })
 
-  it('are those of nobody when there is nobody', () => {
+  it('are empty if there are no members', () => {
     assert.deepEqual(subscribedTopics([]), new Set())
   })
 
-  it('come with user data or without', () => {
+  it('are read from a subscription with user data', () => {
     const withData = Buffer.concat([subscription(['t']).subarray(0, -4), Buffer.from([0, 0, 0, 1, 7])])
     assert.deepEqual(subscribedTopics([withData]), new Set(['t']))
   })
 
-  it('are not known when one subscription cannot be read', () => {
+  it('are unknown if any subscription cannot be parsed', () => {
     const whole = subscription(['topic', 'other'])
     for (let end = 0; end < whole.length; end++)
       assert.equal(subscribedTopics([subscription(['t']), whole.subarray(0, end)]), null, `${end} bytes`)
@@ -33,7 +33,7 @@ describe('the topics of subscriptions', () => {
     assert.equal(subscribedTopics([hugeCount]), null)
   })
 
-  it('are found or not in any bytes, without harm', () => {
+  it('are parsed from randomly corrupted bytes without an exception', () => {
     const random = new Prng(1)
     for (let i = 0; i < 2_000; i++) {
       const bytes = Buffer.from(subscription(['topic', 'other', 't']))

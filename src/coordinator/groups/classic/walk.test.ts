@@ -2,8 +2,8 @@ import { describe, it } from 'node:test'
 import { Prng } from '../../../base/prng.ts'
 import { walk } from './testing/walk.ts'
 
-describe('a group at random', () => {
+describe('a classic group under random events', () => {
   for (let seed = 1; seed <= 40; seed++) {
-    it(`keeps what must hold, seed ${seed}`, () => walk(new Prng(seed), 200))
+    it(`keeps its invariants, seed ${seed}`, () => walk(new Prng(seed), 200))
   }
 })

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { ClassicClient } from './testing/classic-client.ts'
 import { ConsumerWorld, rebalanceTimeoutMs } from './testing/world.ts'
 
-test('a conversion that is cut off after any record is void, and leaves nothing in the next one', () => {
+test('a group conversion that is only partly written has no effect, not even on the next conversion', () => {
   for (let kept = 0, isWhole = false; !isWhole; kept++) {
     const world = new ConsumerWorld()
     world.setTopic('t', 2)

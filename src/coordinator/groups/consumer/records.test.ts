@@ -71,7 +71,7 @@ function kafkaRows(fields: readonly KafkaField[], structs: readonly KafkaField[]
   })
 }
 
-test("the tables are Kafka's schemas", { skip }, () => {
+test("the consumer group record schemas match Kafka's", { skip }, () => {
   for (const table of Object.values(consumerTables).flatMap(({ key, value }) => [key, value])) {
     const schema = kafkaMessage<KafkaSchema>('group-coordinator-4.4.0', table.name)!
     const { apiKey, flexibleVersions, fields, commonStructs = [] } = schema

@@ -22,7 +22,7 @@ test('a thousand members that join together share two runs of the assignor', () 
   assert.ok(length <= 3 * 1000 + 5, `${length} records`)
 })
 
-test('members that join one by one share a run for each assignment interval', () => {
+test('members that join one by one share one run of the assignor per assignment interval', () => {
   const world = new ConsumerWorld()
   world.setTopic('t', 100)
   for (let i = 0; i < 30; i++) {

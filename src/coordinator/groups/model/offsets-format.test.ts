@@ -82,19 +82,19 @@ const group: StoredGroup = {
   ],
 }
 
-describe('an offset', () => {
+describe('an offset record', () => {
   test('is written as Kafka writes it', () => {
     const { key, value } = encodeGroupRecord({ ...place, value: offset })
     assert.equal(key.toString('hex'), kafkaOffsetKey)
     assert.equal(value?.toString('hex'), kafkaOffsetValues[writtenVersions.offset])
   })
 
-  test('that says when it expires is written in the version that can say so', () => {
+  test('with an expiry time is written in the version that has that field', () => {
     const { value } = encodeGroupRecord({ ...place, value: { ...offset, expireMs: 1767225700000 } })
     assert.equal(value?.toString('hex'), kafkaOffsetValues[writtenVersions.offsetWithExpiry])
   })
 
-  test('is read in every version, as far as it knows', () => {
+  test('is read in every version, with defaults for missing fields', () => {
     const lacking = [
       { leaderEpoch: -1, topicId: noTopicId },
       { leaderEpoch: -1, topicId: noTopicId, expireMs: 1767225700000 },
@@ -108,7 +108,7 @@ describe('an offset', () => {
     }
   })
 
-  test('is read under the oldest kind of key', () => {
+  test('is read with key version 0', () => {
     const key = hex(kafkaOffsetKey)
     key.writeInt16BE(0)
     const value = hex('0000000000000000000c00016d0000019b76daa800')
@@ -116,13 +116,13 @@ describe('an offset', () => {
     assert.deepEqual(decodeGroupRecord(key, value), { ...place, value: stored })
   })
 
-  test('that is taken away has no value', () => {
+  test('is a tombstone for a deleted offset', () => {
     assert.deepEqual(encodeGroupRecord({ ...place, value: null }), { key: hex(kafkaOffsetKey), value: null })
     assert.deepEqual(decodeGroupRecord(hex(kafkaOffsetKey), null), { ...place, value: null })
   })
 })
 
-describe('a group', () => {
+describe('a group record', () => {
   const record = { of: 'group', groupId: 'a group', value: group } as const
 
   test('is written as Kafka writes it', () => {
@@ -137,7 +137,7 @@ describe('a group', () => {
     assert.equal(value?.toString('hex'), '0003000000000000ffffffff0000019b76daa80000000000')
   })
 
-  test('is read in every version, as far as it knows', () => {
+  test('is read in every version, with defaults for missing fields', () => {
     const instances = (known: boolean) => group.members.map(one => (known ? one : { ...one, instanceId: null }))
     const byVersion: StoredGroup[] = [
       {
@@ -156,7 +156,7 @@ describe('a group', () => {
     }
   })
 
-  test('keeps nothing of the bytes that it was read from', () => {
+  test('does not reference the buffer that it was read from', () => {
     const bytes = hex(kafkaGroupValues[3] ?? '')
     const read = decodeGroupRecord(hex(kafkaGroupKey), bytes)
     bytes.fill(0xff)
@@ -171,13 +171,13 @@ describe('a group', () => {
   })
 })
 
-describe('what is not known', () => {
+describe('an unknown or malformed record', () => {
   const why = (key: Buffer | null, value: Buffer | null) => {
     const record = decodeGroupRecord(key, value)
     return record.of === 'unknown' ? record.why : `a record of a ${record.of}`
   }
 
-  test('is said, and never thrown', () => {
+  test('is decoded as unknown with a reason, instead of throwing', () => {
     const value = hex(kafkaOffsetValues[3] ?? '')
     assert.match(why(hex('00030007612067726f7570'), hex('00000000000400')), /kind 3/)
     assert.match(why(null, value), /no key/)
@@ -188,7 +188,7 @@ describe('what is not known', () => {
     assert.match(why(hex(`${kafkaOffsetKey}00`), value), /left over/)
   })
 
-  test('is said of any bytes at all', () => {
+  test('never makes the decoder throw, even for random bytes', () => {
     const bytes = fc.uint8Array({ maxLength: 60 }).map(some => Buffer.from(some))
     const key = fc.tuple(fc.constantFrom('0000', '0001', '0002', '0007', ''), bytes)
     const value = fc.option(fc.tuple(fc.constantFrom('0000', '0001', '0003', '0004', 'ffff', ''), bytes))
@@ -205,7 +205,7 @@ describe('what is not known', () => {
   })
 })
 
-test('any record comes back as it was written', () => {
+test('any offset or group record is decoded as it was encoded', () => {
   const plain = { noNullPrototype: true } as const
   const text = fc.string({ unit: 'grapheme', maxLength: 20 })
   const buffer = fc.uint8Array({ maxLength: 30 }).map(some => Buffer.from(some))

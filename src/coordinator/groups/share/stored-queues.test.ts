@@ -298,7 +298,7 @@ class Walk {
 
 const nothing: Change = { frontier: 0, finished: [], assigned: [], totals: { dead: 0, expired: 0 } }
 
-test('every prefix of the log loads to a confirmed state or to one that was asked for, and fenced owners write nothing', () => {
+test('every prefix of the log loads to a confirmed or requested queue state, and fenced owners write nothing', () => {
   const { WALK_SEEDS = 12 } = process.env
   const seeds = Number(WALK_SEEDS)
   const totals = new Map<string, number>()

@@ -88,7 +88,7 @@ test('the tasks of a lost instance go to the processes of their standbys', () =>
   }
 })
 
-test('few tasks are spread over the processes, not over the threads of one', () => {
+test('a few tasks are spread across processes, not across the threads of one process', () => {
   const before = assign(stateful(2), ['a.1', 'a.2'], 0)
   const after = assign(stateful(2), ['a.1', 'a.2', 'b.1', 'b.2'], 0, before)
   assert.deepEqual([...ownersOf(after, 'active').values()].flat().map(processOf).sort(), ['a', 'b'])

@@ -41,7 +41,7 @@ test('a topology is ready when its source topics and its internal topics exist',
   })
 })
 
-test('co-partitioned topics get the count of the source topic, of the application, or the largest', () => {
+test("co-partitioned topics get the source topic's partition count, an explicit count, or the largest", () => {
   assert.deepEqual(missingOf(join(), { left: 8, right: 3 }), { r: 3, c: 3 })
   assert.deepEqual(missingOf(join(3), { left: 8, right: 3 }), { r: 3, c: 3 })
   assert.equal(
@@ -63,7 +63,7 @@ test('co-partitioned topics get the count of the source topic, of the applicatio
   assert.equal(layoutOf(sources, { a: 2, b: 6 }).problem?.code, 'INCORRECTLY_PARTITIONED_TOPICS')
 })
 
-test('counts pass along a chain of repartition topics, in whatever order it is numbered', () => {
+test('partition counts propagate along a chain of repartition topics that is listed in reverse', () => {
   const length = 2000
   const chain = Array.from({ length }, (_, i) =>
     subtopology(String(i), { repartitionSourceTopics: [internalTopic(`r${i}`)], repartitionSinkTopics: [`r${i - 1}`] }),
@@ -76,7 +76,7 @@ test('counts pass along a chain of repartition topics, in whatever order it is n
   assert.deepEqual(Object.values(missingOf(given, { a: 7 })), Array(length).fill(7))
 })
 
-test('a topology that no topics could make work is invalid', () => {
+test('a topology that cannot work with any topics is invalid', () => {
   const source = subtopology('0', { sourceTopics: ['a'] })
   const loop = { repartitionSourceTopics: [internalTopic('r')], repartitionSinkTopics: ['r'] }
   const cases: [Topology, RegExp][] = [
@@ -94,7 +94,7 @@ test('a topology that no topics could make work is invalid', () => {
   assert.equal(topologyProblem(topology({ ...source, ...loop })), null)
 })
 
-test('the order of lists does not make another topology', () => {
+test('topologies that differ only in the order of their lists are equal', () => {
   const joined = (sourceTopics: string[], indexes: number[]) =>
     subtopology('9', { sourceTopics, copartitionGroups: [copartition(indexes)] })
   const one = topology(...wordCount().subtopologies, joined(['a', 'b', 'c'], [0, 1]))

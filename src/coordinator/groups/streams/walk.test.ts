@@ -22,7 +22,7 @@ const plantedBugs: [string, Partial<StreamsProtocol>, RegExp][] = [
 ]
 
 for (const [name, bug, failure] of plantedBugs) {
-  test(`the walk finds it when ${name}`, () => {
+  test(`the random walk detects this planted bug: ${name}`, () => {
     assert.throws(() => {
       for (const seed of seeds) walk(new Prng(seed), steps, ({ protocol }) => Object.assign(protocol, bug))
     }, failure)
