@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import { PartitionTransactions } from './partition/transactions.ts'
 
-test('the search ends at the end of the log, also where a transaction is open there', async () => {
+test('the search for aborted transactions stops at the log end, even if a transaction is open there', async () => {
   const aborted = { producerId: 1, firstOffset: 0, lastOffset: 3 }
   let reads = 0
   const transactions = async () => {

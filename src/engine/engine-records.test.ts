@@ -104,7 +104,7 @@ async function stored(partition: PartitionStore): Promise<string[]> {
   return codecs
 }
 
-test('batches keep their order, whether they are looked into or not and however long that takes', async () => {
+test('batches keep their order, whether or not they are recompressed and however long that takes', async () => {
   const { engine, compute, partition, outcomes, send } = await start({ 'compression.type': 'gzip' })
   void send('a')
   void send('b', gzipped)
@@ -122,7 +122,7 @@ test('batches keep their order, whether they are looked into or not and however 
   await engine.close()
 })
 
-test('a batch that needs no look goes its direct way, past those of other partitions', async () => {
+test('a batch that needs no validation does not wait for the batches of other partitions', async () => {
   const { engine, compute, other, outcomes, send } = await start({ 'compression.type': 'gzip' })
   void send('slow')
   void send('quick', gzipped, -1, other)
@@ -134,7 +134,7 @@ test('a batch that needs no look goes its direct way, past those of other partit
   await engine.close()
 })
 
-test("idempotent producers' sequences and retries are judged in order", async () => {
+test("an idempotent producer's sequence numbers are checked in order despite recompression", async () => {
   const { engine, compute, outcomes, send } = await start({ 'compression.type': 'gzip' })
   compute.isAtOnce = true
   const at = (baseSequence: number) => ({ producerId: 5, producerEpoch: 0, baseSequence })
@@ -151,7 +151,7 @@ test("idempotent producers' sequences and retries are judged in order", async ()
   await engine.close()
 })
 
-test('pitfall 24: a compacted topic takes what has keys, compressed or not, and refuses the rest', async () => {
+test('a compacted topic accepts records with keys, compressed or not, and refuses those without', async () => {
   const { engine, compute, partition, outcomes, send } = await start({ 'cleanup.policy': 'compact' })
   compute.isAtOnce = true
   await Promise.all([
@@ -172,7 +172,7 @@ test('pitfall 24: a compacted topic takes what has keys, compressed or not, and 
   await engine.close()
 })
 
-test('what waits too long for its look is to be tried again, and its followers with it', async () => {
+test('a batch that waits too long for validation gets a retriable error, and the next is refused too', async () => {
   const { engine, clock, compute, outcomes, send } = await start({ 'compression.type': 'gzip' })
   void send('a')
   void send('b')
@@ -196,7 +196,7 @@ test('what waits too long for its look is to be tried again, and its followers w
   await engine.close()
 })
 
-test('a topic that is deleted, and a node that stops, answer what is being looked into', async () => {
+test('batches under validation get an error when their topic is deleted or the node stops', async () => {
   for (const isStop of [true, false]) {
     const { engine, compute, outcomes, send } = await start({ 'compression.type': 'gzip' })
     for (const name of ['a', 'b', 'c', 'd']) void send(name)
@@ -215,7 +215,7 @@ test('a topic that is deleted, and a node that stops, answer what is being looke
   }
 })
 
-test('a codec that the topic is given later is that of the next batch', async () => {
+test('a change of compression.type applies to the next batch', async () => {
   const { engine, compute, partition, send } = await start({})
   compute.isAtOnce = true
   await send('a')

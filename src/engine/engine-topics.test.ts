@@ -60,7 +60,7 @@ const configure = (engine: Engine, configs: Record<string, string>, topic = engi
   engine.configureTopic(topic!.id, topic!.version, new Map(Object.entries(configs)))
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 
-test('a topic grows: its new partitions take records at once, and after a restart', async () => {
+test('partitions that are added to a topic accept records at once, and survive a restart', async () => {
   const disk = new MemoryDisk()
   const engine = await open(disk)
   const id = await make(engine, {}, 2)
@@ -85,7 +85,7 @@ test('a topic grows: its new partitions take records at once, and after a restar
   assert.deepEqual(disk.violations, [])
 })
 
-test('a topic does not shrink, and growths that meet add up', async () => {
+test('a topic cannot lose partitions, and concurrent requests for more end at the highest count', async () => {
   const engine = await open(new MemoryDisk())
   const id = await make(engine, {}, 3)
   for (const total of [3, 2, 0]) assert.equal((await engine.createPartitions(id, total)).error, 'INVALID_PARTITIONS')
@@ -103,7 +103,7 @@ test('a topic does not shrink, and growths that meet add up', async () => {
   await engine.close()
 })
 
-test('a topic that is deleted while it grows leaves nothing behind', async () => {
+test('a topic that is deleted while partitions are added stays deleted, and its name can be reused', async () => {
   const disk = new MemoryDisk()
   const engine = await open(disk)
   const id = await make(engine, { 'file.delete.delay.ms': '0' })
@@ -121,7 +121,7 @@ test('a topic that is deleted while it grows leaves nothing behind', async () =>
   await again.close()
 })
 
-test('configs are changed whole, at the version that was seen, and outlive a restart', async () => {
+test('a config change replaces all configs, needs the current version, and survives a restart', async () => {
   const disk = new MemoryDisk()
   const engine = await open(disk)
   const id = await make(engine, { 'retention.ms': '1000', 'max.message.bytes': '5000' })
@@ -138,7 +138,7 @@ test('configs are changed whole, at the version that was seen, and outlive a res
   await again.close()
 })
 
-test('changed configs are in effect on open partitions at once', async () => {
+test('changed configs apply to open partitions at once', async () => {
   const clock = new ManualClock()
   const engine = await open(new MemoryDisk(), clock)
   await make(engine)
@@ -170,7 +170,7 @@ for (const [policy, keeps] of [
   ['delete', false],
   ['compact,delete', false],
 ] as const) {
-  test(`cleanup.policy=${policy}: what is old ${keeps ? 'stays' : 'goes'}`, async () => {
+  test(`cleanup.policy=${policy}: expired records are ${keeps ? 'kept' : 'deleted'}`, async () => {
     const clock = new ManualClock()
     const engine = await open(new MemoryDisk(), clock)
     await make(engine, { 'cleanup.policy': policy, 'retention.ms': '1', 'tidelog.segment.records': '1' })
@@ -186,7 +186,7 @@ for (const [policy, keeps] of [
   })
 }
 
-test('a partition tells its end, its size, its epochs and its producers', async () => {
+test('a partition reports its log end, size, leader epochs and producers, also after a restart', async () => {
   const disk = new MemoryDisk()
   const clock = new ManualClock()
   const engine = await open(disk, clock)
@@ -230,7 +230,7 @@ test('a partition tells its end, its size, its epochs and its producers', async 
   await again.close()
 })
 
-test('the node tells of its disk, and of its group of one', async () => {
+test('a standalone broker reports its log directory and a quorum of one voter', async () => {
   const disk = new MemoryDisk({ files: new FileSystem({ capacityBytes: 64 << 20 }) })
   const engine = await open(disk)
   const [dir] = await engine.logDirs()
@@ -248,7 +248,7 @@ test('the node tells of its disk, and of its group of one', async () => {
   await engine.close()
 })
 
-test('a segment that lies below the log start when a later one is sealed is deleted by the next tick', async () => {
+test('a segment below the log start is deleted by the next retention check after a later one is sealed', async () => {
   const disk = new MemoryDisk()
   const clock = new ManualClock()
   const engine = await open(disk, clock)
@@ -271,7 +271,7 @@ test('a segment that lies below the log start when a later one is sealed is dele
   await engine.close()
 })
 
-test('a topic that is deleted takes its folders with it, those of full and of empty partitions', async () => {
+test('deleting a topic removes the directories of its partitions, also of empty ones', async () => {
   const disk = new MemoryDisk()
   const clock = new ManualClock()
   const engine = await open(disk, clock)
@@ -287,7 +287,7 @@ test('a topic that is deleted takes its folders with it, those of full and of em
   assert.deepEqual(disk.violations, [])
 })
 
-test('what producers wrote in segments that were deleted stays known after a restart', async () => {
+test('the producer state of deleted segments survives a restart', async () => {
   for (const isFlushed of [true, false]) {
     const disk = new MemoryDisk()
     const clock = new ManualClock()
@@ -310,7 +310,7 @@ test('what producers wrote in segments that were deleted stays known after a res
   }
 })
 
-test('what consumer groups commit has its reserve of memory and journal after a restart, too', async () => {
+test('__consumer_offsets keeps its reserve of memory and journal space after a restart', async () => {
   const disk = new MemoryDisk()
   const engine = await open(disk)
   await engine.createTopic({ name: '__consumer_offsets', partitions: 1, replicationFactor: 1, configs: new Map() })
@@ -321,7 +321,7 @@ test('what consumer groups commit has its reserve of memory and journal after a 
   await again.close()
 })
 
-test('no transaction begins while a node of the cluster runs a program that knows none', async () => {
+test('the transaction topic is not created while a node runs a release without transactions', async () => {
   const engine = await open(new MemoryDisk())
   const join = (featureLevel: number, incarnation: number) =>
     engine.node.propose({

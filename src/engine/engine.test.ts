@@ -82,7 +82,7 @@ async function readAll(partition: PartitionStore): Promise<string> {
   return text
 }
 
-test('what was acknowledged is read back, before and after a restart', async () => {
+test('acknowledged records are read back, before and after a restart', async () => {
   const disk = new MemoryDisk()
   const engine = await open(disk)
   const created = await engine.createTopic({ name: 'orders', partitions: 2, replicationFactor: 1, configs: new Map() })
@@ -101,7 +101,7 @@ test('what was acknowledged is read back, before and after a restart', async () 
   await again.close()
 })
 
-test('a segment that is full is sealed, and reading goes on across the border', async () => {
+test('a full segment is sealed, and reads continue across segment boundaries', async () => {
   const disk = new MemoryDisk()
   const engine = await open(disk, settings({ 'tidelog.segment.records': '10' }))
   await engine.createTopic({ name: 't', partitions: 1, replicationFactor: 1, configs: new Map() })
@@ -117,7 +117,7 @@ test('a segment that is full is sealed, and reading goes on across the border', 
   await again.close()
 })
 
-test('a partition whose newest records may be lost takes no others, until somebody accepts that', async () => {
+test('a partition whose newest records may be lost refuses writes until --accept-data-loss is given', async () => {
   const disk = new MemoryDisk()
   const engine = await open(disk)
   await engine.createTopic({ name: 't', partitions: 2, replicationFactor: 1, configs: new Map() })
@@ -146,7 +146,7 @@ test('a partition whose newest records may be lost takes no others, until somebo
   await last.close()
 })
 
-test('a start whose journal has lost the seal of a segment says so, and goes on when somebody accepts that', async () => {
+test('a node whose journal has lost the seal of a segment starts only with --accept-data-loss', async () => {
   const disk = new MemoryDisk()
   const engine = await open(disk)
   await engine.createTopic({ name: 't', partitions: 1, replicationFactor: 1, configs: new Map() })
@@ -177,7 +177,7 @@ test('a start whose journal has lost the seal of a segment says so, and goes on 
   await last.close()
 })
 
-test('an old identity is refused at every start, however often it is tried', async () => {
+test('an outdated identity file is refused at every start, however often the node retries', async () => {
   const disk = new MemoryDisk()
   await (await open(disk)).close()
   const old = (await loadIdentity(disk)) as NodeIdentity

@@ -26,7 +26,7 @@ import { MemoryStore } from './tiering/testing/tiering.ts'
 
 const trim = (world: TimedCluster) => world.partition(world.leader()).deleteRecords(-1 as Offset)
 
-test('the newest sealed segment loses its records, and keeps the producer state and the leader epoch', async () => {
+test('erasing the newest sealed segment keeps its producer state and leader epoch', async () => {
   await using world = await erasing(3)
   await world.create(3)
   const batch = buildBatch([{ value: secret }], { producerId: 7, producerEpoch: 0, baseSequence: 0 })
@@ -56,7 +56,7 @@ test('the newest sealed segment loses its records, and keeps the producer state 
   assert.equal(world.partition(world.leader()).highWatermark, 1, 'the retry is a duplicate')
 })
 
-test('without the config, erasing raises no feature level, and health says what is left', async () => {
+test('without tidelog.erase.within.ms, the feature level stays and health reports unerased records', async () => {
   await using world = await erasing(3, { erasure: { withinMs, isAskedFor: false } })
   await world.create(3)
   await world.append('a', secret)
@@ -70,7 +70,7 @@ test('without the config, erasing raises no feature level, and health says what 
   assert.ok((erasedThrough(world, 1) ?? 0) <= trimmedMs)
 })
 
-test('a node that was down for so long that its replicas were replaced erases them when it returns', async () => {
+test('a node whose replicas were replaced while it was down erases them when it returns', async () => {
   await using world = await erasing(4, { set: { 'tidelog.cluster.absence.ms': '1000' } })
   await world.create(3)
   await world.append('a', secret)
@@ -101,7 +101,7 @@ test('a node erases a topic that was deleted and created again while it was down
   await mustBeErased(world)
 })
 
-test('restarts that come faster than the waits do not put erasure off, nor does a timestamp in the future', async () => {
+test('neither frequent restarts nor a timestamp in the future postpone erasure', async () => {
   await using world = await erasing(1)
   await world.create(1, { 'message.timestamp.after.max.ms': '999999999999' })
   await world.write(buildBatch([{ value: secret }], { baseTimestamp: world.time.nowMs() + 1e11 }))
@@ -145,7 +145,7 @@ test('a node with nothing to erase writes nothing, also after a restart', async 
   }
 })
 
-test('a client that trims all the time, like Kafka Streams, causes four rolls per deadline', async () => {
+test('a client that keeps deleting records, like Kafka Streams, causes four rolls per erasure deadline', async () => {
   await using world = await erasing(1)
   await world.create(1)
   const { engine } = world.cluster.node(1)
@@ -166,7 +166,7 @@ test('a client that trims all the time, like Kafka Streams, causes four rolls pe
 })
 
 for (const isRestarted of [false, true]) {
-  test(`a tombstone of an idle topic goes when it is due${isRestarted ? ', also after a restart' : ''}`, async () => {
+  test(`an idle topic's tombstone is erased when it is due${isRestarted ? ', also after a restart' : ''}`, async () => {
     await using world = await erasing(1)
     await world.create(1, {
       'cleanup.policy': 'compact',
@@ -186,7 +186,7 @@ for (const isRestarted of [false, true]) {
   })
 }
 
-test('a running backup keeps its files, and the deadline is missed with a warning', async () => {
+test('a running backup keeps its files, and health warns that the erasure deadline is missed', async () => {
   await using world = await erasing(1)
   await world.create(1)
   await world.append('a', secret)
@@ -204,7 +204,7 @@ test('a running backup keeps its files, and the deadline is missed with a warnin
   assert.deepEqual(lateNotes(world, 1), [])
 })
 
-test('without free space neither the journal nor a segment rolls, and producers go on', async () => {
+test('without free space, erasure rolls neither the journal nor a segment, and produces succeed', async () => {
   await using world = await erasing(1)
   await world.create(1)
   await world.append('a', secret)
@@ -230,7 +230,7 @@ test('without free space neither the journal nor a segment rolls, and producers 
   assert.deepEqual(lateNotes(world, 1), [])
 })
 
-test('on a file system that copies on write, no spare is zeroed without free space', async () => {
+test('on a copy-on-write file system, spare journal files are not zeroed without free space', async () => {
   await using world = await erasing(1)
   await world.create(1)
   const { disk, engine } = world.cluster.node(1)
@@ -250,7 +250,7 @@ test('on a file system that copies on write, no spare is zeroed without free spa
   await mustBeErased(world)
 })
 
-test('health warns while the store refuses to delete, and the metric stays behind', async () => {
+test('health warns and the erasure metric lags while the object store refuses to delete', async () => {
   const store = new MemoryStore()
   await using world = await erasing(1, { store, set: tiered })
   await world.create(1, { 'remote.storage.enable': 'true' })
@@ -271,7 +271,7 @@ test('health warns while the store refuses to delete, and the metric stays behin
   assert.deepEqual(lateNotes(world, 1), [])
 })
 
-test('the metric of the store stays behind while a deleted topic still has objects', async () => {
+test('the erasure metric of the object store lags while a deleted topic still has objects', async () => {
   const store = new MemoryStore()
   await using world = await erasing(1, { store, set: tiered })
   await world.create(1, { 'remote.storage.enable': 'true' })
@@ -290,7 +290,7 @@ test('the metric of the store stays behind while a deleted topic still has objec
   assert.ok(![...store.objects.values()].some(bytes => bytes.includes(secret)))
 })
 
-test('after a restart, idle compacted partitions are read without a scan of all partitions for each', async t => {
+test('after a restart, reading idle compacted partitions does not cost one full scan for each', async t => {
   await using world = await erasing(1)
   const configs = new Map(Object.entries({ 'cleanup.policy': 'compact', 'max.compaction.lag.ms': '500' }))
   const engine = () => world.cluster.node(1).engine

@@ -29,7 +29,7 @@ const creation = (name: string) => ({
   topics: [{ name, numPartitions: 3, replicationFactor: 3, assignments: [], configs: [] }],
 })
 
-test('behind more commands than the metadata remembers, each request is carried out once', async () => {
+test('a request takes effect once, even if delayed behind more commands than the metadata remembers', async () => {
   await using all = await timedCluster(3)
   await all.create(3)
   const { ask, engine } = apart(all.cluster.node(2))
@@ -61,7 +61,7 @@ test('behind more commands than the metadata remembers, each request is carried 
   )
 })
 
-test('a topic is created although a node of its placement has restarted meanwhile', async () => {
+test('a topic is created even if one of its assigned nodes restarts while the request is delayed', async () => {
   await using all = await timedCluster(3)
   const request = () => all.cluster.node(2).ask(apis.createTopics, 7, creation('new'))
   const { topics } = await late(all, 1, request, () => all.cluster.stop(3).then(() => all.cluster.restart(3)))

@@ -39,7 +39,7 @@ test('the list of topics stays the same object when only a partition changes', a
   assert.deepEqual([before[0]?.partitions.length, node.engine.topics()[0]?.partitions.length], [1, 2])
 })
 
-test('the list of topics stays in order of name', async () => {
+test('the list of topics stays sorted by name', async () => {
   await using node = await startNode(new MemoryDisk())
   const names = () => node.engine.topics().map(({ name }) => name)
   await create(node, 'd', 'b', 'e')

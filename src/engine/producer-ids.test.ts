@@ -7,7 +7,7 @@ import { ManualClock } from '../sim/testing/clock.ts'
 import { ProducerIdAllocator } from './producer-ids.ts'
 import { skipProducerIds } from './recovery/new-generation.ts'
 
-test('ids come from blocks, each once, however many ask at a time', async () => {
+test('producer ids come from allocated blocks and are unique under concurrent requests', async () => {
   let blocks = 0
   const ids = new ProducerIdAllocator({
     async allocateProducerIds() {
@@ -23,7 +23,7 @@ test('ids come from blocks, each once, however many ask at a time', async () => 
   assert.equal(blocks, 3)
 })
 
-test('a failed allocation fails those who wait for it, and the next one tries again', async () => {
+test('a failed allocation fails the waiting request, and the next request tries again', async () => {
   let tries = 0
   const ids = new ProducerIdAllocator({
     async allocateProducerIds() {
@@ -35,7 +35,7 @@ test('a failed allocation fails those who wait for it, and the next one tries ag
   assert.equal(await ids.next(), 0)
 })
 
-test('ids that may have been given out are passed over as soon as somebody decides it', async () => {
+test('the command that skips possibly used producer ids is retried until it commits', async () => {
   const clock = new ManualClock()
   const failures = ['TIMED_OUT', 'OVERLOADED'] as const
   const asked: Command[] = []

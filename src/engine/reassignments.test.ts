@@ -7,7 +7,7 @@ import { apis } from '../wire/api-keys.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import type { PartitionStore } from './api/storage.ts'
 
-describe('replicas of a cluster', () => {
+describe('replicas in a cluster', () => {
   let cluster: EngineCluster
   before(async () => {
     cluster = await EngineCluster.start(4)
@@ -52,7 +52,7 @@ describe('replicas of a cluster', () => {
     return answer.replicaElectionResults[0]?.partitionResult[0]?.errorCode
   }
 
-  it('lie where a topic says when it is made, and when it grows', async () => {
+  it('are placed as assigned, when a topic is created and when partitions are added', async () => {
     await createTopic('placed', [3, 1])
     const grown = [{ name: 'placed', count: 2, assignments: [{ brokerIds: [2, 4] }] }]
     const request = { topics: grown, timeoutMs: 60_000, validateOnly: false }
@@ -68,7 +68,7 @@ describe('replicas of a cluster', () => {
     ])
   })
 
-  it('go where they are sent, with all that they have', async () => {
+  it('move to the nodes of a reassignment, with all their records', async () => {
     await createTopic('sent', [1, 2], 23)
     assert.equal(await reassign('sent', [4, 3]), kafkaErrors.NONE)
     const isThere = () => partitionAt(2, 'sent').move === null && partitionAt(2, 'sent').leader === 4
@@ -84,7 +84,7 @@ describe('replicas of a cluster', () => {
     cluster.silent.clear()
   })
 
-  it('are told of while they move, and go back when that is called off', async () => {
+  it('are listed while they move, and move back when the reassignment is cancelled', async () => {
     await createTopic('back', [1, 2], 12)
     assert.equal(await reassign('back', null), kafkaErrors.NO_REASSIGNMENT_IN_PROGRESS)
     // Nothing gets to one of the new nodes.
@@ -99,7 +99,7 @@ describe('replicas of a cluster', () => {
     await cluster.until('it is back', isBack)
   })
 
-  it('lead when they are the preferred one, and somebody asks for it', async () => {
+  it('become the leader when preferred, automatically or through ElectLeaders', async () => {
     await createTopic('led', [1, 2], 3)
     assert.equal(await elect('led'), kafkaErrors.ELECTION_NOT_NEEDED)
     assert.equal(await reassign('led', [2, 1]), kafkaErrors.NONE)

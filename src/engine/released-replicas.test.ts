@@ -84,8 +84,8 @@ async function until(isTrue: () => Promise<boolean> | boolean): Promise<void> {
 
 const ofSegment = (names: readonly string[], { id }: Segment) => names.filter(name => name.includes(`.${id}.`))
 
-describe('the files of a released segment', () => {
-  it('go, and no other’s; the log goes on, and is the same after a restart', async () => {
+describe('the local files of a segment that was released to tiered storage', () => {
+  it('are deleted, and no others; the log stays readable and writable, also after a restart', async () => {
     const one = await new OneNode().start()
     await one.fill()
     const [first, second] = one.record.chain as [Segment, Segment]
@@ -105,7 +105,7 @@ describe('the files of a released segment', () => {
     await one.node[Symbol.asyncDispose]()
   })
 
-  it('go after the next start where the node was killed before', async () => {
+  it('are deleted at the next start if the node was killed first', async () => {
     const one = await new OneNode().start()
     await one.fill()
     const [first] = one.record.chain as [Segment]
@@ -124,7 +124,7 @@ describe('the files of a released segment', () => {
     await one.node[Symbol.asyncDispose]()
   })
 
-  it('that are lost though the record counts on them are no hole: the archive has them', async () => {
+  it('can be lost before the release without a gap, because the object store has the records', async () => {
     const one = await new OneNode().start()
     await one.fill()
     const [first, second] = one.record.chain as [Segment, Segment]

@@ -23,7 +23,7 @@ function recordsIn(records: Rope): string[] {
   return readRecords(header, bare).map(({ value }) => String(value))
 }
 
-describe('what a leader does not have', () => {
+describe('a segment that the leader does not have', () => {
   let cluster: EngineCluster
   before(async () => {
     cluster = await EngineCluster.start(4)
@@ -32,7 +32,7 @@ describe('what a leader does not have', () => {
 
   const partitionAt = (nodeId: number) => cluster.node(nodeId).engine.topicByName('t')?.partitions[0] as PartitionStore
 
-  it('is read from others', async () => {
+  it('is read from other nodes', async () => {
     const configs = [
       { name: 'tidelog.segment.records', value: '5' },
       { name: 'tidelog.segment.writer', value: 'rotate' },

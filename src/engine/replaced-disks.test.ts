@@ -50,7 +50,7 @@ async function replaceImpatiently(world: OperatedCluster, id: number): Promise<v
   await world.until(`node ${id} takes part`, () => world.cluster.running.every(isMember) && isOpenWhole())
 }
 
-test('no node says healthy, or has a new disk in the ISR, before that has every sealed segment', async () => {
+test('a node with a new disk is neither healthy nor in the ISR until it has every sealed segment', async () => {
   await using world = await OperatedCluster.start(3)
   await world.create('t', 3)
   await world.write('t', ['a'], ['b'], ['c'])
@@ -88,7 +88,7 @@ test('no node says healthy, or has a new disk in the ISR, before that has every 
   assert.deepEqual(await read(world, 't'), ['a', 'b', 'c', 'd'])
 })
 
-test('a new replica counts when it is in its files', async () => {
+test('a new replica counts only once it is flushed to its segment file', async () => {
   await using world = await OperatedCluster.start(3)
   await world.create('t', 3)
   await world.write('t', ...Array.from({ length: 20 }, () => ['a']))
@@ -106,7 +106,7 @@ test('a new replica counts when it is in its files', async () => {
   assert.deepEqual([...early], [])
 })
 
-test('a segment is not lost while a replica has all of it that was too late for the seal', async () => {
+test('a segment is not lost while a replica that acknowledged too late for the seal has all of it', async () => {
   await using world = await OperatedCluster.start(4)
   await world.create('t', [2, 3, 4])
   const isRepair = (message: PeerMessage) => message.type === 'order' && message.event.type === 'repair'
@@ -121,14 +121,14 @@ test('a segment is not lost while a replica has all of it that was too late for 
   assert.deepEqual(await read(world, 't'), ['a'])
 })
 
-test('a node that has not heard of the latest changes does not say healthy', async () => {
+test('a node whose metadata is behind does not report healthy', async () => {
   await using world = await OperatedCluster.start(3)
   const follower = world.cluster.running.find(id => id !== world.view().controller) as NodeId
   world.cluster.drops = (to, { type }) => to === follower && type === 'commit'
   assert.deepEqual(codesOf((await world.health(follower)).problems), ['METADATA_BEHIND'])
 })
 
-test('a reassignment keeps the old replica in the ISR until the new one has every segment, and says how much is left', async () => {
+test('a reassignment keeps the old replica in the ISR until the new one is complete, and shows progress', async () => {
   await using world = await OperatedCluster.start(3)
   await world.create('t', [1, 2])
   await world.write('t', ['a'], ['b'])
@@ -145,7 +145,7 @@ test('a reassignment keeps the old replica in the ISR until the new one has ever
   assert.deepEqual(await isrAt(world, 1, 't'), [1, 3])
 })
 
-test('records without a replica are named and cannot be read, until an operator gives them up', async () => {
+test('records without a replica are reported and unreadable until an operator gives them up', async () => {
   await using world = await OperatedCluster.start(3)
   await world.create('t', 3)
   await world.create('u', 3)
@@ -216,7 +216,7 @@ test('a transaction whose marker was given up is not shown as committed', async 
   assert.deepEqual(await read(world, 't'), ['committed', 'behind'])
 })
 
-test('a coordinator does not go on without lost offsets before an operator gives them up', async () => {
+test('a coordinator refuses commits until an operator gives up its lost offsets', async () => {
   await using world = await OperatedCluster.start(3)
   const offsets = '__consumer_offsets'
   await world.any.ask(apis.findCoordinator, 1, { key: 'g', keyType: 0 })
@@ -245,7 +245,7 @@ test('a coordinator does not go on without lost offsets before an operator gives
   await world.until('it is committed', async () => (await commit()) === 'NONE')
 })
 
-test('health and recover name the command for a lost open segment, whose plan calls the loss certain', async () => {
+test('health and recover name the command for a lost open segment, and its plan lists the loss', async () => {
   await using world = await OperatedCluster.start(3)
   await world.create('frail', [2])
   await world.write('frail', ['a', 'b'])

@@ -33,7 +33,7 @@ async function reassign(timed: TimedCluster, replicas: readonly number[]) {
   return { copied, isDone, seconds: () => (time.monotonicMs() - copied.sinceMs) / 1000 }
 }
 
-it("a leader's rate holds for all that it sends together, however much longer that takes than a copy may", async () => {
+it("a leader's throttle limits its total rate, even if copying then outlasts its timeout", async () => {
   await using timed = await withRecords()
   const node = timed.cluster.node(1)
   await alterConfigs(node, { topic: 't' }, { 'leader.replication.throttled.replicas': '0:1' })
@@ -47,7 +47,7 @@ it("a leader's rate holds for all that it sends together, however much longer th
   assert.ok(seconds() < (1.25 * copied.bytes) / 8000, `the rate is used: ${seconds()} s`)
 })
 
-it("a follower's rate holds for the replicas that are listed, never for writes, and a new rate holds at once", async () => {
+it("a follower's throttle limits only listed replicas, never produces, and changes at once", async () => {
   await using timed = await withRecords()
   const node = timed.cluster.node(1)
   await alterConfigs(
@@ -70,7 +70,7 @@ it("a follower's rate holds for the replicas that are listed, never for writes, 
   assert.equal((await timed.read()).length, records + 5)
 })
 
-it('a topic takes the list of a reassignment of a thousand partitions', async () => {
+it('a topic accepts the list of throttled replicas for a reassignment of 1,000 partitions', async () => {
   await using timed = await timedCluster(1)
   await timed.create(1)
   const listed = Array.from({ length: 3000 }, (_, i) => `${Math.floor(i / 3)}:${(i % 3) + 1}`).join(',')

@@ -22,7 +22,7 @@ async function withOldRecords({ engine }: TestNode): Promise<Partition> {
 }
 
 for (const code of ['TIMED_OUT', 'OVERLOADED'] as const) {
-  test(`records stay where nobody decides that they go (${code}), and go later`, async () => {
+  test(`expired records stay while the quorum is unavailable (${code}), and are deleted later`, async () => {
     await using node = await startNode(new MemoryDisk())
     const partition = await withOldRecords(node)
     const cluster = node.engine.node

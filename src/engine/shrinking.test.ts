@@ -28,7 +28,7 @@ async function withInternalTopics(count: number, set: Record<string, string> = {
   })
 }
 
-test('drains lower their replication, and undrains raise it again', async () => {
+test('draining nodes lowers the replication of the internal topics, and undraining raises it again', async () => {
   await using world = await withInternalTopics(3)
   await world.untilBoth('2 of 3,2 of 3')
   assert.equal((await world.change(3, 'drain')).message, null)
@@ -51,7 +51,7 @@ test('a topic that the removal of a node did not touch can still be configured',
   assert.equal(await world.any.engine.configureTopic(id, version, new Map(configs).set('retention.ms', '9000')), 'NONE')
 })
 
-test('only a drain that lowers it raises the feature level that far', async () => {
+test('only a drain that lowers the replication of the internal topics needs the higher feature level', async () => {
   await using world = await withInternalTopics(4)
   const { metadata } = world.any.engine.node
   await world.change(4, 'drain')
@@ -73,7 +73,7 @@ test('a drain is refused while the brokers’ min.insync.replicas would stop off
   await world.untilHealthy()
 })
 
-test('a reassignment to fewer replicas, which the brokers would undo, is refused', async () => {
+test('a reassignment of an internal topic to fewer replicas, which brokers would undo, is refused', async () => {
   await using world = await withInternalTopics(2)
   const topics = [{ name: offsetsTopicName, partitions: [{ partitionIndex: 0, replicas: [2] }] }]
   const { responses } = await world.any.ask(apis.alterPartitionReassignments, 0, { timeoutMs: 5000, topics })

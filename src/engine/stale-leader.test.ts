@@ -49,7 +49,7 @@ async function errorsOfEnds({ ask }: Client): Promise<string[]> {
 
 const notLeader = 'NOT_LEADER_OR_FOLLOWER'
 
-test('a leader that is cut off states no end, and returns no records once its lease is over', async () => {
+test('an isolated leader reports no end offsets, and returns no records once its lease has expired', async () => {
   await using all = await EngineCluster.start(3)
   await Promise.all([1, 2, 3].map(id => all.node(id).engine.whenAllVote()))
   await createTopic(all.node(1), [3, 1, 2])
@@ -81,7 +81,7 @@ test('a leader that is cut off states no end, and returns no records once its le
   all.silent.clear()
 })
 
-test('a leader that is cut off reports no sequence gap, which librdkafka takes for fatal', async () => {
+test('an isolated leader reports no sequence gap, which librdkafka treats as fatal', async () => {
   await using all = await EngineCluster.start(3)
   await createTopic(all.node(1), [3, 1, 2])
   const old = all.node(3)
@@ -93,7 +93,7 @@ test('a leader that is cut off reports no sequence gap, which librdkafka takes f
   all.silent.clear()
 })
 
-test("a leader that is cut off makes Java's client ask for metadata again, and gives other clients no error", async () => {
+test('an isolated leader makes the Java client refresh its metadata, and gives other clients no error', async () => {
   await using all = await EngineCluster.start(3)
   await createTopic(all.node(1), [3, 1, 2])
   const { ask, engine } = all.node(3)
@@ -111,7 +111,7 @@ test("a leader that is cut off makes Java's client ask for metadata again, and g
   all.silent.clear()
 })
 
-test('the leader of the only replica keeps stating its ends without a majority', async () => {
+test('the leader of the only replica still reports its end offsets without a quorum', async () => {
   await using all = await EngineCluster.start(2)
   await Promise.all([1, 2].map(id => all.node(id).engine.whenAllVote()))
   await createTopic(all.node(1), [2])
@@ -139,7 +139,7 @@ test('a coordinator that cannot confirm its leadership returns no committed offs
   assert.equal(errorIn((await ask(apis.offsetFetch, 8, { groups })).groups[0]), 'COORDINATOR_NOT_AVAILABLE')
 })
 
-test('a standalone node states its ends, also right after its process was suspended for an hour', async () => {
+test('a standalone broker reports its end offsets, even right after an hour of suspension', async () => {
   let suspendedMs = 0
   const clock = { ...machineClock, monotonicMs: () => machineClock.monotonicMs() + suspendedMs }
   await using node = await startNode(new MemoryDisk(), { clock })

@@ -21,7 +21,7 @@ async function withoutNode1(): Promise<TimedCluster> {
 }
 
 describe('a node that is told to stop', () => {
-  it('does so at once in a whole cluster', async () => {
+  it('stops at once if all nodes are up', async () => {
     await using all = await timedCluster(3)
     await all.create(3)
     const stop = tellToStop(all, 3)
@@ -29,7 +29,7 @@ describe('a node that is told to stop', () => {
     assert.deepEqual(stop.said, [])
   })
 
-  it('serves on until the missing node is back', async () => {
+  it('keeps serving until the missing node is back', async () => {
     await using all = await withoutNode1()
     const stop = tellToStop(all, 3)
     await all.wait(10_000)
@@ -42,7 +42,7 @@ describe('a node that is told to stop', () => {
     await all.until('it stops', () => stop.isDue)
   })
 
-  it('waits no longer than it may', async () => {
+  it('waits no longer than tidelog.stop.wait.ms', async () => {
     await using all = await withoutNode1()
     const stop = tellToStop(all, 3, 3000)
     await all.until('it stops', () => stop.isDue, 4000)
@@ -59,7 +59,7 @@ describe('a node that is told to stop', () => {
     [2, 3],
     [3, 2],
   ]) {
-    it(`goes alone if nodes ${nodeIds.join(' and ')} are told at once`, async () => {
+    it(`is the only one to stop if nodes ${nodeIds.join(' and ')} are told at once`, async () => {
       await using all = await timedCluster(3)
       await all.create(3)
       const stops = nodeIds.map(nodeId => tellToStop(all, nodeId))

@@ -75,7 +75,7 @@ async function start(files: HeldFiles) {
   return { engine, clock, makeTopic, until }
 }
 
-test('a segment that is full ends behind what is on its way to its file, however long that takes', async () => {
+test('a full segment is sealed only after its direct writes to the segment file, however slow', async () => {
   const files = new HeldFiles()
   const { engine, clock, makeTopic, until } = await start(files)
   const { partition, ends, send } = await makeTopic('t')
@@ -105,7 +105,7 @@ test('a segment that is full ends behind what is on its way to its file, however
   assert.deepEqual(files.disk.violations, [])
 })
 
-test('a topic is deleted while its large runs wait for their turn at the disk', async () => {
+test('a topic can be deleted while its large batches wait for the disk', async () => {
   const files = new HeldFiles()
   const { engine, clock, makeTopic, until } = await start(files)
   const topics = await Promise.all(['a', 'b', 'c', 'd', 'e', 'f', 'g'].map(makeTopic))

@@ -45,7 +45,7 @@ const untilMetricsPass = (world: TimedCluster, ms: number) =>
     withinMs,
   )
 
-test('the metric passes a trim only when the record is gone, although other records follow it', async () => {
+test('the erasure metric passes a trim only when the record is gone, although other records follow it', async () => {
   await using world = await erasing(1)
   await world.create(1)
   await world.append('a', secret)
@@ -63,7 +63,7 @@ for (const [kind, configs] of Object.entries({
   released: { 'remote.storage.enable': 'true', 'local.retention.bytes': '1' },
   diskless: { 'tidelog.flush': 'store' },
 })) {
-  test(`a ${kind} segment loses its trimmed records, and stays in its tiers`, async () => {
+  test(`erasure removes the trimmed records of a ${kind} segment, which stays in its tiers`, async () => {
     const store = new MemoryStore()
     await using world = await erasing(3, { store, set: tiered })
     await world.create(3, configs)
@@ -85,7 +85,7 @@ for (const [kind, configs] of Object.entries({
   })
 }
 
-test('a compressed batch keeps its codec and its later records, tombstones and repeated keys included', async () => {
+test('a partly trimmed batch keeps its codec and later records, including tombstones and repeated keys', async () => {
   await using world = await erasing(1)
   await world.create(1)
   const records = [secret, 'old', null, 'new'].map(value => ({ key: 'k', value }))
@@ -99,7 +99,7 @@ test('a compressed batch keeps its codec and its later records, tombstones and r
   assert.deepEqual(await world.read(), ['k=old', 'k=null', 'k=new'])
 })
 
-test('producer state and the outcome of transactions stay, also in a replica that a repair has made', async () => {
+test('erasure keeps producer state and the outcomes of transactions, also in a repaired replica', async () => {
   await using world = await erasing(3)
   await world.create(3)
   const batchOf = (producerId: number, baseSequence: number, value: string) =>
@@ -135,7 +135,7 @@ test('producer state and the outcome of transactions stay, also in a replica tha
   assert.equal(world.partition(world.leader()).highWatermark, 6, 'the retry is a duplicate')
 })
 
-test('the rest of the segment expires when the whole would have, and is found by its timestamps', async () => {
+test('the rest of a trimmed segment expires when the whole would have, and is found by timestamp', async () => {
   await using world = await erasing(1)
   await world.create(1, { 'retention.ms': `${2 * withinMs}` })
   const nowMs = world.time.nowMs()
@@ -152,7 +152,7 @@ test('the rest of the segment expires when the whole would have, and is found by
   await world.until('it has expired', async () => (await world.read()).length === 0, 1500)
 })
 
-test('the rest of the segment is uploaded if its topic is tiered later', async () => {
+test('the rest of a trimmed segment is uploaded if its topic is tiered later', async () => {
   const store = new MemoryStore()
   await using world = await erasing(1, { store, set: tiered })
   await world.create(1)
@@ -165,7 +165,7 @@ test('the rest of the segment is uploaded if its topic is tiered later', async (
   assert.deepEqual(objectsWith(store, secret), [])
 })
 
-test('compaction keeps the trimmed records of a segment, and erasure still finds them', async () => {
+test('erasure finds the trimmed records of a compacted segment', async () => {
   await using world = await erasing(1)
   await world.create(1, { 'cleanup.policy': 'compact,delete', 'max.compaction.lag.ms': '500' })
   const records = [secret, 'x', 'y'].map((value, i) => ({ key: `${Math.min(i, 1)}`, value }))
@@ -209,7 +209,7 @@ test('a node that was down during the rewrite erases its old replica when it ret
   assert.deepEqual(filesWith(world, secret), [])
 })
 
-test('a batch that cannot be decoded stays, holds back the metric of every replica, and is reported', async () => {
+test("a batch that cannot be decoded stays, holds back every replica's erasure metric, and is reported", async () => {
   await using world = await erasing(3)
   await world.create(3)
   const records = [{ value: secret }, { value: 'stays' }]
@@ -249,7 +249,7 @@ test('a segment of a tiered topic is not rewritten before its upload', async () 
   assert.deepEqual([filesWith(world, secret), objectsWith(store, secret)], [[], []])
 })
 
-test('no segment is swapped between the backups of the nodes of a cluster', async () => {
+test('no segment is rewritten during a backup of a cluster node, or just after it', async () => {
   await using world = await erasing(3)
   await world.create([1])
   await trimInsideBatch(world)
@@ -266,7 +266,7 @@ test('no segment is swapped between the backups of the nodes of a cluster', asyn
   assert.ok(world.time.monotonicMs() - endedMs >= withinMs / 96)
 })
 
-test('without the config, the trimmed part of a segment stays, and the feature level too', async () => {
+test('without tidelog.erase.within.ms, trimmed records stay on disk and the feature level is unchanged', async () => {
   await using world = await erasing(1, { erasure: { withinMs, isAskedFor: false } })
   await world.create(1)
   await trimInsideBatch(world)

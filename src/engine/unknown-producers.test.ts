@@ -123,7 +123,7 @@ function withDirectory(object: Buffer, part: ObjectPart): Buffer {
 
 describe('a seal file without producer state', () => {
   for (const indexes of [[0], [1], [2], [3], [0, 1, 2, 3]]) {
-    it(`of segment ${indexes.join(', ')} shows no aborted record, from the disk or after the upload`, async () => {
+    it(`for segment ${indexes.join(', ')} exposes no aborted record, on disk or after the upload`, async () => {
       const store = new MemoryStore()
       const { producers, disk } = await withSeals(store, indexes, unknown)
       await using node = await startTiered(store, disk.kill())
@@ -133,7 +133,7 @@ describe('a seal file without producer state', () => {
     })
   }
 
-  it('is worked out for another replica, which then knows the producers', async () => {
+  it('has that state rebuilt for a new replica', async () => {
     await using cluster = await EngineCluster.start(2)
     const { engine, disk } = cluster.node(1)
     const spec = { name: 't', partitions: 1, replicationFactor: 1, configs: new Map(), assignments: [[engine.nodeId]] }
@@ -151,7 +151,7 @@ describe('a seal file without producer state', () => {
     }
   })
 
-  it('is worked out for the next leader, and does not mislead a leader that reads from this replica', async () => {
+  it('has that state rebuilt for the next leader, and for a leader that reads from this replica', async () => {
     await using cluster = await EngineCluster.start(2)
     const { engine, disk } = cluster.node(1)
     const spec = { name: 't', partitions: 1, replicationFactor: 1, configs: new Map(), assignments: [[engine.nodeId]] }
@@ -180,7 +180,7 @@ describe('a seal file without producer state', () => {
 })
 
 describe('a node that does not know the open transactions', () => {
-  it('states no last stable offset: a fetch may still be under way there when the leader has moved', async () => {
+  it('reports no last stable offset, because a fetch may still run there after the leader has moved', async () => {
     await using cluster = await EngineCluster.start(2)
     const { engine } = cluster.node(1)
     const spec = { name: 't', partitions: 1, replicationFactor: 1, configs: new Map(), assignments: [[engine.nodeId]] }
@@ -197,7 +197,7 @@ describe('a node that does not know the open transactions', () => {
 })
 
 describe('an upload', () => {
-  it('takes the markers for the truth where the seal file contradicts them, and says so', async () => {
+  it('trusts the transaction markers if the seal file contradicts them, and reports that', async () => {
     const store = new MemoryStore()
     const { producers, disk } = await withSeals(store, [1], { aborted: [] })
     await using node = await startTiered(store, disk.kill())
@@ -241,7 +241,7 @@ describe('objects without producer state', () => {
   }
 
   for (const indexes of [[0], [1], [2], [0, 1, 2]]) {
-    it(`of segment ${indexes.join(', ')} tell of the same aborted transactions`, async () => {
+    it(`for segment ${indexes.join(', ')} report the same aborted transactions`, async () => {
       const store = new MemoryStore()
       const { disk, chain, aborted } = await uploaded(store)
       const changed = await forgetInObjects(
@@ -254,7 +254,7 @@ describe('objects without producer state', () => {
     })
   }
 
-  it('give a restored partition its producers and open transactions', async () => {
+  it('still give a restored partition its producers and open transactions', async () => {
     const store = new MemoryStore()
     const { chain } = await uploaded(store)
     const restore = async () => {
@@ -274,7 +274,7 @@ describe('objects without producer state', () => {
     assert.deepEqual(await restore(), expected)
   })
 
-  it('that are lost leave the outcome of a transaction unknown, which is an error and not a commit', async () => {
+  it('give an error, not a commit, for a transaction whose marker is in a lost object', async () => {
     const store = new MemoryStore()
     const { disk, chain } = await uploaded(store)
     for (const key of store.objects.keys())

@@ -5,7 +5,7 @@ import type { LocalReplicas } from '../node/local-replicas.ts'
 import type { BrokerEvent } from './api/events.ts'
 import { reportUnknown } from './open-topics.ts'
 
-it('the log says how much a node had of each topic that its cluster does not know', () => {
+it('a node logs how much data it had of each topic that its cluster does not know', () => {
   const topics = ['a', 'b'] as TopicId[]
   const segments = [
     { base: 5, nextOffset: 8, bytes: 300 },

@@ -12,7 +12,7 @@ import type { BrokerEvent } from './events.ts'
 const random = { bytes: (length: number) => Buffer.alloc(length, 7) }
 const place = { address: '192.0.2.1', isPrivate: true }
 
-test('a user who is made at one node logs in at all of them, and rules hold there', async () => {
+test('a user created on one node authenticates on all nodes, and ACLs apply on all of them', async () => {
   await using cluster = await EngineCluster.start(3)
   const ids = [1, 2, 3]
   const keys = await keysOf('secret', random)
@@ -47,7 +47,7 @@ test('a user who is made at one node logs in at all of them, and rules hold ther
   )
 })
 
-test('a password for one mechanism is logged, and every node then goes by it', async () => {
+test('a password set for only one SCRAM mechanism is logged, and all nodes use the newest password', async () => {
   const events: BrokerEvent[] = []
   await using cluster = await EngineCluster.start(3, { onEvent: (_, event) => events.push(event) })
   const how = { salt: Buffer.from('salt'), iterations: 4096 }

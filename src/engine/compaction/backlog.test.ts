@@ -34,7 +34,7 @@ function setUp(count: number) {
   return { backlog, conditions, scan, slackAfter }
 }
 
-test('the slack falls as the backlog grows, across rounds, and returns when nothing is due', () => {
+test('compaction pauses less as its backlog grows, across rounds, and fully again when nothing is due', () => {
   const { scan, slackAfter } = setUp(1)
   scan('ready')
   assert.deepEqual([slackAfter(0, 10), slackAfter(0, 15)], [1, 0.5])
@@ -44,13 +44,13 @@ test('the slack falls as the backlog grows, across rounds, and returns when noth
   assert.equal(slackAfter(0, 0), 1)
 })
 
-test('a partition that grows during the long round of another one ends the pauses', () => {
+test('compaction stops pausing when one partition grows during a long round of another', () => {
   const { scan, slackAfter } = setUp(2)
   scan('ready', 'not due')
   assert.equal(slackAfter(1, 80), 0)
 })
 
-test('a partition that cannot be compacted counts as backlog, and does not end the pauses', () => {
+test('a partition that cannot be compacted counts as backlog, but does not make compaction pause less', () => {
   for (const state of ['blocked', 'failed'] as const) {
     const { backlog, scan, slackAfter } = setUp(2)
     scan('not due', 'ready')
@@ -61,7 +61,7 @@ test('a partition that cannot be compacted counts as backlog, and does not end t
   }
 })
 
-test('a node that is about to count as slow pauses as usual', () => {
+test('a node that is about to count as slow keeps its compaction pauses despite a backlog', () => {
   const { conditions, scan, slackAfter } = setUp(1)
   scan('ready')
   assert.equal(slackAfter(0, 100), 0)

@@ -83,7 +83,7 @@ async function makeTable(cluster: EngineCluster) {
 }
 
 for (const isOneSilent of [false, true]) {
-  test(`of three copies ${isOneSilent ? 'two are made at once, and the third when its node is back' : 'all are made at once'}`, async () => {
+  test(`a compacted segment reaches ${isOneSilent ? 'two replicas, and the third when its node is back' : 'all three replicas'}`, async () => {
     await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' } })
     const { id, engine, leader, leaderId, partitionAt, append, chain, sealThree } = await makeTable(cluster)
     const ids = [1, 2, 3]
@@ -110,7 +110,7 @@ for (const isOneSilent of [false, true]) {
   })
 }
 
-test('a producer loses nothing by transactions of his that were aborted, at a node that got its copy later', async () => {
+test('compaction on a replica that was copied late drops only the aborted records of a producer', async () => {
   await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' } })
   const { id, engine, leader, leaderId, partitionAt, append, seal, chain, untilAllHaveAll } = await makeTable(cluster)
   const late = [1, 2, 3].find(one => one !== leaderId && one !== engine.node.leader) as number
@@ -153,7 +153,7 @@ test('a producer loses nothing by transactions of his that were aborted, at a no
   assert.deepEqual(await readAll(next), ['2 a=1', `${committedAt} committed=x`, `${committedAt + 4} newest=x`])
 })
 
-test('a node of which nothing is heard any more does not hold compaction up, though it had all', async () => {
+test('a node that stops responding does not block compaction, even if it had every segment', async () => {
   await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' } })
   const { engine, leader, leaderId, append, sealThree } = await makeTable(cluster)
   const cutOff = [1, 2, 3].find(one => one !== leaderId && one !== engine.node.leader) as number
@@ -166,7 +166,7 @@ test('a node of which nothing is heard any more does not hold compaction up, tho
 })
 
 for (const isAskedLate of [false, true]) {
-  test(`a node that was left out ${isAskedLate ? 'and is asked too late ' : ''}keeps the replica that it got afterwards`, async () => {
+  test(`a node that missed a compaction ${isAskedLate ? 'and is asked too late ' : ''}keeps the replica that it copies later`, async () => {
     let skippedMs = 0
     const clockOf = () => ({ ...machineClock, monotonicMs: () => machineClock.monotonicMs() + skippedMs })
     await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' }, clockOf })
@@ -200,7 +200,7 @@ for (const isAskedLate of [false, true]) {
   })
 }
 
-test('what others count on stays at its maker, though that does not hear of it', async () => {
+test('a leader keeps its compacted segment when the command commits but its response is lost', async () => {
   await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' } })
   const { id, engine, leaderId, append, seal } = await makeTable(cluster)
   const { node } = engine

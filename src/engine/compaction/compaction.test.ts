@@ -102,7 +102,7 @@ const segmentFiles = async (disk: MemoryDisk) => {
   return disk.list(`topics/${folder}`)
 }
 
-test('of each key the newest record stays, under its offset, and readers go over any gap', async () => {
+test('compaction keeps the newest record of each key at its offset, and consumers skip the gaps', async () => {
   const disk = new MemoryDisk()
   const events: BrokerEvent[] = []
   const engine = await open(disk, { onEvent: event => events.push(event) })
@@ -136,7 +136,7 @@ test('of each key the newest record stays, under its offset, and readers go over
   assert.deepEqual(disk.violations, [])
 })
 
-test('producers go on after a compaction and a start, and what they send again is known', async () => {
+test('producer sequences and duplicate detection survive a compaction and a restart', async () => {
   const disk = new MemoryDisk()
   const engine = await open(disk)
   await makeTopic(engine)
@@ -161,7 +161,7 @@ test('producers go on after a compaction and a start, and what they send again i
   await again.close()
 })
 
-test('a compacted segment that has lost its seal is made anew', async () => {
+test('a compacted segment whose seal file is missing or corrupt is compacted again', async () => {
   for (const isGone of [false, true]) {
     const disk = new MemoryDisk()
     const engine = await open(disk)
@@ -184,7 +184,7 @@ test('a compacted segment that has lost its seal is made anew', async () => {
   }
 })
 
-test('a partition with a damaged segment is left alone, and others are compacted', async () => {
+test('a partition with a corrupt segment is skipped, and other partitions are still compacted', async () => {
   const disk = new MemoryDisk()
   const engine = await open(disk, { isOn: false })
   await fill(engine)
@@ -224,7 +224,7 @@ async function fill(engine: Engine, more: Record<string, string> = {}): Promise<
 
 const filled = ['3 a=2', '4 b=2', '5 2=2', '7 a=3', '8 b=3', '9 3=3', '10 c=x']
 
-test('a power loss at any step leaves the newest records, and no file that nobody needs', async t => {
+test('a power loss during compaction keeps the newest records and leaves no unused file', async t => {
   /** Ends the machine at the given step of the work, if there are so many; the steps that there were. */
   const crashAt = async (step: number): Promise<number> => {
     const before = new MemoryDisk()

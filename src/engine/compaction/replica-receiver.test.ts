@@ -33,7 +33,7 @@ async function start(silentMsMax?: number, isStrained = false) {
   return { disk, store, staged, received }
 }
 
-test('a node that was started again between the pieces of a segment vouches for none of it, and lives on', async () => {
+test('a node that restarts while it receives a compacted segment does not confirm it, and deletes it', async () => {
   const { disk, store, staged, received } = await start()
   // What came before the start went with it.
   assert.equal(await received.take(segment, { isSeal: true, position: 0, data: Buffer.from('seal') }), 'NONE')
@@ -57,7 +57,7 @@ test('a receiver shortens its pauses for a sender that is behind, unless it is a
   assert.deepEqual(await pausesPerWork(true), [3, 3, 3])
 })
 
-test('a sweep and a piece never work on the same files at once', async () => {
+test('the cleanup of abandoned transfers and an incoming chunk never use the same files at once', async () => {
   // Every sender counts as silent.
   const { disk, store, received } = await start(-1)
   const take = () => received.take(segment, { isSeal: false, position: 0, data: Buffer.from('log') })

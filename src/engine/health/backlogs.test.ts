@@ -29,7 +29,7 @@ async function notesAfter(minutes: number, backlogs: Backlogs, isLeader = true):
   return monitor.notes().map(({ message }) => message)
 }
 
-test('a backlog that keeps growing is a note after ten minutes, and for as long as it grows', async () => {
+test('health notes a backlog that has grown for ten minutes, for as long as it keeps growing', async () => {
   const compaction = (minute: number) => 10 * minute
   assert.deepEqual(await notesAfter(9, { compaction }), [])
   assert.deepEqual(await notesAfter(10, { compaction }), [
@@ -41,7 +41,7 @@ test('a backlog that keeps growing is a note after ten minutes, and for as long 
   assert.deepEqual(await notesAfter(21, { compaction: minute => (minute < 20 ? 10 * minute : 0) }), [])
 })
 
-test('a backlog that is large, jumps once, levels off or grows by little is no note', async () => {
+test('health does not note a backlog that is large, jumps once, levels off or grows little', async () => {
   const shapes = [
     () => 10_000,
     (minute: number) => (minute < 15 ? 100 : 10_000),
@@ -52,13 +52,13 @@ test('a backlog that is large, jumps once, levels off or grows by little is no n
   for (const shape of shapes) assert.deepEqual(await notesAfter(20, { compaction: shape, repair: shape }), [])
 })
 
-test('only the controller names the backlog of repair', async () => {
+test('only the controller reports the repair backlog', async () => {
   const repair = (minute: number) => 10 * minute
   assert.deepEqual(await notesAfter(10, { repair }), ['the backlog of repair has grown for 10 minutes, to 100 MiB'])
   assert.deepEqual(await notesAfter(10, { repair }, false), [])
 })
 
-test('flushing is a note if it stays behind, and not if it catches up in between', async () => {
+test('health notes flushing that stays behind, but not flushing that catches up in between', async () => {
   assert.deepEqual(await notesAfter(10, { flush: () => 1 }), [
     'flushing on node 2 has been behind for 10 minutes: its disk is too slow or full',
   ])

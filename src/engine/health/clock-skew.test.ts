@@ -105,7 +105,7 @@ async function start(aheadMs: number, oldNodes: readonly number[] = []) {
 
 const halfHour = { 'retention.ms': String(hourMs / 2) }
 
-test('a node that is an hour ahead deletes nothing by age until its clock is set; the others go on', async () => {
+test('a node whose clock is an hour ahead deletes nothing by age until it is corrected; others do', async () => {
   await using world = await start(hourMs)
   for (const id of [1, 3]) {
     await world.create(`t${id}`, id, halfHour)
@@ -127,7 +127,7 @@ test('a node that is an hour ahead deletes nothing by age until its clock is set
   assert.deepEqual(told.slice(0, 1), [[problem]])
 })
 
-test('what a node stamps that is an hour behind is not deleted early by the next leader', async () => {
+test('records stamped by a clock that is an hour behind are not deleted early by the next leader', async () => {
   await using world = await start(-hourMs)
   await world.create('t', 3, { ...halfHour, 'message.timestamp.type': 'LogAppendTime' })
   await world.write(3, 't', { value: 'young' })
@@ -136,7 +136,7 @@ test('what a node stamps that is an hour behind is not deleted early by the next
   assert.equal(world.partition(1, 't').logStartOffset, 0)
 })
 
-test('clocks of the old release are read too, and no node deletes by age while one of them is behind', async () => {
+test('no node deletes by age while the clock of a node on the old release is behind', async () => {
   await using world = await start(-hourMs, [2, 3])
   await world.create('t', 1, halfHour)
   await world.wait(1500)
@@ -151,7 +151,7 @@ test('clocks of the old release are read too, and no node deletes by age while o
   await world.until('the old record is deleted', () => world.partition(1, 't').logStartOffset === 1)
 })
 
-test('a node with a wrong clock compacts, and keeps tombstones', async () => {
+test('a node with a wrong clock compacts, but keeps tombstones', async () => {
   await using world = await start(hourMs)
   await world.create('t', 3, {
     'cleanup.policy': 'compact',
@@ -183,7 +183,7 @@ test('a node with a wrong clock compacts, and keeps tombstones', async () => {
   assert.doesNotMatch(await keys(), /gone/)
 })
 
-test('a node with a wrong clock lets no offsets and no producers expire, however old they are', async () => {
+test('a node with a wrong clock expires no committed offsets and no producers, however old', async () => {
   await using world = await start(hourMs)
   const { ask } = world.cluster.node(3)
   await world.create('t', 3, {})
@@ -216,7 +216,7 @@ for (const [aheadMs, from, to] of [
   [-hourMs, 3, 1],
 ] as const) {
   describe(`node 3 is an hour ${aheadMs > 0 ? 'ahead' : 'behind'}, and the coordinator moves from node ${from} to ${to}`, () => {
-    test('offsets stay, and a transaction times out after its timeout', async () => {
+    test('committed offsets are kept, and a transaction times out on time', async () => {
       await using world = await start(aheadMs)
       const { cluster, time, until, wait, move } = world
       await world.create('t', 2, {})

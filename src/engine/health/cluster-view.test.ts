@@ -22,8 +22,8 @@ function view() {
 
 const problems = () => view().problems.map(({ code, message }) => `${code}: ${message}`)
 
-describe('a cluster', () => {
-  it('is healthy with all its copies, and says who leads', () => {
+describe('the health of a cluster', () => {
+  it('is healthy when all replicas are in sync, and lists the controller and leader counts', () => {
     const { status, controller, nodes, partitions, affected } = view()
     assert.deepEqual([status, controller, affected], ['healthy', 1, []])
     assert.deepEqual(
@@ -37,7 +37,7 @@ describe('a cluster', () => {
     assert.deepEqual(partitions, { total: 3, underReplicated: 0, withoutLeader: 0, tooFewInSync: 0 })
   })
 
-  it('is degraded without a node, and names it', () => {
+  it('is degraded while a node is down, and names that node', () => {
     cluster.down(3)
     assert.equal(view().status, 'degraded')
     assert.deepEqual(problems(), ['NODE_DOWN: node 3 is down: 3 partitions lack its replica'])
@@ -47,13 +47,13 @@ describe('a cluster', () => {
     )
   })
 
-  it('is degraded while a node that is back catches up', () => {
+  it('is degraded while a returned node catches up', () => {
     const partition = cluster.partition('tides', 0)
     partition.inSyncReplicas = partition.inSyncReplicas.filter(nodeId => nodeId !== 2)
     assert.deepEqual(problems(), ['CATCHING_UP: node 2 is catching up: 1 partition lacks its replica so far'])
   })
 
-  it('is degraded while copies that went with a node are placed anew', () => {
+  it('is degraded while lost replicas are being replaced', () => {
     const partition = cluster.partition('tides', 0)
     partition.replicas = [1, 2] as NodeId[]
     partition.inSyncReplicas = partition.replicas
@@ -65,7 +65,7 @@ describe('a cluster', () => {
     assert.deepEqual(problems(), ['NODE_DOWN: node 3 is down: 1 partition lacks its replica'])
   })
 
-  it('does not blame a node that is down for a missing leader if all are up', () => {
+  it('does not blame a down node for a missing leader when all nodes are up', () => {
     cluster.lead('tides', 0, -1)
     assert.match(problems()[0] ?? '', /^NO_LEADER: 1 partition has no leader, as all nodes are up but the failover/)
   })
@@ -77,7 +77,7 @@ describe('a cluster', () => {
     assert.match(problems()[0] ?? '', /^NO_LEADER: .*relaxed needs all replicas back/)
   })
 
-  it('fails where acks=all is refused, where nobody leads, and without a majority', () => {
+  it('is failing with too few in-sync replicas, without a leader, and without a quorum', () => {
     cluster.down(3)
     cluster.down(2)
     assert.equal(view().status, 'failing')

@@ -25,7 +25,7 @@ test('a cluster is not healthy while a worker thread of any node is dead', async
   assert.equal((await world.health(1)).status, 'healthy')
 })
 
-test('health names the link of a node that is down only for the controller', async () => {
+test('health points at the link to the controller when a down node still responds to another node', async () => {
   await using world = await OperatedCluster.start(3)
   const controller = world.any.engine.node.leader
   const [cut, asked] = world.cluster.running.filter(id => id !== controller)

@@ -24,7 +24,7 @@ test('health blames no link for the lag of a node that is down, whose disk may h
   assert.deepEqual(causesOfLag([], false), [])
 })
 
-test('long leases are named, with what they mean for a downgrade', () => {
+test('health notes lengthened leases, and what they mean for a downgrade', () => {
   const [note] = slownessNotes({ all: { slowdown: 1, symptoms: [] }, sick: new Set() }, metadataOf(true, 9047))
   assert.match(note?.message ?? '', /^leases last 9 s .* feature level 15/)
 })

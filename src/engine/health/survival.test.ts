@@ -14,7 +14,7 @@ async function survived({ cluster }: TimedCluster) {
 const untilSurvives = (all: TimedCluster, ...expected: unknown[]) =>
   all.until(JSON.stringify(expected), async () => JSON.stringify(await survived(all)) === JSON.stringify(expected))
 
-test('three of five nodes in one rack: the cluster survives the loss of that rack, and says so', async () => {
+test('a cluster with three of five nodes in one rack survives the loss of that rack, and reports so', async () => {
   await using all = await timedCluster(5, { racks: ['a', 'b', 'c', 'a', 'a'] })
   await untilSurvives(all, [2, 2, 0], null)
   await all.cluster.node(1).engine.node.propose({ do: 'setFeatureLevel', level: elastic })
@@ -28,7 +28,7 @@ test('three of five nodes in one rack: the cluster survives the loss of that rac
   assert.equal((await survivalOf(all.cluster.node(2).engine.node)).metadata.nodes, 0)
 })
 
-test('two racks, of which one is a machine with two disks, survive the loss of a node only', async () => {
+test('two racks, one of them a machine with two nodes, tolerate the loss of a node only', async () => {
   await using all = await timedCluster(3, { racks: ['a', 'a', 'b'], hostOf: nodeId => (nodeId < 3 ? 'a' : 'b') })
   await all.create(3)
   assert.deepEqual(await survived(all), [
@@ -37,12 +37,12 @@ test('two racks, of which one is a machine with two disks, survive the loss of a
   ])
 })
 
-test('a node that names no rack may be in any', async () => {
+test('a node without a rack is assumed to share any rack', async () => {
   await using all = await timedCluster(3, { racks: ['a', 'b', ''] })
   assert.deepEqual(await survived(all), [[1, 1, 0], null])
 })
 
-test('containers with hosts of their own count by the machines that they name', async () => {
+test('fault tolerance counts containers by the machine that they name, not by their host name', async () => {
   const expected = { abc: [1], aba: [0, 'nodes 1 and 3 share the machine a'], ab: [0] }
   for (const [machines, [count, ...notes]] of Object.entries(expected)) {
     await using all = await timedCluster(3, { hostOf: String, machines: [...machines] })
@@ -63,7 +63,7 @@ test('replicas avoid a machine that two containers share', async () => {
   await untilSurvives(all, [1, 1, null], [1, 1, null])
 })
 
-test('the weakest segment counts, also a sealed one', async () => {
+test('fault tolerance is that of the least replicated segment, even a sealed one', async () => {
   await using all = await timedCluster(3, { hostOf: String })
   await all.create(1)
   await all.append('k', 'v')

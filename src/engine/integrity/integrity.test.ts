@@ -101,8 +101,8 @@ async function assertRepaired(world: World, ids: readonly number[], path: string
   }
 }
 
-describe('one of three replicas of a sealed segment', () => {
-  test('is read around and repaired on the leader, whatever was done to it while the node was down', async () => {
+describe('one corrupt replica among three of a sealed segment', () => {
+  test('is bypassed by reads and repaired on the leader, whatever the damage while the node was down', async () => {
     await using world = await start(quiet)
     const kinds = Object.values(damages)
     for (const _ of kinds) await world.fill()
@@ -122,7 +122,7 @@ describe('one of three replicas of a sealed segment', () => {
     world.cluster.silent.clear()
   })
 
-  test('is found by the scrubber on a running follower, without a reader, at the rate that is set', async () => {
+  test('is found by the scrubber on a running follower, without a consumer, at the configured rate', async () => {
     await using world = await start({ ...scrubbing, 'tidelog.scrub.bytes.per.second': '100000' })
     for (const _ of Object.values(damages)) await world.fill()
     const scrubbed = () => world.cluster.node(2).engine.figures().integrity
@@ -139,7 +139,7 @@ describe('one of three replicas of a sealed segment', () => {
     }
   })
 
-  test('does not count until it is repaired, also after a restart', async () => {
+  test('does not count as in sync until it is repaired, also after a restart', async () => {
     await using world = await start(scrubbing)
     await world.fill()
     const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(3).peek(`${world.pathOf(0)}.log`))]
@@ -172,7 +172,7 @@ describe('one of three replicas of a sealed segment', () => {
     await world.until('both are repaired', () => world.told('repaired').length === 2)
   })
 
-  test('keeps its batches where a start finds no seal file, and the journal has forgotten it', async () => {
+  test('keeps its batches when its seal file is missing at startup and the journal no longer has it', async () => {
     await using world = await start(quiet, [1, 2])
     await world.fill()
     const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(1).peek(`${world.pathOf(0)}.log`))]
@@ -188,7 +188,7 @@ describe('one of three replicas of a sealed segment', () => {
     await assertRepaired(world, [1, 2], path, bytes)
   })
 
-  test('is not called corrupt where a kill left the beginning of its file, and no word of it in the journal', async () => {
+  test('is not reported if a kill left only the start of its file and no entry in the journal', async () => {
     await using world = await start(quiet)
     await world.lead(1)
     await world.fill(false)
@@ -217,7 +217,7 @@ describe('one of three replicas of a sealed segment', () => {
   })
 })
 
-describe('the open segment', () => {
+describe('a corrupt open segment', () => {
   const inFiles = (world: World) =>
     world.until('the files have it', () =>
       [1, 2, 3].every(id => world.partition(id).log.replicas.at(-1)?.progress.flushedEnd === world.written.length),
@@ -237,7 +237,7 @@ describe('the open segment', () => {
     assert.deepEqual(await world.read(), world.written)
   })
 
-  test('does not stop its node where the file is missing when it is sealed', async () => {
+  test('does not stop its node if the file is missing when the segment is sealed', async () => {
     await using world = await start(scrubbing)
     for (let i = 0; i < 3; i++) await world.append('large', 'v'.repeat(100_000))
     await world.until('the file has it', () => world.partition(2).log.replicas[0]?.progress.flushedEnd === 3)
@@ -247,7 +247,7 @@ describe('the open segment', () => {
     await assertRepaired(world, [2], path, bytes)
   })
 
-  test('that a start finds truncated keeps its batches until another replica can give all of them', async () => {
+  test('that is found truncated at startup keeps its batches until other replicas can supply all', async () => {
     await using world = await start(quiet, [1, 2, 3])
     for (let i = 0; i < 3; i++) await world.fill(false)
     await inFiles(world)
@@ -262,7 +262,7 @@ describe('the open segment', () => {
 })
 
 describe('several corrupt replicas', () => {
-  test('repair each other where they are corrupt in different places', async () => {
+  test('repair each other if they are corrupt in different places', async () => {
     await using world = await start(quiet)
     await world.fill()
     const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(1).peek(`${world.pathOf(0)}.log`))]
@@ -281,7 +281,7 @@ describe('several corrupt replicas', () => {
     await assertRepaired(world, [1, 2, 3], path, bytes)
   })
 
-  test('keep everything else where all have lost the same batch, and one of them keeps counting', async () => {
+  test('keep their other batches if all have lost the same one, and one still counts as complete', async () => {
     await using world = await start(scrubbing, [1, 2])
     await world.fill()
     await world.damageAtRest({ 1: flipIn(2), 2: flipIn(2) })
@@ -298,7 +298,7 @@ describe('several corrupt replicas', () => {
     }
   })
 
-  test('work out aborted transactions anew where no seal file is left', async () => {
+  test('recompute the aborted transactions if no seal file is left', async () => {
     await using world = await start(scrubbing)
     const producer = { producerId: 7, producerEpoch: 0 }
     await world.write(buildBatch([{ value: 'x' }], { ...producer, baseSequence: 0, transactional: true }))
@@ -373,7 +373,7 @@ describe('health', () => {
     assert.equal(world.told('corrupt').length, 2)
   })
 
-  test('is failing for the only replica of an open segment, which can be given up after a restart', async () => {
+  test('is failing if the only replica of an open segment is corrupt, until a restart and a give-up', async () => {
     await using world = await start(scrubbing, [2])
     for (let i = 0; i < 3; i++) await world.fill(false)
     await world.until('the file has it', () => (world.partition(2).log.replicas[0]?.progress.flushedEnd ?? 0) > 2)
@@ -388,7 +388,7 @@ describe('health', () => {
     assert.deepEqual(await world.read(), world.written.slice(15))
   })
 
-  test('is healthy again, and a group has its older offset, when a corrupt segment of its internal topic is given up', async () => {
+  test('recovers, and a group gets its older offset, when a corrupt offsets segment is given up', async () => {
     await using world = await start({ ...scrubbing, 'offsets.topic.num.partitions': '1' })
     const name = '__consumer_offsets'
     await world.cluster.node(1).ask(apis.findCoordinator, 1, { key: 'g', keyType: 0 })
@@ -415,7 +415,7 @@ describe('health', () => {
     await world.until('it has loaded', async () => (await fetch()).topics[0]?.partitions[0]?.committedOffset === 100)
   })
 
-  test('is degraded, and nothing is given up, where the corrupt batch is below the log start', async () => {
+  test('is degraded, and nothing is given up, if the corrupt batch is below the log start', async () => {
     await using world = await start(scrubbing, [2])
     await world.fill()
     await world.partition(2).deleteRecords(3 as Offset)
@@ -425,7 +425,7 @@ describe('health', () => {
     assert.deepEqual(await giveUp(world, 't', 0), [])
   })
 
-  test('is not healthy while a node does not say whether it has corrupt replicas', async () => {
+  test('is degraded while a node does not respond to the check for corrupt replicas', async () => {
     await using world = await start(quiet)
     await allSay(world, 'healthy', /^$/)
     world.cluster.refusesCalls = true
@@ -433,7 +433,7 @@ describe('health', () => {
   })
 })
 
-test('a group keeps its newest offset when the coordinator has it corrupt, also while the other replicas do not respond', async () => {
+test('a coordinator with a corrupt replica waits for other replicas and returns the newest offset', async () => {
   await using world = await start({ ...quiet, 'offsets.topic.num.partitions': '1' })
   const name = '__consumer_offsets'
   await world.cluster.node(1).ask(apis.findCoordinator, 1, { key: 'g', keyType: 0 })
@@ -464,7 +464,7 @@ test('a group keeps its newest offset when the coordinator has it corrupt, also 
   assert.equal(await fetch(), 200)
 })
 
-test('the only replica is read around and repaired from the object store', async () => {
+test('the only replica, if corrupt, is bypassed by reads and repaired from the object store', async () => {
   await using world = await start(quiet, [2], new MemoryStore())
   await world.fill()
   const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(2).peek(`${world.pathOf(0)}.log`))]
@@ -474,7 +474,7 @@ test('the only replica is read around and repaired from the object store', async
   await assertRepaired(world, [2], path, bytes)
 })
 
-test('compaction goes on when the replica that it could not read is repaired', async () => {
+test('compaction resumes when the replica that it could not read is repaired', async () => {
   await using world = await start({ ...quiet, 'log.cleaner.backoff.ms': '100' })
   for (let i = 0; i < 3; i++) await world.fill()
   flipIn(2)(world.filesOf(1), world.pathOf(0))

@@ -40,7 +40,7 @@ function begin() {
   return { clock, room, outcomes, add }
 }
 
-it('batches wait in their order while a disk stands still for seconds', () => {
+it('batches wait in order while the disk hangs for seconds', () => {
   const { clock, room, outcomes, add } = begin()
   room.has = false
   add()
@@ -52,7 +52,7 @@ it('batches wait in their order while a disk stands still for seconds', () => {
   assert.deepEqual(outcomes, ['NONE', 'NONE'])
 })
 
-it('batches for which there is no room in ten seconds are refused, and at once where the disk is full', () => {
+it('a batch is refused after ten seconds without capacity, and at once if the disk is full', () => {
   const { clock, room, outcomes, add } = begin()
   room.has = false
   add()
@@ -62,7 +62,7 @@ it('batches for which there is no room in ten seconds are refused, and at once w
   assert.deepEqual(outcomes, ['KAFKA_STORAGE_ERROR', 'KAFKA_STORAGE_ERROR'])
 })
 
-it('a batch waits no longer than its producer, and is not appended when that has been answered', () => {
+it("a batch is refused at the producer's timeout, and is not appended afterwards", () => {
   const { clock, room, outcomes, add } = begin()
   room.has = false
   add()

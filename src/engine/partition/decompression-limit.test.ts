@@ -24,7 +24,7 @@ function start() {
   return { clock, gate, begun, pass, end }
 }
 
-test('so many go at once, the others in their order', async () => {
+test('a limited number of decompressions run at once, and the others wait in order', async () => {
   const { begun, pass, end } = start()
   const all = ['a', 'b', 'c', 'd'].map(name => pass(name))
   await turn()
@@ -37,7 +37,7 @@ test('so many go at once, the others in their order', async () => {
   assert.deepEqual(await Promise.all(all), ['a', 'b', 'c', 'd'])
 })
 
-test('what waits for too long is given up, and the rest goes on', async () => {
+test('a decompression that waits too long is dropped, and later ones still run', async () => {
   const { clock, begun, pass, end } = start()
   const [first] = [pass('a'), pass('b')]
   const late = pass('c')
@@ -52,7 +52,7 @@ test('what waits for too long is given up, and the rest goes on', async () => {
   assert.equal(clock.pendingTimers, 0)
 })
 
-test('what finds no room is refused at once; what is too large by itself goes alone', async () => {
+test('a decompression over the byte limit is refused at once, unless it is the only one', async () => {
   const { pass, end } = start()
   const large = pass('large', 1000)
   assert.equal(await pass('b'), null)
@@ -64,7 +64,7 @@ test('what finds no room is refused at once; what is too large by itself goes al
   assert.equal(await next, 'b')
 })
 
-test('a task that fails makes room, and its fault is told', async () => {
+test('a failed decompression frees its capacity and passes on its error', async () => {
   const { gate, pass, end } = start()
   for (let i = 0; i < 3; i++) await assert.rejects(gate.pass(60, () => Promise.reject(new Error('broken'))))
   const next = pass('a')
@@ -73,7 +73,7 @@ test('a task that fails makes room, and its fault is told', async () => {
   assert.equal(await next, 'a')
 })
 
-test('when it closes nobody waits any more', async () => {
+test('closing the limiter drops the waiting decompressions and lets running ones finish', async () => {
   const { clock, gate, pass, end } = start()
   const running = [pass('a'), pass('b')]
   const waiting = pass('c')
@@ -85,7 +85,7 @@ test('when it closes nobody waits any more', async () => {
   assert.equal(clock.pendingTimers, 0)
 })
 
-test('a batch with a deadline of its own waits until then, beyond the limits', async () => {
+test('a batch with its own deadline waits until then, despite the limits on bytes and waiting', async () => {
   const { clock, gate, pass, end } = start()
   const first = [pass('a', 50), pass('b', 50)]
   const [patient, late] = [gate.pass(50, async () => 'c', 1000), gate.pass(50, async () => 'd', 200)]

@@ -30,7 +30,7 @@ const chain = log(
   37,
 )
 
-test('an epoch ends where the next one that wrote begins, the newest at the log end', () => {
+test('a leader epoch ends where the next one with records begins, and the newest at the log end', () => {
   const ends = [0, 1, 2, 3].map(epoch => endOfEpoch(chain, epoch))
   assert.deepEqual(ends, [
     { epoch: 0, endOffset: 20 },
@@ -40,17 +40,17 @@ test('an epoch ends where the next one that wrote begins, the newest at the log 
   ])
 })
 
-test('an epoch that has not been is unknown', () => {
+test('a future or negative leader epoch is unknown', () => {
   for (const epoch of [4, 1000, -1]) assert.deepEqual(endOfEpoch(chain, epoch), { epoch: -1, endOffset: -1 })
 })
 
-test('what the log start has passed is forgotten: an older epoch ends where the oldest begins', () => {
+test('a leader epoch that lies below the log start ends at the log start', () => {
   const cut = { ...chain, logStartOffset: 22 as Offset }
   assert.deepEqual(endOfEpoch(cut, 0), { epoch: 0, endOffset: 22 })
   assert.deepEqual(endOfEpoch(cut, 2), { epoch: 2, endOffset: 25 })
 })
 
-test('an offset has the epoch of its segment, the log end that of what comes next', () => {
+test('an offset has the leader epoch of its segment, and the log end has that of the open segment', () => {
   assert.deepEqual(
     [0, 19, 20, 24, 25, 36, 37, 38, -1].map(offset => epochOf(chain, offset as Offset)),
     [0, 0, 2, 2, 3, 3, 3, -1, -1],
@@ -58,7 +58,7 @@ test('an offset has the epoch of its segment, the log end that of what comes nex
   assert.equal(epochOf({ ...chain, logStartOffset: 22 as Offset }, 21 as Offset), -1)
 })
 
-test('a takeover counts until a lease has passed, also behind a later handover; a handover alone never does', () => {
+test('a failover counts as recent for one lease, also after a handover; a handover alone never does', () => {
   const isRecent = (...rows: (readonly [leader: number, write: number, createdAtMs: number, SealReason])[]) => {
     const segments = rows.map(([leaderEpoch, writeEpoch, createdAtMs, sealReason]) => ({
       leaderEpoch: leaderEpoch as LeaderEpoch,

@@ -56,7 +56,7 @@ async function retain(disk: MemoryDisk): Promise<{ start: number; maxTimestamp: 
   return { start: partition.logStartOffset, maxTimestamp: partition.segments()[0]?.maxTimestamp }
 }
 
-describe('retention asks the records of a segment that was there already', () => {
+describe("retention of a segment from an earlier release reads the records' timestamps", () => {
   const now = Date.now()
   const old = now - 30 * dayMs
   const mixed = [{ timestampMs: old }, { timestampMs: now }]
@@ -65,7 +65,7 @@ describe('retention asks the records of a segment that was there already', () =>
     ['plain', {}],
     ['compressed', gzipped],
   ] as const) {
-    it(`and keeps what is young, whatever the header states (${how})`, async () => {
+    it(`and keeps recent records, whatever the batch header states (${how})`, async () => {
       for (const maxTimestamp of [old, 0]) {
         const disk = new MemoryDisk()
         await leave(disk, mixed, { ...options, maxTimestamp })
@@ -73,14 +73,14 @@ describe('retention asks the records of a segment that was there already', () =>
       }
     })
 
-    it(`and deletes what is old (${how})`, async () => {
+    it(`and deletes expired records (${how})`, async () => {
       const disk = new MemoryDisk()
       await leave(disk, [{ timestampMs: old }, { timestampMs: old + 1 }], { ...options, maxTimestamp: 0 })
       assert.equal((await retain(disk)).start, 2)
     })
   }
 
-  it('and counts the age of records without timestamps from when they came', async () => {
+  it('and counts the age of records without timestamps from their arrival', async () => {
     const disk = new MemoryDisk()
     await leave(disk, [{ timestampMs: -1 }], { baseTimestamp: -1 })
     assert.equal((await retain(disk)).start, 0)
@@ -94,7 +94,7 @@ describe('retention asks the records of a segment that was there already', () =>
     assert.equal(partitionOf(later).logStartOffset, 1)
   })
 
-  it('and keeps what it cannot read as if it were of when the segment was sealed', async () => {
+  it('and treats unreadable records as written when the segment was sealed', async () => {
     const disk = new MemoryDisk()
     const broken = { codec: 'gzip', compress: () => Buffer.from('no gzip') } as const
     await leave(disk, mixed, { compression: broken, maxTimestamp: old })
@@ -102,7 +102,7 @@ describe('retention asks the records of a segment that was there already', () =>
   })
 })
 
-describe('a look-up by time asks the records of such a segment', () => {
+describe("a lookup by time in a segment from an earlier release reads the records' timestamps", () => {
   const now = Date.now()
   const old = now - 30 * dayMs
 
@@ -110,7 +110,7 @@ describe('a look-up by time asks the records of such a segment', () => {
     ['plain', {}],
     ['compressed', gzipped],
   ] as const) {
-    it(`and finds them whatever the headers state, among those that came later, too (${how})`, async () => {
+    it(`and finds records whatever the headers state, including ones appended later (${how})`, async () => {
       const disk = new MemoryDisk()
       await leave(disk, [{ timestampMs: old }, { timestampMs: now - dayMs }], { ...options, maxTimestamp: old })
       await leave(disk, [{ timestampMs: old }, { timestampMs: old + 7 }], { ...options, maxTimestamp: -1 })
@@ -127,7 +127,7 @@ describe('a look-up by time asks the records of such a segment', () => {
     })
   }
 
-  it('once, and of a segment of today never', async () => {
+  it('only once, and never in a segment that this release wrote', async () => {
     // A compressed batch with an older time would be inspected when it is appended.
     const now = Date.now()
     let asked = 0
@@ -153,7 +153,7 @@ describe('a look-up by time asks the records of such a segment', () => {
   })
 })
 
-it('a lookup by time reads the seal of a segment that was opened before the metadata listed it as sealed', async () => {
+it('a lookup by time reads the seal file of a segment loaded before the metadata listed it as sealed', async () => {
   const disk = new MemoryDisk()
   const timestampMs = Date.now()
   await leave(disk, [{ timestampMs }], {})

@@ -24,7 +24,7 @@ test('a lookup by time searches each retained segment once, in order', async () 
   assert.deepEqual(searched, [1, 2, 3, 4])
 })
 
-test('so does the lookup of the highest timestamp, from the newest segment on', async () => {
+test('a lookup of the highest timestamp searches each retained segment once, newest first', async () => {
   const { searched, lookup } = deletedReplicas(4)
   assert.equal((await findMaxTimestamp(lookup))?.offset, 3)
   assert.deepEqual(searched, [3, 2, 1])

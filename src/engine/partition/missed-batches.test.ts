@@ -15,7 +15,7 @@ const batch = (baseSequence: number, producerEpoch = 0): BatchHeader => ({
 
 const at = (nowMs: number, leaderEpoch = 3) => ({ nowMs, leaderEpoch: leaderEpoch as LeaderEpoch })
 
-test('what comes after a refused batch is refused until that one comes again', () => {
+test('batches that follow a refused batch are refused until the producer retries it', () => {
   const missed = new RefusedProducerBatches()
   missed.note(batch(0), at(0))
   missed.note(batch(14), at(0))
@@ -24,7 +24,7 @@ test('what comes after a refused batch is refused until that one comes again', (
   assert.equal(missed.isAfterMissed(batch(14), at(30)), false)
 })
 
-test('what was refused in the newest term is waited for, also where a refusal of an older one is remembered', () => {
+test('a refusal in the current leader epoch blocks later batches, even if an older one is remembered', () => {
   const missed = new RefusedProducerBatches()
   missed.note({ ...batch(0), producerId: 1 }, at(0, 3))
   missed.note(batch(0), at(10, 4))
@@ -34,7 +34,7 @@ test('what was refused in the newest term is waited for, also where a refusal of
   assert.equal(missed.isEmpty, true)
 })
 
-test('a new epoch, a minute, another leader, and producers without an id have nothing to wait for', () => {
+test('a refusal blocks no new producer or leader epoch, no plain producer, and nothing after a minute', () => {
   const missed = new RefusedProducerBatches()
   for (const [next, moment] of [
     [batch(14, 1), at(10)],
@@ -48,7 +48,7 @@ test('a new epoch, a minute, another leader, and producers without an id have no
   assert.equal(missed.isAfterMissed(plain, at(1)), false)
 })
 
-test('what was refused in another term is let go, and what was refused in this one is not', () => {
+test('a refusal is remembered during its leader epoch, and forgotten when the leadership ends', () => {
   const missed = new RefusedProducerBatches()
   missed.note(batch(0), at(0, 3))
   missed.follow(3 as LeaderEpoch)
@@ -57,7 +57,7 @@ test('what was refused in another term is let go, and what was refused in this o
   assert.ok(missed.isEmpty)
 })
 
-test('a marker is not missed, and takes the place of nothing that is', () => {
+test('a refused marker blocks no batch, and a marker neither waits for nor clears a refused batch', () => {
   const missed = new RefusedProducerBatches()
   missed.note(batch(-1), at(0))
   assert.equal(missed.isAfterMissed(batch(0), at(1)), false)
@@ -66,7 +66,7 @@ test('a marker is not missed, and takes the place of nothing that is', () => {
   assert.equal(missed.isAfterMissed(batch(14), at(4)), true)
 })
 
-test('sequences that have started over are later than those before', () => {
+test('sequence numbers that have wrapped around count as later than those before', () => {
   const missed = new RefusedProducerBatches()
   const nearEnd = 2 ** 31 - 8
   missed.note(batch(nearEnd), at(0))

@@ -5,7 +5,7 @@ import { OrderedQueue } from './ordered-queue.ts'
 
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 
-test('what is ready and has nobody before it is handed on at once', () => {
+test('a ready item at the head of the queue is delivered at once', () => {
   const queue = new OrderedQueue<number>()
   const seen: number[] = []
   for (let i = 0; i < 3; i++) queue.add(1, i, value => seen.push(value))
@@ -13,7 +13,7 @@ test('what is ready and has nobody before it is handed on at once', () => {
   assert.ok(queue.isEmpty)
 })
 
-test('everything is handed on once, in the order in which it came, whenever it becomes ready', async () => {
+test('every item is delivered once, in the order of arrival, whenever it becomes ready', async () => {
   const anyThing = fc.record({ isReady: fc.boolean(), afterTurns: fc.nat(4) })
   await fc.assert(
     fc.asyncProperty(fc.array(anyThing, { maxLength: 20 }), async things => {
@@ -37,7 +37,7 @@ test('everything is handed on once, in the order in which it came, whenever it b
   )
 })
 
-test('at its end all that waits is handed on as one thing, and nothing after it', async () => {
+test('ending the queue gives all waiting items the same final value, and delivers nothing later', async () => {
   const queue = new OrderedQueue<string>()
   const seen: string[] = []
   const first = Promise.withResolvers<string>()

@@ -66,7 +66,7 @@ const done = (checked: ValidationResult): Batch => {
 const errorsOf = (checked: ValidationResult) =>
   checked.error === 'NONE' ? [] : [checked.error, ...(checked.recordErrors ?? []).map(({ batchIndex }) => batchIndex)]
 
-test('only topics that are compacted, or name another codec, have their batches looked into', () => {
+test('batches need record validation only if the topic is compacted or requires another codec', () => {
   const plain = batchOf(three).header
   const gzipped = batchOf(three, packedAs('gzip')).header
   const asks = (given: Record<string, string>) =>
@@ -88,7 +88,7 @@ for (const [from, to] of [
   ['gzip', 'none'],
   ['zstd', 'gzip'],
 ] as const satisfies readonly (readonly [Codec, Codec])[]) {
-  test(`a batch of ${from} is stored as ${to}, its records and its header as they were`, async () => {
+  test(`a batch with codec ${from} is stored with ${to}, and keeps its records and header fields`, async () => {
     const before = batchOf(three, {
       ...(from === 'none' ? {} : packedAs(from)),
       ...{ producerId: 7, producerEpoch: 3, baseSequence: 11, maxTimestamp: now },
@@ -112,7 +112,7 @@ for (const [from, to] of [
   })
 }
 
-test('the levels are those of the topic, and the highest timestamp that of the records', async () => {
+test("recompression uses the topic's level, and takes the highest timestamp from the records", async () => {
   compute.levels = []
   const levels = { 'compression.gzip.level': '9', 'compression.zstd.level': '-7' }
   const records = [5, 30, 20].map(ms => ({ key: 'k', timestampMs: now + ms }))
@@ -126,7 +126,7 @@ test('the levels are those of the topic, and the highest timestamp that of the r
   assert.deepEqual(compute.levels, [9, -7])
 })
 
-test('pitfall 24, 25: a compacted topic refuses a batch for its records without a key, and says which', async () => {
+test('a compacted topic refuses a batch with records without a key, and lists those records', async () => {
   const compacted = settings({ 'cleanup.policy': 'compact' })
   const records = [{ key: 'a' }, { key: null, value: 'v' }, { key: '' }, { value: 'w' }]
   assert.deepEqual(errorsOf(validateRecordsInline(batchOf(records), compacted, now)), ['INVALID_RECORD', 1, 3])
@@ -139,7 +139,7 @@ test('pitfall 24, 25: a compacted topic refuses a batch for its records without 
   assert.equal(errorsOf(validateRecordsInline(many, compacted, now)).length, 101)
 })
 
-test('whoever has a batch looked into has the times of its records looked at', () => {
+test('record validation also checks the timestamp of each record', () => {
   const records = [0, 7_200_000, -1000].map(ms => ({ key: 'k', timestampMs: now + ms }))
   const rules = { 'cleanup.policy': 'compact', 'message.timestamp.before.max.ms': '500' }
   const batch = batchOf(records, { maxTimestamp: now })
@@ -150,7 +150,7 @@ test('whoever has a batch looked into has the times of its records looked at', (
   assert.equal(validateRecordsInline(timeless, settings(rules), now).error, 'NONE')
 })
 
-test('what does not decode, lies about its records or unfolds to too much is refused for good', async () => {
+test('a batch that is malformed, misstates its records or decompresses too large is refused for good', async () => {
   const gzip = settings({ 'compression.type': 'gzip' })
   const outcome = async (batch: Batch, rules = gzip) => errorsOf(await validateRecords(batch, rules, now, compute))
   const garbage = { codec: 'zstd', compress: () => Buffer.from('what is this') } as const
@@ -166,7 +166,7 @@ test('what does not decode, lies about its records or unfolds to too much is ref
   assert.deepEqual(await outcome(bomb), ['MESSAGE_TOO_LARGE'])
 })
 
-test('pitfall 22: limits are of the batch as it is stored', async () => {
+test('size limits apply to the batch as it is stored, after recompression', async () => {
   const uncompressed = { 'compression.type': 'uncompressed', 'max.message.bytes': '1000' }
   const batch = batchOf([{ key: 'a', value: 'v'.repeat(2000) }], packedAs('gzip'))
   assert.ok(batch.bytes.length < 1000)
@@ -179,7 +179,7 @@ test('pitfall 22: limits are of the batch as it is stored', async () => {
   assert.deepEqual(errorsOf(await validateRecords(long, settings(short), now, compute)), ['RECORD_LIST_TOO_LARGE'])
 })
 
-test('what goes wrong here is no fault of the producer, who tries again', async () => {
+test('an overload or shutdown during validation gives the producer a retriable error', async () => {
   const failing = (error: Error): Compute => ({ ...compute, decompress: () => Promise.reject(error) })
   const batch = batchOf(three, packedAs('gzip'))
   const zstd = settings({ 'compression.type': 'zstd' })

@@ -14,7 +14,7 @@ function start(ownDisk = disk(0xd3)) {
   return { cluster, census, clock, first: { topicId, index: 0 }, second: { topicId, index: 1 } }
 }
 
-test('a chain is gone through once, and again only when it or a node has changed', () => {
+test('the replication status of a segment chain is recomputed only when the chain or a node changes', () => {
   const { cluster, census, first, second } = start()
   cluster.roll(first)
   const [sealed, open] = cluster.partition(first).chain as [Segment, Segment]
@@ -30,7 +30,7 @@ test('a chain is gone through once, and again only when it or a node has changed
   assert.equal(census.of(record).missingBytes, 100_000)
 })
 
-test('a replica that a roll has left behind stops counting without a change of the metadata', () => {
+test('a replica that missed a seal leaves the ISR after a delay, without a metadata change', () => {
   const { cluster, census, clock, first } = start()
   cluster.roll(first, [1, 2])
   const isrAt = (now: number) => Object.assign(clock, { now }) && census.of(cluster.partition(first)).inSync.length

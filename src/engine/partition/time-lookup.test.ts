@@ -45,12 +45,12 @@ async function rig(compute: Compute = inlineCompute, disk = new MemoryDisk()) {
   }
 }
 
-describe('a look-up by time', () => {
+describe('a lookup by time', () => {
   for (const [how, options] of [
     ['plain', {}],
     ['compressed', gzipped],
   ] as const) {
-    it(`finds the new record behind an old one that the header alone counts (${how})`, async () => {
+    it(`finds a new record in a batch whose header states an older timestamp (${how})`, async () => {
       const { node, produce, at } = await rig()
       await using _ = node
       const now = Date.now()
@@ -63,7 +63,7 @@ describe('a look-up by time', () => {
       assert.equal(node.engine.topicByName('t')!.partitions[0]!.segments()[0]!.maxTimestamp, now)
     })
 
-    it(`finds records of a batch whose header has the first one's time (${how})`, async () => {
+    it(`finds the records of a batch whose header has the first record's timestamp (${how})`, async () => {
       const { node, produce, at } = await rig()
       await using _ = node
       const now = Date.now()
@@ -78,7 +78,7 @@ describe('a look-up by time', () => {
     })
   }
 
-  it('reads the seconds before the time only in a segment with compressed batches, also after restarts', async () => {
+  it('reads the preceding seconds only in a segment with compressed batches, also after restarts', async () => {
     const now = Date.now()
     for (const isCompressed of [false, true]) {
       let readBytes = 0
@@ -105,7 +105,7 @@ describe('a look-up by time', () => {
     }
   })
 
-  it('never answers behind a batch that unfolds to too much: its offset is the answer', async () => {
+  it('returns the offset of a batch that is too large to decompress, rather than skip it', async () => {
     const capped: Compute = {
       ...inlineCompute,
       decompress: (codec, bytes) => inlineCompute.decompress(codec, bytes, 10_000),
@@ -120,7 +120,7 @@ describe('a look-up by time', () => {
     assert.equal(await at(now - 10_000), 0)
   })
 
-  it('never answers behind a batch that is damaged either', async () => {
+  it('returns the offset of a corrupt batch, rather than skip it', async () => {
     const disk = new MemoryDisk()
     const now = Date.now()
     {
@@ -140,7 +140,7 @@ describe('a look-up by time', () => {
     assert.deepEqual([await at(now), await at(now + 1), await at(now + 2)], [0, 1, 2])
   })
 
-  it('is to be asked again when the thread died that read the batch', async () => {
+  it('returns a retriable error if the thread that decompressed the batch died', async () => {
     let isDying = true
     const dying: Compute = {
       ...inlineCompute,
@@ -161,24 +161,24 @@ describe('a look-up by time', () => {
   })
 })
 
-describe('a compressed batch whose header is far from now', () => {
+describe('a compressed batch whose header timestamp is far from now', () => {
   const old = Date.now() - 30 * dayMs
 
-  it('is refused when its records do not decode, as Kafka refuses all of these', async () => {
+  it('is refused if its records cannot be decoded, as in Kafka', async () => {
     const { node, produce } = await rig()
     await using _ = node
     const broken = { codec: 'gzip', compress: (plain: Buffer) => gzipSync(plain.subarray(1)) } as const
     assert.equal(await produce([{ timestampMs: old }], { compression: broken }), 'INVALID_RECORD')
   })
 
-  it('is refused for a record whose time the topic does not take, though the header hides it', async () => {
+  it('is refused for a record timestamp that is out of range, even if the header hides it', async () => {
     const { node, produce } = await rig()
     await using _ = node
     const records = [{ timestampMs: old }, { timestampMs: Date.now() + 2 * dayMs }]
     assert.equal(await produce(records, { ...gzipped, maxTimestamp: old }), 'INVALID_TIMESTAMP')
   })
 
-  it('is kept as if it were of now when it unfolds to more than is looked through', async () => {
+  it('is stored as if written now when it is too large to inspect', async () => {
     const capped: Compute = {
       ...inlineCompute,
       timesOf: (codec, bytes, stated) => inlineCompute.timesOf(codec, bytes, stated, 10),

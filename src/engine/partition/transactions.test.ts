@@ -23,7 +23,7 @@ async function whenEverywhere(cluster: EngineCluster, nodes: readonly number[]) 
 }
 
 describe('transactions of a partition', () => {
-  it('are the same for readers after every kill, seal and stop', async () => {
+  it('look the same to consumers after every kill, seal and stop', async () => {
     for (let seed = 1; seed <= 4; seed++) {
       const prng = new Prng(seed)
       const producers = new Producers()
@@ -54,7 +54,7 @@ describe('transactions of a partition', () => {
     }
   })
 
-  it('that were aborted roll their segment when the memory for them is full, and stay aborted', async () => {
+  it('that were aborted roll the segment when their list fills its memory, and stay aborted', async () => {
     for (const [cacheBytes, segments] of [
       [16 << 20, 1],
       [128 << 10, 2],
@@ -70,7 +70,7 @@ describe('transactions of a partition', () => {
     }
   })
 
-  it('that were aborted stay so where the seal file with their end is lost', async () => {
+  it('that were aborted stay aborted if the seal file of the segment with their marker is lost', async () => {
     const disk = new MemoryDisk()
     const life = mortalClock()
     const node = await startNode(disk, { clock: life.clock })
@@ -102,7 +102,7 @@ describe('transactions of a partition', () => {
     await producers.check(next, next.engine.topicByName('t')!.partitions[0]!)
   })
 
-  it('are told truly by ListOffsets and DescribeProducers', async () => {
+  it('are reported correctly by ListOffsets and DescribeProducers', async () => {
     await using node = await startNode(new MemoryDisk())
     const { engine, ask } = node
     await engine.createTopic({ name: 't', partitions: 1, replicationFactor: 1, configs: new Map() })
@@ -130,7 +130,7 @@ describe('transactions of a partition', () => {
     assert.deepEqual([await latest(0), await latest(1)], [4, 4])
   })
 
-  it('wake a reader of committed records when they end, and not before', async () => {
+  it('wake a waiting read_committed fetch when they end, and not before', async () => {
     await using node = await startNode(new MemoryDisk())
     const { engine, ask } = node
     await engine.createTopic({ name: 't', partitions: 1, replicationFactor: 1, configs: new Map() })
@@ -149,7 +149,7 @@ describe('transactions of a partition', () => {
     assert.deepEqual([told?.lastStableOffset, (told?.records?.length ?? 0) > 0], [3, true])
   })
 
-  it('are not ended by the marker of the transaction before', async () => {
+  it('are not ended by a repeated marker of the previous transaction', async () => {
     await using node = await startNode(new MemoryDisk())
     await node.engine.createTopic({ name: 't', partitions: 1, replicationFactor: 1, configs: new Map() })
     const partition = node.engine.topicByName('t')!.partitions[0]!
@@ -162,7 +162,7 @@ describe('transactions of a partition', () => {
     assert.equal(partition.openTransaction(7)?.firstOffset, 2)
   })
 
-  it('begin with sequence 0 where each has its own epoch, even if nobody knows the producer', async () => {
+  it('must begin with sequence 0 if each has its own epoch, even from an unknown producer', async () => {
     await using node = await startNode(new MemoryDisk())
     await node.engine.createTopic({ name: 't', partitions: 1, replicationFactor: 1, configs: new Map() })
     const partition = node.engine.topicByName('t')!.partitions[0]!
@@ -172,7 +172,7 @@ describe('transactions of a partition', () => {
     assert.equal((await partition.append(second, -1)).error, 'NONE')
   })
 
-  it('are known to whoever leads next, and read out of segments that others have', async () => {
+  it('are known to the next leader, and are read from segments on other nodes', async () => {
     await using cluster = await EngineCluster.start(4)
     const configs = [
       { name: 'tidelog.segment.records', value: '6' },
@@ -203,7 +203,7 @@ describe('transactions of a partition', () => {
     for (const id of [1, 2, 3, 4]) await producers.checkProducer(cluster.node(id).broker)
   })
 
-  it('are read out of the object store like from disks', async () => {
+  it('are read from the object store as they are from disk', async () => {
     const set = {
       'remote.log.manager.task.interval.ms': '20',
       'tidelog.store.metadata.ms': '100',
@@ -235,7 +235,7 @@ describe('transactions of a partition', () => {
     await producers.check(cluster.node(leader()), partition())
   })
 
-  it('are told by other nodes where the object store has lost them', async () => {
+  it('are read from other nodes if the object store has lost their segments', async () => {
     const store = new MemoryStore()
     const set = { 'remote.log.manager.task.interval.ms': '20', 'tidelog.store.metadata.ms': '100' }
     await using cluster = await EngineCluster.start(3, { store, set })

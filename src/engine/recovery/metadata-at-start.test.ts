@@ -17,8 +17,8 @@ async function startLong(store: MemoryStore): Promise<TieredNode> {
 
 const placeOf = ({ engine }: TieredNode) => engine.node.raft.snapshot?.index ?? 0
 
-describe('a clean stop of a node by itself', () => {
-  it('leaves a snapshot of the metadata where the next start would go through a long log, and else none', async () => {
+describe('a graceful stop of a standalone broker', () => {
+  it('writes a metadata snapshot only if the next start would replay a long log', async () => {
     const store = new MemoryStore()
     const first = await startLong(store)
     const { applied } = first.engine.node.raft
@@ -34,7 +34,7 @@ describe('a clean stop of a node by itself', () => {
     assert.equal(placeOf(third), left)
   })
 
-  it('is one on a full disk, too, and the next start goes through the log', async () => {
+  it('succeeds on a full disk without a snapshot, and the next start replays the log', async () => {
     const store = new MemoryStore()
     const first = await startLong(store)
     const { files } = first.disk
@@ -50,7 +50,7 @@ describe('a clean stop of a node by itself', () => {
   })
 })
 
-it('a member of a cluster has its snapshots without regard to starts', () => {
+it('only a standalone broker, not a cluster member, takes snapshots to speed up its start', () => {
   const raft = { applied: 1_000, snapshot: null } as Parameters<typeof startsSlowly>[0]['raft']
   assert.equal(startsSlowly({ isAlone: true, raft, metadata: new Metadata() }), true)
   assert.equal(startsSlowly({ isAlone: false, raft, metadata: new Metadata() }), false)

@@ -63,13 +63,13 @@ class Starting {
   }
 }
 
-it('damage begins none, and only leaves ids out', async () => {
+it('possible data loss begins no new cluster generation, and only skips producer ids', async () => {
   const alone = new Starting('')
   await alone.start(node(1), { ...inGeneration, mayHaveLost: true })
   assert.deepEqual(alone.proposed, ['allocateProducerIds'])
 })
 
-it('a restore warns if the cluster has groups, and a feature level at which their offsets stay', async () => {
+it('a restore warns if there are groups and the feature level cannot roll their offsets back', async () => {
   const warnings = []
   for (const [level, name] of [
     [recordedCuts - 1, '__consumer_offsets'],
@@ -86,7 +86,7 @@ it('a restore warns if the cluster has groups, and a feature level at which thei
   assert.deepEqual(warnings, [1, 0, 0])
 })
 
-it('a cluster that is put back begins one, however late its last node starts', async () => {
+it('a restored cluster begins one new generation, however late its last node starts', async () => {
   const all = new Starting('', '', '')
   const { metadata } = all.cluster
   for (const [round, proposed] of [
@@ -103,7 +103,7 @@ it('a cluster that is put back begins one, however late its last node starts', a
   }
 })
 
-it('nodes that are put back at the same moment begin one together', async () => {
+it('nodes that are restored at the same time begin one new generation together', async () => {
   const all = new Starting('', '', '')
   const { metadata } = all.cluster
   const segmentIdBefore = metadata.nextSegmentId
@@ -112,7 +112,7 @@ it('nodes that are put back at the same moment begin one together', async () => 
   assert.equal(metadata.nextSegmentId, segmentIdBefore + 1_000_000)
 })
 
-it('a node that is put back late looks at what was decided, however long nobody says that', async () => {
+it('a node that is restored late waits for current metadata, and begins no second generation', async () => {
   const all = new Starting('', '', '')
   const { metadata } = all.cluster
   const segmentIdBefore = metadata.nextSegmentId
@@ -127,7 +127,7 @@ it('a node that is put back late looks at what was decided, however long nobody 
   assert.deepEqual([asked, all.proposed, all.begun], [3, [], 1])
 })
 
-it('a life that could not be saved is known to the next start', async () => {
+it('a new generation that could not be saved is not begun again at the next start', async () => {
   const alone = new Starting('')
   const disk = new MemoryDisk()
   const store = { io: { disk }, whenRoom: <T>(task: () => Promise<T>) => task() }

@@ -41,7 +41,7 @@ function restoredWith(ends: readonly number[], complete = [1, 2, 3], silent = 0)
 }
 
 describe('a sealed segment after a restore', () => {
-  it('loses nothing while a node that has reported its replica is silent', async () => {
+  it('is not truncated while a node that has reported its replica does not respond', async () => {
     const { start, result } = restoredWith([0, 7, 3], [2, 3], 2)
     assert.deepEqual([await start(2), await start(3), result()], [true, false, [10, [3], []]])
   })

@@ -34,7 +34,7 @@ function partitionOf(segments: readonly Segment[]): Partition {
 const due = (facts: Partial<Segment>[], configs?: Record<string, string>) =>
   nextMerge(partitionOf(facts.map((one, i) => sealed(i, one))), rulesOf(configs))?.map(({ id }) => id)
 
-test('a run is merged when it cannot grow, and never across what a segment has only one of', () => {
+test('segments are merged once their range cannot grow, and never across an epoch, kind or limit', () => {
   assert.equal(due([{}, {}, {}, {}]), undefined)
   const borders = [
     { leaderEpoch: 1 },
@@ -58,7 +58,7 @@ test('a run is merged when it cannot grow, and never across what a segment has o
   assert.equal(due([{}, {}, {}, {}], { 'retention.ms': String(hourMs) }), undefined)
 })
 
-test('a segment waits until it is uploaded, and one in a shared object is rewritten by itself', () => {
+test('a segment is not merged before its upload, and one in a shared object is rewritten alone', () => {
   assert.equal(due([{}, { archive: [] }, { leaderEpoch: 1 as never }]), undefined)
   assert.deepEqual(due([{}, { archive: [{ object: 'b1-1-1-0', base: 10, end: 20 }] as never }]), [2])
 })
@@ -91,7 +91,7 @@ function steadyWriter(days: number, retentionMs: number) {
   return seen
 }
 
-test('5,000 thin partitions with a week of retention stay under 200,000 segments', t => {
+test('5,000 low-traffic partitions with a week of retention stay under 200,000 segments', t => {
   const { segmentsMax, rolls, merges, sources, rewrittenBytes, lateMsMax } = steadyWriter(30, 7 * dayMs)
   const { put, get } = pricesOf(amazonsPrices).request
   // Each new object is read back. A small one is read with one request.

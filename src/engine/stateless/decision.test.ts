@@ -43,7 +43,7 @@ for (const [states, expected] of [
   ['fenced! fenced! fenced!', 'wait wait wait'],
   ['empty ordinary ordinary', 'refuse'],
 ] as const) {
-  test(`${states}: ${expected}`, () => {
+  test(`nodes in the states "${states}" decide "${expected}"`, () => {
     const decisions = expected.split(' ').map((one, i) => (one === '-' ? one : decisionOf(i + 1, states)))
     assert.equal(decisions.join(' '), expected)
   })
@@ -55,18 +55,18 @@ test('a restart waits for nodes that are not founders to connect; a new cluster 
   assert.equal(decisionOf(1, 'empty! empty! -', { stored: null }), 'wait')
 })
 
-test('a restart waits until the store is silent; a join does not', () => {
+test('a restart waits until writes to the object store have stopped; a join does not', () => {
   assert.equal(decisionOf(1, 'empty! empty! empty!', { isSilent: false }), 'wait')
   assert.equal(decisionOf(1, 'fenced empty led', { isSilent: false }), 'join')
 })
 
-test('a controller of an earlier era is not joined, and one that the store lacks means a wrong store', () => {
+test('a node joins no controller of an earlier era, and refuses one that the object store does not know', () => {
   assert.equal(decisionOf(1, 'empty!', { neighbors: [neighbor(2, 'led', 3), neighbor(3, 'empty!')] }), 'wait')
   assert.equal(decisionOf(1, 'empty', { neighbors: [neighbor(2, 'led', 5)] }), 'refuse')
   assert.equal(decisionOf(1, 'empty led', { stored: null }), 'refuse')
 })
 
-test('whichever founders were removed, the two sides of a partition do not both restart the cluster', () => {
+test('whichever founders were removed, at most one side of a network partition restarts the cluster', () => {
   const founders = [1, 2, 3, 4, 5] as NodeId[]
   const subset = (bits: number) => founders.filter(id => bits & (1 << (id - 1)))
   for (let gone = 0; gone < 32; gone++) {

@@ -26,8 +26,8 @@ async function whenClean(node: TieredNode): Promise<void> {
   while (node.engine.node.metadata.condemned.size > 0) await sleep(machineClock, 1)
 }
 
-describe('what is condemned', () => {
-  it('is deleted when the log start has passed it, and nothing else is', async () => {
+describe('the cleanup of the object store', () => {
+  it('deletes the objects below the log start, and no others', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store, undefined, { topic: { 'file.delete.delay.ms': '0' } })
     await history(node)
@@ -44,7 +44,7 @@ describe('what is condemned', () => {
     assert.deepEqual(node.problems, [])
   })
 
-  it('is all of a topic that is deleted, also what the metadata never came to know', async () => {
+  it('deletes all objects of a deleted topic, also those that the metadata never recorded', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store)
     await history(node, 2)
@@ -56,7 +56,7 @@ describe('what is condemned', () => {
     assert.deepEqual(objectsIn(store), [])
   })
 
-  it('is nothing that another program has put into the folder of a deleted topic', async () => {
+  it('keeps objects that another program put under the prefix of a deleted topic', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store)
     await history(node, 2)
@@ -73,7 +73,7 @@ describe('what is condemned', () => {
     )
   })
 
-  it('stays as long as a copy of the metadata names it, or where the cluster was restored elsewhere, or is not deleted', async () => {
+  it('keeps objects while a snapshot names them or the cluster is fenced, and retries failed deletes', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store, undefined, {
       set: { 'remote.log.manager.task.interval.ms': '3600000' },
@@ -136,7 +136,7 @@ describe('what is condemned', () => {
     assert.deepEqual([objectsIn(store).length, condemned.size], [1, 0], 'another life tries again')
   })
 
-  it('is looked through once at a look, however much it is', async () => {
+  it('lists the topics once per pass, however many objects are to be deleted', async () => {
     await using node = await startTiered(new MemoryStore(), undefined, {
       set: { 'remote.log.manager.task.interval.ms': '3600000' },
     })

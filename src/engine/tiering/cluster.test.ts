@@ -61,8 +61,8 @@ async function readAll(partition: PartitionStore): Promise<string[]> {
   return values
 }
 
-describe('the archive of a cluster', () => {
-  it('has each segment once; then no disk needs it, and every node reads it', async () => {
+describe('tiered storage in a cluster', () => {
+  it('uploads each segment once; then the disks release it, and every node can read it', async () => {
     const store = new MemoryStore()
     const { cluster, writeSegment, chain, partitionAt } = await start(store)
     await using _ = cluster
@@ -79,7 +79,7 @@ describe('the archive of a cluster', () => {
     }
   })
 
-  it('is all that a node needs of old segments to which a partition moves', async () => {
+  it('spares the new node of a reassigned partition from copying released segments', async () => {
     const { cluster, writeSegment, chain, partitionAt } = await start(new MemoryStore(), 'true', 4)
     await using _ = cluster
     const names = ['a', 'b', 'c', 'd']
@@ -101,7 +101,7 @@ describe('the archive of a cluster', () => {
     )
   })
 
-  it('goes on when the node is gone that uploaded', async () => {
+  it('continues when the uploading node fails', async () => {
     const store = new MemoryStore()
     /** Of the first segment. */
     const uploads = new Set<string>()
@@ -125,7 +125,7 @@ describe('the archive of a cluster', () => {
   })
 
   for (const change of ['another node leads the partition', 'the controller is gone'] as const) {
-    it(`does not upload again what is on its way when ${change}`, async () => {
+    it(`does not repeat an upload in progress when ${change}`, async () => {
       const store = new MemoryStore()
       const { promise: held, resolve: letGo } = Promise.withResolvers<void>()
       const uploads: string[] = []
@@ -162,7 +162,7 @@ describe('the archive of a cluster', () => {
     })
   }
 
-  it('has the work of a busy partition done by all nodes that have it', async () => {
+  it('spreads the uploads of one partition over all its replicas', async () => {
     const store = new MemoryStore()
     const { cluster, writeSegment, chain } = await start(store, 'false')
     await using _ = cluster
@@ -177,7 +177,7 @@ describe('the archive of a cluster', () => {
     assert.deepEqual(uploaders.sort(), ['p1', 'p1', 'p2', 'p2', 'p3', 'p3'])
   })
 
-  it('takes from another node what is damaged on the disk of the one that uploads', async () => {
+  it('reads from another node the batches that are corrupt on the uploading node', async () => {
     const { cluster, writeSegment, chain, leader, partitionAt } = await start(new MemoryStore(), 'false')
     await using _ = cluster
     // More than the cache has: what is read comes from the files.
@@ -199,7 +199,7 @@ describe('the archive of a cluster', () => {
     )
   })
 
-  it('waits for a node that has what is damaged here, rather than leave it out', async () => {
+  it('waits for another replica rather than upload a segment without its corrupt batches', async () => {
     const store = new MemoryStore()
     const never = { ...set, 'remote.log.manager.task.interval.ms': '3600000' }
     await using cluster = await EngineCluster.start(3, { store, set: never })

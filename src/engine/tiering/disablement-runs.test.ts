@@ -67,8 +67,8 @@ async function start(configs: Readonly<Record<string, string>>) {
 
 const leaving = { 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' }
 
-describe('a topic that leaves the object store', () => {
-  it('does so when its owner gives up what lies only there', async () => {
+describe('a topic whose tiering is disabled', () => {
+  it('needs remote.log.delete.on.disable=true if some records are only in the object store', async () => {
     const { cluster, partition, chain, objects, alter, write } = await start({})
     await using _ = cluster
     assert.equal((await alter({ 'remote.storage.enable': 'true', 'local.retention.ms': '0' }))?.errorCode, 0)
@@ -86,7 +86,7 @@ describe('a topic that leaves the object store', () => {
     assert.equal(partition.logStartOffset, 2)
   })
 
-  it('leaves there what its disk has lost, and says so', async () => {
+  it('keeps the objects of segments that its disk has lost', async () => {
     const { cluster, engine, disk, id, chain, objects, alter, write, offsets } = await start({
       'remote.storage.enable': 'true',
     })
@@ -106,7 +106,7 @@ describe('a topic that leaves the object store', () => {
     assert.deepEqual(await offsets(), [0, 1, 2, 3])
   })
 
-  it('does not keep anybody from going back to the program before, where it had left under that', async () => {
+  it('keeps its objects and the feature level if an earlier release disabled it, to allow a downgrade', async () => {
     const { cluster, engine, id, chain, objects, write } = await start({ 'remote.storage.enable': 'true' })
     await using _ = cluster
     for (const value of ['0', '1']) await write('a', value)
@@ -121,7 +121,7 @@ describe('a topic that leaves the object store', () => {
     assert.equal(objects(), 2)
   })
 
-  it('stays while a node has a program that cannot forget what the store has of it', async () => {
+  it('stays tiered until all nodes are upgraded', async () => {
     const { cluster, engine, chain, objects, alter, write } = await start({ 'remote.storage.enable': 'true' })
     await using _ = cluster
     for (const value of ['0', '1']) await write('a', value)
@@ -136,7 +136,7 @@ describe('a topic that leaves the object store', () => {
     await cluster.until('nothing of it is left there', () => objects() === 0)
   })
 
-  it('is compacted from then on, and nothing of it stays there', async () => {
+  it('can be compacted from then on, and its objects are deleted', async () => {
     const { cluster, partition, chain, objects, alter, write } = await start({ 'remote.storage.enable': 'true' })
     await using _ = cluster
     for (const value of ['0', '1', '2']) await write('a', value)
@@ -150,7 +150,7 @@ describe('a topic that leaves the object store', () => {
   })
 })
 
-it('a round of compaction that outlasts it leaves a topic alone that goes to the object store', async () => {
+it('a compaction round is discarded if its topic became tiered in the meantime', async () => {
   const { cluster, engine, disk, id, chain, alter, write } = await start({
     'cleanup.policy': 'compact',
     'min.cleanable.dirty.ratio': '0',

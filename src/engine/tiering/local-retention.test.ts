@@ -65,7 +65,7 @@ async function startQuiet(options: TieredNodeOptions, disk?: MemoryDisk) {
 describe('local retention', () => {
   const topic = { 'local.retention.ms': '0' }
 
-  it('takes all but the newest sealed segment from the disk, and every record is still read', async () => {
+  it('deletes all but the newest sealed segment from the disk, and every record stays readable', async () => {
     const node = await startTiered(new MemoryStore(), undefined, { topic })
     await writeSegments(node, 4)
     const before = await node.readAll()
@@ -81,7 +81,7 @@ describe('local retention', () => {
     assert.equal(segmentFiles(node.disk).length, 1)
   })
 
-  it('takes nothing by age while the clock of the node is wrong', async () => {
+  it('deletes nothing by age while the clock of the node is wrong', async () => {
     const { node, upload, release } = await startQuiet({ topic })
     await using _ = node
     await writeSegments(node, 3)
@@ -92,7 +92,7 @@ describe('local retention', () => {
     assert.equal(released(node.chain()), 2)
   })
 
-  it('waits until a copy of the metadata in the store says that it is there', async () => {
+  it('keeps a segment until a metadata snapshot in the object store lists it as uploaded', async () => {
     const { node, upload, release } = await startQuiet({ topic })
     await using _ = node
     await writeSegments(node, 3)
@@ -105,7 +105,7 @@ describe('local retention', () => {
     assert.equal(released(node.chain()), 2)
   })
 
-  it('keeps the files of a segment whose object has gone since it was put, until the store has it anew', async () => {
+  it('keeps the files of a segment whose object has disappeared, until it is uploaded again', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store, undefined, { set: { 'tidelog.store.scrub.days': '0' } })
     await writeSegments(node, 4)
@@ -133,7 +133,7 @@ describe('local retention', () => {
     assert.ok((await node.readAll()).equals(before))
   })
 
-  it('keeps as many bytes as the topic says', async () => {
+  it('keeps local.retention.bytes on the disk', async () => {
     const { node, upload, release } = await startQuiet({ topic: { 'local.retention.bytes': '7000' } })
     await using _ = node
     await writeSegments(node, 5)
@@ -143,7 +143,7 @@ describe('local retention', () => {
     assert.equal(released(node.chain()), 2)
   })
 
-  it('keeps all where the topic says nothing of the disk', async () => {
+  it('keeps everything if the topic sets no local retention', async () => {
     const { node, upload, release } = await startQuiet({})
     await using _ = node
     await writeSegments(node, 3)
@@ -153,7 +153,7 @@ describe('local retention', () => {
   })
 
   for (const configs of [{ ...topic, 'remote.storage.enable': 'false' }, { 'local.retention.ms': '3600000' }, {}]) {
-    it(`takes nothing more once the configs are ${JSON.stringify(configs)}`, async () => {
+    it(`deletes nothing more once the configs are ${JSON.stringify(configs)}`, async () => {
       const { node, upload, releaseWhile, release } = await startQuiet({ topic })
       await using _ = node
       await writeSegments(node, 4)
@@ -165,7 +165,7 @@ describe('local retention', () => {
     })
   }
 
-  it('never takes the files of a segment that is damaged: the store has less', async () => {
+  it('never deletes the files of a corrupt segment, because its upload is incomplete', async () => {
     const { node: first, sealed } = await startQuiet({ topic: { 'remote.storage.enable': 'false' } })
     await writeSegments(first, 3)
     await sealed()
@@ -184,7 +184,7 @@ describe('local retention', () => {
     )
   })
 
-  it('goes on after a kill before the files are gone', async () => {
+  it('finishes deleting files after a kill', async () => {
     const store = new MemoryStore()
     const first = await startTiered(store, undefined, { topic, set: { 'log.segment.delete.delay.ms': '3600000' } })
     await writeSegments(first, 4)
@@ -198,7 +198,7 @@ describe('local retention', () => {
     assert.equal(segmentFiles(disk).length, 1)
   })
 
-  it('lets a topic leave the store only with a word about the records that lie there alone', async () => {
+  it('makes remote.log.delete.on.disable=true necessary to disable tiering once it has deleted files', async () => {
     const { node, upload, release } = await startQuiet({ topic })
     await using _ = node
     await writeSegments(node, 3)

@@ -119,7 +119,7 @@ async function restored(
 const [aborted, committed, goesOn, forgotten, endsLater] = [1, 2, 3, 4, 5]
 
 for (const count of [1, 3]) {
-  test(`where ${count} segments with markers are lost, transactions ended as their coordinators say, else with an abort`, async () => {
+  test(`with ${count} lost segments of markers, transactions end as their coordinators say, or abort`, async () => {
     const ends = [marker(aborted, false), marker(committed, true), marker(forgotten, false)]
     const story = {
       producers: [aborted, committed, goesOn, forgotten, endsLater],
@@ -155,12 +155,16 @@ for (const count of [1, 3]) {
 const [again, raised] = [{ coordinatorEpoch: 1 }, { producerEpoch: 1, transactionVersion: 2 }]
 const markersBehind: readonly (readonly [what: string, lost: Step, behind: Step])[] = [
   ['the next transaction was committed, without records there', marker(1, false), marker(1, true)],
-  ['the same by the producer’s next life', marker(1, false), marker(1, true, { producerEpoch: 1 })],
-  ['its coordinator began anew and aborted it again', marker(1, false), marker(1, false, again)],
-  ['the same with transaction.version 2', marker(1, false, raised), marker(1, false, { ...raised, ...again })],
+  [
+    'the next transaction was committed in a new producer epoch',
+    marker(1, false),
+    marker(1, true, { producerEpoch: 1 }),
+  ],
+  ['a new coordinator aborted it again', marker(1, false), marker(1, false, again)],
+  ['aborted again with transaction.version 2', marker(1, false, raised), marker(1, false, { ...raised, ...again })],
 ]
 for (const [what, lost, behind] of markersBehind) {
-  test(`what was aborted in a lost segment stays so with a marker behind that: ${what}`, async () => {
+  test(`a transaction aborted in a lost segment stays aborted despite a later marker: ${what}`, async () => {
     const found = await restored({ producers: [1], lost: [[lost]], behind: [behind] }, [], [[0, 3]])
     assert.deepEqual(found.aborted, [[[1, 0]]])
   })

@@ -83,8 +83,8 @@ class Incarnation {
 
 const copiesIn = async (store: MemoryStore) => (await listMetadata(store, clusterId)).snapshots
 
-describe('copies of the metadata', () => {
-  it('are put before anything else is done in the store, then when something has changed; three stay', async () => {
+describe('metadata snapshots in the object store', () => {
+  it('are uploaded before any other use of the store, then after changes; three are kept', async () => {
     const { store, cluster } = new StoredCluster()
     const lifetime = new Incarnation(store, cluster.metadata)
     assert.equal(lifetime.snapshots.isOpen, false)
@@ -134,7 +134,7 @@ describe('copies of the metadata', () => {
     })
   }
 
-  it('are made at a clean stop of what changed just before, and say how far the store was checked', async () => {
+  it("include the last changes and the scrubber's position after a graceful stop", async () => {
     const { store, cluster } = new StoredCluster()
     const lifetime = new Incarnation(store, cluster.metadata)
     await lifetime.run(200)
@@ -151,7 +151,7 @@ describe('copies of the metadata', () => {
     assert.deepEqual(next.snapshots.scrubbed, { next: 7, atMs: 1234 })
   })
 
-  it('say which segments may leave the disk, once they were read back', async () => {
+  it('allow a segment to leave the disk only once they were read back', async () => {
     const stored = new StoredCluster()
     const lifetime = new Incarnation(stored.store, stored.cluster.metadata)
     await lifetime.run(200)
@@ -169,7 +169,7 @@ describe('copies of the metadata', () => {
     assert.equal(lifetime.snapshots.saysUploaded(stored.partition, segment), true)
   })
 
-  it('are made until all of them do without what is to be deleted', async () => {
+  it('are uploaded until none of them references the objects that are to be deleted', async () => {
     const { store, cluster } = new StoredCluster()
     const lifetime = new Incarnation(store, cluster.metadata)
     await lifetime.run(200)
@@ -184,7 +184,7 @@ describe('copies of the metadata', () => {
     assert.equal(await lifetime.snapshots.checkAgain(), true)
   })
 
-  it('end when the cluster was restored elsewhere, and the restored one goes on', async () => {
+  it('stop when the cluster has been restored somewhere else', async () => {
     const { store, cluster } = new StoredCluster()
     const lifetime = new Incarnation(store, cluster.metadata)
     await lifetime.run(200)
@@ -203,7 +203,7 @@ describe('copies of the metadata', () => {
     assert.equal(store.objects.size, before)
   })
 
-  it('find out an older directory, by the lives or the commands that it does not know', async () => {
+  it('reveal an outdated data directory by the incarnations or commands that it does not know', async () => {
     const { store, cluster } = new StoredCluster()
     await new Incarnation(store, cluster.metadata, 7).run(200)
     const sameIncarnation = new Incarnation(store, cluster.metadata, 7)
@@ -219,7 +219,7 @@ describe('copies of the metadata', () => {
     assert.equal(behind.isOlder, true)
   })
 
-  it('find it out also when the older directory has come as far by itself, and in every later life of it', async () => {
+  it('reveal an outdated data directory even after it has applied more commands, and at every restart', async () => {
     const { store, cluster } = new StoredCluster()
     const newer = new Incarnation(store, cluster.metadata)
     await newer.run(200)
@@ -236,7 +236,7 @@ describe('copies of the metadata', () => {
     assert.equal((await copiesIn(store)).length, 1)
   })
 
-  it('go on from an older directory where that is accepted, and its newer life ends', async () => {
+  it('continue from an outdated data directory if the operator accepts it, and fence the newer one', async () => {
     const { store, cluster } = new StoredCluster()
     const newer = new Incarnation(store, cluster.metadata, 7)
     await newer.run(200)
@@ -269,7 +269,7 @@ describe('copies of the metadata', () => {
     )
   })
 
-  it('find out an emptied bucket, also under a node that runs', async () => {
+  it('reveal an emptied bucket, also while the node runs', async () => {
     const stored = new StoredCluster()
     const segment = stored.roll()
     stored.note(segment, (await stored.upload(segment, 0, 10)).range)
@@ -287,7 +287,7 @@ describe('copies of the metadata', () => {
     assert.equal(stored.store.objects.size, 0, 'and so does the next start')
   })
 
-  it('are left to the leader; who follows does nothing in the store before one is there, as his may be another place', async () => {
+  it('are uploaded only by the controller; other nodes use the store only once they find one there', async () => {
     const { store, cluster } = new StoredCluster()
     const lifetime = new Incarnation(store, cluster.metadata)
     lifetime.isLeader = false

@@ -7,7 +7,7 @@ import { ManualClock } from '../../sim/testing/clock.ts'
 
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 
-it('whoever shares a pace has so many bytes a second together', async () => {
+it('callers that share a rate limiter stay within its bytes per second together', async () => {
   const clock = new ManualClock()
   const lifetime = new ServiceLifetime(clock)
   const pace = new ByteRateLimiter(
@@ -40,7 +40,7 @@ it('whoever shares a pace has so many bytes a second together', async () => {
   assert.equal(clock.pendingTimers, 0)
 })
 
-it('a rate that is raised ends a wait that began under a lower one', async () => {
+it('raising the rate ends a wait that began under the lower rate', async () => {
   const clock = new ManualClock()
   const lifetime = new ServiceLifetime(clock)
   let rate = 1
@@ -61,7 +61,7 @@ it('a rate that is raised ends a wait that began under a lower one', async () =>
   assert.equal(isTaken, true)
 })
 
-it('without a limit nobody waits', async () => {
+it('without a limit no caller waits', async () => {
   const clock = new ManualClock()
   const lifetime = new ServiceLifetime(clock)
   const pace = new ByteRateLimiter(

@@ -49,7 +49,7 @@ async function restored(store: MemoryStore): Promise<MemoryDisk> {
 }
 
 describe('idempotent producers, after their disk was lost', () => {
-  it('store nothing twice that came back, and go on behind what did not', async () => {
+  it('have retries of restored batches deduplicated, and can continue after lost batches', async () => {
     const store = new MemoryStore()
     let disk = await restored(store)
     {
@@ -77,7 +77,7 @@ describe('idempotent producers, after their disk was lost', () => {
     assert.equal(await send(node, 8, 4), 11)
   })
 
-  it('wait for a store that is away, also over a restart, and are not forgotten', async () => {
+  it('wait for an unavailable object store, also across a restart, and keep their state', async () => {
     const store = new MemoryStore()
     let disk = await restored(store)
     store.before = (request, key) => {

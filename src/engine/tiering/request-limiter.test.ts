@@ -7,7 +7,7 @@ import { type BackgroundUse, StoreRequestLimiter } from './request-limiter.ts'
 
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 
-it('eight requests of the background are under way, and the most urgent that waits comes next', async () => {
+it('at most eight background requests to the store run at once, and the most urgent goes next', async () => {
   const lifetime = new ServiceLifetime(new ManualClock())
   const gate = new StoreRequestLimiter(lifetime)
   const begun: BackgroundUse[] = []

@@ -3,8 +3,8 @@ import { describe, it } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
 import { MemoryStore, startTiered } from './testing/tiering.ts'
 
-describe('what groups keep in records', () => {
-  it('begins anew only where the store has it, and a copy of the metadata there says so', async () => {
+describe("the wait for a coordinator's rewritten state to reach the object store", () => {
+  it('ends only when the records are uploaded and a metadata snapshot lists them', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store)
     const { topicId, index } = node.partition
@@ -27,7 +27,7 @@ describe('what groups keep in records', () => {
     assert.equal(isStored, true)
   })
 
-  it('does not wait without a store, and no longer than the node', async () => {
+  it('ends at once without an object store, and fails when the node stops', async () => {
     await using plain = await startTiered(null)
     const { topicId, index } = plain.partition
     assert.equal(await plain.engine.history.whenStored({ topicId, index }), true)

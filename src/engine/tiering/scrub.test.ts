@@ -15,8 +15,8 @@ import { MemoryStore, startTiered } from './testing/tiering.ts'
 const dayMs = 86_400_000
 const open = { isOpen: true, checkAgain: async () => true }
 
-describe('the scrubber', () => {
-  it('reads everything once in its time, says what is damaged or gone, and mends it while a copy is left', async () => {
+describe('the scrubber of the object store', () => {
+  it('reads every object once per period, and repairs corrupt or missing ones from a replica', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store)
     for (let i = 0; i < 4; i++) {
@@ -67,7 +67,7 @@ describe('the scrubber', () => {
     ['last record', () => 750_000],
     ['directory', (bytes: Buffer) => bytes.length - 70],
   ] as const) {
-    it(`leaves an object whose ${what} is damaged where it is when the disk has lost what else is in it`, async () => {
+    it(`keeps an object whose ${what} is corrupt if no replica is left to repair it from`, async () => {
       const store = new MemoryStore()
       const options = { set: { 'tidelog.store.object.bytes': String(1 << 20) } }
       const isObject = (key: string) => parsePartitionKey(key) !== null
@@ -101,7 +101,7 @@ describe('the scrubber', () => {
     })
   }
 
-  it('checks as many at a look as are due since the one before, and says when that takes longer than it may', async () => {
+  it('verifies the objects that are due in each pass, and warns if it cannot keep its schedule', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store)
     for (let i = 0; i < 12; i++) {
@@ -143,7 +143,7 @@ describe('the scrubber', () => {
     )
   })
 
-  it('goes on in the next life where the one before it was', async () => {
+  it('resumes at its previous position after a restart', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store)
     for (let i = 0; i < 4; i++) {
@@ -170,7 +170,7 @@ describe('the scrubber', () => {
     assert.deepEqual([...new Set(read)], [...keys.slice(2), ...keys.slice(0, 2)])
   })
 
-  it('mends out of the copy of another node', async () => {
+  it('repairs an object from the replica of another node', async () => {
     const store = new MemoryStore()
     const set = { 'remote.log.manager.task.interval.ms': '20', 'tidelog.store.metadata.ms': '100' }
     await using cluster = await EngineCluster.start(2, { store, set })

@@ -101,8 +101,8 @@ class Swept extends TestCluster {
   }
 }
 
-describe('an orphan', () => {
-  it('is what nobody names, of a life that is over, below what is archived without a gap', () => {
+describe('an orphaned object', () => {
+  it('is one that the metadata does not reference and that no upload, repair or restore may need', () => {
     const c = new Swept()
     const orphans = () => new OrphanDetector(c.metadata)
     const has = (object: string, base: number) => orphans().has(parsePartitionKey(c.key(object, base))!)
@@ -123,7 +123,7 @@ describe('an orphan', () => {
   })
 })
 
-it('a sweep whose checks are rare takes several folders in each, so that orphans are erased in time', async () => {
+it('an orphan sweep that runs rarely covers several prefixes each time, to erase orphans in time', async () => {
   const c = new Swept()
   await c.put(c.key('p1-1-7', 0))
   c.bucket.clockAheadMs = dayMs
@@ -144,7 +144,7 @@ async function stopped(): Promise<Swept> {
   return c
 }
 
-describe('the sweep', () => {
+describe('the orphan sweep', () => {
   it('deletes nothing while the clock of its node is wrong', async () => {
     const c = new Swept()
     await c.put(c.key('p1-1-7', 0))
@@ -158,7 +158,7 @@ describe('the sweep', () => {
     assert.deepEqual(c.left, [])
   })
 
-  it('counts first, then deletes orphans that are old, and nothing else', async () => {
+  it('only counts in its first round, then deletes old orphans and nothing else', async () => {
     const c = new Swept()
     const [orphan, foreign] = [c.key('p1-1-7', 0), `${c.key('p1-1-7', 0)}.txt`]
     const another = orphan.replace(clusterId, 'd'.repeat(32))
@@ -186,7 +186,7 @@ describe('the sweep', () => {
     assert.deepEqual(next.problems, [])
   })
 
-  it('keeps what may have replaced a missing object, until its records are given up', async () => {
+  it('keeps an object that may have replaced a missing one, until the records are given up', async () => {
     const c = new Swept()
     const merged = c.key(`p1-1-${firstRepairNumber}`, 0)
     await c.put(merged)
@@ -211,7 +211,7 @@ describe('the sweep', () => {
     assert.deepEqual(c.left, [], 'the sweep does not end at the gap')
   })
 
-  it('goes on where it has stopped, also when it is at another folder while somebody allows it', async () => {
+  it('resumes when an operator allows it, even if it is at another prefix at that moment', async () => {
     const c = await stopped()
     const underWay = c.round()
     c.sweeper.goOn()
@@ -219,7 +219,7 @@ describe('the sweep', () => {
     assert.deepEqual(c.left, [])
   })
 
-  it('stops where it would delete much, until somebody allows it', async () => {
+  it('stops before it deletes many objects, until an operator allows it', async () => {
     const c = await stopped()
     assert.match(c.problems.join(), /^101 of 103 objects in a folder/)
     assert.notEqual(c.sweeper.figures.stopped, null)

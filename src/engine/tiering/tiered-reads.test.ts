@@ -43,8 +43,8 @@ const isObject = (key: string) => parsePartitionKey(key) !== null
 const readAt = (node: TieredNode, from: number) =>
   node.partition.read({ from: from as Offset, bytesMax: 1 << 20, minOne: true })
 
-describe('records that lie only in the store', () => {
-  it('are read like any others, byte for byte, and after a restart', async () => {
+describe('records that are only in the object store', () => {
+  it('are read byte for byte like local ones, also after a restart', async () => {
     const store = new MemoryStore()
     const { node, before } = await released(store)
     assert.ok((await node.readAll()).equals(before))
@@ -57,7 +57,7 @@ describe('records that lie only in the store', () => {
     assert.deepEqual(again.problems, [])
   })
 
-  it('are found by their time, and cost no request to say about when they were written', async () => {
+  it('are found by timestamp, and their approximate time costs no request to the store', async () => {
     const store = new MemoryStore()
     const { node } = await released(store)
     await using _ = node
@@ -75,7 +75,7 @@ describe('records that lie only in the store', () => {
     assert.equal(await node.partition.findByTime(latest.timestampMs + 1), null)
   })
 
-  it('are found although their files leave the disk while a look-up is under way', async () => {
+  it('can be searched by time while their local files are being deleted', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store)
     await writeSegments(node)
@@ -99,7 +99,7 @@ describe('records that lie only in the store', () => {
     assert.equal(await pending, null)
   })
 
-  it('are late while the store is slow, and there when it has answered', async () => {
+  it('give an empty read while the store is slow, and are returned once it has responded', async () => {
     const store = new MemoryStore()
     const { node } = await released(store, { set: { 'remote.fetch.max.wait.ms': '20' } })
     await using _ = node
@@ -113,7 +113,7 @@ describe('records that lie only in the store', () => {
     there.release?.()
   })
 
-  it('that are damaged are said to be, and never passed over', async () => {
+  it('give CORRUPT_MESSAGE if they are corrupt, and are never skipped', async () => {
     const store = new MemoryStore()
     const { node } = await released(store)
     await using _ = node
@@ -128,7 +128,7 @@ describe('records that lie only in the store', () => {
     assert.match(node.problems.join(), /offsets 4 to 7 of t-0 cannot be read from the object store/)
   })
 
-  it('go when retention or DeleteRecords passes them', async () => {
+  it('are deleted when retention or DeleteRecords passes them', async () => {
     const store = new MemoryStore()
     const { node } = await released(store)
     await using _ = node
@@ -144,7 +144,7 @@ describe('records that lie only in the store', () => {
     assert.equal(node.partition.logStartOffset, segments * batches)
   })
 
-  it('are late, and no error, when the store is away for a moment', async () => {
+  it('give an empty read, not an error, while the store is briefly unavailable', async () => {
     const store = new MemoryStore()
     const { node } = await released(store, { set: { 'remote.fetch.max.wait.ms': '5' } })
     await using _ = node

@@ -22,8 +22,8 @@ function shares(due: readonly DueSegment[], said: readonly (Said | null)[] = [{}
   return ids.map(id => found.get(id))
 }
 
-describe('uploads are shared out', () => {
-  it('to the complete copy on the node with fewest bytes to upload', () => {
+describe('uploads are assigned', () => {
+  it('to the node with a complete replica and the fewest bytes to upload', () => {
     assert.deepEqual(shares([segment(1, [1, 2, 3], 250), ...[2, 3, 4, 5].map(id => segment(id))]), [
       [1],
       [2, 4],
@@ -32,23 +32,23 @@ describe('uploads are shared out', () => {
     assert.deepEqual(shares([segment(1, [3, 2]), segment(2, [3]), segment(3, [])]), [[], [], [1, 2]])
   })
 
-  it('and stay with who has the order, which counts as his work; of two who have it one keeps it', () => {
+  it('to the node that already has them, count as its load, and go to only one of two such nodes', () => {
     const due = [1, 2, 3].map(id => segment(id))
     assert.deepEqual(shares(due, [{ ordered: [2, 3, 9] }, { ordered: [3] }, {}]), [[2, 3], [1], []])
   })
 
-  it('anew where that one has failed, or has no complete copy any more', () => {
+  it('to another node if the first has failed or no longer has a complete replica', () => {
     assert.deepEqual(shares([segment(1)], [{ ordered: [1], postponed: [1] }, {}, {}]), [[], [1], []])
     assert.deepEqual(shares([segment(1, [3])], [{ ordered: [1] }, {}, {}]), [[], [], [1]])
     assert.deepEqual(shares([segment(1, [1])], [{ postponed: [1] }, {}, {}]), [[], [], []])
   })
 
-  it('but not what a node could be uploading that has not said so', () => {
+  it('to no node while one that has not responded may be uploading the segment', () => {
     const due = [segment(1), segment(2), segment(3, [1, 2])]
     assert.deepEqual(shares(due, [{ ordered: [2] }, {}, null]), [[2], [3], undefined])
   })
 
-  it('up to a bound for each node, the most urgent first', () => {
+  it('up to a limit for each node, the most urgent first', () => {
     const due = Array.from({ length: ordersMax + 1 }, (_, i) => segment(i, [1]))
     assert.deepEqual(shares(due)[0], [...Array(ordersMax).keys()])
   })

@@ -33,7 +33,7 @@ function storedBytes(node: TieredNode, store: MemoryStore): Buffer {
 }
 
 describe('uploads', () => {
-  it('bring every sealed segment into the store, byte for byte', async () => {
+  it('copy every sealed segment to the object store, byte for byte', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store)
     await writeSegments(node, 3)
@@ -45,7 +45,7 @@ describe('uploads', () => {
     assert.deepEqual(node.problems, [])
   })
 
-  it('make several objects of a long segment, each readable by itself', async () => {
+  it('split a large segment into several objects, each with its own directory', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store, undefined, { set: { 'tidelog.store.object.bytes': '1048576' } })
     for (let i = 0; i < 5; i++) await node.write(`${i}`, 500_000)
@@ -73,7 +73,7 @@ describe('uploads', () => {
     )
   })
 
-  it('put batches together that are longer than what is read at a time', async () => {
+  it('handle batches that are larger than one read', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store, undefined, { topic: { 'max.message.bytes': '4000000' } })
     for (const bytes of [10, 2_500_000, 10, 3_000_000, 2_500_000]) await node.write('long', bytes)
@@ -86,7 +86,7 @@ describe('uploads', () => {
     assert.ok((await node.readAll()).equals(storedBytes(node, store)))
   })
 
-  it('leave other topics where they are, and go on with one that asks for it later', async () => {
+  it('skip a topic without tiering, and include it once tiering is enabled', async () => {
     const store = new MemoryStore()
     await using node = await startTiered(store, undefined, { topic: { 'remote.storage.enable': 'false' } })
     await writeSegments(node, 2)
@@ -107,13 +107,13 @@ describe('uploads', () => {
     await node.until(allUploaded(2))
   })
 
-  it('seal what is old enough, so that a small topic gets there, too', async () => {
+  it('seal a segment after tidelog.store.roll.ms, so that a quiet topic is uploaded too', async () => {
     await using node = await startTiered(new MemoryStore(), undefined, { set: { 'tidelog.store.roll.ms': '50' } })
     await node.write('alone')
     await node.until(allUploaded(1))
   })
 
-  it('go on where a store was away, took longer than it may, or answered wrongly', async () => {
+  it('are retried when the store is busy, times out or loses its response', async () => {
     const store = new MemoryStore()
     const faults = ['STORE_BUSY', 'STORE_UNKNOWN', 'STORE_BUSY', 'STORE_DENIED'] as const
     let puts = 0
@@ -131,7 +131,7 @@ describe('uploads', () => {
     assert.ok((await node.readAll()).equals(storedBytes(node, store)))
   })
 
-  it('name nothing in the metadata that is not read back as it was put, and tell of it', async () => {
+  it('are reported and not recorded in the metadata if the object differs when it is read back', async () => {
     const store = new MemoryStore()
     const get = store.get
     // Another length each time, as of a store that cuts bodies off.
@@ -147,7 +147,7 @@ describe('uploads', () => {
     assert.deepEqual(node.chain()[0]?.archive, [])
   })
 
-  it('hold up no stop, however long the store takes', async () => {
+  it('do not delay a shutdown, however long the store takes', async () => {
     const store = new MemoryStore()
     const asked = Promise.withResolvers<void>()
     store.before = (request, key) => {
@@ -165,14 +165,14 @@ describe('uploads', () => {
   /** Where a process can be killed, by the request to the store that it happens at; the metadata comes after the last of them. */
   const places = {
     'before the put': ['before', 'put', 1],
-    'after the put, before its answer': ['after', 'put', 1],
+    'after the put, before its response': ['after', 'put', 1],
     'while it is read back': ['before', 'get', 1],
     'when it was read back': ['after', 'get', 1],
     'at the second object': ['after', 'put', 2],
   } as const
 
   for (const [place, [when, request, number]] of Object.entries(places)) {
-    it(`go on from what the metadata says, after a kill ${place}`, async () => {
+    it(`resume from the metadata after a kill ${place}`, async () => {
       const store = new MemoryStore()
       const set = { 'tidelog.store.object.bytes': '1048576' }
       const first = await startTiered(store, undefined, { set })
@@ -193,7 +193,7 @@ describe('uploads', () => {
     })
   }
 
-  it('go on after a kill between the metadata and the next segment', async () => {
+  it('resume after a kill between two segments', async () => {
     const store = new MemoryStore()
     const first = await startTiered(store)
     await writeSegments(first, 2)
