@@ -3,12 +3,12 @@ import { describe, it } from 'node:test'
 import { changedOptions } from './changed-options.ts'
 
 describe('the roles and the rack at a restart', () => {
-  it('are not mentioned for a new node, or where they stay', () => {
+  it('are not logged for a new node, or if they are unchanged', () => {
     assert.deepEqual(changedOptions(undefined, { role: 'broker', rack: 'a' }), [])
     assert.deepEqual(changedOptions({ rack: 'a' }, { role: 'both', rack: 'a' }), [])
   })
 
-  it('are named with their old and new values', () => {
+  it('are logged with their old and new values if they have changed', () => {
     const [roles, rack] = changedOptions({ role: 'broker', rack: 'a' }, { rack: '' })
     assert.match(roles ?? '', /from broker to broker,storage, so it now receives replicas; .* --roles broker$/)
     assert.match(rack ?? '', /from 'a' to none, .* with --rack a$/)

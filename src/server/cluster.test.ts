@@ -10,7 +10,7 @@ import { MemoryDisk } from '../sim/testing/disk.ts'
 import { type ClusterAttachment, enterCluster } from './cluster.ts'
 import { TestCluster } from './peers/testing/peers.ts'
 
-describe('a node on its way into a cluster', () => {
+describe('a node that enters a cluster', () => {
   let cluster: TestCluster
   const places: ClusterAttachment[] = []
   beforeEach(async () => {
@@ -38,7 +38,7 @@ describe('a node on its way into a cluster', () => {
     return { waits, begun: begun.promise, entering }
   }
 
-  it('founds it with the others, and knows it when it starts again', async () => {
+  it('founds it with the other nodes, and remembers it after a restart', async () => {
     const disks = [new MemoryDisk(), new MemoryDisk()] as const
     const first = await enter(1, disks[0])
     await first.begun
@@ -57,7 +57,7 @@ describe('a node on its way into a cluster', () => {
     assert.deepEqual(again.waits, [])
   })
 
-  it('answers nobody before it has read who it is: empty nodes would found another cluster with it', async () => {
+  it('opens no port before it has read its identity, so that empty nodes found no second cluster', async () => {
     const inner = new MemoryDisk()
     const identity = await saveIdentity(inner, newIdentity(nodeRandom, 2 as NodeId))
     const { listen } = await cluster.settingsOf(2)

@@ -37,7 +37,7 @@ async function assertOthersLead(all: TimedCluster): Promise<void> {
   }
 }
 
-test('a node replicates at once, and leads when all DNS servers give its address', async () => {
+test('a restarted node replicates at once, but leads only when all DNS servers return its address', async () => {
   await using opened = new ResourceStack()
   const servers = [[own], [own], [old, own], [own], []]
   let asked = 0
@@ -53,7 +53,7 @@ test('a node replicates at once, and leads when all DNS servers give its address
   assert.deepEqual([health.verdict().status, warnings], ['ready', []])
 })
 
-test('a node leads after the bounded wait if DNS never answers', async () => {
+test('a restarted node leads after a limited wait if DNS never responds', async () => {
   await using opened = new ResourceStack()
   const { all, health, warnings } = await replaced(opened, [3, 1, 2], () => new Promise(() => {}))
   await assertOthersLead(all)
@@ -62,7 +62,7 @@ test('a node leads after the bounded wait if DNS never answers', async () => {
   assert.match(warnings.join(), /^c.example does not resolve .* it leads anyway$/)
 })
 
-test('a node leads at once where no other can', async () => {
+test('a restarted node leads without waiting for DNS if no other node can', async () => {
   await using opened = new ResourceStack()
   const { all, health } = await replaced(opened, [3], () => Promise.reject(new Error('timeout')))
   await all.until('node 3 leads', () => all.leader() === 3)

@@ -91,18 +91,18 @@ const byToken = (token: string) => [
 ]
 const refused = { principal: null, faults: [] }
 
-it('a good token is accepted', async () => {
+it('a valid token is accepted', async () => {
   assert.deepEqual(await converse(byToken(issuer.token(claims))), { principal: 'User:alice', faults: [] })
 })
 
-it('a token that never expires, or at a fraction of a millisecond, is accepted', async () => {
+it('a token that expires in the far future, or at a fraction of a millisecond, is accepted', async () => {
   for (const exp of [2 ** 63, claims.exp + 0.0005]) {
     const token = issuer.token({ ...claims, exp })
     assert.deepEqual(await converse(byToken(token)), { principal: 'User:alice', faults: [] })
   }
 })
 
-it('a token with any header or claims is accepted only with a name, an expiry and our audience', async () => {
+it('a token with any header or claims is accepted only with a subject, an expiry and the audience', async () => {
   const changes = (...names: string[]) => fc.dictionary(fc.constantFrom(...names), fc.jsonValue(), { maxKeys: 2 })
   const [ofClaims, ofHeader] = [changes('sub', 'aud', 'exp', 'nbf', 'iat'), changes('alg', 'kid', 'crit', 'b64', 'jwk')]
   const property = fc.asyncProperty(ofClaims, ofHeader, async (changed, header) => {
@@ -126,7 +126,7 @@ it('a token that was changed after it was signed is refused', async () => {
   await fc.assert(property)
 })
 
-it('no exchange without the password authenticates, in any order and with any bytes', async () => {
+it('no SASL exchange authenticates without the password, in any order and with any bytes', async () => {
   const words = [
     'n,,',
     'n=alice',
@@ -174,7 +174,7 @@ it('no exchange without the password authenticates, in any order and with any by
   await fc.assert(property, { numRuns: 200 })
 })
 
-it('a fault in the check of a token refuses that client, and is logged without the token', async () => {
+it('an internal error in token validation refuses that client, and is logged without the token', async () => {
   const faulty = { check: (token: string) => Promise.reject(new TypeError(`cannot read ${token}`)) }
   assert.deepEqual(await converse(byToken('secret'), faulty), {
     principal: null,

@@ -44,14 +44,14 @@ async function providerOf(t: TestContext, keySet: string | null) {
   return provider
 }
 
-it('loads the keys before the first token comes', async t => {
+it('the broker loads the signing keys before the first token arrives', async t => {
   const provider = await providerOf(t, first.keySet)
   brokerWith(provider.url)
   await once(provider.server, 'request')
   assert.equal(provider.requests, 1)
 })
 
-it('keeps the last keys during an outage, says so once, and takes the new ones after it', async t => {
+it('the broker keeps the last keys while the provider is down, logs that once, and then reloads', async t => {
   const provider = await providerOf(t, first.keySet)
   const { clock, lines, outcome } = brokerWith(provider.url)
   assert.equal(await outcome(first), 'User:alice')
@@ -70,7 +70,7 @@ it('keeps the last keys during an outage, says so once, and takes the new ones a
   assert.equal(await outcome(first), 'AuthenticationFailed')
 })
 
-it('has clients retry until the first keys arrive', async t => {
+it('clients get a retriable failure until the first signing keys are loaded', async t => {
   const provider = await providerOf(t, null)
   const { clock, outcome } = brokerWith(provider.url)
   assert.equal(await outcome(first), 'AuthenticationBusy')
@@ -79,7 +79,7 @@ it('has clients retry until the first keys arrive', async t => {
   assert.equal(await outcome(first), 'User:alice')
 })
 
-it('drops a withdrawn key after ten minutes, and does not ask for each unknown one', async t => {
+it('a withdrawn key is dropped after ten minutes, and unknown keys do not each cause a request', async t => {
   const provider = await providerOf(t, first.keySet)
   const { clock, outcome } = brokerWith(provider.url)
   for (let i = 0; i < 5; i++) assert.equal(await outcome(second), 'AuthenticationFailed')
@@ -89,7 +89,7 @@ it('drops a withdrawn key after ten minutes, and does not ask for each unknown o
   assert.equal(await outcome(first), 'AuthenticationFailed')
 })
 
-it('keeps the last keys of a file that is half written', async () => {
+it('the last keys stay in use while the key file is half written', async () => {
   await using dir = await tempDir()
   const path = join(dir.path, 'keys.json')
   await writeFile(path, first.keySet)

@@ -31,7 +31,7 @@ function tokensWith(configs: Record<string, string>, clock: ManualClock) {
   return new OAuthTokenValidator(tokens, clock, pino({ level: 'silent' }))
 }
 
-test('a token lets in whom it names, until it runs out, if the right one has signed it for us', async () => {
+test('a token authenticates its subject until it expires, if signature, issuer and audience are right', async () => {
   const path = join(tmpdir(), `keys-${process.pid}.json`)
   await writeFile(path, keySet)
   try {
@@ -72,7 +72,7 @@ test('a token lets in whom it names, until it runs out, if the right one has sig
   }
 })
 
-test('the keys may be at one address, which is asked once for many tokens', async () => {
+test('the signing keys are fetched from a URL once for many tokens', async () => {
   let asked = 0
   const server = createServer((_request, response) => {
     asked++
@@ -97,7 +97,7 @@ test('the keys may be at one address, which is asked once for many tokens', asyn
   }
 })
 
-test('keys come from a file, over TLS or from this machine, never otherwise', () => {
+test('the JWKS URL must be a file, HTTPS or a loopback address, and have no credentials', () => {
   for (const place of [
     'http://issuer.example/keys',
     'ftp://127.0.0.1/x',

@@ -24,12 +24,12 @@ async function startWith(error: Error): Promise<string[]> {
   return warnings
 }
 
-it('a start goes on when its users exist and only the object store has yet to confirm them', async () => {
+it('a broker starts if its users exist and only the object store has yet to confirm them', async () => {
   const warnings = await startWith(new MetadataNotUploaded(done()))
   assert.equal(warnings.filter(text => text.includes('has not confirmed the users')).length, 2)
 })
 
-it('a start fails when its users were refused, or may not exist', async () => {
+it('a broker does not start if the creation of its users was refused or timed out', async () => {
   await assert.rejects(startWith(new MetadataNotUploaded(refused('INVALID', 'no'))), { code: 'REFUSED' })
   await assert.rejects(startWith(new TidelogError('TIMED_OUT', 'no majority')), { code: 'TIMED_OUT' })
 })

@@ -12,14 +12,14 @@ describe('the data directory', () => {
   })
   after(() => rm(root, { recursive: true }))
 
-  it('is made with its parents, and taken as it is when it is there', async () => {
+  it('is created with its parents, and reused if it exists', async () => {
     const path = join(root, 'one/two/three')
     await makeDataDir(path)
     await makeDataDir(path)
     assert.ok((await stat(path)).isDirectory())
   })
 
-  it('is refused when something else has its name', async () => {
+  it('is refused if a file has its path', async () => {
     const path = join(root, 'file')
     await writeFile(path, '')
     await assert.rejects(makeDataDir(path), {
@@ -32,7 +32,7 @@ describe('the data directory', () => {
     })
   })
 
-  it('is refused where nothing can be made', {
+  it('is refused if it cannot be created', {
     skip: process.platform === 'linux' ? false : 'needs /proc',
   }, async () => {
     await assert.rejects(makeDataDir('/proc/tidelog/data'), { code: 'CONFIG', message: /ENOENT/ })

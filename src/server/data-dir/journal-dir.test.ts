@@ -65,7 +65,7 @@ test('a start is refused with an empty, missing, foreign, outdated or forgotten 
   )
 })
 
-test('a journal disk may be mounted elsewhere, is locked, and can be given up', async t => {
+test('a journal disk may be mounted at a new path, is locked, and can be given up', async t => {
   const { data, fast, faster } = await setUp(t)
   await moveJournal(data, fast)
   await fs.rename(fast, faster)
@@ -78,7 +78,7 @@ test('a journal disk may be mounted elsewhere, is locked, and can be given up', 
   await assert.rejects(start(data, faster), refused(/another journal than the one that .*data last used/))
 })
 
-test('a move that is interrupted leaves a whole journal', async t => {
+test('an interrupted move of the journal leaves a complete journal', async t => {
   const { data, fast } = await setUp(t)
   const [entry = '', leaving = '', arriving = ''] = ['', '.moving-out', '.moving-in'].map(end =>
     join(data, `journal${end}`),

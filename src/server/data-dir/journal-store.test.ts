@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { tempDir } from '../../../test/support/temp-dir.ts'
 import { checkJournalStore } from './journal-store.ts'
 
-test('a journal store shares no folder with a data directory or the store, also by way of symbolic links', async () => {
+test('a journal store may not overlap a data directory or the object store, even by symbolic links', async () => {
   await using dir = await tempDir()
   const at = (name: string) => join(dir.path, name)
   for (const name of ['data', 'volume/inner', 'other/journal']) mkdirSync(at(name), { recursive: true })

@@ -22,10 +22,8 @@ const blockBytes = 4096
 const moduleOf = (path: string) => JSON.stringify(new URL(path, import.meta.url).href)
 
 for (const { name, setting, skip } of ways) {
-  it(
-    `what a killed process was writing ${name} is written, or never will be, when its data directory is free`,
-    { skip },
-    t => killWriter(t, setting === 'on'),
+  it(`a killed process that was writing ${name} writes nothing once its data directory is unlocked`, { skip }, t =>
+    killWriter(t, setting === 'on'),
   )
 }
 

@@ -63,7 +63,7 @@ for (const platform of process.platform === 'linux' ? (['linux', 'darwin'] as co
     })
     after(() => rm(root, { recursive: true }))
 
-    it('keeps a second process out and says who has it, until the first is killed', async () => {
+    it('keeps a second process out and names the holder, until the holder is killed', async () => {
       const holder = holdInAnotherProcess(dataDir, platform)
       try {
         assert.equal(await firstLine(holder), 'locked')
@@ -92,7 +92,7 @@ for (const platform of process.platform === 'linux' ? (['linux', 'darwin'] as co
       await (await lockDataDir(first, platform)).release()
     })
 
-    it('keeps out another process while this one has it', async () => {
+    it('keeps another process out while this process holds it', async () => {
       const lock = await lockDataDir(dataDir, platform)
       const other = holdInAnotherProcess(dataDir, platform)
       try {
@@ -103,14 +103,14 @@ for (const platform of process.platform === 'linux' ? (['linux', 'darwin'] as co
       }
     })
 
-    it('is of the directory, whatever path leads there', async () => {
+    it('covers the directory, whichever path leads to it', async () => {
       await symlink(dataDir, join(root, 'link'))
       const lock = await lockDataDir(dataDir, platform)
       await assert.rejects(lockDataDir(join(root, 'link'), platform), { code: 'DATA_DIR_IN_USE' })
       await lock.release()
     })
 
-    it('leaves nothing behind but an empty file, and other directories alone', async () => {
+    it('leaves only an empty file behind, and does not affect other directories', async () => {
       const other = join(root, 'other')
       await mkdir(other)
       const locks = await Promise.all([lockDataDir(dataDir, platform), lockDataDir(other, platform)])
@@ -119,7 +119,7 @@ for (const platform of process.platform === 'linux' ? (['linux', 'darwin'] as co
       assert.equal((await stat(join(dataDir, '.lock'))).size, 0)
     })
 
-    it('goes to exactly one of many that find a stale one', async () => {
+    it('goes to exactly one of many contenders after its holder was killed', async () => {
       const dead = holdInAnotherProcess(dataDir, platform)
       assert.equal(await firstLine(dead), 'locked')
       await kill(dead)
@@ -133,7 +133,7 @@ for (const platform of process.platform === 'linux' ? (['linux', 'darwin'] as co
 
 describe('the lock of a data directory, for containers that share it', { skip: withoutNamespaces() }, () => {
   for (const [kind, container] of Object.entries(containers)) {
-    it(`counts across ${kind} namespaces, and is free when its holder is killed`, async () => {
+    it(`holds across ${kind} namespaces, and is released when its holder is killed`, async () => {
       await using dir = await tempDir()
       const inside = holdInAnotherProcess(dir.path, process.platform, container)
       try {
@@ -153,7 +153,7 @@ describe('the lock of a data directory, for containers that share it', { skip: w
     })
   }
 
-  it('goes to one of several that start at once, each time that its holder was killed', async () => {
+  it('goes to exactly one of several processes that start at once, also after a holder was killed', async () => {
     await using dir = await tempDir()
     for (let round = 0; round < 3; round++) {
       const starts = Array.from({ length: 4 }, () =>
@@ -166,7 +166,7 @@ describe('the lock of a data directory, for containers that share it', { skip: w
   })
 })
 
-describe('the lock of earlier releases, a socket alone', {
+describe('the socket-only lock of earlier releases', {
   skip: process.platform !== 'linux' && 'needs abstract sockets',
 }, () => {
   const nameOf = async (path: string) => {
@@ -174,7 +174,7 @@ describe('the lock of earlier releases, a socket alone', {
     return `\0tidelog-data-${dev}-${ino}`
   }
 
-  it('keeps this one out', async () => {
+  it('keeps the current release out', async () => {
     await using dir = await tempDir()
     await using earlier = createServer(socket => socket.end('4711'))
     earlier.listen(await nameOf(dir.path))
@@ -182,7 +182,7 @@ describe('the lock of earlier releases, a socket alone', {
     await assert.rejects(lockDataDir(dir.path), { code: 'DATA_DIR_IN_USE', message: /process 4711 uses it/ })
   })
 
-  it('is kept out by this one', async () => {
+  it('cannot be taken while the current release holds the directory', async () => {
     await using dir = await tempDir()
     const lock = await lockDataDir(dir.path)
     await using earlier = createServer()
@@ -212,7 +212,7 @@ describe('a volume without locks', { skip: skipWithout('strace') }, () => {
   }
 
   for (const error of ['ENOLCK', 'EOPNOTSUPP']) {
-    it(`that says ${error} is used all the same, and the gap is named`, async () => {
+    it(`that returns ${error} is still used, with a warning that it cannot be locked`, async () => {
       const first = (await callsBefore()) + 1
       await using dir = await tempDir()
       const dataDir = join(dir.path, 'data')
@@ -232,7 +232,7 @@ describe('a volume without locks', { skip: skipWithout('strace') }, () => {
   }
 })
 
-describe('a file in the place of the lock', () => {
+describe('an existing file at the path of the lock', () => {
   it('is refused when it has content, until it is removed', async () => {
     await using dir = await tempDir()
     await writeFile(join(dir.path, '.lock'), 'of another program')

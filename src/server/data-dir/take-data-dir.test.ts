@@ -120,18 +120,18 @@ describe('a data directory', () => {
     })
   }
 
-  it("of Apache Kafka's is refused", async () => {
+  it('of Apache Kafka is refused', async () => {
     await using dir = await tempDir()
     await writeFile(join(dir.path, 'meta.properties'), 'version=1\n')
     await assertRefused(dir.path, 'CONFIG', /Apache Kafka broker \(meta\.properties\); choose another/)
     assert.deepEqual(await readdir(dir.path), ['meta.properties'])
   })
 
-  it('copied whole, at any time, is taken', async () => {
+  it('that was copied completely, at any time, is accepted', async () => {
     for (const copy of [yesterday, today]) await (await take(copy)).release()
   })
 
-  it('is whole without the part of the journal that was to come, where segment files have the newest batches', async () => {
+  it('is accepted without the next journal file if the segment files have the newest batches', async () => {
     await using dir = await tempDir()
     await cp(yesterday, dir.path, { recursive: true })
     const row = { ...emptyRow, flushedEnd: 5, durableEnd: 6, heldEnd: 6, heldBytes: 100 }
@@ -139,7 +139,7 @@ describe('a data directory', () => {
     await (await take(dir.path)).release()
   })
 
-  it('loses what a backup had kept of deleted files', async () => {
+  it('is cleared of the deleted files that a backup had kept', async () => {
     const dir = join(root.path, 'kept')
     await mkdir(join(dir, 'kept'), { recursive: true })
     await writeFile(join(dir, 'kept', '1'), 'of a deleted segment')
@@ -147,7 +147,7 @@ describe('a data directory', () => {
     assert.deepEqual(await readdir(dir), ['.lock'])
   })
 
-  it('of a machine with more shards is refused, where these ever belonged to it', async () => {
+  it('with the data of more shards than --shards is refused; empty shard directories do not count', async () => {
     await using dir = await tempDir()
     await mkdir(join(dir.path, 'shard-2'))
     await writeFile(join(dir.path, 'shard-2', 'identity'), '')
@@ -156,21 +156,21 @@ describe('a data directory', () => {
     await (await takeDataDir(dir.path, { acceptDataLoss: false, shards: 2, warn: assert.fail })).release()
   })
 
-  it('with other files in it is taken, and so is a new one', async () => {
+  it('with unrelated files is accepted, and so is a new one', async () => {
     await using dir = await tempDir()
     await mkdir(join(dir.path, 'lost+found'))
     await (await take(dir.path)).release()
     await (await take(join(dir.path, 'new'))).release()
   })
 
-  it('without its journal is taken by whoever accepts the loss', async () => {
+  it('without its journal is accepted with --accept-data-loss', async () => {
     await using dir = await tempDir()
     await cp(today, dir.path, { recursive: true })
     await rm(join(dir.path, 'journal'), { recursive: true })
     await (await take(dir.path, true)).release()
   })
 
-  it('of which another user owns a file is refused', {
+  it('with a file that another user owns is refused', {
     skip: isRoot ? skipWithout('setpriv') : 'needs another user',
   }, async () => {
     await using dir = await tempDir()

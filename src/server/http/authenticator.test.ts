@@ -29,13 +29,13 @@ const request = (authorization?: string, remoteAddress = '127.0.0.1') =>
   ({ headers: { authorization }, socket: { remoteAddress } }) as IncomingMessage
 const password = `Basic ${btoa('ada:old')}`
 
-it('offers no password login where the password would travel in clear text', async () => {
+it('password authentication is not offered if the password would travel in clear text', async () => {
   const { callers } = await open()
   const methodsFrom = async (address: string) => callers.methodsFor(await callers.identify(request(undefined, address)))
   assert.deepEqual([await methodsFrom('127.0.0.1'), await methodsFrom('192.0.2.7')], [['password'], []])
 })
 
-it('keeps no login whose password was changed while it was checked', async () => {
+it('an authentication is invalid if the password changed while it was being checked', async () => {
   const { known, callers } = await open()
   const changed = await withPassword('new')
   const checking = callers.of(request(password))
@@ -45,7 +45,7 @@ it('keeps no login whose password was changed while it was checked', async () =>
   assert.throws(() => callers.confirm(caller), /passwords have changed/)
 })
 
-it('keeps a session when the metadata is loaded again, and refuses it for a WebSocket', async () => {
+it('a session survives a reload of the metadata, and is refused for a WebSocket', async () => {
   const { known, callers } = await open()
   const { secret } = await callers.sessions().begin((await callers.of(request(password))).proof!)
   known.set('ada', { credentials: { ...known.get('ada')?.credentials } })
@@ -53,7 +53,7 @@ it('keeps a session when the metadata is loaded again, and refuses it for a WebS
   await assert.rejects(callers.visitor(request(`Session ${secret}`)), /unsupported scheme/)
 })
 
-it('catches up with the metadata before it ends a session for its password', async () => {
+it('a node catches up with the metadata before it ends a session because of a changed password', async () => {
   const behind = await withPassword('older')
   let onCatchUp = () => false
   let isCutOff = false
@@ -78,7 +78,7 @@ it('catches up with the metadata before it ends a session for its password', asy
   assert.equal(await authenticationOf(), 'required', 'the old password does not bring the session back')
 })
 
-it("refuses a token's session at a node that accepts no tokens", async () => {
+it('a session that began with a token is refused by a node that accepts no tokens', async () => {
   const { callers } = await open()
   const login = { principal: 'User:ada', mechanism: 'OAUTHBEARER', expiresAtMs: null } as const
   const { secret } = await callers.sessions().begin({ login, keysHash: null })

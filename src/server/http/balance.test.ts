@@ -17,7 +17,7 @@ it('a node without traffic has no load, and without a report its load is unknown
   assert.equal(loadOf(null, one), null)
 })
 
-it('moves name only topics that the caller may describe', () => {
+it('the list of moves names only topics that the caller may describe', () => {
   const moves = movesOf(balance, [{ id: orders, name: 'orders' }])
   assert.deepEqual(moves, [{ topic: 'orders', partition: 3, from: 1, to: 2 }])
 })

@@ -5,7 +5,7 @@ import { AllowedHosts } from './hosts.ts'
 describe('allowed hosts', () => {
   const hosts = new AllowedHosts(['Broker.Example.', '0.0.0.0'])
 
-  it('are names of loopback, of ours, and all addresses', () => {
+  it('include loopback names, configured names and all IP addresses', () => {
     const ours = ['localhost', 'LOCALHOST:80', 'a.localhost:1', 'localhost.', 'broker.example', 'BROKER.example.:8080']
     for (const host of [...ours, '127.0.0.1', '192.0.2.1:8080', '[::1]', '[2001:db8::1]:8080']) {
       assert.ok(hosts.allows(host), host)
@@ -13,7 +13,7 @@ describe('allowed hosts', () => {
     assert.ok(hosts.allows(undefined), 'a client without that header is no browser')
   })
 
-  it('are nothing else', () => {
+  it('exclude similar names, malformed hosts and unusual spellings of addresses', () => {
     const near = [
       'localhost.example',
       'xlocalhost',
@@ -33,7 +33,7 @@ describe('allowed hosts', () => {
     for (const host of [...near, ...odd, ...tricky, ...numbers]) assert.ok(!hosts.allows(host), host)
   })
 
-  it('may serve pages, but an address only if it is loopback or the one that is asked', () => {
+  it('may be the origin of a page; an IP address only if it is loopback or the requested host', () => {
     for (const origin of [undefined, 'http://localhost:3000', 'https://broker.example', 'http://[::1]:8080']) {
       assert.ok(hosts.allowsPage(origin, 'localhost:8080'), origin)
     }

@@ -15,14 +15,14 @@ describe('a metric', () => {
     assert.deepEqual([...linesOf(metric, nothing)], [...head('gauge'), 'm 3\n'])
   })
 
-  it('may have labels, whatever is in them', () => {
+  it('escapes special characters in its labels', () => {
     const labels = { topic: 'a', group: 'back\\slash, "quotes"\nand lines' }
     const metric: Metric = { ...facts, type: 'counter', tell: () => [{ labels, value: 1e21 }] }
     const line = 'm{topic="a",group="back\\\\slash, \\"quotes\\"\\nand lines"} 1e+21\n'
     assert.deepEqual([...linesOf(metric, nothing)], [...head('counter'), line])
   })
 
-  it('that is a histogram of milliseconds tells how many took at most so many seconds', () => {
+  it('that is a histogram of milliseconds has cumulative buckets in seconds', () => {
     const ms = new Histogram([1, 500])
     for (const value of [0.5, 20, 30, 1000]) ms.record(value)
     const metric: Metric = { ...facts, type: 'histogram', tell: () => [{ labels: { api: 'a' }, ms }] }

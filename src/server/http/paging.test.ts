@@ -14,8 +14,8 @@ function walk<T>(page: (after: string | null) => { items: readonly T[]; next: st
   }
 }
 
-describe('pages', () => {
-  it('have everything once, in order, whatever their size', () => {
+describe('paging', () => {
+  it('returns every item once, in order, whatever the page size', () => {
     fc.assert(
       fc.property(fc.uniqueArray(fc.string(), { maxLength: 30 }), fc.integer({ min: 1, max: 40 }), (names, limit) => {
         const sorted = names.toSorted((a, b) => (a < b ? -1 : 1))
@@ -32,13 +32,13 @@ describe('pages', () => {
     )
   })
 
-  it('go on behind what is gone by now', () => {
+  it('continues after an item that no longer exists', () => {
     const { items, next } = pageByName(['a', 'c', 'd'], name => name, { limit: 1, after: 'b' })
     assert.deepEqual([items, next], [['c'], 'c'])
     assert.deepEqual(pageByNumber([1, 2], { limit: 5, after: '7' }), { items: [], next: null })
   })
 
-  it('are asked for with what is known', () => {
+  it('has a default limit, and refuses invalid or unknown parameters', () => {
     assert.deepEqual(parsePageParams({}), { limit: 1_000, after: null })
     assert.deepEqual(parsePageParams({ limit: '10000', after: 'x' }), { limit: 10_000, after: 'x' })
     for (const query of [{ limit: '' }, { limit: '10001' }, { limit: '1e3' }, { limit: ['1', '2'] }, { afer: 'x' }]) {

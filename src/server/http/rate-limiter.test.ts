@@ -16,8 +16,8 @@ function paced(bounds = { perSecond: 100, burst: 2, waitMsMax: 1_000 }) {
   return { clock, pace, seen, enter }
 }
 
-describe('a pace', () => {
-  it('lets a burst through at once, and the others in their order as time goes on', async () => {
+describe('the rate limiter of HTTP requests', () => {
+  it('admits a burst at once, and later requests in order at its rate', async () => {
     const { clock, seen, enter } = paced()
     for (const name of ['a', 'b', 'c', 'd', 'e', 'f', 'g']) enter(name)
     assert.deepEqual(seen, ['a', 'b'])
@@ -31,7 +31,7 @@ describe('a pace', () => {
     assert.equal(seen.at(-1), 'h')
   })
 
-  it('gives each address its turn, however much one of them asks', async () => {
+  it('serves addresses in rotation, however many requests one of them sends', async () => {
     const { clock, seen, enter } = paced()
     for (let i = 0; i < 100; i++) enter('flood', 'there')
     enter('probe', 'here')
@@ -39,7 +39,7 @@ describe('a pace', () => {
     assert.deepEqual(seen, ['flood', 'flood', 'flood', 'probe'])
   })
 
-  it('makes those behind wait for what took more than others', async () => {
+  it('delays the requests that follow an expensive one', async () => {
     const { clock, pace, seen, enter } = paced()
     enter('large')
     pace.charge(51)
@@ -50,7 +50,7 @@ describe('a pace', () => {
     assert.deepEqual(seen, ['large', 'next'])
   })
 
-  it('refuses whoever would wait too long', async () => {
+  it('refuses a request that would wait too long', async () => {
     const { clock, pace, seen, enter } = paced()
     pace.charge(1_000)
     enter('a')

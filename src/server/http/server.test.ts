@@ -35,7 +35,7 @@ describe('the HTTP server', () => {
     return health
   }
 
-  it('stays ready on a full disk, whose readers would be sent away otherwise, and names it', async () => {
+  it('stays ready on a full disk, so that consumers are still served, and warns of it', async () => {
     const health = new NodeReadiness()
     const server = await open(health)
     const asked = async () => {
@@ -52,7 +52,7 @@ describe('the HTTP server', () => {
     assert.deepEqual(await asked(), [200, { status: 'ready' }])
   })
 
-  it('asks a client without a certificate to retry while it starts: users that it has not read yet may let it in', async () => {
+  it('returns 503 to a client without a certificate during startup, when the users are not loaded yet', async () => {
     const health = new NodeReadiness()
     const server = await open(health)
     const callers = { certificateRefusal: () => problem('LOGIN_REQUIRED', 'no certificate', ''), isOpenTo: () => false }
@@ -66,7 +66,7 @@ describe('the HTTP server', () => {
     assert.equal(await status(), 401)
   })
 
-  it('is not ready without a quorum, answers all the same, and warns of what else is wrong with the cluster', async () => {
+  it('is not ready without a quorum, still serves requests, and lists other problems as warnings', async () => {
     const health = readyHealth()
     const server = await open(health)
     server.serve(async () => (_, response) => response.end('a route'))
@@ -110,7 +110,7 @@ describe('the HTTP server', () => {
     for (const server of opened.splice(0)) await server.close()
   })
 
-  it('opens WebSockets where one is mounted, and ends those that send too much', async () => {
+  it('opens a WebSocket at a mounted path, and closes it after a message that is too large', async () => {
     const server = await open(readyHealth())
     mountEcho(server)
     const client = new WebSocket(urlOf(server, '/echo?x=1'))
@@ -123,7 +123,7 @@ describe('the HTTP server', () => {
     assert.equal(code, 1009)
   })
 
-  it('opens none elsewhere, for pages from elsewhere, or before it is ready', async () => {
+  it('refuses a WebSocket at other paths, for foreign origins or hosts, and before it is ready', async () => {
     const server = await open(readyHealth())
     mountEcho(server)
     assert.equal(await statusOf(urlOf(server, '/other')), 404)
@@ -134,7 +134,7 @@ describe('the HTTP server', () => {
     assert.equal(await statusOf(urlOf(starting)), 503)
   })
 
-  it('has room for whoever asks how it is, however many WebSockets are open', async () => {
+  it('still serves health checks when the limit of WebSockets is reached', async () => {
     const server = await open(readyHealth())
     mountEcho(server)
     const clients = Array.from({ length: 256 }, () => new WebSocket(urlOf(server)))
@@ -145,7 +145,7 @@ describe('the HTTP server', () => {
     assert.ok(clients.every(({ readyState }) => readyState === WebSocket.OPEN))
   })
 
-  it('is gone with all of its connections when it is closed', async () => {
+  it('closes all its connections when it is closed', async () => {
     // Time stands still: nobody has to be waited for.
     const server = await open(readyHealth(), new ManualClock())
     mountEcho(server)
@@ -157,7 +157,7 @@ describe('the HTTP server', () => {
     await closed
   })
 
-  it('loads its routes when the first is asked for, and tries again when that failed', async () => {
+  it('loads its routes at the first request, and tries again if that failed', async () => {
     const server = await open(readyHealth())
     let builds = 0
     server.serve(async () => {

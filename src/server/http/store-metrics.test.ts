@@ -21,7 +21,7 @@ const store: ObjectStore = {
   close: async () => {},
 }
 
-it('dollars are those of requests by what they were for, and of the room for as long as it was taken', async () => {
+it('the cost metric counts requests by purpose, and storage by size and duration', async () => {
   const clock = new ManualClock()
   const meter = new ObjectStoreRequestMeter(store, clock, new ServiceLifetime(clock), () => [])
   const uploads = meter.storeFor('upload')
@@ -50,7 +50,7 @@ it('dollars are those of requests by what they were for, and of the room for as 
   assert.equal(told()['room'], 5.5, 'it never falls')
 })
 
-it('forgets the request counts of deleted topics, and keeps those of the others', async () => {
+it('the request counts of deleted topics are dropped, and those of other topics are kept', async () => {
   const clock = new ManualClock()
   const ids = Array.from({ length: 2000 }, (_, number) => String(number).padStart(32, '0') as TopicId)
   const existing = ids.filter((_, at) => at % 20 === 0).map(id => ({ id }))

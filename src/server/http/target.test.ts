@@ -10,7 +10,7 @@ import { NodeReadiness } from './health.ts'
 import { AllowedHosts } from './hosts.ts'
 import { HttpServer } from './server.ts'
 
-describe('a request', () => {
+describe('an HTTP request', () => {
   let server: HttpServer
   before(async () => {
     const silent = pino({ level: 'silent' })
@@ -37,7 +37,7 @@ describe('a request', () => {
   const statusOf = async (line: string, ...headers: string[]) => (await asked(line, ...headers)).status
   const here = 'Host: localhost'
 
-  it('may name its host in the target, which counts and not the Host header', async () => {
+  it('may name its host in the target, which overrides the Host header', async () => {
     assert.equal(await statusOf('GET http://localhost:8080/livez HTTP/1.1', 'Host: elsewhere'), 200)
     assert.equal(await statusOf('GET http://evil.example/livez HTTP/1.1', here), 403)
     assert.equal((await asked('GET http://127.0.0.1/a%2Fb?c=/d HTTP/1.1', here)).body, 'path /a%2Fb?c=/d')
@@ -47,7 +47,7 @@ describe('a request', () => {
     }
   })
 
-  it('has one Host header that is a host', async () => {
+  it('needs exactly one valid Host header', async () => {
     assert.equal(await statusOf('GET /livez HTTP/1.1'), 400)
     assert.equal(await statusOf('GET /livez HTTP/1.1', here, here), 400)
     assert.equal(await statusOf('GET /livez HTTP/1.0', here, 'Host: evil.example'), 400)
@@ -58,7 +58,7 @@ describe('a request', () => {
     assert.equal(await statusOf('GET /livez HTTP/1.0'), 200)
   })
 
-  it('with a method that is not served is told which are, and when', async () => {
+  it('with an unsupported method gets 405 with Allow and Date headers, or 501 for an unknown one', async () => {
     for (const method of ['POST', 'DELETE', 'CONNECT']) {
       const { status, head } = await asked(
         `${method} ${method === 'CONNECT' ? 'localhost:1' : '/livez'} HTTP/1.1`,
@@ -71,7 +71,7 @@ describe('a request', () => {
     assert.equal(await statusOf('BREW /livez HTTP/1.1', here), 501)
   })
 
-  it('that offers another protocol is answered as if it had not, and its connection goes on', async () => {
+  it('that offers an upgrade to another protocol is served normally, and its connection stays open', async () => {
     const offer = `${here}\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n\r\n`
     const last = `${here}\r\nConnection: close\r\n\r\n`
     const text = await talk(
@@ -82,7 +82,7 @@ describe('a request', () => {
     assert.equal(server.connectionCount, 0)
   })
 
-  it('for a WebSocket gets no subprotocol, as there is none', async () => {
+  it('for a WebSocket gets no subprotocol, and gets 426 without the upgrade headers', async () => {
     const socket = await open(server.port)
     const headers = [
       'Connection: Upgrade',

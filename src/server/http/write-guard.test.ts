@@ -31,8 +31,8 @@ function verdicts(given: Case): { post: string | undefined; webSocket: string | 
 const allowed = { post: undefined, webSocket: undefined }
 const both = (code: string) => ({ post: code, webSocket: code })
 
-describe('the guard of requests that change something', () => {
-  it('lets a client that is not authenticated pass only on a direct loopback connection, unless the setting allows more', () => {
+describe('the guard of HTTP writes', () => {
+  it('admits an unauthenticated client only on a direct loopback connection, unless configured otherwise', () => {
     for (const host of ['localhost', '127.0.0.1:1', '[::1]:1', 'a.localhost'])
       assert.deepEqual(verdicts({ host }), allowed)
     const remote: Case[] = [
@@ -67,7 +67,7 @@ describe('the guard of requests that change something', () => {
     }
   })
 
-  it('takes only JSON of a limited size', () => {
+  it('accepts only JSON of a limited size', () => {
     const post = (headers: NonNullable<Case['headers']>) => verdicts({ headers }).post
     assert.equal(post({ 'content-type': 'Application/JSON; charset=UTF-8' }), undefined)
     for (const type of [undefined, 'text/plain', 'text/plain; application/json', 'application/json; charset=utf-16']) {

@@ -10,7 +10,7 @@ describe('the Kafka service', () => {
   const broker = { handle: async () => ropeOf(Buffer.from('answer')) } as unknown as Broker
   const service = kafkaService(() => broker)
 
-  it('knows which answers may be large before it reads a request', () => {
+  it('knows which responses may be large before it decodes a request', () => {
     const sizes = Object.values(apis).map(api => {
       const header = Buffer.alloc(8)
       header.writeInt16BE(api.key)
@@ -26,7 +26,7 @@ describe('the Kafka service', () => {
     ])
   })
 
-  it('takes an API that nobody knows for an ordinary one: the broker refuses it', () => {
+  it('expects a medium response for an unknown API, which the broker then refuses', () => {
     const [chunk] = encodeRequest(apis.apiVersions, 0, { correlationId: 1, clientId: null }, {}).chunks
     const frame = Buffer.from(chunk!.subarray(4))
     frame.writeInt16BE(9999)

@@ -96,8 +96,8 @@ class Door {
 
 const refused = (message: RegExp) => ({ name: 'ProtocolError', message })
 
-describe('a connection that has to log in', () => {
-  it('is nobody before, and its user afterwards', async () => {
+describe('a connection that requires SASL', () => {
+  it('is refused requests before authentication, and acts as its user afterwards', async () => {
     const listener = new Door()
     assert.ok(listener.logins.isUnauthenticated(listener.connection))
     await assert.rejects(listener.who(), refused(/before authenticating/))
@@ -106,7 +106,7 @@ describe('a connection that has to log in', () => {
     assert.equal(await listener.who(), 'User:alice')
   })
 
-  it('may come in the old way: after SaslHandshake 0 the messages come without requests around them', async () => {
+  it('may use SaslHandshake v0, after which SASL messages come without a Kafka request header', async () => {
     const listener = new Door()
     await listener.ask(apis.saslHandshake, 0, { mechanism: 'PLAIN' })
     const say = async (text: string) => flattenRope(await listener.send(ropeOf(Buffer.from(text)))).toString('latin1')
@@ -115,14 +115,14 @@ describe('a connection that has to log in', () => {
     assert.equal(await listener.who(), 'User:bob')
   })
 
-  it('is over in the old way when the login fails: there is no word for it', async () => {
+  it('is closed without an error code if authentication fails after SaslHandshake v0', async () => {
     const listener = new Door()
     await listener.ask(apis.saslHandshake, 0, { mechanism: 'PLAIN' })
     assert.equal((await listener.send(ropeOf(Buffer.from('mallory')))).length, 0)
     assert.ok(listener.isShut)
   })
 
-  it('is over after a failure, and does not try again', async () => {
+  it('is closed after a failed authentication, and cannot try again', async () => {
     const listener = new Door()
     assert.equal((await listener.logIn('mallory')).error, 'SASL_AUTHENTICATION_FAILED')
     assert.ok(listener.isShut)
@@ -131,7 +131,7 @@ describe('a connection that has to log in', () => {
     await assert.rejects(listener.logIn('alice'), refused(/an authentication that had already ended/))
   })
 
-  it('closes without a word where nobody could look at its login: clients take that for the network, and come again', async () => {
+  it('is closed without an error if the authenticator is busy, so that the client reconnects', async () => {
     const listener = new Door()
     await listener.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
     const frame = encodeRequest(
@@ -144,7 +144,7 @@ describe('a connection that has to log in', () => {
     assert.ok(listener.isShut)
   })
 
-  it('logs in again as the same user, and as no other', async () => {
+  it('can reauthenticate as the same user, but not as another', async () => {
     const listener = new Door({ sessionMsMax: 60_000 })
     assert.equal((await listener.logIn('alice')).sessionLifetimeMs, 60_000)
     listener.clock.advance(50_000)
@@ -155,21 +155,21 @@ describe('a connection that has to log in', () => {
     assert.ok(listener.isShut)
   })
 
-  it('begins no login amid another', async () => {
+  it('cannot begin a second handshake during an authentication', async () => {
     const listener = new Door()
     await listener.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
     const { errorCode } = await listener.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
     assert.deepEqual([kafkaErrorName(errorCode), listener.isShut], ['ILLEGAL_SASL_STATE', true])
   })
 
-  it('is not served when its session is over', async () => {
+  it('is not served after its session has expired', async () => {
     const listener = new Door({ sessionMsMax: 1_000 })
     await listener.logIn('alice')
     listener.clock.advance(1_000)
     await assert.rejects(listener.who(), refused(/its session expired/))
   })
 
-  it('ends when its user is gone', async () => {
+  it('ends when its user is deleted', async () => {
     const listener = new Door()
     await listener.logIn('alice')
     assert.equal(listener.logins.whyOver(listener.connection), null)
@@ -180,7 +180,7 @@ describe('a connection that has to log in', () => {
     )
   })
 
-  it('has no more time or room than a login takes', async () => {
+  it('is refused a SASL message that is too long', async () => {
     const listener = new Door()
     await listener.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
     const long = listener.ask(apis.saslAuthenticate, 1, { authBytes: Buffer.alloc(70_000) })

@@ -17,7 +17,7 @@ const retention = (partition: number): BrokerEvent => ({
   rule: 'retention.ms',
 })
 
-test('of thousands within a second most are summed up, and the next second begins anew', () => {
+test('thousands of events in one second are logged as 50 lines and a summary; the next second starts anew', () => {
   const { events, clock, lines } = logged()
   for (let partition = 0; partition < 10_000; partition++) events.write(retention(partition))
   assert.equal(lines.length, 50)
@@ -33,7 +33,7 @@ test('of thousands within a second most are summed up, and the next second begin
   assert.equal(clock.pendingTimers, 0)
 })
 
-test('a log of warnings costs no timers', () => {
+test('an event below the log level writes no line and sets no timer', () => {
   const { events, clock, lines } = logged('warn')
   events.write(retention(0))
   assert.deepEqual([lines.length, clock.pendingTimers], [0, 0])

@@ -6,7 +6,7 @@ function failing(code: string): never {
   throw Object.assign(new Error(code), { code })
 }
 
-it('what cannot be written is lost, counted, and told of behind the next line that can be', () => {
+it('log lines that cannot be written are dropped, counted, and reported after the next written line', () => {
   let written = ''
   let broken = false
   const output: StderrLogWriter = new StderrLogWriter(
@@ -29,7 +29,7 @@ it('what cannot be written is lost, counted, and told of behind the next line th
   assert.equal(written, 'first\nfourth\nlost 2: ENOSPC\nfifth\n')
 })
 
-it('a reader that is behind is waited for, but not for ever, and not again with each line', () => {
+it('the log waits a limited time for a slow reader, and not again for each line', () => {
   let tries = 0
   const output = new StderrLogWriter(assert.fail, () => {
     tries++

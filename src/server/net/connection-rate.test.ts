@@ -20,7 +20,7 @@ function letIn(
 const isAbout = (count: number, wanted: number) => assert.ok(count >= wanted && count <= wanted + 2, `${count}`)
 
 describe('new connections', () => {
-  it('that have to log in are 500 a second, one after the other, and of others as many as come', () => {
+  it('are limited to 500 a second if they must authenticate, and are unlimited otherwise', () => {
     const arrivals = new ConnectionRate(() => unbounded)
     isAbout(letIn(arrivals, 'flood', 10_000), 500 + own)
     isAbout(letIn(arrivals, 'flood', 10_000, { nowMs: 100 }), 50 + 2)
@@ -28,7 +28,7 @@ describe('new connections', () => {
     assert.equal(letIn(arrivals, 'flood', 10_000, { nowMs: 60_000, logsIn: false }), 10_000)
   })
 
-  it('of other addresses come in beside a flood', () => {
+  it('from other addresses are accepted during a flood from one address', () => {
     const arrivals = new ConnectionRate(() => unbounded)
     letIn(arrivals, 'flood', 10_000)
     isAbout(letIn(arrivals, 'good', 1_000), own)
@@ -36,13 +36,13 @@ describe('new connections', () => {
     isAbout(letIn(arrivals, 'good', 1_000, { nowMs: 1_000 }), 20)
   })
 
-  it('are one in twenty, and what each address has saved up, where others wait to be accepted', () => {
+  it("are limited to one in twenty, plus each address's allowance, while the accept queue is backed up", () => {
     const arrivals = new ConnectionRate(() => unbounded)
     isAbout(letIn(arrivals, 'flood', 2_000, { waitMs: 200 }), 100 + own)
     isAbout(letIn(arrivals, 'good', own, { waitMs: 200 }), own)
   })
 
-  it('are as many as max.connection.creation.rate says, whether they log in or not', () => {
+  it('are limited by max.connection.creation.rate, whether or not they must authenticate', () => {
     const arrivals = new ConnectionRate(() => 10)
     isAbout(letIn(arrivals, 'flood', 1_000, { logsIn: false }), 10 + own)
     assert.match(

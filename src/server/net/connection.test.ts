@@ -104,7 +104,7 @@ describe('a connection', () => {
     assert.equal(listener.requestBytes, 0, 'every byte that was charged is released')
   })
 
-  describe('beside many others', () => {
+  describe('among many others', () => {
     /** Connects a hundred clients, and returns a counter of events, each of which takes 2 ms. */
     async function crowd() {
       await open()
@@ -120,7 +120,7 @@ describe('a connection', () => {
       return { counts, count }
     }
 
-    it('starts only a share of the requests in one iteration, and loses none whose client has closed', async () => {
+    it('starts only a share of the requests per event loop iteration, and loses none of closed clients', async () => {
       const { counts, count } = await crowd()
       service.immediate = () => {
         count()
@@ -132,7 +132,7 @@ describe('a connection', () => {
       await Promise.all(clients.map(({ closed }) => closed))
     })
 
-    it('ends only a share of the connections in one iteration, and then all', async () => {
+    it('closes only a share of the connections per event loop iteration, and all in the end', async () => {
       const { counts, count } = await crowd()
       for (const client of clients) client.send('a')
       await service.untilBegun(100)
@@ -144,8 +144,8 @@ describe('a connection', () => {
     })
   })
 
-  describe('pipelines', () => {
-    it('begins requests as they arrive and answers in their order', async () => {
+  describe('with pipelined requests', () => {
+    it('starts requests as they arrive, and responds in their order', async () => {
       await open()
       const client = connect()
       client.send('a', 'b', 'c')
@@ -159,7 +159,7 @@ describe('a connection', () => {
       assert.deepEqual(await client.untilAnswers(3), ['A', 'B', 'C'])
     })
 
-    it('answers who used too much, and leaves him unread for as long as he was told', async () => {
+    it('responds to a throttled client, and then stops reading for the throttle time', async () => {
       await open()
       const client = connect()
       client.send('a', 'b')
@@ -176,7 +176,7 @@ describe('a connection', () => {
       await service.untilBegun(3)
     })
 
-    it('leaves who wanted no answer unread for as long', async () => {
+    it('also stops reading for the throttle time after a request that needs no response', async () => {
       await open()
       const client = connect()
       client.send('a')
@@ -192,7 +192,7 @@ describe('a connection', () => {
       assert.deepEqual(await client.untilAnswers(1), ['B'])
     })
 
-    it('takes frames out of any chunks', async () => {
+    it('reassembles frames that arrive byte by byte', async () => {
       await open()
       service.immediate = text => frameOf(text)
       const client = connect()
@@ -205,7 +205,7 @@ describe('a connection', () => {
       assert.deepEqual(await client.untilAnswers(3), ['one', 'two', 'three'])
     })
 
-    it('writes what one turn of the event loop answers at once', async () => {
+    it('writes the responses of one event loop iteration together', async () => {
       await open()
       const chunks: number[] = []
       const client = connect()
@@ -218,7 +218,7 @@ describe('a connection', () => {
       assert.ok(chunks.length <= 2, `100 answers came in ${chunks.length} pieces`)
     })
 
-    it('Q15: sends nothing for a request that wants no answer, and keeps the order of the others', async () => {
+    it('sends nothing for a request that needs no response, and keeps the order of the others', async () => {
       await open()
       const client = connect()
       client.send('a', 'silent', 'b')
@@ -229,7 +229,7 @@ describe('a connection', () => {
       assert.deepEqual(await client.untilAnswers(2), ['A', 'B'])
     })
 
-    it('begins one request with a large answer at a time, and everything else beside it', async () => {
+    it('runs one request with a large response at a time, and other requests alongside it', async () => {
       await open()
       const client = connect()
       client.send('large 1', 'a', 'large 2', 'b')
@@ -244,7 +244,7 @@ describe('a connection', () => {
       assert.deepEqual(await client.untilAnswers(4), ['LARGE 1', 'A', 'LARGE 2', 'B'])
     })
 
-    it('gives each of many clients its own bytes, also one that reads late', async () => {
+    it('sends each of many clients its own responses, even if the client reads late', async () => {
       await open()
       service.immediate = text => frameOf(text)
       const prng = new Prng(1)
@@ -281,7 +281,7 @@ describe('a connection', () => {
       assert.deepEqual(service.begun, ['a', 'b', 'c'])
     })
 
-    it('tells requests who asks, and by which address', async () => {
+    it('gives each request the principal, the listener and the advertised address', async () => {
       await open()
       connect().send('a')
       await service.untilBegun(1)
@@ -293,8 +293,8 @@ describe('a connection', () => {
     })
   })
 
-  describe('has bounds', () => {
-    it('for requests in flight: the socket is not read until one is answered', async () => {
+  describe('has a limit', () => {
+    it('for requests in flight: the socket is not read until one has its response', async () => {
       await open({ pendingMax: { small: 4, medium: 1, large: 1, held: 1 } })
       const client = connect()
       client.send(...Array.from({ length: 10 }, (_, i) => `r${i}`))
@@ -308,7 +308,7 @@ describe('a connection', () => {
       assert.equal((await client.untilAnswers(10)).at(-1), 'R9')
     })
 
-    it('for their bytes: a larger one waits until it is alone', async () => {
+    it('for bytes in flight: a larger request waits until it is the only one', async () => {
       await open({ inFlightBytesMax: 100 * kibibyte })
       const client = connect()
       client.send('a', 'x'.repeat(mebibyte), 'b')
@@ -325,7 +325,7 @@ describe('a connection', () => {
       assert.deepEqual(await client.untilAnswers(3), ['A', 'big', 'B'])
     })
 
-    it('for answers that the client does not read', async () => {
+    it('for responses that the client does not read', async () => {
       await open()
       service.immediate = () => frameOf(Buffer.alloc(256 * kibibyte))
       const client = connect()
@@ -341,7 +341,7 @@ describe('a connection', () => {
       await client.untilAnswers(50)
     })
 
-    it('for answers that wait for an earlier one', async () => {
+    it('for responses that wait for an earlier one', async () => {
       await open({ heldAnswerBytesMax: 64 * kibibyte })
       const client = connect()
       client.send('slow', 'a', 'b', 'c')
@@ -356,7 +356,7 @@ describe('a connection', () => {
       await client.untilAnswers(5)
     })
 
-    it('for the memory of all connections: the rest go on as requests are answered', async () => {
+    it('for the memory of all connections: waiting ones continue as requests complete', async () => {
       await open({}, { requestBudgetBytesMax: 100 * kibibyte })
       const first = connect()
       first.send('a'.repeat(200 * kibibyte))
@@ -372,7 +372,7 @@ describe('a connection', () => {
       for (const other of others) assert.deepEqual(await other.untilAnswers(1), ['done'])
     })
 
-    it('for the memory of all connections: requests that are held for others do not count', async () => {
+    it('for the memory of all connections: requests that wait for other clients do not count', async () => {
       await open({}, { requestBudgetBytesMax: 100 * kibibyte })
       const joined = `held ${'j'.repeat(200 * kibibyte)}`
       connect().send(joined)
@@ -388,7 +388,7 @@ describe('a connection', () => {
       assert.equal(listener.requestBytes, 0)
     })
 
-    it('for the memory of all connections: a request to be held counts while it waits for earlier ones', async () => {
+    it('for the memory of all connections: a request that will wait for others starts after earlier ones', async () => {
       await open({})
       const joined = `held ${'j'.repeat(20 * kibibyte)}`
       connect().send('a', joined)
@@ -400,7 +400,7 @@ describe('a connection', () => {
       service.reply(joined)
     })
 
-    it('for the memory of all connections: who holds everybody up with half a request is closed', async () => {
+    it('for the memory of all connections: a client that blocks others with half a request is closed', async () => {
       await open({}, { requestBudgetBytesMax: 100 * kibibyte })
       service.immediate = () => frameOf('done')
       const stuck = connect()
@@ -416,7 +416,7 @@ describe('a connection', () => {
       assert.deepEqual(await other.untilAnswers(1), ['done'])
     })
 
-    it('for memory ahead of its bytes: only after a large request, counted, and within half of the budget', async () => {
+    it('for preallocated memory: only after a large request, counted, and within half of the budget', async () => {
       await open({}, { requestBudgetBytesMax: 4 * mebibyte })
       service.immediate = () => frameOf('done')
       const large = frameOf(Buffer.alloc(1_000_000))
@@ -433,7 +433,7 @@ describe('a connection', () => {
       assert.deepEqual(countedMib, [0, 1, 2, 2])
     })
 
-    it('for connections', async () => {
+    it('for the number of connections', async () => {
       await open({}, { connectionsMax: 2 })
       service.immediate = text => frameOf(text)
       const allowed = [connect(), connect()]
@@ -449,7 +449,7 @@ describe('a connection', () => {
       await again.untilAnswers(1)
     })
 
-    it('for connections from one address', async () => {
+    it('for the number of connections from one address', async () => {
       await open({}, { connectionsPerAddressMax: 1 })
       service.immediate = text => frameOf(text)
       const first = connect()
@@ -460,10 +460,10 @@ describe('a connection', () => {
     })
   })
 
-  describe('closes', () => {
+  describe('is closed', () => {
     const lengths: Record<string, number> = { zero: 0, 'minus one': -1, huge: 0x7fff_ffff, 'just over': 1001 }
     for (const [name, length] of Object.entries(lengths)) {
-      it(`on a frame with the length ${name}, and no other connection`, async () => {
+      it(`on a frame with the length ${name}, without affecting other connections`, async () => {
         await open({ frameBytesMax: 1000 })
         service.immediate = text => frameOf(text)
         const [good, bad] = [connect(), connect()]
@@ -477,7 +477,7 @@ describe('a connection', () => {
       })
     }
 
-    it('on a TLS or HTTP greeting', async () => {
+    it('when a client begins with a TLS handshake or an HTTP request', async () => {
       await open()
       for (const greeting of [Buffer.from('160301020001000000', 'hex'), Buffer.from('GET / HTTP/1.1\r\n\r\n')]) {
         const client = connect()
@@ -486,7 +486,7 @@ describe('a connection', () => {
       }
     })
 
-    it('when a request cannot be understood, after the answers before it and without those behind', async () => {
+    it('on a malformed request, after the earlier responses and without the later ones', async () => {
       await open()
       const client = connect()
       client.send('a', 'bad', 'b')
@@ -500,7 +500,7 @@ describe('a connection', () => {
       assert.match(lines.join(''), /4 bytes are left over/)
     })
 
-    it('within half a second, even when an earlier request is not answered', async () => {
+    it('within half a second of a malformed request, even if an earlier request has no response yet', async () => {
       await open()
       const client = connect()
       client.send('a', 'bad')
@@ -514,7 +514,7 @@ describe('a connection', () => {
       await settle()
     })
 
-    it('when a request fails, and reports what it failed with', async () => {
+    it('when a request fails, and the error is reported', async () => {
       await open()
       for (const error of [new InvariantViolation('two and two are four'), new TidelogError('OVERLOADED', 'no room')]) {
         const client = connect()
@@ -526,7 +526,7 @@ describe('a connection', () => {
       }
     })
 
-    it('logs what strangers do at most once in ten seconds for each kind', async () => {
+    it('on invalid input, which is logged at most once in ten seconds', async () => {
       await open()
       for (let i = 0; i < 20; i++) {
         const client = connect()
@@ -543,7 +543,7 @@ describe('a connection', () => {
       assert.match(lines[1]!, /"leftOut":19/)
     })
 
-    it('a moment after its last answer, which some clients would not hear of else', async () => {
+    it('shortly after its final response, which some clients would otherwise miss', async () => {
       await open()
       const client = connect()
       client.send('last')
@@ -556,7 +556,7 @@ describe('a connection', () => {
       await client.closed
     })
 
-    it('when it is idle, not while a request is in flight', async () => {
+    it('when it is idle, but not while a request is in flight', async () => {
       await open({ idleMsMax: 60_000 })
       const [idle, busy] = [connect(), connect()]
       busy.send('wait')
@@ -574,7 +574,7 @@ describe('a connection', () => {
       await busy.closed
     })
 
-    it('never for being idle when that is switched off', async () => {
+    it('never for being idle if the idle timeout is disabled', async () => {
       await open({ idleMsMax: -1 })
       connect()
       while (listener.connectionCount < 1) await settle()
@@ -583,7 +583,7 @@ describe('a connection', () => {
     })
   })
 
-  describe('gives up half a request', () => {
+  describe('times out an incomplete request', () => {
     const half = frameOf('some request').subarray(0, 6)
 
     const dripping = new Set<Client>()
@@ -598,7 +598,7 @@ describe('a connection', () => {
       }
     }
 
-    it('of somebody who has yet to log in: he has ten seconds for that, whatever he sends, and little room', async () => {
+    it('of an unauthenticated client, which has ten seconds to authenticate and a 64 KiB frame limit', async () => {
       const unauthenticated = Object.assign(service, {
         isUnauthenticated: () => true,
         immediate: (text: string) => frameOf(text),
@@ -619,7 +619,7 @@ describe('a connection', () => {
       assert.match(lines.join(''), /longer than the limit of 65536/)
     })
 
-    it('that is the first, within ten seconds, however it drips', async () => {
+    it('that is its first, after ten seconds, even if bytes keep arriving', async () => {
       await open()
       const client = connect()
       await drip(client, 8)
@@ -629,7 +629,7 @@ describe('a connection', () => {
       assert.match(lines.join(''), /its first request did not arrive in time/)
     })
 
-    it('that stopped, after thirty seconds', async () => {
+    it('after thirty seconds without a byte', async () => {
       await open()
       service.immediate = text => frameOf(text)
       const client = connect()
@@ -644,7 +644,7 @@ describe('a connection', () => {
       assert.match(lines.join(''), /stopped half-way/)
     })
 
-    it('that drips on for longer than its size warrants', async () => {
+    it('that arrives too slowly for its size', async () => {
       await open()
       service.immediate = text => frameOf(text)
       const client = connect()
@@ -657,7 +657,7 @@ describe('a connection', () => {
       assert.match(lines.join(''), /arrived too slowly/)
     })
 
-    it('but not while this side does not read', async () => {
+    it('but not while the broker has paused reading', async () => {
       await open({ pendingMax: { small: 1, medium: 1, large: 1, held: 1 } })
       const client = connect()
       client.send('a', 'b')
@@ -677,7 +677,7 @@ describe('a connection', () => {
     })
   })
 
-  describe('gives answers back', () => {
+  describe('releases the memory of responses', () => {
     it('when they are sent, not before', async () => {
       await open()
       const client = connect()
@@ -695,7 +695,7 @@ describe('a connection', () => {
       assert.deepEqual(service.released, ['large', 'small'])
     })
 
-    it('when they never will be: the client is gone, before or after the answer', async () => {
+    it('when the client has disconnected, before or after the response was ready', async () => {
       await open()
       const client = connect()
       client.socket.pause()
@@ -712,7 +712,7 @@ describe('a connection', () => {
       assert.deepEqual(service.released.sort(), ['answered later', 'large being sent', 'last', 'waits for its turn'])
     })
 
-    it('when they stand behind a request that failed', async () => {
+    it('when they are queued behind a request that failed', async () => {
       await open()
       const client = connect()
       client.send('a', 'bad', 'b', 'c')
@@ -730,7 +730,7 @@ describe('a connection', () => {
   })
 
   describe('ends', () => {
-    it('with its signal aborted when the client goes', async () => {
+    it('with its signal aborted when the client disconnects', async () => {
       await open()
       const client = connect()
       client.send('a')
@@ -741,7 +741,7 @@ describe('a connection', () => {
       service.reply('a')
     })
 
-    it('with the node: what is in flight is answered, nothing more is begun', async () => {
+    it('at shutdown: requests in flight get their responses, and no new ones start', async () => {
       await open()
       const [idle, busy] = [connect(), connect()]
       busy.send('a')
@@ -758,7 +758,7 @@ describe('a connection', () => {
       assert.deepEqual(service.begun, ['a'])
     })
 
-    it('with the node: waits for new records end at once', async () => {
+    it('at shutdown: requests that wait for new records are aborted at once', async () => {
       await open()
       const client = connect()
       client.send('large wait')
@@ -772,7 +772,7 @@ describe('a connection', () => {
       assert.deepEqual(client.answers, ['LARGE WAIT'])
     })
 
-    it('with the node, in ten seconds at most', async () => {
+    it('at shutdown, within ten seconds', async () => {
       await open()
       const client = connect()
       client.send('a')
@@ -785,7 +785,7 @@ describe('a connection', () => {
       await settle()
     })
 
-    it('and nobody new is accepted', async () => {
+    it('at shutdown, and no new connection is accepted', async () => {
       await open()
       const port = listener.port
       await listener.close(0)

@@ -56,7 +56,7 @@ class File implements LentFile {
   }
 }
 
-describe('answers out of files', { skip: isWindows && 'sockets have no descriptors there' }, () => {
+describe('responses that are sent from files', { skip: isWindows && 'sockets have no descriptors there' }, () => {
   let service: FakeService
   let listener: Listener
   let client: net.Socket
@@ -143,7 +143,7 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
     return texts.map(text => service.asked.find(asked => asked.text === text))
   }
 
-  it('come whole and in order, however much longer than what a socket takes, and others stand behind them', async () => {
+  it('arrive complete and in order, even if larger than the socket buffer, and later ones wait', async () => {
     const { answer: long, expected, given } = answer(10 * mib)
     const [a, b, c] = await ask('a', 'b', 'c')
     c?.resolve({ chunks: [frameOf('C')], length: 5 })
@@ -159,7 +159,7 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
     assert.deepEqual([given, file.isLent, failed], [[true], false, 0])
   })
 
-  it('wait until Node has sent what it has', async () => {
+  it('wait until the socket has sent the earlier responses', async () => {
     const before = frameOf(Buffer.alloc(8 * mib, 'x'))
     const { answer: next, expected } = answer(100_000)
     const [a, b] = await ask('a', 'b')
@@ -171,7 +171,7 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
     assert.ok((await arrived(all.length)).equals(all))
   })
 
-  it('are given back when the client goes away in the middle, once nobody uses the file', async () => {
+  it('are released when the client disconnects midway, once the file is no longer in use', async () => {
     const { answer: long, given } = answer(10 * mib)
     const { promise: held, resolve: goOn } = Promise.withResolvers<void>()
     file.onSend = () => (file.sends === 2 ? held : undefined)
@@ -189,7 +189,7 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
     assert.deepEqual([given, failed], [[false], 0])
   })
 
-  it('are asked for only where no other answer may have to go out before them', async () => {
+  it('are used only when no earlier response is pending', async () => {
     const [a, b] = await ask('a', 'b')
     assert.equal(b?.connection.takesFiles, false)
     a?.resolve(null)
@@ -197,7 +197,7 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
     assert.equal(b?.connection.takesFiles, true)
   })
 
-  it('come whole to a client who has said that nothing more comes from him', async () => {
+  it('arrive complete at a client that has half-closed its connection', async () => {
     const { answer: long, expected, given } = answer(5 * mib)
     const [a] = await ask('a')
     a?.resolve(long)
@@ -209,7 +209,7 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
     assert.deepEqual([given, failed], [[true], 0])
   })
 
-  it('go on out of memory when a client keeps files for too long, and nothing is missing', async () => {
+  it('continue from memory, without loss, when a slow client holds the files for too long', async () => {
     limits.fromFilesMsMax = 0
     const { answer: long, expected, given } = answer(10 * mib)
     const [a] = await ask('a')
@@ -223,7 +223,7 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
     assert.deepEqual([given, file.sends, failed], [[true], sends, 0])
   })
 
-  it('hold memory for who keeps files for too long, until he is gone', async () => {
+  it('count as memory once a slow client has held the files for too long, until it disconnects', async () => {
     limits.fromFilesMsMax = 0
     const { answer: long, given } = answer(6 * mib)
     const [a] = await ask('a')
@@ -235,7 +235,7 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
     assert.deepEqual(given, [false])
   })
 
-  it('stay in their files where there is no memory for them, as long as the client takes some in time', async () => {
+  it('stay in their files if memory is short, as long as the client keeps reading', async () => {
     limits.fromFilesMsMax = 0
     limits.untakenMsMax = 1_500
     const { answer: long, expected, given } = answer(10 * mib)
@@ -260,7 +260,7 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
     assert.ok(Buffer.concat([...taken, rest]).equals(expected))
   })
 
-  it('end with the connection where there is no memory for them and the client takes nothing', async () => {
+  it('close the connection if memory is short and the client reads nothing', async () => {
     limits.fromFilesMsMax = 0
     limits.untakenMsMax = 1
     const { answer: long, given } = answer(10 * mib)
@@ -272,7 +272,7 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
     assert.deepEqual([given, listener.answerBytes], [[false], 64 * mib])
   })
 
-  it('end the connection where the file does not give what it has, and say so', async () => {
+  it('close the connection and report a failure if the file is shorter than expected', async () => {
     const { answer: long, given } = answer(100_000)
     file.bytes = 50_000
     const [a] = await ask('a')
@@ -282,7 +282,7 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
     assert.deepEqual([given, file.isLent, failed], [[false], false, 1])
   })
 
-  it('go out before a listener closes', async () => {
+  it('are sent completely before a listener closes', async () => {
     const { answer: long, expected } = answer(5 * mib)
     const [a] = await ask('a')
     a?.resolve(long)

@@ -58,7 +58,7 @@ describe('a listener', () => {
     for (const listener of opened.splice(0)) await listener.close(0)
   })
 
-  it('that parts with a client ends its own side, and carries out the request that crosses the close', async () => {
+  it('that sends a client away half-closes the connection, and executes a request that crosses the close', async () => {
     const service = new FakeService()
     const listener = await open({ service })
     const [leaving, staying] = [true, false].map(allowHalfOpen =>
@@ -85,7 +85,7 @@ describe('a listener', () => {
     staying.destroy()
   })
 
-  it('that parts with a client that never pauses does so while the client waits for a response', async () => {
+  it('sends away a client that never pauses while that client waits for a response', async () => {
     const service = new FakeService()
     const listener = await open({ service })
     const client = net.connect(listener.port, '127.0.0.1')
@@ -95,7 +95,7 @@ describe('a listener', () => {
     assert.equal(service.asked.length, 1)
   })
 
-  it('of localhost has one port in every family of this machine', async () => {
+  it('on localhost has the same port for IPv4 and IPv6', async () => {
     const listener = await open({})
     const hosts = listener.addresses.map(({ host }) => host)
     assert.deepEqual(hosts, hasV6 ? ['127.0.0.1', '::1'] : ['127.0.0.1'])
@@ -107,7 +107,7 @@ describe('a listener', () => {
     }
   })
 
-  it('that opens later leaves its port closed until then, once it has seen that it can be had', async () => {
+  it('that opens later checks that its port is free, and keeps it closed until then', async () => {
     const { port } = await open({})
     await assert.rejects(open({ port, opensLater: true }), { code: 'LISTEN' })
     await opened[0]?.close(0)
@@ -120,7 +120,7 @@ describe('a listener', () => {
     await untilConnected(listener)
   })
 
-  it('that opens later and finds a port by itself keeps it, and turns everybody away until then', async () => {
+  it('that opens later on port 0 keeps its port, and closes all connections until then', async () => {
     const listener = await open({ opensLater: true })
     const early = net.connect(listener.port, '127.0.0.1').on('error', () => {})
     await once(early.resume(), 'close')
@@ -129,12 +129,12 @@ describe('a listener', () => {
     await untilConnected(listener)
   })
 
-  it('finds a port that is free in both families, again and again', async () => {
+  it('on port 0 reliably finds a port that is free for both IPv4 and IPv6', async () => {
     await Promise.all(Array.from({ length: 30 }, () => open({})))
     assert.equal(new Set(opened.map(({ port }) => port)).size, 30)
   })
 
-  it('of everything tells each client the address it came by', async () => {
+  it('on 0.0.0.0 advertises the address that the client connected to', async () => {
     const service = new FakeService()
     const listener = await open({ host: '0.0.0.0', service })
     const client = net.connect(listener.port, '127.0.0.1')
@@ -145,7 +145,7 @@ describe('a listener', () => {
     client.destroy()
   })
 
-  it('leaves a connection alone that comes beyond the quota of its address, and closes it then', async () => {
+  it('holds a connection over the quota of its address unread, and then closes it', async () => {
     const service = new FakeService()
     const asked: string[] = []
     const holdMs = (address: string) => (asked.push(address) === 1 ? 50 : 0)
@@ -159,7 +159,7 @@ describe('a listener', () => {
     await untilConnected(listener)
   })
 
-  it('leaves a hundred of an address alone at a time, and closes the next ones at once', async () => {
+  it('holds at most 100 throttled connections per address, and closes further ones at once', async () => {
     const many = { connectionsMax: 200, connectionsPerAddressMax: 200 }
     const { port } = await open({ ...many, holdMs: () => 600_000 })
     const clients = Array.from({ length: 101 }, () => net.connect(port, '127.0.0.1'))
@@ -170,7 +170,7 @@ describe('a listener', () => {
     for (const client of clients) client.destroy()
   })
 
-  it('closes at once who comes beyond max.connection.creation.rate', async () => {
+  it('closes connections over max.connection.creation.rate at once', async () => {
     const clock = { ...nodeClock, monotonicMs: () => 0 }
     const many = { connectionsMax: 200, connectionsPerAddressMax: 200 }
     const listener = await open({ ...many, clock, arrivalsPerSecondMax: 9 })
@@ -181,7 +181,7 @@ describe('a listener', () => {
     for (const client of clients) client.destroy()
   })
 
-  it('says what is wrong when it cannot have its address, and what to do', async () => {
+  it('says what is wrong and what to do when it cannot bind its address', async () => {
     const { port } = await open({})
     const cases: [Partial<ListenerOptions>, RegExp][] = [
       [{ port }, /^127\.0\.0\.1:\d+: the port is in use; .*choose another --port/],
@@ -193,7 +193,7 @@ describe('a listener', () => {
     }
   })
 
-  it('leaves nothing open when only one family could be had', { skip: hasV6 ? false : 'needs IPv6' }, async () => {
+  it('leaves no port open if only IPv4 could be bound', { skip: hasV6 ? false : 'needs IPv6' }, async () => {
     const other = net.createServer().listen(0, '::1')
     await once(other, 'listening')
     const { port } = other.address() as net.AddressInfo

@@ -54,7 +54,7 @@ test('a client that reads late gets every byte in order, and no memory is reused
   assert.equal(sent, added)
 })
 
-test('responses for a socket that is destroyed meanwhile are given back unsent', async t => {
+test('responses for a socket that is destroyed before the write are released as unsent', async t => {
   const { socket, outbox, done } = await connected(t)
   const response = ropeFrom([Buffer.from('late')])
   outbox.add(response)
@@ -63,7 +63,7 @@ test('responses for a socket that is destroyed meanwhile are given back unsent',
   assert.deepEqual(done, [[response, false]])
 })
 
-test('a client that has reset its connection makes the socket close', async t => {
+test('writing to a connection that the client has reset closes the socket', async t => {
   const { client, socket, outbox, done } = await connected(t)
   socket.pause()
   client.resetAndDestroy()

@@ -40,8 +40,8 @@ function budgetOf(chunks: number, members: number) {
   return { clock, budget, members: Array.from({ length: members }, () => new Member(budget)) }
 }
 
-describe('the budget of requests', () => {
-  it('admits everybody below its bound, and at it the one in the lane', () => {
+describe('the memory budget for requests', () => {
+  it('admits all connections below its limit, and at the limit only the one with priority', () => {
     const { budget, members } = budgetOf(2, 3)
     assert.deepEqual(
       members.map(member => member.arrive()),
@@ -51,7 +51,7 @@ describe('the budget of requests', () => {
     assert.equal(budget.waitingMembers, 1)
   })
 
-  it('lets on as many as there is room for, those that are halfway first', () => {
+  it('resumes as many connections as fit, those with a partial request first', () => {
     const { budget, members } = budgetOf(2, 5)
     members[0]!.arrive()
     members[0]!.arrive()
@@ -70,7 +70,7 @@ describe('the budget of requests', () => {
     )
   })
 
-  it('does not wait for one that was let on and sends nothing', () => {
+  it('does not wait long for a resumed connection that sends nothing', () => {
     const { clock, budget, members } = budgetOf(1, 3)
     members[0]!.arrive()
     budget.admits(members[1]!)
@@ -81,7 +81,7 @@ describe('the budget of requests', () => {
     assert.equal(members[2]!.woken, 1)
   })
 
-  it('passes over one that cannot read for a reason of its own', () => {
+  it('skips a connection that cannot read for another reason', () => {
     const { budget, members } = budgetOf(1, 3)
     members[0]!.arrive()
     budget.admits(members[1]!)
@@ -91,7 +91,7 @@ describe('the budget of requests', () => {
     assert.deepEqual([members[1]!.woken, members[2]!.woken], [1, 1])
   })
 
-  it('gives the lane to the next when a request of the first was answered', () => {
+  it('passes priority to the next connection when a request of the first has completed', () => {
     const { budget, members } = budgetOf(1, 2)
     assert.equal(members[0]!.arrive(), true)
     assert.equal(members[1]!.arrive(), false)
@@ -100,7 +100,7 @@ describe('the budget of requests', () => {
     assert.equal(budget.admits(members[0]!), false)
   })
 
-  it('gives the lane to the next when the first takes two seconds, or is gone', () => {
+  it('passes priority to the next connection when the first takes two seconds or closes', () => {
     const { clock, budget, members } = budgetOf(1, 3)
     for (const member of members) member.arrive()
     clock.advance(2_000)
@@ -110,7 +110,7 @@ describe('the budget of requests', () => {
     assert.equal(budget.waitingMembers, 0)
   })
 
-  it('leaves no timer behind when nobody waits', () => {
+  it('leaves no timer behind when no connection waits', () => {
     const { clock, budget, members } = budgetOf(1, 2)
     for (const member of members) member.arrive()
     for (const member of members) budget.forget(member)

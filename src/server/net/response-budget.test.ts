@@ -4,7 +4,7 @@ import { answerBytesMin, ResponseBudget } from './response-budget.ts'
 
 const mib = 1 << 20
 
-test('however many answers are held, together they have the budget, and each may have a little more', () => {
+test('all buffered responses together stay within the budget, plus a small minimum for each', () => {
   const budget = new ResponseBudget(32 * mib)
   const held = Array.from({ length: 500 }, () => {
     const bytes = budget.roomBytes
@@ -18,7 +18,7 @@ test('however many answers are held, together they have the budget, and each may
   assert.deepEqual([budget.usedBytes, budget.roomBytes], [0, 8 * mib])
 })
 
-test('memory is short when less than a quarter is left', () => {
+test('memory for responses counts as short when less than a quarter is left', () => {
   const budget = new ResponseBudget(32 * mib)
   budget.charge(24 * mib)
   assert.deepEqual([budget.isShort, budget.fits(1)], [false, false])

@@ -6,7 +6,7 @@ function pending(name: string, gone: string[]) {
   return { isUnauthenticated: true, destroy: () => void gone.push(name) } satisfies UnauthenticatedConnection
 }
 
-test('at the bound the oldest of the most crowded address goes, whoever comes', () => {
+test('at the limit of unauthenticated connections, the oldest of the address with the most is closed', () => {
   const gone: string[] = []
   const unauthenticated = new UnauthenticatedConnections(3)
   const good = pending('good', gone)
@@ -16,7 +16,7 @@ test('at the bound the oldest of the most crowded address goes, whoever comes', 
   assert.deepEqual(gone, ['a', 'b', 'c'])
 })
 
-test('who has logged in or left takes no place', () => {
+test('a connection that has authenticated or closed does not count against the limit', () => {
   const gone: string[] = []
   const unauthenticated = new UnauthenticatedConnections(2)
   const [first, second] = [pending('first', gone), pending('second', gone)]
@@ -30,7 +30,7 @@ test('who has logged in or left takes no place', () => {
   assert.deepEqual(gone, [])
 })
 
-test('where half of the places are taken, those go that have dawdled for a second, and nobody else', () => {
+test('above half of the limit, only connections that are unauthenticated for a second are closed', () => {
   const gone: string[] = []
   const unauthenticated = new UnauthenticatedConnections(8)
   unauthenticated.enter(pending('slow', gone), '192.0.2.1', 0)

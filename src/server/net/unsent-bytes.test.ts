@@ -19,7 +19,7 @@ async function settle(): Promise<void> {
   for (let turn = 0; turn < 10; turn++) await new Promise(resolve => setTimeout(resolve, 1))
 }
 
-describe('a client that takes nothing of its answer', () => {
+describe('a client that does not read its response', () => {
   let service: FakeService
   let clock: ManualClock
   let listener: Listener
@@ -77,7 +77,7 @@ describe('a client that takes nothing of its answer', () => {
     await settle()
   }
 
-  it('is left alone as long as there is memory for others', async () => {
+  it('stays connected as long as there is memory for other clients', async () => {
     memory.charge(40 * mib)
     await pass(60)
     assert.deepEqual([listener.connectionCount, service.released], [1, []])
@@ -85,7 +85,7 @@ describe('a client that takes nothing of its answer', () => {
     assert.deepEqual(service.released, ['large'])
   })
 
-  it('is closed after half a minute where memory is short, and what it held is free', async () => {
+  it('is closed after half a minute if memory is short, and its memory is released', async () => {
     memory.charge(60 * mib)
     await pass(20)
     assert.equal(listener.connectionCount, 1)
@@ -94,7 +94,7 @@ describe('a client that takes nothing of its answer', () => {
     assert.match(lines.join(), /memory is short and it did not read its response/)
   })
 
-  it('is not closed if it goes on in time, however slowly', async () => {
+  it('is not closed if it resumes reading in time, however slowly', async () => {
     memory.charge(60 * mib)
     for (let step = 0; step < 4; step++) {
       await pass(20)

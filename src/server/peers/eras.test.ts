@@ -63,14 +63,14 @@ describe('stateless nodes', { timeout: 60_000 }, () => {
     assert.deepEqual([stateless.events, ordinary.events], [[], []])
   })
 
-  it('are not joined by an empty node that lacks the flag', async () => {
+  it('are not joined by an empty node without --stateless', async () => {
     await start(1, 1)
     const { peers } = await cluster.listen(3)
     const finding = findCluster(peers, { clock: nodeClock, onWait: () => {} })
     await assert.rejects(finding, { code: 'CONFIG', message: /node 1 .* start this node with --stateless/ })
   })
 
-  it('that are empty found no cluster with a node that lacks the flag', async () => {
+  it('that are empty found no cluster with a node without --stateless', async () => {
     for (const id of [2, 3]) (await cluster.listen(id)).peers.describe({ era: 0, phase: 'empty', isOverdue: false })
     const { peers } = await cluster.listen(1)
     const stop = new AbortController()

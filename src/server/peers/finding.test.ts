@@ -17,7 +17,7 @@ describe('nodes find each other', { timeout: 60_000 }, () => {
   })
   afterEach(() => cluster.close())
 
-  it('to found a cluster when a handshake takes longer than the first wait', async () => {
+  it('to found a cluster when a handshake takes longer than the first timeout', async () => {
     await cluster.listen(2)
     const wire = await cluster.wireTo(2)
     wire.delayMs = 80
@@ -25,7 +25,7 @@ describe('nodes find each other', { timeout: 60_000 }, () => {
     assert.deepEqual(await findCluster(founder.peers, { clock: nodeClock, onWait: () => {} }), { do: 'found' })
   })
 
-  it('to connect when a handshake takes longer than the first wait, and log no stranger', async () => {
+  it('to connect when a handshake takes longer than the first timeout, and log no foreign connection', async () => {
     const timing = { greetingMs: 50 }
     const first = await cluster.start(1, { timing })
     const wire = await cluster.wireTo(1)
@@ -38,7 +38,7 @@ describe('nodes find each other', { timeout: 60_000 }, () => {
     )
   })
 
-  it('and a connection that ends without a byte is no stranger either', async () => {
+  it('and do not log a connection that closes without a byte as foreign', async () => {
     const first = await cluster.start(1)
     await once(connect(first.peers.port, '127.0.0.1').end().resume(), 'close')
     await cluster.start(2)
@@ -82,7 +82,7 @@ describe('nodes find each other', { timeout: 60_000 }, () => {
     [1, 2],
     [2, 1],
   ] as const) {
-    it(`and node ${removed} ends if it was removed before more disks than a handshake names`, async () => {
+    it(`and removed node ${removed} is refused, even if more disks were removed than a handshake lists`, async () => {
       const later = Array.from({ length: 100 }, (_, i) => String(i + 1).padStart(32, '0') as DiskId)
       const staying = await cluster.start(stays)
       staying.peers.refuseDisks(new Set([diskOf(removed), ...later]))
@@ -110,7 +110,7 @@ describe('nodes find each other', { timeout: 60_000 }, () => {
 })
 
 describe('a node that has moved and has old metadata', { timeout: 60_000 }, () => {
-  it('finds a node that it never heard of, through one that both are connected with', async t => {
+  it('finds a node that it does not know through a node that both are connected to', async t => {
     const cluster = await TestCluster.of(1, 2, 3)
     t.after(() => cluster.close())
     const start = async (nodeId: number, known: readonly number[]) => {

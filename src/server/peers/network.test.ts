@@ -28,7 +28,7 @@ function batchAt(baseOffset: number, valueBytes: number): Batch {
   return batchOf({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) })
 }
 
-describe('nodes over sockets', () => {
+describe('nodes connected over sockets', () => {
   let cluster: TestCluster
   beforeEach(async () => {
     cluster = await TestCluster.of(1, 2, 3)
@@ -41,7 +41,7 @@ describe('nodes over sockets', () => {
     return nodes
   }
 
-  it('know a node by its new incarnation if that began while it was dialling', async t => {
+  it('know a node by its new incarnation if that began while it was connecting', async t => {
     const a = await cluster.start(1)
     const gained = t.mock.method(a, 'gainPeer')
     const b = await cluster.start(2)
@@ -50,7 +50,7 @@ describe('nodes over sockets', () => {
     assert.equal(gained.mock.calls[0]?.arguments[0].incarnation, 2)
   })
 
-  it('say that a node has lost state until it is registered, also after it has opened its connections', async () => {
+  it('report that a node has lost state until it is registered, even once its connections are open', async () => {
     const [a, b] = await pair()
     const identity = { clusterId: b.peers.facts.clusterId as TopicId, diskId: diskOf(2), incarnation: 2 }
     const address = a.peers.addresses.find(({ nodeId }) => nodeId === two) ?? assert.fail()
@@ -61,7 +61,7 @@ describe('nodes over sockets', () => {
     assert.equal((await a.peers.ask(address))?.hasLostState, undefined)
   })
 
-  it('hear each other, in order, with every byte of a batch', async () => {
+  it('deliver messages in order, with every byte of a batch', async () => {
     const [a, b] = await pair({ secret: 'open sesame' })
     const sizes = [10, 70_000, 1_000_000, 1, 300]
     for (const [i, size] of sizes.entries()) {
@@ -82,7 +82,7 @@ describe('nodes over sockets', () => {
     )
   })
 
-  it('keep the memory of a batch for who holds it', async () => {
+  it('keep the memory of a received batch intact while it is held', async () => {
     const [a, b] = await pair()
     const held: { readonly batch: Batch; readonly release: (() => void) | undefined }[] = []
     b.onMessage = (_from, message) => {
@@ -99,7 +99,7 @@ describe('nodes over sockets', () => {
     }
   })
 
-  it('tell at once who is gone, and find him again', async () => {
+  it('notice at once that a node has stopped, and reconnect when it returns', async () => {
     const [a, b] = await pair()
     await b.peers.close()
     await a.heard('down 2')
@@ -111,7 +111,7 @@ describe('nodes over sockets', () => {
     await again.heard('up 1 again')
   })
 
-  it('notice a cut cable by silence, and one that breaks at once', async () => {
+  it('detect a silent link by timeout, detect a reset or half-closed one, and reconnect', async () => {
     const timing = { aliveMs: 20, silentMsMax: 200, greetingMsMax: 300 }
     const [a, wire] = [await cluster.start(1, { timing }), await cluster.wireTo(1)]
     const b = await cluster.start(2, { timing })
@@ -129,7 +129,7 @@ describe('nodes over sockets', () => {
     await a.heard('leaving from 2')
   })
 
-  it('report a silence that only a longer timeout has outlasted', async () => {
+  it('report a silence that only a lengthened timeout has tolerated', async () => {
     const timing = { aliveMs: 20, silentMsMax: 200 }
     const [a, wire] = [await cluster.start(1, { timing }), await cluster.wireTo(1)]
     const b = await cluster.start(2, { timing })
@@ -145,7 +145,7 @@ describe('nodes over sockets', () => {
     assert.deepEqual(a.events, ['up 2', 'silent 2'])
   })
 
-  it('stay connected while they are idle, and notice a cable that is cut then', async () => {
+  it('stay connected while idle, and still detect a link that goes silent', async () => {
     const timing = { aliveMs: 20, idleMs: 100, silentMsMax: 1000 }
     const [a, wire] = [await cluster.start(1, { timing }), await cluster.wireTo(1)]
     const b = await cluster.start(2, { timing })
@@ -159,7 +159,7 @@ describe('nodes over sockets', () => {
     await Promise.all([a.heard('down 2'), b.heard('down 1')])
   })
 
-  it('are not held up by one who does not read, and keep little for him', async () => {
+  it('are not blocked by a node that does not read, and buffer little for it', async () => {
     const timing = { silentMsMax: 60_000 }
     const a = await cluster.start(1, { timing })
     const c = await cluster.start(3, { timing })
@@ -190,7 +190,7 @@ describe('nodes over sockets', () => {
     await b.peers.close()
   })
 
-  it('pass on a gigabyte in memory that is used again', async () => {
+  it('transfer a gigabyte while reusing their memory', async () => {
     const [a, b] = await pair()
     const append = appendOf([batchAt(0, 1_000_000)])
     const before = process.memoryUsage().rss
@@ -205,7 +205,7 @@ describe('nodes over sockets', () => {
     assert.ok(grownMiB < 150, `${grownMiB} MiB more`)
   })
 
-  it('refuse who does not belong to them, and say once what to do', async () => {
+  it('refuse a node with another secret or cluster id, and log that once', async () => {
     const a = await cluster.start(1, { secret: 'a' })
     const b = await cluster.start(2, { secret: 'b' })
     const c = await cluster.start(3, { secret: 'a', identity: { clusterId: 'c2'.repeat(16) as TopicId } })
@@ -225,7 +225,7 @@ describe('nodes over sockets', () => {
 
   const nextIteration = (ms = 5) => new Promise(resolve => setTimeout(resolve, ms))
 
-  it('take nobody for a node that lives, whatever disk he has, and the next start when it is gone', async () => {
+  it('refuse a second process with the id of a live node, and accept it once the first has stopped', async () => {
     const [a, b] = await pair()
     const twins = [await TestCluster.of(2), await TestCluster.of(2)] as const
     for (const twin of twins) twin.add(one, a.peers.port)
@@ -243,7 +243,7 @@ describe('nodes over sockets', () => {
     }
   })
 
-  it('tell one whom all refuse that it is final, and not one whom only some do', async () => {
+  it('fail a node that all others refuse, but not one that only some refuse', async () => {
     const timing = { refusedMsMax: 100 }
     const a = await cluster.start(1, { timing })
     const b = await cluster.start(2, { timing })
@@ -256,7 +256,7 @@ describe('nodes over sockets', () => {
     assert.equal(await Promise.race([others, nextIteration(300)]), undefined)
   })
 
-  it('tell one whose id somebody else has taken meanwhile', async () => {
+  it('fail a node whose id another process took while it was disconnected', async () => {
     await cluster.close()
     cluster = await TestCluster.of(1, 2)
     const timing = { refusedMsMax: 100, aliveMs: 20, silentMsMax: 400 }
@@ -278,7 +278,7 @@ describe('nodes over sockets', () => {
     }
   })
 
-  it('close the door on strangers, and on garbage', async () => {
+  it('close connections that send garbage or nothing', async () => {
     const a = await cluster.start(1, { timing: { greetingMsMax: 100 } })
     for (const bytes of ['GET / HTTP/1.1\r\n\r\n', '', '\0\0\0\u0010aaaabbbbccccdddd']) {
       const stranger = net.connect(a.peers.port, '127.0.0.1')
@@ -299,7 +299,7 @@ describe('nodes over sockets', () => {
   describe('carry requests', () => {
     const text = (content: string) => ropeOf(Buffer.from(content))
 
-    it('many at a time, answered in any order', async () => {
+    it('many at a time, with responses in any order', async () => {
       const [a, b] = await pair()
       const waits: (() => void)[] = []
       b.onCall = async (from, frame) => {
@@ -327,7 +327,7 @@ describe('nodes over sockets', () => {
       assert.ok(flattenRope(await a.peers.call(two, ropeOf(request), 10_000)).equals(request))
     })
 
-    it('for so long, and no longer than the other is there', async () => {
+    it('that fail at their timeout, or when the other node stops', async () => {
       const [a, b] = await pair()
       b.onCall = () => new Promise(() => {})
       await assert.rejects(a.peers.call(two, text('x'), 20), { code: 'TIMED_OUT' })

@@ -57,7 +57,7 @@ describe('an empty node that is alone in --peers', { timeout: 60_000 }, () => {
     assert.match(await outcomeWith(() => Promise.reject(new Error('ENOTFOUND'))), /must resolve to this node too/)
   })
 
-  it('waits while the answer of DNS is older than the node', async () => {
+  it('waits while the DNS response lacks its own address', async () => {
     await later.listen(2)
     assert.match(await outcomeWith(async () => (await both()).slice(1)), /must resolve to this node too/)
   })

@@ -14,7 +14,7 @@ import { TlsCredentials } from '../tls/credentials.ts'
 import { TestCluster } from './testing/peers.ts'
 import { TlsTransport } from './tls-transport.ts'
 
-describe('nodes inside TLS', () => {
+describe('nodes that use TLS', () => {
   let dir: TempDir
   let authority: TestAuthority
   let cluster: TestCluster
@@ -99,7 +99,7 @@ describe('nodes inside TLS', () => {
     [1, 2],
     [2, 1],
   ] as const) {
-    it(`let node ${moves} in at a new host, if it has the secret and a certificate for that host`, async () => {
+    it(`accept node ${moves} at a new host, if it has the secret and a certificate for that host`, async () => {
       const secret = 'known to all nodes'
       const staying = await cluster.start(stays, { secret, transport: await transport({ hasSecret: true }) })
       await cluster.move(moves, 'localhost')
@@ -128,21 +128,21 @@ describe('nodes inside TLS', () => {
     assert.match(plain.logged.join(), /^[^,]*uses TLS, and this node does not: give all nodes --tls-cert/)
   })
 
-  it('find those that take both already or still, whichever of them connects', async () => {
+  it('connect with nodes that accept both TLS and plaintext, in either direction', async () => {
     await meet({ transport: await transport({ takesBoth: true }) }, { transport: await transport() })
     await cluster.close()
     cluster = await TestCluster.of(1, 2)
     await meet({ transport: await transport() }, { transport: await transport({ takesBoth: true }) })
   })
 
-  it('are found by those without TLS as long as they take both', async () => {
+  it('connect with plaintext nodes as long as they accept both TLS and plaintext', async () => {
     await meet({ transport: await transport({ takesBoth: true }) }, {})
     await cluster.close()
     cluster = await TestCluster.of(1, 2)
     await meet({}, { transport: await transport({ takesBoth: true }) })
   })
 
-  it('do not wait for somebody who says nothing, even where they take both', async () => {
+  it('close a connection that sends nothing, even if they accept both TLS and plaintext', async () => {
     await cluster.start(1, { transport: await transport({ takesBoth: true }) })
     const [node] = cluster.peersOf(2)
     assert.ok(node !== undefined)
@@ -151,7 +151,7 @@ describe('nodes inside TLS', () => {
     assert.ok(performance.now() - beganMs >= 4_000)
   })
 
-  it('let in neither a node of another authority nor a client of theirs', async () => {
+  it('refuse a certificate of another CA, and a client certificate of their own CA', async () => {
     const node = await cluster.start(1, { transport: await transport() })
     const foreign = await transport({ by: await TestAuthority.make(dir.path, 'foreign') })
     await cluster.start(2, { transport: foreign })

@@ -49,7 +49,7 @@ const local = '1@localhost:9392,2@localhost:9393,3@localhost:9394'
 const elsewhere = '1@a.example:9093,2@b.example:9093'
 
 describe('a node of a cluster', () => {
-  it('listens for the others where its entry says, on the host that it has for clients', () => {
+  it('listens for other nodes on the port of its --peers entry, and on its host for clients', () => {
     const { cluster, nodeId } = settingsOf({ 'node-id': '2', peers: local })
     assert.deepEqual(nodeId, { nodeId: 2, isRequired: true })
     assert.deepEqual(cluster?.listen, { host: 'localhost', port: 9393 })
@@ -61,7 +61,7 @@ describe('a node of a cluster', () => {
     assert.deepEqual(settingsOf(flags).cluster?.listen, { host: '127.0.0.1', port: 7 })
   })
 
-  it('is told in flags, the environment, a file and a configuration of Kafka’s alike', () => {
+  it('is configured alike by flags, the environment, a config file and Kafka config names', () => {
     const cluster = settingsOf({ 'node-id': '1', peers: local }).cluster
     const others: Given[] = [
       { environment: { TIDELOG_NODE_ID: '1', TIDELOG_PEERS: local } },
@@ -75,7 +75,7 @@ describe('a node of a cluster', () => {
     }
   })
 
-  it('is at its advertised address for clients, else at the host by which the other nodes know it', () => {
+  it('registers its advertised address for clients, or else the host by which other nodes know it', () => {
     const { cluster } = settingsOf({ 'node-id': '2', peers: elsewhere, host: '0.0.0.0', 'insecure-listen': 'true' })
     assert.ok(cluster !== null)
     const kafka = { addresses: (host: string) => [{ name: 'kafka', host, port: 19092 }] }
@@ -96,7 +96,7 @@ describe('a node of a cluster', () => {
     assert.deepEqual(hostsBeside('outside.example', 19092), ['outside.example', 'b.example'], 'behind one address')
   })
 
-  it('shares a secret with the others, whatever an editor left around it', () => {
+  it('reads the cluster secret without its line ending, and refuses a short or missing one', () => {
     const flags = { 'node-id': '1', peers: local, 'cluster-secret-file': 'secret' }
     const secretOf = (secret: string) => read({ flags, secret }).settings.cluster?.secret?.toString()
     assert.equal(secretOf('0123456789abcdef\r\n'), '0123456789abcdef')
@@ -105,39 +105,47 @@ describe('a node of a cluster', () => {
   })
 })
 
-describe('a cluster that cannot be is refused in a line that says what to do', () => {
+describe('an invalid cluster configuration is refused in one line that says what to do', () => {
   const reachable = { host: '0.0.0.0', 'insecure-listen': 'true' }
   const cases: readonly (readonly [string, Texts, RegExp])[] = [
-    ['a node that is not said', { peers: local }, /--peers names the nodes 1, 2, 3; set --node-id to the id/],
-    ['a node that is not in it', { peers: local, 'node-id': '4' }, /--node-id 4 is not among the nodes of --peers/],
+    ['--peers without --node-id', { peers: local }, /--peers names the nodes 1, 2, 3; set --node-id to the id/],
+    [
+      'a node id that is not in --peers',
+      { peers: local, 'node-id': '4' },
+      /--node-id 4 is not among the nodes of --peers/,
+    ],
     ['an id twice', { peers: '1@a:1,1@b:1', 'node-id': '1' }, /--peers has node 1 twice; give each node an id/],
     ['an address twice', { peers: '1@a:1,2@a:1', 'node-id': '1' }, /nodes 1 and 2 both at a:1; give each/],
     ['an address without a port', { peers: '1@a:1,2@b', 'node-id': '1' }, /--peers has '2@b', .* ID@HOST:PORT, as in/],
     ['an address without an id', { peers: 'a:1,b:1', 'node-id': '1' }, /--peers has 'a:1', .* ID@HOST:PORT/],
-    ['no address', { peers: '1@0.0.0.0:1', 'node-id': '1' }, /which other nodes cannot connect to; use the address/],
-    ['a number that is none', { peers: local, 'node-id': 'one' }, /--node-id: 'one' must be a number from 0/],
     [
-      'other machines, and clients on this one only',
+      'a wildcard address',
+      { peers: '1@0.0.0.0:1', 'node-id': '1' },
+      /which other nodes cannot connect to; use the address/,
+    ],
+    ['a node id that is not a number', { peers: local, 'node-id': 'one' }, /--node-id: 'one' must be a number from 0/],
+    [
+      'remote peers, and a loopback --host',
       { peers: elsewhere, 'node-id': '1' },
       /--host localhost is reachable only from this machine, .*--host 0\.0\.0\.0 --insecure-listen/,
     ],
     [
-      'other machines, and a port for them on this one only',
+      'remote peers, and a loopback --peer-host',
       { peers: elsewhere, 'node-id': '1', ...reachable, 'peer-host': '127.0.0.1' },
       /--peer-host 127\.0\.0\.1 is reachable only from this machine/,
     ],
     [
-      'other machines that look for this one on themselves',
+      'remote peers, and localhost as the address of this node',
       { peers: '1@localhost:9093,2@b.example:9093', 'node-id': '1', ...reachable },
       /cannot reach this one at localhost:9093; use a host name/,
     ],
     [
-      'other machines without insisting',
+      'remote peers without --insecure-listen',
       { peers: elsewhere, 'node-id': '1', host: '0.0.0.0' },
       /host 0\.0\.0\.0 can be reached from other machines, and .* add --insecure-listen/,
     ],
     [
-      'the port of clients for the nodes',
+      'the client port as the port of a peer',
       { peers: '1@localhost:9092,2@localhost:9093', 'node-id': '1' },
       /port 9092 is the Kafka client port, .* such as 9093/,
     ],
@@ -145,8 +153,8 @@ describe('a cluster that cannot be is refused in a line that says what to do', (
   for (const [what, flags, message] of cases) it(what, () => assertWrong(flags, message))
 })
 
-describe('a node by itself', () => {
-  it('goes on as before with a configuration of Kafka’s for many nodes, and says why', () => {
+describe('a standalone broker', () => {
+  it('stays standalone, with a warning, if controller.quorum.voters does not list its id', () => {
     const { settings, warnings } = read({ file: `node.id=5\ncontroller.quorum.voters=${elsewhere}` })
     assert.deepEqual([settings.cluster, settings.nodeId], [null, { nodeId: 5 as NodeId, isRequired: false }])
     assert.match(
@@ -155,7 +163,7 @@ describe('a node by itself', () => {
     )
   })
 
-  it('is told that what is for other nodes has no effect', () => {
+  it('warns that --peer-port alone has no effect', () => {
     assert.deepEqual(read({ flags: { 'peer-port': '9093' } }).warnings, [
       'peer-port has no effect: this node is standalone, and other nodes can join it only with both peer-port and cluster-secret-file',
     ])
@@ -196,7 +204,7 @@ describe('a node without --peers', () => {
     assert.deepEqual(ports, [undefined, undefined, 7])
   })
 
-  it('is refused where it could not join', () => {
+  it('is refused with settings under which it could not join', () => {
     const cases: readonly (readonly [Texts, RegExp])[] = [
       [{ join: '1@a:9093' }, /must have the form HOST:PORT/],
       [{ join: 'localhost' }, /must have the form HOST:PORT/],

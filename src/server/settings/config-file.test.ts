@@ -19,13 +19,13 @@ describe('a config file is read however it was saved', () => {
   const plain = { port: '1', 'broker.rack': 'é' }
   const lines = ['# a comment', 'port=1', '', 'broker.rack=é', '']
   const files: Record<string, string | Buffer> = {
-    'with lines as on Windows': lines.join('\r\n'),
+    'with Windows line endings': lines.join('\r\n'),
     'with a line of hashes': `${'#'.repeat(10_000)}\n${lines.join('\n')}`,
-    'with lines as on old Macs, a comment first': lines.join('\r'),
+    'with CR line endings and a leading comment': lines.join('\r'),
     'with a byte-order mark': `\ufeff${lines.join('\n')}`,
     'in UTF-16': utf16(lines.join('\r\n')),
-    'with characters as Java writes them': 'port=1\nbroker.rack=\\u00e9',
-    'with lines that go on in the next': 'port=\\\n  1\nbroker.rack=\\\r\n\té',
+    'with Unicode escapes as Java writes them': 'port=1\nbroker.rack=\\u00e9',
+    'with continuation lines': 'port=\\\n  1\nbroker.rack=\\\r\n\té',
     'with quotation marks around values': 'port="1"\nbroker.rack=\'é\'',
     'with colons or spaces between name and value': 'port: 1\nbroker.rack é',
     'as JSON with a byte-order mark': `\ufeff{"port": 1, "broker.rack": "é"}\r\n`,
@@ -41,7 +41,7 @@ describe('a config file is read however it was saved', () => {
   })
 })
 
-describe('backslashes', () => {
+describe('backslashes in a config file', () => {
   for (const [written, meant] of [
     ['C:\\data\\tidelog', 'C:\\data\\tidelog'],
     ['C:\\users\\ada\\new', 'C:\\users\\ada\\new'],
@@ -50,24 +50,24 @@ describe('backslashes', () => {
     ['\\\\server\\share', '\\\\server\\share'],
     ['/a\\ folder', '/a folder'],
   ] as const) {
-    it(`in ${written} are those of ${meant}`, () => assertRead(`data-dir=${written}`, { 'data-dir': meant }))
+    it(`in ${written} are read as ${meant}`, () => assertRead(`data-dir=${written}`, { 'data-dir': meant }))
   }
 
-  it('at the end of a folder of Windows continue nothing', () => {
+  it('at the end of a Windows path do not continue the line', () => {
     assertRead('data-dir=C:\\data\\\nport=1', { 'data-dir': 'C:\\data\\', port: '1' })
   })
 })
 
 describe('a name that is given twice', () => {
   const warning = 'f: port is given in line 1 and again in line 3; the last one counts'
-  it('is warned of, and the last one counts', () => {
+  it('causes a warning, and the last value counts', () => {
     assert.deepEqual(parse('port=1\n\nport=2'), { errors: [], warnings: [warning], values: { port: '2' } })
   })
-  it('in JSON, too', () => {
+  it('causes a warning in JSON too', () => {
     const { warnings, values } = parse('{"port": 1,\n\n"port": 2}')
     assert.deepEqual([warnings, values], [[warning], { port: '2' }])
   })
-  it('under set, too', () => {
+  it('causes a warning under set too', () => {
     assert.match(
       parse('set=a.b=1\nset=c=1\nset=a.b=2').warnings.join(),
       /^f: a\.b is given in line 1 and again in line 3;/,
@@ -75,7 +75,7 @@ describe('a name that is given twice', () => {
   })
 })
 
-describe('what cannot be read is named with its line', () => {
+describe('an error in a config file is reported with its line', () => {
   for (const [name, file, message] of [
     [
       'another encoding',
@@ -84,11 +84,7 @@ describe('what cannot be read is named with its line', () => {
     ],
     ['a line without a value', 'port=1\nport', /^f, line 2: the line must have the form name=value\.$/],
     ['broken JSON', '{"port": 1,\n"host" 2}', /^f: is not JSON \(.*line 2/],
-    [
-      'a number that is none in JSON',
-      '{"port": NaN,\n"host": "a"}',
-      /^f: is not JSON \(unexpected text in line 1\)\.$/,
-    ],
+    ['an invalid number in JSON', '{"port": NaN,\n"host": "a"}', /^f: is not JSON \(unexpected text in line 1\)\.$/],
     ['a comment before JSON', '// ours\n{"port": 1}', /^f: is not JSON \(unexpected text in line 1\)/],
     ['a list in JSON', '{"port": 1,\n"host": ["a"]}', /^f, line 2: host must be a string/],
   ] as const) {

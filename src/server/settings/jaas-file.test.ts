@@ -16,7 +16,7 @@ function read(file: Uint8Array | string, more = {}) {
   return { settings, warnings, users: settings.jaasFile?.users.map(({ name, password }) => `${name}:${password}`) }
 }
 
-it('only the sections of the server count, however the file is saved', () => {
+it('only the KafkaServer sections of a JAAS file count, however the file is encoded', () => {
   const text = `// KafkaServer { ${plain} user_old="x"; };
     KafkaClient { ${plain} username="c" password="}" user_client="x"; };
     sasl_plaintext.KafkaServer {
@@ -31,7 +31,7 @@ it('only the sections of the server count, however the file is saved', () => {
   }
 })
 
-it('an unusable file only warns, and shows no password', () => {
+it('an unusable JAAS file only causes a warning, which shows no password', () => {
   const authorizer = { KAFKA_AUTHORIZER_CLASS_NAME: 'org.apache.kafka.metadata.authorizer.StandardAuthorizer' }
   const cases = [
     [`KafkaServer { ${plain} user_a="secret";`, {}, /no section/],
@@ -48,7 +48,7 @@ it('an unusable file only warns, and shows no password', () => {
   }
 })
 
-it('the path may be quoted, or a URL', () => {
+it('the path of the JAAS file may be quoted, or a URL', () => {
   for (const value of ['/a/b', '"/a/b"', '=/a/b', 'file:/a/b', 'file:///a/b'])
     assert.equal(jaasPathIn(`-Xmx1g -Djava.security.auth.login.config=${value} -Dx=y`), '/a/b')
 })

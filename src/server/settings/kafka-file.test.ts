@@ -41,7 +41,7 @@ function read(file: string, flags: Readonly<Record<string, string>> = {}) {
 }
 
 describe("Kafka's own server.properties", () => {
-  it('starts a broker as it is, with what has a meaning here', () => {
+  it('starts a broker unchanged, and its supported settings apply', () => {
     const { settings } = read(serverProperties.replaceAll('9092', '19092'))
     const { port, host, dataDir, advertise, broker } = settings
     assert.deepEqual(
@@ -52,7 +52,7 @@ describe("Kafka's own server.properties", () => {
     assert.equal(broker.given.get('log.retention.hours'), '100')
   })
 
-  it('is warned of in three sentences: other machines, other folders, and what has no effect', () => {
+  it('causes three warnings: about remote access, log.dirs, and settings without effect', () => {
     const [folders, listeners, unused, ...more] = read(serverProperties).warnings
     assert.match(
       listeners ?? '',
@@ -63,12 +63,12 @@ describe("Kafka's own server.properties", () => {
     assert.deepEqual(more, [])
   })
 
-  it('never opens it to other machines, whatever it listens on', () => {
+  it('never exposes the broker to other machines, whatever its listeners say', () => {
     const { settings } = read('listeners=PLAINTEXT://0.0.0.0:1234')
     assert.deepEqual([settings.host, settings.port, settings.insecureListen], ['localhost', 1234, false])
   })
 
-  it('gives way to options', () => {
+  it('is overridden by options', () => {
     const file = 'listeners=PLAINTEXT://a:1\nadvertised.listeners=PLAINTEXT://a:1'
     assert.equal(read(`port=2\n${file}`).settings.port, 2)
     const { settings } = read(file, { port: '3', advertise: 'b:3' })
@@ -76,7 +76,7 @@ describe("Kafka's own server.properties", () => {
     assert.equal(read(serverProperties, { port: '3' }).settings.advertise, null)
   })
 
-  it('tells clients the address that it advertises to other machines; a listener without its certificate stays closed', () => {
+  it('sets the advertised address; an SSL listener without a certificate stays closed', () => {
     const file = `listeners=INSIDE://:9092,OUTSIDE://:9094
 listener.security.protocol.map=INSIDE:SSL,OUTSIDE:PLAINTEXT
 advertised.listeners=INSIDE://a:9092,OUTSIDE://broker.example:9094`
@@ -86,19 +86,19 @@ advertised.listeners=INSIDE://a:9092,OUTSIDE://broker.example:9094`
     assert.match(warnings[0] ?? '', /^listeners in .*: INSIDE needs a certificate: .*; it stays closed$/)
   })
 
-  it('may say what is advertised and nothing else', () => {
+  it('may set advertised.listeners alone', () => {
     const { advertise, listeners } = read('advertised.listeners=PLAINTEXT://broker.example:1').settings
     assert.deepEqual({ advertise, listeners }, { advertise: { host: 'broker.example', port: 1 }, listeners: null })
   })
 
-  it('is refused where it promises encryption without a certificate, and everything else wrong with it is said as well', () => {
+  it('is refused if its only listener is SSL without a certificate, along with all its other errors', () => {
     assert.throws(() => read('listeners=SSL://:9093\nnum.partitons=1\nnum.partitions=x'), {
       message:
         /^num\.partitons in .*, line 2 .*listeners in .*, line 1: SSL needs a certificate.* line 3: Invalid value 'x'/,
     })
   })
 
-  it('of older releases is read, too', () => {
+  it('of older Kafka releases is read too', () => {
     const { warnings } = read('broker.id=0\nzookeeper.connect=localhost:2181\nzookeeper.connection.timeout.ms=18000')
     assert.match(warnings.join(), /^settings without effect: broker\.id, zookeeper\.connect, zookeeper\.connection/)
   })

@@ -24,7 +24,7 @@ describe('listeners', () => {
     KAFKA_ADVERTISED_LISTENERS: 'PLAINTEXT://broker:29092,HOST://localhost:9092',
   }
 
-  it('follow from the advertised ones', () => {
+  it('are derived from KAFKA_ADVERTISED_LISTENERS', () => {
     assert.deepEqual(read(two).listeners, [
       'PLAINTEXT 0.0.0.0:29092 as broker:29092',
       'PLAINTEXT 0.0.0.0:9092 as localhost:9092',
@@ -34,7 +34,7 @@ describe('listeners', () => {
     assert.throws(() => read({ KAFKA_ADVERTISED_LISTENERS: 'SSL://broker:1' }), /SSL needs a certificate/)
   })
 
-  it('do not where they are given, nor under our own name or that of Bitnami', () => {
+  it('are not derived if KAFKA_LISTENERS is set, nor from TIDELOG_ or KAFKA_CFG_ variables', () => {
     assert.deepEqual(read({ ...two, KAFKA_LISTENERS: 'HOST://:1' }).listeners, [
       'PLAINTEXT 0.0.0.0:1 as localhost:9092',
     ])
@@ -74,7 +74,7 @@ describe('variables', () => {
     assert.doesNotMatch(warnings, /hidden/)
   })
 
-  it("are taken under Bitnami's names", () => {
+  it("are accepted under Bitnami's names", () => {
     const { settings, listeners, configs } = read({
       KAFKA_ENABLE_KRAFT: 'yes',
       KAFKA_CFG_NODE_ID: '0',
@@ -109,7 +109,7 @@ describe('variables', () => {
     ['KAFKA_SASL_JAAS_CONFIG', 'PlainLoginModule required user_a="b";', /no listener uses SASL/],
     ['KAFKA_CLIENT_USERS', 'ada', /one password for each user/],
   ] as const) {
-    it(`that promise a protection which is missing are refused: ${variable}`, () => {
+    it(`that ask for a protection that the broker would not give are refused: ${variable}`, () => {
       assert.throws(() => read({ [variable]: value }), message)
     })
   }
@@ -152,7 +152,7 @@ describe('users in an inline JAAS line', () => {
     [`${plain} user_ada="secret 3";`, /ada has two different passwords/],
     [`${plain} user_bob="";`, /must not be empty/],
   ] as const) {
-    it(`are refused without their passwords: ${message.source}`, () => {
+    it(`are refused with an error that shows no password: ${message.source}`, () => {
       const wrong = () => read({ ...sasl, KAFKA_LISTENER_NAME_INSIDE_PLAIN_SASL_JAAS_CONFIG: value })
       assert.throws(wrong, message)
       assert.throws(wrong, { message: /^(?!.*secret)/ })

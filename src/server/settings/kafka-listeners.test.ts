@@ -22,7 +22,7 @@ const two = {
 const plain = { tls: null, clientAuth: 'none', mechanisms: null }
 
 describe('listeners', () => {
-  it('are several, each with its name, what it speaks, and what its clients are told', () => {
+  it('each have a name, a security protocol and an advertised address', () => {
     const { settings, warnings } = read(two)
     assert.deepEqual(settings.listeners, [
       { name: 'INSIDE', protocol: 'PLAINTEXT', host: 'localhost', port: 9092, advertise: null, ...plain },
@@ -38,7 +38,7 @@ describe('listeners', () => {
     assert.deepEqual(warnings, [])
   })
 
-  it('give way to the options where the first is concerned', () => {
+  it('let --host, --port and --advertise override the first listener', () => {
     const { listeners, port, advertise } = read(two, { port: '7', advertise: 'a:8', host: '127.0.0.1' }).settings
     assert.deepEqual(
       listeners?.map(each => [each.host, each.port]),
@@ -50,7 +50,7 @@ describe('listeners', () => {
     assert.deepEqual([port, advertise], [7, { host: 'a', port: 8 }])
   })
 
-  it('let other machines in where that was asked for', () => {
+  it('accept other machines only with --insecure-listen', () => {
     const listeners = 'PLAINTEXT://:9092,MORE://10.0.0.1:9093'
     const set = { listeners, 'listener.security.protocol.map': 'MORE:PLAINTEXT' }
     const hostsOf = ({ settings }: ReturnType<typeof read>) => settings.listeners?.map(({ host }) => host)
@@ -60,7 +60,7 @@ describe('listeners', () => {
     assert.equal(asked.warnings.length, 2)
   })
 
-  it('tell clients localhost where a container is reached by that, and options of a file give way to the environment', () => {
+  it('can advertise localhost for a container, and the environment overrides the config file', () => {
     const environment = {
       TIDELOG_LISTENERS: 'OUTSIDE://:9093,INSIDE://:19092',
       TIDELOG_ADVERTISED_LISTENERS: 'OUTSIDE://localhost:9093,INSIDE://tidelog-2:19092',
@@ -83,18 +83,18 @@ describe('listeners', () => {
 
   const wrong: Record<string, [Record<string, string>, RegExp]> = {
     'no address': [{ listeners: 'PLAINTEXT' }, /^--set: 'PLAINTEXT' must have the form PLAINTEXT:\/\/HOST:PORT/],
-    'a port that there is not': [{ listeners: 'PLAINTEXT://:65536' }, /must have the form/],
+    'a port out of range': [{ listeners: 'PLAINTEXT://:65536' }, /must have the form/],
     'a name twice': [{ listeners: 'PLAINTEXT://:1,plaintext://:2' }, /has a name twice/],
     'a port twice': [{ ...two, listeners: 'INSIDE://:1,OUTSIDE://:1' }, /port 1 is there twice/],
-    'a name that says nothing': [
+    'a name without a security protocol': [
       { listeners: 'INSIDE://:1' },
       /the security protocol of INSIDE is not known; add INSIDE:SASL_SSL/,
     ],
-    'a protocol that there is not': [
+    'an unknown protocol': [
       { ...two, 'listener.security.protocol.map': 'INSIDE:TLS' },
       /'INSIDE:TLS' must have the form NAME:PROTOCOL with one of PLAINTEXT, SSL/,
     ],
-    'nobody but controllers': [{ listeners: 'CONTROLLER://:1' }, /has no listener for clients/],
+    'only a controller listener': [{ listeners: 'CONTROLLER://:1' }, /has no listener for clients/],
   }
   for (const [name, [set, message]] of Object.entries(wrong)) {
     it(`are refused with ${name}`, () => assert.throws(() => read(set), { code: 'CONFIG', message }))

@@ -31,7 +31,7 @@ function read(
 }
 
 describe('a listener', () => {
-  it('has what all of them have', () => {
+  it('inherits the broker-wide TLS settings', () => {
     assert.deepEqual(read(three).found, [
       ['all.pem', 'all-ca.pem', 'required', null],
       ['all.pem', 'all-ca.pem', 'required', null],
@@ -39,7 +39,7 @@ describe('a listener', () => {
     ])
   })
 
-  it('has its own instead, from the environment as well', () => {
+  it('can override TLS and SASL settings, also from the environment', () => {
     const own = {
       'listener.name.outside.ssl.keystore.location': 'outside.pem',
       'listener.name.outside.ssl.client.auth': 'none',
@@ -63,7 +63,7 @@ describe('a listener', () => {
     assert.match(warnings.join(), /OUTSIDE, LOGINS needs a certificate/)
   })
 
-  it('has nothing else, and has to be there', () => {
+  it('cannot override other settings, and settings for an unknown listener cause a warning', () => {
     for (const name of ['inside.max.connections', 'inside.gssapi.sasl.jaas.config', 'ssl.client.auth']) {
       assert.throws(
         () => read({ ...three, [`listener.name.${name}`]: 'tell-nobody' }),

@@ -70,14 +70,14 @@ describe('settings', () => {
     assert.equal(broker.given.size, 0)
   })
 
-  it('come from a flag before the environment, from that before the file', () => {
+  it('take a flag over the environment, and the environment over the file', () => {
     const file = 'port=1\ntext-port=1\nhttp-port=1'
     const environment = { TIDELOG_PORT: '2', TIDELOG_TEXT_PORT: '2' }
     const { port, textPort, httpPort } = read({ file, environment, flags: { port: '3' } })
     assert.deepEqual([port, textPort?.port, httpPort?.port], [3, 2, 1])
   })
 
-  it('close the doors that are not wanted, and know whether a port was asked for', () => {
+  it('disable a listener with off, and record whether a port was given explicitly', () => {
     assert.equal(read({ flags: { 'http-port': 'off' } }).httpPort, null)
     assert.deepEqual(read({ flags: { 'http-port': '8080' } }).httpPort, { port: 8080, isGiven: true })
     assert.deepEqual(read({ environment: { TIDELOG_TEXT_PORT: '0' } }).textPort, { port: 0, isGiven: true })
@@ -85,7 +85,7 @@ describe('settings', () => {
     assertWrong({ flags: { port: 'off' } }, /--port: 'off' must be a port/)
   })
 
-  it('take a store under two names, and never repeat what is wrong with it', () => {
+  it('accept the store as --store or tidelog.store.url, and never print credentials in its URL', () => {
     const folder = { kind: 'folder', path: './store' }
     assert.deepEqual(read({ flags: { store: './store' } }).store, folder)
     assert.deepEqual(read({ flags: { set: 'tidelog.store.url=./store' } }).store, folder)
@@ -97,7 +97,7 @@ describe('settings', () => {
     assertWrong({ flags: { restore: 'true' } }, /restore needs the store/)
   })
 
-  it('take names for HTTP', () => {
+  it('accept host names without ports for --http-names', () => {
     assert.deepEqual(read({ flags: { 'http-names': 'Broker.Example, tidelog' } }).httpNames, [
       'broker.example',
       'tidelog',
@@ -105,7 +105,7 @@ describe('settings', () => {
     assertWrong({ flags: { 'http-names': 'broker:8080' } }, /--http-names: 'broker:8080' must be host names/)
   })
 
-  it('give each broker config that order of its own', () => {
+  it('apply the precedence of flag, environment and file to each broker config separately', () => {
     const { broker } = read({
       file: 'num.partitions=1\nlog.retention.ms=1\nlog.segment.bytes=2000000',
       environment: { TIDELOG_NUM_PARTITIONS: '2', TIDELOG_LOG_RETENTION_MS: '2' },
@@ -140,7 +140,7 @@ describe('settings', () => {
     assert.equal(settings.broker.settings.partitionsDefault, 2)
   })
 
-  it('take the file from the environment, too', () => {
+  it('take the path of the config file from the environment too', () => {
     const base = sources({ file: 'port=7' })
     const settings = readSettings({ ...base, flags: new Map(), environment: { TIDELOG_CONFIG: 'tidelog.conf' } })
     assert.equal(settings.settings.port, 7)
@@ -155,7 +155,7 @@ describe('settings', () => {
     })
   })
 
-  it("come from Kafka's variables in our image only, behind our own", () => {
+  it('come from KAFKA_ variables only in the container image, and TIDELOG_ variables override them', () => {
     const environment = {
       KAFKA_NUM_PARTITIONS: '2',
       KAFKA_LOG_RETENTION_MS: '"2000"',
@@ -177,7 +177,7 @@ describe('settings', () => {
     assert.match(misspelled.join(), /KAFKA_NUM_PARTITION .*num\.partitions/)
   })
 
-  it('keep caches within the memory that a container has, unless they are given', () => {
+  it('size caches to the memory limit of a container, unless they are set explicitly', () => {
     const environment = { TIDELOG_REQUEST_BUDGET_BYTES: '50000000' }
     const given = (memoryLimitBytes: number) =>
       Object.fromEntries(readSettings({ ...sources({ environment }), memoryLimitBytes }).settings.broker.given)
@@ -197,12 +197,12 @@ describe('settings', () => {
     })
   })
 
-  it('do not double our own prefix in the environment', () => {
+  it('do not repeat the tidelog prefix in the names of environment variables', () => {
     const environment = { TIDELOG_JOURNAL_BYTES: '134217728' }
     assert.equal(read({ environment }).broker.given.get('tidelog.journal.bytes'), '134217728')
   })
 
-  it('take an empty variable for an unset one and leave other programs’ variables alone', () => {
+  it('treat an empty variable as unset, and ignore the variables of other programs', () => {
     assert.equal(read({ environment: { TIDELOG_PORT: '', PORT: '1' } }).port, 9092)
   })
 })
@@ -226,7 +226,7 @@ describe('unknown names are errors that suggest the nearest', () => {
     assertWrong({ flags: { set: 'num.partitons=1' } }, /num\.partitons.*did you mean num\.partitions\?/)
   })
 
-  it('even where nothing is near, but for the environment, where others write, too', () => {
+  it('even without a similar name, except in the shared environment, where they only warn', () => {
     assertWrong({ file: 'xyzzy.plugh=1' }, /xyzzy\.plugh in tidelog\.conf, line 1 is not known\.$/)
     assert.deepEqual(warningsOf({ environment: { TIDELOG_XYZZY_PLUGH: '1', TIDELOG_VERSION: '4' } }), [
       'environment variables that are not settings: TIDELOG_XYZZY_PLUGH, TIDELOG_VERSION',
@@ -265,7 +265,7 @@ describe('wrong values are refused with the place they come from', () => {
   })
 })
 
-describe('a host that others can reach', () => {
+describe('the host to listen on', () => {
   for (const host of ['localhost', '127.0.0.1', '127.1.2.3', '::1', '[::1]']) {
     it(`${host} is loopback`, () => void read({ flags: { host } }))
   }
@@ -304,7 +304,7 @@ describe('the environment of a container', () => {
     }
   }
 
-  it('has addresses of services, which are no settings', () => {
+  it('may contain Kubernetes service variables, which are not read as settings', () => {
     const environment = {
       ...service('tidelog', 9092, 'kafka', 'http'),
       ...service('tidelog-http', 80),
@@ -316,13 +316,13 @@ describe('the environment of a container', () => {
     assert.deepEqual(warningsOf({ environment }), [])
   })
 
-  it('may set ports all the same', () => {
+  it('can still set a port beside those variables', () => {
     const environment = { ...service('tidelog-http', 80), TIDELOG_PORT: '1234' }
     assert.equal(read({ environment }).port, 1234)
   })
 
   for (const name of ['VERSION', 'HOME', 'USER', 'IMAGE', 'LOG', 'ENV', 'ROOT', 'UID', 'SHA256', 'URL', 'HOSTNAME']) {
-    it(`may have a TIDELOG_${name} of its own, which is warned of`, () => {
+    it(`may contain an unrelated TIDELOG_${name}, which causes a warning`, () => {
       assert.match(warningsOf({ environment: { [`TIDELOG_${name}`]: 'x' } }).join(), new RegExp(`TIDELOG_${name}$`))
     })
   }
@@ -340,13 +340,13 @@ describe('the environment of a container', () => {
     })
   }
 
-  it('may have quotation marks in it, as --env-file leaves them', () => {
+  it('may have quotation marks around values, as --env-file leaves them', () => {
     assert.equal(read({ environment: { TIDELOG_DATA_DIR: '"/data"' } }).dataDir, '/data')
   })
 })
 
-describe('everything wrong is said at once', () => {
-  it('from all places, each with its own', () => {
+describe('all errors in the settings are reported at once', () => {
+  it('from flags, environment and file, each with its source', () => {
     const file = 'prot=1\nhost=a b\nlog.retention.ms=soon\nnonsense'
     const environment = { TIDELOG_HTTP_PORT: 'x', TIDELOG_DATADIR: '1' }
     assertWrong(
@@ -366,7 +366,7 @@ describe('everything wrong is said at once', () => {
   })
 })
 
-it('the first user comes from a file or the environment, and what is wrong with him is said without his password', () => {
+it('the first user comes from a file or the environment, and errors do not show the password', () => {
   const read = (environment: Record<string, string>, content = '') =>
     readSettings({ flags: new Map(), environment, readFile: () => Buffer.from(content) }).settings.firstUser
   const admin = { name: 'admin', password: 'a:b c' }

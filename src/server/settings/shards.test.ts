@@ -15,7 +15,7 @@ const shards = (settings: Settings) =>
   machine.peerPorts.map((_, index) => settingsOfShard(settings, { ...machine, index }))
 
 describe('a machine of two shards', () => {
-  it('has all numbers a hundred apart, and its first shard where a node by itself would be', () => {
+  it('has node ids and ports 100 apart, and the first shard has those of a standalone broker', () => {
     const [first, second] = shards(given(['shards', '2'], ['data-dir', 'data'], ['advertise', 'a.example:19092']))
     const places = [first, second].map(shard => [
       shard?.nodeId?.nodeId,
@@ -43,7 +43,7 @@ describe('a machine of two shards', () => {
     assert.deepEqual([first?.restore, second?.restore], [true, false])
   })
 
-  it('raises every listener, and leaves free ports free and closed doors closed', () => {
+  it('offsets the port of every listener, and keeps port 0 and disabled listeners as they are', () => {
     const listeners = 'listeners=INSIDE://:9092,OUTSIDE://:9094'
     const map = 'listener.security.protocol.map=INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT'
     const flags = new Map([
@@ -63,7 +63,7 @@ describe('a machine of two shards', () => {
     assert.deepEqual([second?.textPort, second?.httpPort?.port], [null, 0])
   })
 
-  it('has the memory of one node, and one copy of each record unless somebody says otherwise', () => {
+  it('splits the memory of one node between them, and has a replication factor of 1 by default', () => {
     const [, plain] = shards(given())
     const {
       broker: { settings },
@@ -77,7 +77,7 @@ describe('a machine of two shards', () => {
     assert.equal(small?.broker.settings.logCacheBytesMax, 8 << 20, 'no less than is allowed')
   })
 
-  it('is refused where ports of its shards would meet, or do not exist', () => {
+  it('is refused if the ports of its shards would collide or exceed 65535', () => {
     assert.equal(portsProblem(shards(given())), null)
     assert.match(
       portsProblem(shards(given(['text-port', '9192']))) ?? '',
@@ -89,7 +89,7 @@ describe('a machine of two shards', () => {
     )
   })
 
-  it('tells each shard its place', () => {
+  it('passes each shard its index and peer ports through the environment', () => {
     const place = { ...machine, index: 1 }
     assert.deepEqual(shardPlaceIn(environmentOfShard(place)), place)
     assert.equal(shardPlaceIn({}), null)

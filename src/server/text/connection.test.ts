@@ -15,7 +15,7 @@ const short = '\x0f\0\0\0PUT logs hello'
 const replyOf = (text: string) => `${String.fromCharCode(text.length)}\0\0\0${text}`
 const told = replyOf('ERR frame announces 15 bytes, 14 received')
 
-describe('half a frame', () => {
+describe('an incomplete frame of the text protocol', () => {
   const clock = new ManualClock()
   let listener: Listener<TextFrame>
   let socket: net.Socket
@@ -55,13 +55,13 @@ describe('half a frame', () => {
     while (listener.requestBytes < bytes) await new Promise(resolve => setTimeout(resolve, 1))
   }
 
-  it('is answered with both numbers at the end of input, in its turn', async () => {
+  it('gets an error with the announced and received lengths at the end of input, in request order', async () => {
     socket.end(replyOf('GET t') + short, 'latin1')
     await once(socket, 'end')
     assert.equal(received, replyOf('OK') + told)
   })
 
-  it('is answered after five seconds without a byte, and what comes then is not taken for a command', async () => {
+  it('gets an error after five seconds without a byte, and the connection ends', async () => {
     socket.write(short, 'latin1')
     await arrival(short.length)
     await clock.run(4_000)
@@ -72,7 +72,7 @@ describe('half a frame', () => {
     assert.equal(received, told)
   })
 
-  it('goes on when the rest comes in time', async () => {
+  it('is executed if the rest arrives in time', async () => {
     socket.write(short, 'latin1')
     await arrival(short.length)
     await clock.run(4_000)
@@ -81,7 +81,7 @@ describe('half a frame', () => {
     assert.equal(received, replyOf('OK'))
   })
 
-  it('is not what people type: half a line may wait', async () => {
+  it('has no timeout if it is a typed line', async () => {
     socket.write('GET t\nGET')
     await once(socket, 'data')
     await clock.run(20_000)

@@ -14,14 +14,14 @@ describe('a certificate', () => {
   const node = issue(wish, { name: 'ours', key: createPrivateKey(made.key) })
   const certificate = new X509Certificate(node.certificate)
 
-  it('is signed by its authority, which signs itself and nobody else does', () => {
+  it('is signed by its self-signed CA, and not by another CA of the same name', () => {
     assert.ok(authority.ca && authority.verify(authority.publicKey))
     assert.ok(!certificate.ca && certificate.verify(authority.publicKey) && certificate.checkIssued(authority))
     const other = new X509Certificate(issueAuthority({ name: 'ours', ...lasting }).certificate)
     assert.ok(!certificate.verify(other.publicKey))
   })
 
-  it('belongs to its key and its hosts, for its time', () => {
+  it('has its key, its hosts and its validity period', () => {
     assert.ok(certificate.checkPrivateKey(createPrivateKey(node.key)))
     assert.equal(certificate.subject, 'CN=a.example')
     assert.equal(certificate.checkHost('a.example'), 'a.example')

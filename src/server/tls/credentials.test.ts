@@ -10,7 +10,7 @@ import { readTls, type TlsSettings } from '../settings/tls-settings.ts'
 import { type Issued, issueAuthority } from './certificate.ts'
 import { TlsCredentials } from './credentials.ts'
 
-it('names the first of several files that cannot be read, whichever the machine is done with first', async t => {
+it('the error names the first of several unreadable TLS files, whichever read fails first', async t => {
   const given: Readonly<Record<string, string>> = { 'tls-cert': 'no.pem', 'tls-key': 'no.key', 'tls-ca': 'no-ca.pem' }
   const errors: string[] = []
   const settings = readTls(name => {

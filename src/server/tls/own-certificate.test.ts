@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { makeOwnCertificate } from './own-certificate.ts'
 
-describe('the authority of a node by itself', () => {
+describe('the CA that a standalone broker creates', () => {
   let dataDir = ''
   const path = (name: string) => join(dataDir, 'tls', name)
   const start = () => makeOwnCertificate(dataDir, ['a.example'])
@@ -18,13 +18,13 @@ describe('the authority of a node by itself', () => {
   })
   afterEach(() => rm(dataDir, { recursive: true }))
 
-  it('stays the same from start to start', async () => {
+  it('stays the same across restarts', async () => {
     const before = await trusted()
     await start()
     assert.equal(await trusted(), before)
   })
 
-  it('is not replaced where its key is missing: clients would trust the node no more', async () => {
+  it('is not replaced if its key is missing, because clients would no longer trust the broker', async () => {
     const before = await trusted()
     await rename(path('authority.key'), path('elsewhere'))
     await assert.rejects(start(), { code: 'CONFIG', message: /authority\.key is missing.*put it back/ })
@@ -34,7 +34,7 @@ describe('the authority of a node by itself', () => {
     assert.equal(await trusted(), before)
   })
 
-  it('is refused in a sentence where its files are empty, and made anew where both are gone', async () => {
+  it('is refused if its files are empty, and created again if both are deleted', async () => {
     const before = await trusted()
     for (const name of ['authority.key', 'authority.pem']) await writeFile(path(name), '')
     await assert.rejects(start(), { code: 'CONFIG', message: /are not a CA that tidelog created/ })

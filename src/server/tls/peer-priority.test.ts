@@ -13,7 +13,7 @@ function loopOf(share: number) {
   return { clock, first, begun, arrive }
 }
 
-test('clients begin at once while no peer is in its handshake, or the event loop has time', () => {
+test('TLS handshakes of clients start at once if no peer is in a handshake or the event loop is idle', () => {
   const [busy, idle] = [loopOf(1), loopOf(0.3)]
   busy.first.peer()()
   idle.first.peer()
@@ -23,7 +23,7 @@ test('clients begin at once while no peer is in its handshake, or the event loop
   }
 })
 
-test('on a busy event loop they are slowed until the peer is through, and keep their order', () => {
+test('on a busy event loop, client handshakes are slowed in order until the peer has finished its own', () => {
   const { clock, first, begun, arrive } = loopOf(1)
   const ended = first.peer()
   arrive(20)[10]?.()
@@ -39,7 +39,7 @@ test('on a busy event loop they are slowed until the peer is through, and keep t
   assert.equal(begun.length, 20)
 })
 
-test('where a handshake holds the event loop for long, the next client waits for several times as long', () => {
+test('after a handshake that blocks the event loop, the next client waits several times as long', () => {
   const clock = new ManualClock()
   let heldMs = 0
   const monotonicMs = () => clock.monotonicMs() + heldMs

@@ -56,10 +56,10 @@ const ofJava: readonly (readonly [readonly (readonly Buffer[])[], string])[] = [
 ]
 
 for (const [parts, name] of ofJava) {
-  it(`spells ${JSON.stringify(name)} as Java does`, () => assert.equal(spelled(parts).java, name))
+  it(`the subject ${JSON.stringify(name)} is spelled as in Java`, () => assert.equal(spelled(parts).java, name))
 }
 
-it('keeps the spelling of earlier releases beside it', () => {
+it('the subject is also available in the spelling of earlier releases', () => {
   assert.equal(
     spelled([o('example'), cn('a=b'), email('a@b.example')]).openssl,
     'emailAddress=a@b.example,CN=a=b,O=example',

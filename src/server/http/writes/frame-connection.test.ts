@@ -45,7 +45,7 @@ const frames = (count: number) =>
   Buffer.concat(Array.from({ length: count }, (_, id) => encodeFrame(id, 'path', `["ü",${id}]`)))
 const ok = { status: 200, body: {} }
 
-describe('a connection of frames', () => {
+describe('a queue connection that uses frames', () => {
   it('serves frames that arrive byte by byte, and remembers a cancel that comes before the wait', async () => {
     await using end = await open()
     for (const byte of Buffer.concat([frames(2), encodeFrame(1, 'cancel', ''), encodeFrame(7, 'cancel', '')]))
@@ -74,7 +74,7 @@ describe('a connection of frames', () => {
     })
   }
 
-  it('is closed if a frame trickles in', async () => {
+  it('is closed if a frame arrives too slowly', async () => {
     await using end = await open()
     for (const byte of frames(1).subarray(0, 8)) {
       assert.equal(end.socket.destroyed, false)
@@ -103,7 +103,7 @@ describe('a connection of frames', () => {
     assert.equal(end.socket.isPaused(), false)
   })
 
-  it('holds a few megabytes for a client that does not read, and then gives all its jobs back', async () => {
+  it('buffers a few megabytes for a client that does not read, then closes and releases its jobs', async () => {
     await using end = await open()
     end.arrive(frames(40))
     let givenBack = 0
