@@ -72,7 +72,7 @@ function begin(...restored: RestoredSegment[]) {
   return { driver, done, unknown }
 }
 
-test('a start gives up what it finds of deleted topics when it has caught up, and says so, and nothing that came since', () => {
+test('a restarted node that has caught up drops and reports replicas of deleted topics, but not new ones', () => {
   const { driver, done, unknown } = begin(found('kept', 1), found('deleted', 2))
   driver.feed(opening('new', 3))
   assert.deepEqual(done, ['open 3', 'ack to 2'])
@@ -82,7 +82,7 @@ test('a start gives up what it finds of deleted topics when it has caught up, an
   assert.deepEqual([...(driver.chain?.partitions.keys() ?? [])], ['kept-0', 'new-0'])
 })
 
-test('a late append brings nothing back of a topic that came and went while this node stood still', () => {
+test('a late append does not revive a topic that was created and deleted while the node was paused', () => {
   const { driver, done } = begin()
   driver.feed({ type: 'metadata', partition: partitionOf('short-lived'), record: null })
   driver.feed({ type: 'segments', newest: 5 as SegmentId })

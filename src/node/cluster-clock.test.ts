@@ -48,12 +48,12 @@ function clusterOf(aheadMs: number[], oneWayMs = 1) {
   }
 }
 
-test('a node trusts no time until it has compared clocks, unless it is the only one', () => {
+test('a node does not trust its clock until it has compared it with others, unless it is the only node', () => {
   assert.deepEqual(clusterOf([0, 0, 0]).states(), ['0 none', '0 none', '0 none'])
   assert.deepEqual(clusterOf([hourMs]).states(), ['3600 full'])
 })
 
-test('all nodes tell the time of the majority, also over a distance', () => {
+test('all nodes use the time of the majority, even with high network latency', () => {
   for (const aheadMs of [hourMs, -hourMs]) {
     const { connect, states, logged } = clusterOf([aheadMs, 0, 0], 150)
     connect(0, 1, 2)
@@ -62,13 +62,13 @@ test('all nodes tell the time of the majority, also over a distance', () => {
   }
 })
 
-test('clocks that are a few seconds apart agree, and tell one time', () => {
+test('clocks that are a few seconds apart count as agreeing, and give one common time', () => {
   const { connect, states, logged } = clusterOf([-2000, 0, 3000])
   connect(0, 1, 2)
   assert.deepEqual([states(), logged], [['0 full', '0 full', '0 full'], []])
 })
 
-test('without a majority no node deletes, and all stamp the latest time', () => {
+test('without a majority of agreeing clocks no node trusts the time, and all use the latest one', () => {
   const { connect, states } = clusterOf([0, hourMs, 0])
   connect(0, 1)
   assert.deepEqual(states().slice(0, 2), ['3600 none', '3600 none'])
@@ -76,7 +76,7 @@ test('without a majority no node deletes, and all stamp the latest time', () => 
   assert.deepEqual(states(), ['0 full', '0 timeouts', '0 full'])
 })
 
-test('a node keeps the time that a majority once agreed on, and tells it to one whose clock is set', () => {
+test('a node keeps the time that a majority once agreed on, and passes it to a node whose clock jumps', () => {
   const aheadMs = [0, 0, 0]
   const { connect, lose, states, time } = clusterOf(aheadMs)
   connect(0, 1, 2)
@@ -86,7 +86,7 @@ test('a node keeps the time that a majority once agreed on, and tells it to one 
   assert.deepEqual(states().slice(0, 2), ['0 timeouts', '0 timeouts'])
 })
 
-test('a clock that is set is not trusted for a moment, and never makes a stamp too early', () => {
+test('a clock that jumps is briefly not trusted, and never gives a timestamp that is too early', () => {
   const aheadMs = [0, 0, 0]
   const { connect, states, time, logged } = clusterOf(aheadMs)
   connect(0, 1, 2)
@@ -99,7 +99,7 @@ test('a clock that is set is not trusted for a moment, and never makes a stamp t
   assert.deepEqual(logged, [[1], []])
 })
 
-test('when all machines wake from a suspension, the time has moved on at once', () => {
+test('when all machines wake from suspension, the cluster time moves forward at once', () => {
   const { connect, states, time } = clusterOf([0, 0, 0])
   connect(0, 1, 2)
   time.jumpWall(8 * hourMs)
@@ -108,13 +108,13 @@ test('when all machines wake from a suspension, the time has moved on at once', 
   assert.deepEqual(states(), ['0 full', '0 full', '0 full'])
 })
 
-test('a response that took seconds confirms nothing', () => {
+test('a clock comparison whose response took seconds confirms nothing', () => {
   const { connect, states } = clusterOf([0, 0, 0], 4000)
   connect(0, 1, 2)
   assert.deepEqual(states(), ['0 none', '0 none', '0 none'])
 })
 
-test('a message that the network holds in one direction does not move the time', () => {
+test('a network delay in one direction does not shift the cluster time', () => {
   for (const type of ['askTime', 'time'] as const) {
     const { connect, clocks, time, heldMs } = clusterOf([hourMs, 0, 5])
     connect(0, 1, 2)
@@ -124,7 +124,7 @@ test('a message that the network holds in one direction does not move the time',
   }
 })
 
-test('no timer is left after the end', () => {
+test('closing the cluster clock leaves no timer', () => {
   const { connect, clocks, time } = clusterOf([0, 0])
   connect(0, 1)
   for (const clock of clocks) clock.close()

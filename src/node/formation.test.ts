@@ -42,7 +42,7 @@ describe('a node with an empty data directory', () => {
     )
   })
 
-  it('joins a cluster that has called it, unless a node of --peers has another', () => {
+  it('joins the cluster of a node that has contacted it, unless a node of --peers is in another', () => {
     const formation = new ClusterFormation(1 as NodeId, ids(1, 2, 3))
     formation.called(4 as NodeId, clusterOf('a'))
     formation.beginRound()
@@ -52,7 +52,7 @@ describe('a node with an empty data directory', () => {
     assert.deepEqual(formation.outcome(), { do: 'join', clusterId: clusterOf('b') })
   })
 
-  it('founds a cluster when it is the first of all, and joins one that is there', () => {
+  it('founds a cluster if it has the lowest id and all are empty, and otherwise joins the existing one', () => {
     assert.deepEqual(asked(1, { 2: empty, 3: empty }), { do: 'found' })
     const member = { ...empty, clusterId: clusterOf('a') }
     assert.deepEqual(asked(1, { 3: member }), { do: 'join', clusterId: clusterOf('a') })
@@ -233,7 +233,7 @@ function live(world: World): (TopicId | null)[] {
 }
 
 describe('nodes that found a cluster', () => {
-  it('found one, whatever happens, and are whole within a second when all is well', () => {
+  it('found exactly one under any faults, and all have joined a second after the faults end', () => {
     for (let seed = 0; seed < 300; seed++) {
       try {
         const clusters = live(new World(seed))
@@ -247,7 +247,7 @@ describe('nodes that found a cluster', () => {
     }
   })
 
-  it('stay together when a founder loses its disk while one who joins stands still', () => {
+  it('do not split when the founder loses its disk while a joining node is paused', () => {
     const breaks = (makeFormation?: ConstructorParameters<typeof World>[1]) => {
       let broken = 0
       for (let seed = 0; seed < 2_000; seed++) if (isSplit(new World(seed, makeFormation, 2))) broken++

@@ -75,7 +75,7 @@ function leave({
   return { writer, leader, replicas: copies }
 }
 
-it('who stops gives its partitions, and Raft’s lead, to a node with room', () => {
+it('a stopping node hands its partitions and the Raft leadership to a node with free disk space', () => {
   for (const at of [0, 1]) {
     const { writer, leader, replicas } = leave({ replicas: 3, full: others => [others[at] as NodeId] })
     assert.equal(writer, replicas[1 - at])
@@ -83,17 +83,17 @@ it('who stops gives its partitions, and Raft’s lead, to a node with room', () 
   }
 })
 
-it('… also to one without a copy, where the others are full', () => {
+it('a stopping node hands over to a node without a replica if the other replicas have full disks', () => {
   const { writer, leader, replicas } = leave({ replicas: 2, full: others => others })
   assert.ok(writer !== null && leader === writer && !replicas.includes(writer))
 })
 
-it('… and to full ones where all are full: consumers read there', () => {
+it('a stopping node hands over to a full node if all are full, so that consumers can still read', () => {
   const { writer, leader, replicas } = leave({ replicas: 2, full: (others, rest) => [...others, ...rest] })
   assert.ok(writer !== null && leader !== null && replicas.length === 1)
 })
 
-it('who stops waits for slow nodes for most of its time, and then does without them', () => {
+it('a stopping node waits for slow nodes for most of its timeout, and then hands over without them', () => {
   const { writer, replicas } = leave({ replicas: 3, full: () => [], isSlow: true })
   assert.ok(writer !== null && replicas.includes(writer))
 })

@@ -20,8 +20,8 @@ function setUp() {
   return { clock, sent, memory, held, send, append }
 }
 
-describe('messages that wait for a commit', () => {
-  it('go in order before the next one that cannot wait, and hold their memory until then', () => {
+describe('messages that are held until a journal commit', () => {
+  it('are sent in order before the next urgent one, and keep their memory until then', () => {
     const { sent, memory, send, append } = setUp()
     send(2, append())
     send(3, { type: 'commits' })
@@ -31,7 +31,7 @@ describe('messages that wait for a commit', () => {
     assert.equal(memory.holds, 0)
   })
 
-  it('are not those of a quiet journal, of a waiting producer, large batches or probes', () => {
+  it('exclude those of an idle journal or a waiting producer, large batches and probes', () => {
     const { sent, held, send, append } = setUp()
     send(2, append(), false)
     send(2, append(100, false))

@@ -28,7 +28,7 @@ function copiesIn(
   })
 }
 
-test('what waits for other nodes, on its way and behind that, leaves a part of the memory for requests', async () => {
+test('batches that wait for other nodes may use only a part of the memory for requests', async () => {
   const { store } = await openStore(new MemoryDisk({}), smallStore)
   const bounded = copiesIn(store, () => {}, 16_384).stuckBytesMax
   assert.ok(bounded * 3 < 16_384 && bounded > 0, `${bounded}`)
@@ -36,7 +36,7 @@ test('what waits for other nodes, on its way and behind that, leaves a part of t
   await store.close()
 })
 
-test('what is known of producers at an end says nothing of what lies behind it, cut off or not', async () => {
+test('the producer state at an offset ignores the batches after that offset', async () => {
   const { store } = await openStore(new MemoryDisk({}), { journal: { ...smallStore.journal, recordsReplicas: true } })
   store.endRecovery()
   const replicas = copiesIn(store)
@@ -56,7 +56,7 @@ test('what is known of producers at an end says nothing of what lies behind it, 
   await store.close()
 })
 
-test('what a writer carries from one segment to the next stays as it is while the old copy is cut', async () => {
+test('batches that a writer carries to the next segment stay intact while the old replica is truncated', async () => {
   const settings = { journal: { ...smallStore.journal, recordsReplicas: true }, cacheBytes: 1 << 20, wipesMemory: true }
   const { store } = await openStore(new MemoryDisk({}), settings)
   store.flusher.kick = () => {}
@@ -90,7 +90,7 @@ test('what a writer carries from one segment to the next stays as it is while th
   await store.close()
 })
 
-test('a start tells what speaks against a copy, whether or not its record is known', async () => {
+test('a restarted node reports which replicas are suspect or unsynced, even without their metadata', async () => {
   const { store } = await openStore(new MemoryDisk({}), { journal: { ...smallStore.journal, recordsReplicas: true } })
   store.endRecovery()
   const replicas = copiesIn(store)
@@ -111,7 +111,7 @@ test('a start tells what speaks against a copy, whether or not its record is kno
   await store.close()
 })
 
-test('what others send has room until memory is full of what no file has', async () => {
+test('a follower accepts batches until unflushed data fills its log cache', async () => {
   const settings = { journal: { ...smallStore.journal, recordsReplicas: true }, cacheBytes: 1 << 16 }
   const { store } = await openStore(new MemoryDisk({}), settings)
   store.flusher.kick = () => {}
@@ -147,7 +147,7 @@ test('a read that a shutdown interrupts is not reported as damage', async t => {
   await store.close()
 })
 
-test('two readers that take the same answer from each other leave the event loop to the disk', async () => {
+test('two reads that keep reloading the same producer state do not starve the event loop', async () => {
   const { store } = await openStore(new MemoryDisk({}), smallStore)
   const partition = { topicId, index: 0 }
   let loads = 0

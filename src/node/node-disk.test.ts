@@ -4,7 +4,7 @@ import { openStore, smallStore } from '../log/testing/log.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
 import { DiskBackedNodeStore } from './node-disk.ts'
 
-it('a disk is told to be full when it has no room, and not because a file cannot be opened', async () => {
+it('a disk is reported as full when it has no space, not when a file cannot be opened', async () => {
   const { store } = await openStore(new MemoryDisk({}), smallStore)
   Object.defineProperty(store.flusher, 'blocked', { get: () => true })
   const disk = new DiskBackedNodeStore({ store, identity: {} } as unknown as ConstructorParameters<

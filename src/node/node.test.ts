@@ -33,7 +33,7 @@ async function withTopic(lone: LoneNode, flush: 'sync' | 'relaxed' = 'sync'): Pr
   return lone
 }
 
-describe('a node by itself', () => {
+describe('a standalone node', () => {
   it('is registered, leads and writes without any time passing', async () => {
     const events: string[] = []
     const lone = new LoneNode({
@@ -76,14 +76,14 @@ describe('a node by itself', () => {
     assert.deepEqual(results, [true], 'its lease has not run out')
   })
 
-  it('goes on with what its disk has', async () => {
+  it('restores its metadata from its disk, under a new incarnation', async () => {
     const { image } = await withTopic(new LoneNode().start())
     const next = new LoneNode({ image, seed: 2 }).start()
     assert.equal(next.node.peer.incarnation, 2)
     assert.equal(next.node.metadata.topicNamed('orders')?.partitions.length, 1)
   })
 
-  it('gives up its copies of a topic whose deletion it did not live to see through', async () => {
+  it('deletes the replicas of a topic whose deletion a crash interrupted', async () => {
     const lone = await withTopic(new LoneNode().start())
     lone.node.partitions.produce(partition, batch, 'all', () => {})
     lone.settle()
@@ -98,7 +98,7 @@ describe('a node by itself', () => {
     assert.equal(lone.image.segments.size, 0)
   })
 
-  it('tells readers by a new leader epoch that a power loss may have taken what was acknowledged before its sync', async () => {
+  it('raises the leader epoch if a power loss may have taken acknowledged records of a relaxed topic', async () => {
     for (const [flush, wasClean, epoch] of [
       ['relaxed', false, 1],
       ['relaxed', true, 0],
@@ -114,7 +114,7 @@ describe('a node by itself', () => {
     }
   })
 
-  it('goes on behind its snapshot', async () => {
+  it('restarts from its metadata snapshot', async () => {
     const lone = await withTopic(new LoneNode().start())
     const index = await lone.node.saveSnapshot()
     lone.settle()
@@ -124,7 +124,7 @@ describe('a node by itself', () => {
     assert.equal(next.node.metadata.topicNamed('orders')?.id, topicId)
   })
 
-  it('says what it decided only when that is durable', async () => {
+  it('applies and confirms a command only when it is durable', async () => {
     const lone = await withTopic(new LoneNode().start())
     lone.isDiskHeld = true
     let isDecided = false
@@ -139,7 +139,7 @@ describe('a node by itself', () => {
     assert.equal(lone.node.metadata.topicNamed('orders'), undefined)
   })
 
-  it('is current by its own word, and takes nothing when it has stopped', async () => {
+  it('has current metadata without asking other nodes, and accepts nothing once it has stopped', async () => {
     const lone = new LoneNode().start()
     assert.equal(await lone.node.catchUp(), true)
     await lone.node.stop()
@@ -151,8 +151,8 @@ describe('a node by itself', () => {
   })
 })
 
-describe('the boots of a node', () => {
-  it('may all end between their registration and the note of it', () => {
+describe('the starts of a node', () => {
+  it('succeed even if each earlier one crashed after it registered and before it recorded that', () => {
     const image = new DiskImage()
     for (let boot = 1; boot < 5; boot++) {
       const lone = new LoneNode({ image, seed: boot }).start()
@@ -163,7 +163,7 @@ describe('the boots of a node', () => {
     }
   })
 
-  it('are refused where the directory is an old copy, and do not count then', () => {
+  it('are refused from an outdated copy of the data directory, and leave its identity unchanged', () => {
     const image = new DiskImage()
     new LoneNode({ image, seed: 1 }).start()
     const replica = image.identity
@@ -184,7 +184,7 @@ describe('a node without a quorum', () => {
     initialMembership: [self, ...others].map(({ nodeId, diskId }) => ({ nodeId, diskId, role: 'voter' as const })),
   }
 
-  it('says so in time, and goes on answering what it knows', async () => {
+  it('times out commands, and still serves the metadata that it has', async () => {
     const before = await withTopic(new LoneNode().start())
     await before.node.saveSnapshot()
     const { image } = before.settle()

@@ -32,14 +32,14 @@ function comparable(message: PeerMessage): unknown {
 }
 
 describe('messages between nodes', () => {
-  it('have a number each, above those of the connection', () => {
+  it('each have a unique type code, above the codes of the connection layer', () => {
     assert.equal(new Set(peerMessageCodes).size, peerMessageCodes.length)
     assert.ok(peerMessageCodes.every(code => code >= 16 && code < 256))
     assert.equal(anyPeerMessage.size, peerMessageCodes.length)
   })
 
   for (const [name, messages] of anyPeerMessage) {
-    it(`survive the journey: ${name}`, () => {
+    it(`survive encoding and decoding: ${name}`, () => {
       const check = (message: PeerMessage, cuts: readonly number[]) => {
         const frame = arrived(flattenRope(encodePeerMessage(message, version)), cuts)
         assert.deepEqual(comparable(decodePeerMessage(frame, version)), comparable(message))
@@ -48,7 +48,7 @@ describe('messages between nodes', () => {
     })
   }
 
-  it('that were changed on their way are protocol errors', () => {
+  it('with a flipped bit are protocol errors', () => {
     const prng = new Prng(seed)
     for (const [name, messages] of anyPeerMessage) {
       for (const message of fc.sample(messages, { seed, numRuns: 40 })) {
@@ -59,7 +59,7 @@ describe('messages between nodes', () => {
     }
   })
 
-  it('that somebody made up are protocol errors, or messages', () => {
+  it('with random changes either decode or raise a protocol error', () => {
     const prng = new Prng(seed)
     let refused = 0
     for (const [name, messages] of anyPeerMessage) {

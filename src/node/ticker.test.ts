@@ -36,12 +36,12 @@ function begin(pace: () => Pace, isPaced = () => false) {
   return { ticker, run }
 }
 
-test('Raft is told the same time by a node that rests as by a busy one, in far fewer ticks', () => {
+test('an idle node gives Raft as many ticks as a busy one, with far fewer timer wakeups', () => {
   assert.deepEqual(begin(() => 'busy').run(1000), [200, 20])
   assert.deepEqual(begin(() => 'resting').run(1000), [10, 20])
 })
 
-test('a node whose journal commits at intervals ticks a fifth as often, and Raft is told the same time', () => {
+test('a node whose journal commits at intervals wakes a fifth as often, and Raft gets as many ticks', () => {
   const { run } = begin(
     () => 'busy',
     () => true,
@@ -49,7 +49,7 @@ test('a node whose journal commits at intervals ticks a fifth as often, and Raft
   assert.deepEqual(run(1000), [40, 20])
 })
 
-test('a rest ends within a tick when there is work, and Raft loses no time by that', () => {
+test('an idle node wakes within one tick when there is work, and Raft loses no tick', () => {
   const { ticker, run } = begin(() => 'resting')
   const before = run(70)
   ticker.hurry()

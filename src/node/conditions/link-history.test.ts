@@ -12,15 +12,15 @@ function sickAfter(stepMs: number, ...steps: string[][]): string[] {
   })
 }
 
-test('a node whose links are bad in turns is sick while one of them is', () => {
+test('a node whose links are bad one after another counts as sick while one of them is bad', () => {
   assert.deepEqual(sickAfter(7000, ['31'], [], ['21'], [], ['13']), ['', '', '1', '', '1'])
 })
 
-test('the same link again, or one of more than a minute ago, proves nothing', () => {
+test('a node is not sick if the same link is bad again, or another was bad over a minute ago', () => {
   assert.deepEqual(sickAfter(7000, ['31'], ['13']), ['', ''])
   assert.deepEqual(sickAfter(61_000, ['31'], ['21']), ['', ''])
 })
 
-test('the links of a node that has recovered neither hide another one, nor blame it again', () => {
+test('the past links of a recovered node neither hide another sick node nor blame it again', () => {
   assert.deepEqual(sickAfter(7000, ['21', '31'], ['23'], ['13', '23']), ['1', '', '3'])
 })

@@ -5,7 +5,7 @@ import { RelapseBackoff } from './relapse-backoff.ts'
 const second = 1000
 const hour = 3600 * second
 
-it('a disk that was full is waited for longer each time that it fills again soon, and not for ever', () => {
+it('the wait after a full disk doubles, up to ten minutes, each time that it soon fills again', () => {
   const room = new RelapseBackoff()
   let nowMs = 5 * second
   const secondsUntilRoom = () => {

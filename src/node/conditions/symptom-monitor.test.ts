@@ -63,7 +63,7 @@ function afterBreak(next: (monitor: SymptomMonitor, nowMs: number) => void): str
   return monitor.sample(chain, 10_000 + sampleMs, false, running).map(({ kind }) => kind)
 }
 
-test('a second break or silence counts, unless a stall of this node explains it', () => {
+test('a second broken or silent connection counts, unless a stall of this node explains it', () => {
   for (const kind of ['breaks', 'silences'] as const) {
     const withStall = (agoMs: number) =>
       afterBreak((monitor, nowMs) => {
@@ -101,18 +101,18 @@ function afterEach(...events: ('crash' | 'break' | 'restart')[]): string[] {
   })
 }
 
-test('a break is a crash if the peer returns with a new incarnation', () => {
+test('a broken connection counts as a crash if the peer returns with a new incarnation', () => {
   assert.deepEqual(afterEach('crash', 'crash'), ['', 'crashes'])
   assert.deepEqual(afterEach('break', 'break'), ['', 'breaks'])
   assert.deepEqual(afterEach('break', 'crash'), ['', ''])
   assert.deepEqual(afterEach('crash', 'restart', 'restart'), ['', '', ''])
 })
 
-test('the breaks of the first minute after a restart do not count', () => {
+test('broken connections in the first minute after a restart do not count', () => {
   assert.deepEqual(afterEach('restart', ...Array(6).fill('break')), ['', '', '', '', '', '', 'breaks'])
 })
 
-test('other symptoms do not displace the report of a cut', () => {
+test('other symptoms do not displace the report of a cut link', () => {
   const monitor = new SymptomMonitor()
   const peers = [2, 3, 4, 5, 6, 7] as NodeId[]
   const samples = Array.from({ length: 6 }, (_, at) => {
