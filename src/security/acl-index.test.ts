@@ -24,7 +24,7 @@ function indexOf(...acls: Acl[]) {
   return { index, ask }
 }
 
-test('an allow is for its user, resource, host and operation', () => {
+test('an ALLOW ACL applies only to its principal, resource, host and operation', () => {
   const { ask } = indexOf(allow, { ...allow, principal: 'User:bob', host: '10.0.0.2' })
   assert.equal(ask('READ'), 'allowed')
   assert.equal(ask('WRITE'), 'denied')
@@ -34,7 +34,7 @@ test('an allow is for its user, resource, host and operation', () => {
   assert.equal(ask('READ', 'others'), 'silent')
 })
 
-test('who may read, write, delete or alter may describe; who may alter configs may see them', () => {
+test('READ, WRITE, DELETE and ALTER imply DESCRIBE, and ALTER_CONFIGS implies DESCRIBE_CONFIGS', () => {
   for (const operation of [operations.READ, operations.WRITE, operations.DELETE, operations.ALTER, operations.ALL]) {
     assert.equal(indexOf({ ...allow, operation }).ask('DESCRIBE'), 'allowed')
   }
@@ -42,7 +42,7 @@ test('who may read, write, delete or alter may describe; who may alter configs m
   assert.deepEqual([ask('DESCRIBE_CONFIGS'), ask('DESCRIBE')], ['allowed', 'denied'])
 })
 
-test('a deny wins over every allow, and denies nothing else', () => {
+test('a DENY ACL overrides every ALLOW, but only for its own operation and resources', () => {
   const { ask } = indexOf(
     allow,
     { ...allow, operation: operations.ALL, resourceName: '*' },
@@ -51,7 +51,7 @@ test('a deny wins over every allow, and denies nothing else', () => {
   assert.deepEqual([ask('READ'), ask('DESCRIBE'), ask('READ', 'others')], ['denied', 'allowed', 'allowed'])
 })
 
-test('prefixes and wildcards cover what comes later', () => {
+test('prefixed and wildcard ACLs match every name that they cover, until they are removed', () => {
   const { index, ask } = indexOf(
     { ...prefixed, resourceName: 'or' },
     { ...allow, principal: 'User:*', resourceName: '*' },
@@ -61,7 +61,7 @@ test('prefixes and wildcards cover what comes later', () => {
   assert.deepEqual([ask('READ', 'orders'), ask('READ', 'o')], ['allowed', 'silent'])
 })
 
-test('whether there is any topic to write to', () => {
+test('the check for access to any topic respects denials by name, prefix and wildcard', () => {
   const may = (...acls: Acl[]) =>
     indexOf(...acls).index.allowsAny({
       principal: 'User:alice',
@@ -99,7 +99,7 @@ function decideSlowly(acls: readonly Acl[], name: string, principal: string, hos
   return here.length === 0 ? 'silent' : isAllowed && !isDenied ? 'allowed' : 'denied'
 }
 
-test('the index says what all rules together say, as they come and go', () => {
+test('the ACL index decides like a scan of all ACLs, as they are added and removed', () => {
   const name = fc.constantFrom('a', 'ab', 'abc', 'b', '*')
   const principal = fc.constantFrom('User:*', 'User:a', 'User:b')
   const host = fc.constantFrom('*', 'h', 'i')

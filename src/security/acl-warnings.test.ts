@@ -52,7 +52,7 @@ test('unusual ACLs that work have no warning', () => {
   for (const change of cases) assert.equal(aclWarning({ ...denial, ...change }, known), null, JSON.stringify(change))
 })
 
-test("an address gets the form that a client's connection has", () => {
+test("an address is normalized to the form that a client's connection has", () => {
   for (const remote of ['192.0.2.255', '::1', '2001:db8::a:0:1', '::ffff:192.0.2.1', 'fe80::1%eth0'])
     assert.equal(`/${clientAddressOf(remote)}`, kafkaHost(plainHost(remote)))
   for (const text of ['', '10.1', '10.1.0.0/16', '010.0.0.1', '10.0.0.1.', '1.2.3.256', '1.2.3.4:9092', '::', '[::1]'])

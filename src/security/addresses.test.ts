@@ -24,7 +24,7 @@ test("a subnet contains the same clients as in Node's BlockList", () => {
   }
 })
 
-test('the families are apart, except for IPv4-mapped addresses', () => {
+test('IPv4 and IPv6 subnets do not match each other, except for IPv4-mapped addresses', () => {
   assert.ok(contains('0.0.0.0/0', '::ffff:192.0.2.1'))
   assert.ok(contains('::ffff:192.0.2.0/120', '192.0.2.1'))
   assert.ok(contains('fe80::/10', 'fe80::1%eth0'))
@@ -33,7 +33,7 @@ test('the families are apart, except for IPv4-mapped addresses', () => {
   assert.ok(!contains('0.0.0.0/0', ''), 'a client without an address')
 })
 
-test('malformed subnets are none', () => {
+test('malformed subnets are rejected', () => {
   const texts = ['10.1.0.0', '10.1/16', '10.1.0.0/33', '10.1.0.0/', '10.1.0.0/-1', '::/129', '::ffff:0:0/95', 'a/8']
   for (const text of texts) assert.equal(subnetOf(text), null, text)
 })

@@ -12,8 +12,8 @@ function identity(rules: string, java: string, openssl = java) {
 
 const map = (rules: string, subject = alice) => identity(rules, subject)?.principal.slice('User:'.length) ?? null
 
-describe('the name in a certificate', () => {
-  it('is taken whole without rules', () => assert.equal(map(''), alice))
+describe('the subject of a certificate', () => {
+  it('is used unchanged without mapping rules', () => assert.equal(map(''), alice))
 
   // The examples of Kafka's documentation.
   const rules =
@@ -27,7 +27,7 @@ describe('the name in a certificate', () => {
     it(`${subject} becomes ${name}`, () => assert.equal(map(rules, subject), name))
   }
 
-  it('is mapped only where the whole of it fits', () => assert.equal(map('RULE:CN=Alice/x/,DEFAULT'), alice))
+  it('is mapped only by a rule that matches all of it', () => assert.equal(map('RULE:CN=Alice/x/,DEFAULT'), alice))
   it('may have a slash in its pattern', () => assert.equal(map(String.raw`RULE:CN=(a\/b)/$1/U`, 'CN=a/b'), 'A/B'))
 
   for (const wrong of [
@@ -40,7 +40,7 @@ describe('the name in a certificate', () => {
     'RULE:(?U)a/b/',
     'RULE:*a/b/',
   ]) {
-    it(`has no rule ${wrong}`, () => assert.equal(typeof parseMappingRules(wrong), 'string'))
+    it(`cannot be mapped by the invalid rule ${wrong}`, () => assert.equal(typeof parseMappingRules(wrong), 'string'))
   }
 })
 
@@ -96,7 +96,7 @@ describe('mapping rules', () => {
     assert.deepEqual(identity('RULE:.*/guest/', alice), { principal: 'User:guestguest', alias: 'User:guest' })
   })
 
-  it('keep matching in the spelling of earlier releases', () => {
+  it('still match subjects in the spelling of earlier releases', () => {
     const rule = 'RULE:^emailAddress=(.*?),.*$/$1/'
     assert.deepEqual(identity(rule, java, openssl), { principal: 'User:a@b' })
     assert.deepEqual(identity(`${rule},DEFAULT`, java, openssl), { principal: 'User:a@b', alias: `User:${java}` })

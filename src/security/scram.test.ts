@@ -25,14 +25,14 @@ async function concludeWith(clientFinal: string, clientFirst = printed.clientFir
   return server.conclude(Buffer.from(clientFinal))
 }
 
-test('the exchange of RFC 7677 goes as printed', async () => {
+test('the SCRAM exchange matches the example in RFC 7677', async () => {
   const server = await serverOf()
   assert.equal(server.challenge(Buffer.from(printed.clientFirst)).toString(), printed.serverFirst)
   const { user, toClient } = server.conclude(Buffer.from(printed.clientFinal))
   assert.deepEqual([user, toClient.toString()], ['user', printed.serverFinal])
 })
 
-test('a proof is good for its own nonce only', async () => {
+test('a proof is valid only for its own nonce', async () => {
   const others = [
     'rOprNGfwEbeRWgbNEkqO',
     'rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k1',
@@ -47,7 +47,7 @@ test('a proof is good for its own nonce only', async () => {
   assert.throws(() => another.conclude(Buffer.from(printed.clientFinal)), AuthenticationFailed)
 })
 
-test('older clients that say their own part of the nonce twice are let in, with nothing else before it', async () => {
+test('older clients that repeat their part of the nonce are accepted, but no other prefix is', async () => {
   const { mechanism, iterations, salt } = {
     mechanism: 'SCRAM-SHA-256',
     iterations: 4096,
@@ -73,7 +73,7 @@ test('older clients that say their own part of the nonce twice are let in, with 
   assert.deepEqual(nonces.map(isLetIn), [true, true, false, false, false, false])
 })
 
-test('a message that is changed on the way is refused', async () => {
+test('a final message that was altered in transit is refused', async () => {
   const changed = [
     printed.clientFinal.replace('c=biws', 'c=eSws'),
     printed.clientFinal.replace('p=dHzb', 'p=eHzb'),
@@ -90,7 +90,7 @@ test('a message that is changed on the way is refused', async () => {
   )
 })
 
-test('a first message that is none is refused', async () => {
+test('a malformed first message is refused', async () => {
   const messages = [
     '',
     'n,,',

@@ -6,7 +6,7 @@ const plain: ClaimRules = { nameClaim: 'sub', userPrefix: '', groupsClaim: 'grou
 const groupsIn = (claims: object, rules: Partial<ClaimRules> = {}) =>
   identityIn({ sub: 'ada', ...claims }, { ...plain, ...rules }).groups?.map(group => group.slice('Group:'.length))
 
-test('the groups are a list, one name, or names with a separator', () => {
+test('the groups claim can be a list, one name, or names with a separator', () => {
   assert.deepEqual(groupsIn({ groups: ['b', 'a', 'b', 7] }), ['7', 'a', 'b'])
   assert.deepEqual(groupsIn({ groups: 'CN=Domain Admins,OU=x' }), ['CN=Domain Admins,OU=x'])
   assert.deepEqual(groupsIn({ groups: 'a b, c,' }, { groupsSeparator: 'comma' }), ['a b', 'c'])
@@ -26,7 +26,7 @@ test("Cognito's flattened lists of groups are parsed, whatever the separator", (
     assert.deepEqual(groupsIn({ groups }), [groups].flat())
 })
 
-test('an address that the provider calls unverified is no name, and matters only where it would be one', () => {
+test('an unverified email address is refused as the user name, and ignored otherwise', () => {
   const claims = { sub: 'another', email: 'ada@example.com' }
   const byEmail = { ...plain, nameClaim: 'email' }
   for (const email_verified of [false, 'false', 'False']) {
@@ -47,7 +47,7 @@ test('the display name is short and on one line, and changes neither the princip
   assert.equal(shown({ name: `a\n${'b'.repeat(500)}` }).displayName, `a ${'b'.repeat(98)}`)
 })
 
-test('the names in a path may contain dots', () => {
+test('the names in the path of a claim may contain dots', () => {
   for (const [groupsClaim, claims] of [
     ['realm_access.roles', { realm_access: { roles: ['a'] } }],
     ['https://shop.example/roles', { 'https://shop.example/roles': ['a'] }],
@@ -58,7 +58,7 @@ test('the names in a path may contain dots', () => {
   assert.deepEqual(groupsIn({}, { groupsClaim: 'constructor.name' }), [])
 })
 
-test('a token whose groups are unknown is refused, because it would skip a deny', () => {
+test('a token whose groups are unknown is refused, because it could bypass a DENY ACL', () => {
   const reference = { _claim_names: { groups: 'src1' } }
   for (const claims of [reference, { hasgroups: true }]) assert.throws(() => groupsIn(claims), /left the groups out/)
   assert.deepEqual(groupsIn({ ...reference, hasgroups: true, roles: ['a'] }, { groupsClaim: 'roles' }), ['a'])
@@ -68,7 +68,7 @@ test('a token whose groups are unknown is refused, because it would skip a deny'
   assert.throws(() => groupsIn({ groups: Array.from({ length: 5_000 }, (_, at) => `g${at}`) }), /too many groups/)
 })
 
-test('the prefix follows the name of a tenant, so that the user stays confined', () => {
+test('the user prefix goes after the name of a tenant, so that the user stays confined', () => {
   const rules = { ...plain, userPrefix: 'sso:' }
   const names = { admin: 'sso:admin', 'acme/bo': 'acme/sso:bo', 'https://a/b': 'sso:https://a/b', '/x': 'sso:/x' }
   for (const [sub, name] of Object.entries(names)) {

@@ -90,13 +90,13 @@ async function logIn(exchange: SaslExchange, user: string, password: string, alg
   return last.login?.principal
 }
 
-test('users log in with SCRAM by either hash', async () => {
+test('users authenticate with SCRAM-SHA-256 and SCRAM-SHA-512', async () => {
   const { doors } = await world()
   assert.equal(await logIn(doors.begin('SCRAM-SHA-256', place), 'alice', 'secret'), 'User:alice')
   assert.equal(await logIn(doors.begin('SCRAM-SHA-512', place), 'bob', 'hidden', 'sha512'), 'User:bob')
 })
 
-test('a stranger is asked the same as a user, hears the same, and waits as long', async () => {
+test('an unknown user gets the same kind of challenge, error and delay as a known one', async () => {
   const { doors, clock } = await world()
   const told = async (user: string) => {
     const first = async () => (await doors.begin('SCRAM-SHA-256', place).next(Buffer.from(`n,,n=${user},r=x`))).toClient
@@ -111,7 +111,7 @@ test('a stranger is asked the same as a user, hears the same, and waits as long'
   assert.deepEqual(await told('mallory'), await told('alice'))
 })
 
-test('PLAIN takes the password of a user, inside TLS only', async () => {
+test('PLAIN accepts the password of a user, and only over TLS', async () => {
   const { doors } = await world()
   const plain = (text: string, isPrivate = true) =>
     doors.begin('PLAIN', { ...place, isPrivate }).next(Buffer.from(text.replaceAll('|', '\0')))
@@ -133,7 +133,7 @@ test('PLAIN takes the password of a user, inside TLS only', async () => {
   await assert.rejects(plain('|alice|secret', false), /inside TLS only/)
 })
 
-test('a password that was right is forgotten when it changes', async () => {
+test('a cached password is no longer accepted once it has changed', async () => {
   const { users, doors } = await world()
   await doors.byPassword('alice', 'secret', place)
   await doors.byPassword('alice', 'secret', place)
@@ -142,7 +142,7 @@ test('a password that was right is forgotten when it changes', async () => {
   await doors.byPassword('alice', 'new', place)
 })
 
-test('who logged in is out when the user is deleted or the token has run out', async () => {
+test('an authentication becomes invalid when the user is deleted or the token expires', async () => {
   const tokens = { check: async () => ({ principal: 'User:robot', expiresAtMs: 5_000 }) }
   const { users, clock, doors } = await world(tokens)
   const alice = await doors.byPassword('alice', 'secret', place)
@@ -159,7 +159,7 @@ test('who logged in is out when the user is deleted or the token has run out', a
   )
 })
 
-test('without users and tokens nobody is asked who he is', async () => {
+test('without users and tokens, no authentication is required', async () => {
   const { users, doors } = await world()
   assert.deepEqual(doors.mechanisms, ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN'])
   users.clear()
@@ -176,7 +176,7 @@ test('an address can guess ten times a second, however many connections it has',
   assert.equal(clock.now, others)
 })
 
-test('who sends many passwords at once leaves room for those of others', async () => {
+test('an address that sends many passwords at once does not block other addresses', async () => {
   const { doors } = await world()
   const flood = Array.from({ length: 300 }, (_, i) =>
     doors.byPassword('alice', `guess ${i}`, place).catch(error => error),
@@ -187,7 +187,7 @@ test('who sends many passwords at once leaves room for those of others', async (
   assert.equal(outcomes.filter(error => error instanceof AuthenticationBusy).length, 200)
 })
 
-test('after a restart all connections of a user come in at once, and so do many users behind one gateway', async () => {
+test('many connections of one user, or many users at one address, authenticate without delay', async () => {
   const { users, doors, clock } = await world()
   const begunMs = clock.now
   const connections = Array.from({ length: 300 }, () => doors.byPassword('alice', 'secret', place))
@@ -198,7 +198,7 @@ test('after a restart all connections of a user come in at once, and so do many 
   assert.equal(clock.now, begunMs)
 })
 
-test('who finds too many before him has guessed nothing: those behind him do not wait', async () => {
+test('an attempt that is refused for a full queue is no failed guess, and delays no later attempt', async () => {
   const { users, doors, clock } = await world()
   const kept = await passwordOf('secret')
   for (let i = 0; i < 150; i++) users.set(`device ${i}`, kept)
@@ -211,7 +211,7 @@ test('who finds too many before him has guessed nothing: those behind him do not
   assert.equal(clock.now, begunMs)
 })
 
-test('a token that has run out keeps nobody waiting who has a good one', async () => {
+test('expired tokens do not delay a valid token from the same address', async () => {
   const tokens: Tokens = {
     check: async token => {
       if (token !== 'good') throw new AuthenticationFailed('over')
@@ -235,7 +235,7 @@ test('a token that has run out keeps nobody waiting who has a good one', async (
   assert.ok((await Promise.all(over)).every(error => error instanceof AuthenticationFailed))
 })
 
-describe('an address from which somebody guesses as fast as he can', () => {
+describe('an address that floods the broker with password guesses', () => {
   const tooMany = /Too many logins failed from this address/
   /** A login as the protocol has it, with a proof that is none. */
   const guess = async (doors: UserAuthenticator, user: string, from = place) => {
@@ -266,7 +266,7 @@ describe('an address from which somebody guesses as fast as he can', () => {
     return { doors, steps, log, flood, guesses }
   }
 
-  it('has ten guesses a second, over however many connections', async () => {
+  it('gets ten guesses checked per second, over however many connections', async () => {
     const { steps, flood, guesses } = await begun()
     await flood(() => 'mallory')
     await steps.pass(10_000)
@@ -276,7 +276,7 @@ describe('an address from which somebody guesses as fast as he can', () => {
     assert.ok(checked >= 20 && checked <= 27, `${checked}`)
   })
 
-  it('hears within a second what becomes of each attempt, and the truth of every token', async () => {
+  it('gets the outcome of each attempt within a second, and every token is still checked', async () => {
     const { doors, steps, flood } = await begun()
     const attempts = {
       scram: () => guess(doors, 'alice'),
@@ -301,7 +301,7 @@ describe('an address from which somebody guesses as fast as he can', () => {
     assert.deepEqual(longest, Array(3).fill([10, true]), JSON.stringify(guesses))
   })
 
-  it('lets in who comes with the right password by another name, whether he was there before or not', async () => {
+  it('can still authenticate as another user with the right password, for the first time or again', async () => {
     const { doors, steps, log, flood } = await begun()
     await flood(() => 'mallory')
     assert.equal(await log('alice', 'secret'), 'User:alice')
@@ -322,7 +322,7 @@ describe('an address from which somebody guesses as fast as he can', () => {
     assert.equal(await logIn(doors.begin('SCRAM-SHA-256', place), 'alice', 'secret'), 'User:alice')
   })
 
-  it('is not told who was there before', async () => {
+  it('cannot tell from the error or the delay which users have authenticated before', async () => {
     const { steps, log, flood } = await begun()
     await flood(() => 'mallory')
     const refusals: [string, number][] = []
@@ -338,7 +338,7 @@ describe('an address from which somebody guesses as fast as he can', () => {
   })
 })
 
-test('many addresses that guess at once leave room for the passwords of others', async () => {
+test('many addresses that guess at once do not block a valid password from another address', async () => {
   const { doors } = await world()
   const from = (i: number) => ({ ...place, address: `198.51.100.${i % 250}` })
   const guessAll = (rounds: number) =>
@@ -350,7 +350,7 @@ test('many addresses that guess at once leave room for the passwords of others',
   await Promise.all(flood)
 })
 
-test('a whole fleet comes in at once, also where somebody has just mistyped', async () => {
+test('a hundred clients authenticate at once from an address that has just sent a wrong password', async () => {
   const { doors } = await world()
   await assert.rejects(logIn(doors.begin('SCRAM-SHA-256', place), 'alice', 'guess'))
   const fleet = Array.from({ length: 100 }, () => logIn(doors.begin('SCRAM-SHA-256', place), 'alice', 'secret'))
