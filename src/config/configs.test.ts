@@ -23,7 +23,7 @@ function topicError(name: string, value: string | null): string | null {
   return checkTopicConfigs([[name, value]]).error
 }
 
-test('every default in the table is a value that is accepted', () => {
+test('every default in the config tables is a valid value', () => {
   for (const row of topicConfigTable as readonly ConfigDefinition[]) {
     assert.equal(topicError(row.name, row.default), null, row.name)
   }
@@ -37,7 +37,7 @@ test('every default in the table is a value that is accepted', () => {
   }
 })
 
-test('the tables are in order and name nothing twice', () => {
+test('the config tables are sorted, have no duplicates, and document each config', () => {
   for (const table of [topicConfigTable, brokerConfigTable] as readonly (readonly ConfigDefinition[])[]) {
     const names = table.map(({ name }) => name)
     assert.deepEqual(names, [...new Set(names)].sort())
@@ -100,7 +100,7 @@ test("a topic's override wins over the broker's config, and that over the defaul
   assert.equal(settings.indexIntervalBytes, 4096)
 })
 
-test('of the broker configs for the same thing the finest unit wins', () => {
+test('among broker configs for the same setting, the one with the finest unit wins', () => {
   const retentionMs = (set: Record<string, string>) => topicSettings(brokerConfigs(set), none).retentionMs
   assert.equal(retentionMs({ 'log.retention.hours': '2' }), 7_200_000)
   assert.equal(retentionMs({ 'log.retention.hours': '2', 'log.retention.minutes': '3' }), 180_000)
@@ -108,7 +108,7 @@ test('of the broker configs for the same thing the finest unit wins', () => {
   assert.equal(retentionMs({ 'log.retention.hours': '-1' }), -1)
 })
 
-test('a value of the wrong kind is refused with a sentence that says what is wanted', () => {
+test('an invalid value is refused with a message that says what is expected', () => {
   const sentences: [name: string, value: string, sentence: RegExp][] = [
     ['retention.ms', 'soon', /must be a whole number/],
     ['retention.ms', '', /must be a whole number/],
@@ -131,7 +131,7 @@ test('a value of the wrong kind is refused with a sentence that says what is wan
     assert.match(topicError(name, value) ?? '', sentence, `${name}=${value}`)
 })
 
-test('numbers are taken as Kafka takes them', () => {
+test('numbers are parsed as Kafka parses them', () => {
   const settings = (value: string) => {
     const checked = checkTopicConfigs([['retention.ms', value]])
     assert.equal(checked.error, null)
@@ -142,7 +142,7 @@ test('numbers are taken as Kafka takes them', () => {
   assert.equal(settings('9223372036854775807'), Number.MAX_SAFE_INTEGER)
 })
 
-test('a config that would promise what does not hold takes its default and nothing else', () => {
+test('a config for a feature that is unavailable accepts only its default', () => {
   assert.equal(topicError('remote.storage.enable', 'false'), null)
   assert.match(
     topicError('remote.storage.enable', 'true') ?? '',
@@ -158,7 +158,7 @@ test('a config that would promise what does not hold takes its default and nothi
     assert.deepEqual(brokerErrors({ 'authorizer.class.name': name }), [])
 })
 
-test('topic configs are taken and refused as Apache Kafka takes and refuses them', () => {
+test('topic configs accept and refuse the same values as in Apache Kafka', () => {
   const max = '9223372036854775807'
   const answers: Readonly<Record<string, readonly [taken: readonly string[], refused: readonly string[]]>> = {
     'cleanup.policy': [
@@ -244,7 +244,7 @@ test('topic configs are taken and refused as Apache Kafka takes and refuses them
     assert.ok(name in answers || /^(?:tidelog|confluent)\./.test(name) || name === sinceKafka44, name)
 })
 
-test('two bounds that contradict each other are refused, whether they are given or the defaults', () => {
+test('a minimum compaction lag above the maximum is refused, whether set on the topic or the broker', () => {
   const lags = { 'min.compaction.lag.ms': '10', 'max.compaction.lag.ms': '5' }
   assert.match(conflictIn(brokerConfigs(), new Map(Object.entries(lags))) ?? '', /\(10\) is more than .*\(5\)/)
   const patient = brokerConfigs({ 'log.cleaner.min.compaction.lag.ms': '10' })
@@ -254,7 +254,7 @@ test('two bounds that contradict each other are refused, whether they are given 
   assert.match(brokerErrors(set)[0] ?? '', /is more than/)
 })
 
-test('who asks for a sync of each record gets it, whatever else is relaxed', () => {
+test('flush.messages=1 or flush.ms=0 forces a sync, even with tidelog.flush=relaxed', () => {
   const flush = (...overrides: [string, string][]) =>
     topicSettings(brokerConfigs({ 'tidelog.flush': 'relaxed' }), new Map(overrides)).flush
   assert.equal(flush(), 'relaxed')
@@ -264,7 +264,7 @@ test('who asks for a sync of each record gets it, whatever else is relaxed', () 
   assert.equal(topicSettings(brokerConfigs({ 'log.flush.interval.messages': '1' }), none).flush, 'sync')
 })
 
-test("what Apache Kafka's brokers are tuned with is taken, and named as without effect", () => {
+test("Kafka's tuning configs are accepted, and listed as having no effect", () => {
   const tuned = brokerConfigs({
     'num.io.threads': '8',
     'num.partitions': '3',
@@ -276,7 +276,7 @@ test("what Apache Kafka's brokers are tuned with is taken, and named as without 
   })
 })
 
-test('the cleanup policy is a list of two policies, either, or none', () => {
+test('cleanup.policy can list delete, compact, both or neither', () => {
   const policies = (value: string) => {
     const { deletesOld, compacts } = topicSettings(brokerConfigs(), new Map([['cleanup.policy', value]]))
     assert.equal(topicError('cleanup.policy', value), null, value)
@@ -303,7 +303,7 @@ test('a config without a value is refused', () => {
   assert.match(topicError('retention.ms', null) ?? '', /has no value/)
 })
 
-test('everything wrong with a command line is said at once', () => {
+test('all invalid broker configs are reported at once', () => {
   assert.equal(brokerErrors({ 'num.partitions': '0', nonsense: '1', 'broker.rack': 'a' }).length, 2)
   assert.throws(() => brokerConfigs({ 'num.partitions': '0' }), /num.partitions/)
   assert.match(brokerErrors({ 'group.min.session.timeout.ms': '2000000' })[0] ?? '', /more than group.max.session/)

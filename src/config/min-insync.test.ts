@@ -28,7 +28,7 @@ async function leaveOneNode(world: OperatedCluster, topic: string): Promise<void
   await world.cluster.stop(2)
 }
 
-test('the default is a majority of three replicas and more, as far as there are nodes', () => {
+test('the default min.insync.replicas is a majority from three replicas on, limited by the node count', () => {
   assert.deepEqual(
     [1, 2, 3, 4, 5].map(replicas => defaultMinInsync(replicas, 5)),
     [1, 1, 2, 3, 3],
@@ -39,7 +39,7 @@ test('the default is a majority of three replicas and more, as far as there are 
   )
 })
 
-test('one disk alone never acknowledges acks=all of a topic that an earlier release made with three replicas', async () => {
+test('one disk alone never acknowledges acks=all for a three-replica topic of an earlier release', async () => {
   await using world = await OperatedCluster.start(3)
   await world.create('t', [2, 3, 1])
   await world.any.ask(apis.findCoordinator, 1, { key: 'g', keyType: 0 })
@@ -58,7 +58,7 @@ test('one disk alone never acknowledges acks=all of a topic that an earlier rele
 })
 
 for (const by of ['topic', 'broker'] as const) {
-  test(`a 1 that the ${by} sets is honoured, and a note that changes no status`, async () => {
+  test(`min.insync.replicas=1 on the ${by} is honoured, and health notes it but stays healthy`, async () => {
     await using world = await OperatedCluster.start(3, by === 'broker' ? { [name]: '1' } : {})
     await world.create('t', [2, 3, 1], by === 'topic' ? { [name]: '1' } : {})
     await world.create('single', [3])
@@ -91,7 +91,7 @@ test('transaction.state.log.min.isr=1 is honoured', async () => {
   assert.equal(inMetadata(world, '__transaction_state'), 1)
 })
 
-test('raising the replication factor refuses no write, and lowering it brings the 1 back', async () => {
+test('raising the replication factor refuses no write, and lowering it resets min.insync.replicas to 1', async () => {
   await using world = await OperatedCluster.start(3)
   const nodes = (...ids: number[]) => [{ partition: 0, replicas: ids as NodeId[] }]
   const raises = {
@@ -114,7 +114,7 @@ test('raising the replication factor refuses no write, and lowering it brings th
   await world.until('it is 1 again', () => inMetadata(world, 'byConfig') === 1)
 })
 
-test('an internal topic that is yet to get its replicas keeps the cluster from being healthy', async () => {
+test('the cluster is degraded while an internal topic is still to get its replicas', async () => {
   await using world = await OperatedCluster.start(3)
   const seen: string[] = []
   const { engine } = world.any

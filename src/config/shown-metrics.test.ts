@@ -6,12 +6,12 @@ import { shownMetrics } from './shown-metrics.ts'
 describe('metrics are shown', () => {
   const shownWith = (given: Record<string, string>) => shownMetrics(brokerConfigs(given))
 
-  it('of everything, unless somebody says otherwise', () => {
+  it('for all groups and topics by default', () => {
     const { seriesMax, hasGroup, hasTopic } = shownWith({})
     assert.deepEqual([seriesMax, hasGroup('any\nthing'), hasTopic('tides')], [200_000, true, true])
   })
 
-  it('of the names that are given, with * for any letters', () => {
+  it('only for the configured names, in which * matches any characters', () => {
     const { hasGroup, hasTopic } = shownWith({
       'tidelog.metrics.groups': 'billing, check*-eu ,a.b',
       'tidelog.metrics.topics': '',

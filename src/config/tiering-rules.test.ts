@@ -10,10 +10,10 @@ function refusal(configs: Readonly<Record<string, string>>, broker = withStore):
   return checked.error ?? conflictIn(broker, checked.configs)
 }
 
-describe('a topic in the object store', () => {
+describe('a tiered topic', () => {
   const tiered = { 'remote.storage.enable': 'true' }
 
-  it('is for brokers that have one', () => {
+  it('needs a broker with an object store', () => {
     assert.equal(refusal(tiered), null)
     const without =
       "The config remote.storage.enable cannot be changed from 'false': tiered storage is not configured; start the broker with --store."
@@ -25,7 +25,7 @@ describe('a topic in the object store', () => {
       assert.equal(refusal({ ...tiered, 'cleanup.policy': policy }), null)
   })
 
-  it('keeps no more on disk than at all', () => {
+  it('cannot have a local retention above its total retention', () => {
     const cases: [total: string, local: string, isFine: boolean][] = [
       ['1000', '-2', true],
       ['1000', '1000', true],
@@ -44,7 +44,7 @@ describe('a topic in the object store', () => {
     }
   })
 
-  it('keeps all on disk that it has there once nothing more is copied', () => {
+  it('cannot have a shorter local retention once remote.log.copy.disable is set', () => {
     const off = { ...tiered, 'remote.log.copy.disable': 'true' }
     assert.equal(refusal(off), null)
     assert.equal(refusal({ ...off, 'retention.ms': '1000', 'local.retention.ms': '1000' }), null)
