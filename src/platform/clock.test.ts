@@ -7,7 +7,7 @@ function mockedTimeout(delayMs: number, task: () => void) {
   return { cancel: () => clearTimeout(timeout) }
 }
 
-test('a timer may be longer than those of Node, and can be cancelled', () => {
+test("a timer can exceed the maximum delay of Node's setTimeout, and can be cancelled", () => {
   mock.timers.enable({ apis: ['setTimeout'] })
   try {
     const fired: string[] = []

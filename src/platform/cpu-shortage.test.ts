@@ -26,19 +26,19 @@ async function watch(files: Files = () => ({})) {
   return use
 }
 
-describe('a shortage of CPU time', () => {
-  it('begins with a full event loop, and outlasts a small saving', async () => {
+describe('a CPU shortage', () => {
+  it('begins when the event loop is saturated, and persists through a small drop in load', async () => {
     const use = await watch()
     assert.deepEqual([await use(0.8), await use(0.9), await use(0.75), await use(0.6)], [false, true, true, false])
   })
 
-  it('is forgotten after a pause of the load', async () => {
+  it('is reset after a long pause between measurements', async () => {
     const use = await watch()
     assert.deepEqual([await use(1), await use(1, 60_000), await use(1)], [true, false, true])
   })
 
   for (const [allowed, isShort] of Object.entries({ '0-3': false, '0,2': true, '2': true, '3': false })) {
-    it(`is ${isShort} on cores ${allowed}, if 0 and 2 are busy and 3 has work of low priority`, async () => {
+    it(`is ${isShort} on cores ${allowed}, if cores 0 and 2 are busy and core 3 runs low-priority work`, async () => {
       const use = await watch(s => ({
         '/proc/self/status': `Cpus_allowed:\tf\nCpus_allowed_list:\t${allowed}\n`,
         '/proc/stat': [

@@ -8,7 +8,7 @@ import { decompress } from './decompress.ts'
 const plain = Buffer.alloc(200_000, Buffer.from('the tide comes and the tide goes, '))
 
 for (const codec of codecs) {
-  test(`what ${codec} compresses is what it decompresses to`, () => {
+  test(`${codec} decompresses its own output to the original bytes`, () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 300 }), fc.integer({ min: 1, max: 300 }), (piece, times) => {
         const bytes = Buffer.concat(Array<Uint8Array>(times).fill(piece))
@@ -19,7 +19,7 @@ for (const codec of codecs) {
   })
 }
 
-test('gzip and zstd take the levels that Kafka has', () => {
+test("gzip and zstd accept Kafka's compression levels", () => {
   for (const level of [-1, 1, 6, 9])
     assert.ok(decompress('gzip', compress('gzip', level, plain), plain.length).equals(plain))
   for (const level of [-131072, -5, 1, 3, 22]) {
@@ -30,7 +30,7 @@ test('gzip and zstd take the levels that Kafka has', () => {
   assert.ok(bytesAt(-1000) > bytesAt(19))
 })
 
-test('lz4 is a frame of independent blocks without a dictionary, snappy has the framing of Java clients', () => {
+test("lz4 output is a frame of independent blocks without a dictionary, and snappy output has Java's framing", () => {
   const frame = compress('lz4', null, plain)
   assert.equal(frame.readUInt32LE(0), 0x184d2204)
   assert.equal((frame[4] as number) & 0xe1, 0x60)

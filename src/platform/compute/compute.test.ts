@@ -10,37 +10,37 @@ import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { nodeClock } from '../clock.ts'
 import { CpuWorkerThreads } from './compute.ts'
 
-describe('compute', () => {
+describe('the worker threads', () => {
   const compute = new CpuWorkerThreads(nodeClock)
   after(() => compute.close())
 
-  it('decompresses a rope in another thread', async () => {
+  it('decompress input that is split into chunks', async () => {
     const packed = gzipSync(Buffer.from('ebb and flow'))
     const rope = ropeOf(packed.subarray(0, 7), packed.subarray(7))
     assert.equal((await compute.decompress('gzip', rope, 100)).toString(), 'ebb and flow')
   })
 
-  it('leaves the chunks it was given as they were', async () => {
+  it("leave the caller's input buffers intact", async () => {
     const packed = gzipSync(Buffer.from('ebb and flow'))
     await compute.decompress('gzip', ropeOf(packed), 100)
     assert.equal((await compute.decompress('gzip', ropeOf(packed), 100)).toString(), 'ebb and flow')
   })
 
-  it('rejects malformed input and bombs, and goes on', async () => {
+  it('reject malformed input and decompression bombs, and keep working', async () => {
     await assert.rejects(compute.decompress('gzip', ropeOf(Buffer.from('no gzip')), 100), { code: 'CORRUPT' })
     const bomb = ropeOf(gzipSync(Buffer.alloc(1_000_000)))
     await assert.rejects(compute.decompress('gzip', bomb, 1000), { code: 'TOO_LARGE' })
     assert.equal((await compute.decompress('none', ropeOf(Buffer.from('plain')), 100)).toString(), 'plain')
   })
 
-  it('compresses a rope in another thread, for the next job to decompress', async () => {
+  it('compress chunked input with every codec, and decompress the result', async () => {
     for (const codec of codecs) {
       const packed = await compute.compress(codec, null, ropeOf(Buffer.from('ebb '), Buffer.from('and flow')))
       assert.equal((await compute.decompress(codec, ropeOf(packed), 100)).toString(), 'ebb and flow', codec)
     }
   })
 
-  it('tells the times of records without handing them over', async () => {
+  it('return the timestamp range of a compressed batch without returning its records', async () => {
     const batch = buildBatch([{ timestampMs: 5000 }, { timestampMs: 9000 }, { timestampMs: 7000 }])
     const records = ropeOf(gzipSync(batch.subarray(batchHeaderBytes)))
     const stated = readBatchHeader(batch)
@@ -49,7 +49,7 @@ describe('compute', () => {
     await assert.rejects(compute.timesOf('gzip', records, stated, 10), { code: 'TOO_LARGE' })
   })
 
-  it('answers many jobs each with its own result', async () => {
+  it('return the right result for each of many concurrent jobs', async () => {
     const texts = Array.from({ length: 50 }, (_, i) => `record ${i}`)
     const results = await Promise.all(
       texts.map(text => compute.decompress('gzip', ropeOf(gzipSync(Buffer.from(text))), 100)),
@@ -61,11 +61,11 @@ describe('compute', () => {
   })
 })
 
-describe('compaction', () => {
+describe('the compaction worker', () => {
   const batch = buildBatch([{ key: 'a', value: 'ebb' }])
   const file = { path: 'x.log', base: 0 as Offset, end: 1 as Offset, leaderEpoch: -1, bytes: batch.length }
 
-  it('has a thread of its own, which sees the memory that it is given', async () => {
+  it('checks batches in shared memory, and rejects jobs once it is closed', async () => {
     const compute = new CpuWorkerThreads(nodeClock)
     const shared = Buffer.from(new SharedArrayBuffer(batch.length))
     batch.copy(shared)
@@ -80,8 +80,8 @@ describe('compaction', () => {
   })
 })
 
-describe('the compute thread', () => {
-  it('ends after a while without jobs and starts again with the next', async () => {
+describe('a worker thread', () => {
+  it('stops when it is idle, and restarts for the next job', async () => {
     const timers: (() => void)[] = []
     const clock: Clock = {
       ...nodeClock,
@@ -99,7 +99,7 @@ describe('the compute thread', () => {
     await compute.close()
   })
 
-  it('rejects what waits when it is closed, and what comes later', async () => {
+  it('rejects pending and later jobs when it is closed', async () => {
     const compute = new CpuWorkerThreads(nodeClock)
     const waiting = compute.decompress('none', ropeOf(Buffer.from('plain')), 100)
     const rejected = assert.rejects(waiting, { code: 'CLOSED' })

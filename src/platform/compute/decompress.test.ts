@@ -33,7 +33,7 @@ const plainBytes = fc
 
 for (const [name, { codec, compress }] of Object.entries(compressors)) {
   describe(`decompress ${name}`, () => {
-    it('gives back what was compressed', () => {
+    it('returns the original bytes', () => {
       fc.assert(
         fc.property(plainBytes, plain => {
           assert.ok(decompress(codec, compress(plain), Math.max(plain.length, 1)).equals(plain))
@@ -42,14 +42,14 @@ for (const [name, { codec, compress }] of Object.entries(compressors)) {
       )
     })
 
-    it('takes an output of exactly the cap and refuses one byte more', () => {
+    it('accepts output of exactly the size limit, and refuses one byte more', () => {
       const plain = Buffer.alloc(100_000, 'tide')
       assert.equal(decompress(codec, compress(plain), plain.length).length, plain.length)
       assert.throws(() => decompress(codec, compress(plain), plain.length - 1), { code: 'TOO_LARGE' })
     })
 
     if (codec !== 'none') {
-      it('refuses a bomb without allocating what it unpacks to', () => {
+      it('refuses a decompression bomb without allocating its full size', () => {
         const bomb = compress(Buffer.alloc(64 * mebibyte))
         const before = process.memoryUsage.rss()
         for (let i = 0; i < 20; i++) {
@@ -59,7 +59,7 @@ for (const [name, { codec, compress }] of Object.entries(compressors)) {
         assert.ok(grownBytes < 56 * mebibyte, `resident memory grew by ${grownBytes} bytes`)
       })
 
-      it('answers damaged input with CORRUPT or OVERLOADED or some output below the cap, never otherwise', () => {
+      it('fails with CORRUPT or TOO_LARGE on damaged input, or returns output within the limit', () => {
         const whole = compress(Buffer.from('a tide of records, a tide of records; '.repeat(200)))
         fc.assert(
           fc.property(
@@ -78,32 +78,32 @@ for (const [name, { codec, compress }] of Object.entries(compressors)) {
   })
 }
 
-describe('decompress what Kafka’s consumers read', () => {
+describe('decompress, like Kafka’s consumers,', () => {
   const halves = [Buffer.from('a tide '.repeat(3000)), Buffer.from('of records'.repeat(5000))] as const
   const skippable = Buffer.from([0x50, 0x2a, 0x4d, 0x18, 3, 0, 0, 0, 1, 2, 3])
   const zstd = halves.map(half => zstdCompressSync(half, { params: { [constants.ZSTD_c_checksumFlag]: 1 } }))
   const cases: readonly (readonly [string, Codec, readonly Buffer[]])[] = [
-    ['members of gzip', 'gzip', halves.map(half => gzipSync(half))],
-    ['frames of zstd', 'zstd', zstd],
-    ['frames of zstd among others that are to be skipped', 'zstd', [skippable, ...zstd, skippable]],
-    ['an empty frame of zstd', 'zstd', [zstdCompressSync(Buffer.alloc(0)), ...zstd]],
-    ["streams of Java's snappy", 'snappy', halves.map(xerial)],
+    ['gzip members', 'gzip', halves.map(half => gzipSync(half))],
+    ['zstd frames', 'zstd', zstd],
+    ['zstd frames between skippable frames', 'zstd', [skippable, ...zstd, skippable]],
+    ['zstd frames that begin with an empty one', 'zstd', [zstdCompressSync(Buffer.alloc(0)), ...zstd]],
+    ["snappy streams in Java's framing", 'snappy', halves.map(xerial)],
   ]
   for (const [what, codec, parts] of cases) {
-    it(`several ${what}`, () => {
+    it(`reads concatenated ${what}`, () => {
       const plain = Buffer.concat(halves)
       assert.ok(decompress(codec, Buffer.concat(parts), plain.length).equals(plain))
       assert.throws(() => decompress(codec, Buffer.concat(parts), plain.length - 1), { code: 'TOO_LARGE' })
     })
   }
 
-  it('and nothing that follows a frame of zstd without being one', () => {
+  it('refuses trailing bytes that are not a zstd frame', () => {
     assert.throws(() => decompress('zstd', Buffer.concat([...zstd, Buffer.alloc(9)]), mebibyte), { code: 'CORRUPT' })
   })
 })
 
-describe('decompress hostile input', () => {
-  it('answers noise in every codec', () => {
+describe('decompressing hostile input', () => {
+  it('fails with CORRUPT or TOO_LARGE on random bytes in every codec, or stays within the limit', () => {
     fc.assert(
       fc.property(fc.constantFrom(...codecs), fc.uint8Array({ maxLength: 200 }), (codec, noise) => {
         assertAnswered(codec, Buffer.from(noise))
@@ -125,12 +125,12 @@ describe('decompress hostile input', () => {
     })
   }
 
-  it('counts the blocks of a xerial frame together', () => {
+  it("applies the size limit to the sum of a xerial frame's blocks", () => {
     const frame = xerial(Buffer.alloc(3 * 32_768))
     assert.throws(() => decompress('snappy', frame, 2 * 32_768), { code: 'TOO_LARGE' })
   })
 
-  it('refuses an lz4 frame that declares more than the cap', () => {
+  it('refuses an lz4 frame that declares more than the size limit', () => {
     const frame = Buffer.alloc(19)
     frame.writeUInt32LE(0x184d2204)
     frame[4] = 0x68
@@ -139,7 +139,7 @@ describe('decompress hostile input', () => {
     assert.throws(() => decompress('lz4', frame, mebibyte), { code: 'TOO_LARGE' })
   })
 
-  it('reads the first of two lz4 frames, so that a second one hides nothing from the cap', () => {
+  it('reads only the first of two lz4 frames, so the second cannot bypass the size limit', () => {
     const first = compressFrameSync(Buffer.from('first'))
     const second = compressFrameSync(Buffer.alloc(8 * mebibyte))
     assert.equal(decompress('lz4', Buffer.concat([first, second]), 100).toString(), 'first')

@@ -9,7 +9,7 @@ function shown(json: string, ...paths: string[]): string | null {
   return field && textOf(field)
 }
 
-test('a path leads through objects, arrays and names with dots, and the first that exists counts', () => {
+test('a JSON path leads through objects, arrays and names with dots, and the first path that exists is used', () => {
   const json = ' { "s": "}\\"\\\\", "a.b": {"c": 1}, "a": {"b": [null, {"\\u00e9": 9007199254740993 }], "e": []} }'
   assert.equal(shown(json, 's'), '}"\\')
   assert.equal(shown(json, 'a.b.c'), '1')
@@ -19,7 +19,7 @@ test('a path leads through objects, arrays and names with dots, and the first th
   assert.equal(shown(`{"deep":${'['.repeat(1e6)}${']'.repeat(1e6)},"a":2}`, 'a'), '2')
 })
 
-test('a field of any JSON is found as it is, and no other text makes the search fail', () => {
+test('a field is extracted unchanged from any JSON, and truncated JSON does not make the search fail', () => {
   fc.assert(
     fc.property(fc.jsonValue(), fc.jsonValue(), fc.nat(2), fc.nat(), (before, value, indent, cut) => {
       const json = Buffer.from(JSON.stringify({ before, a: [before, value] }, null, indent))

@@ -23,7 +23,7 @@ const scan = (drafts: readonly RecordDraft[], more: Partial<ScanJob> = {}) =>
   scanRecords(jobOf(drafts, more)) as Scanned
 const previews = (...given: Parameters<typeof scan>) => scan(...given).entries as RecordPreview[]
 
-test('a text is found in any case, in binary values and as JSON escapes it, but not across fields', () => {
+test('a search ignores case and matches in binary values and JSON escapes, but not across fields', () => {
   const drafts = [
     { key: 'MÜLLER' },
     { value: '{"name":"M\\u00FCller"}' },
@@ -44,7 +44,7 @@ test('a text is found in any case, in binary values and as JSON escapes it, but 
   assert.deepEqual(match, { field: 'value', before: `…${'é'.repeat(40)}`, text: 'needle', after: '!' })
 })
 
-test('a pattern that backtracks for ever elsewhere ends; one that is wrong, huge or too slow is refused', () => {
+test('a pattern with catastrophic backtracking finishes; an invalid, too complex or too slow one is refused', () => {
   const run = (text: string, value: string, msMax?: number) =>
     scanRecords(jobOf([{ value }], searching(text, { isPattern: true })), msMax)
   assert.deepEqual((run('^(a+)+$', `${'a'.repeat(200)}!`) as Scanned).entries, [])
@@ -57,7 +57,7 @@ test('a pattern that backtracks for ever elsewhere ends; one that is wrong, huge
   })
 })
 
-test('previews are cut between characters, and say how much there is', () => {
+test('previews are truncated at character boundaries, and report the full size', () => {
   const headers = Array.from({ length: 1_000 }, () => ['h', null] as const)
   const [text, binary] = previews([{ value: '€'.repeat(501), headers }, { value: Buffer.alloc(2_000, 0xff) }])
   assert.deepEqual(text?.value, { text: '€'.repeat(341), bytes: 1_503, cut: true })
@@ -65,7 +65,7 @@ test('previews are cut between characters, and say how much there is', () => {
   assert.deepEqual(binary?.value, { base64: Buffer.alloc(1_024, 0xff).toString('base64'), bytes: 2_000, cut: true })
 })
 
-test('in CSV, what a spreadsheet would evaluate or convert stays text', () => {
+test('CSV export escapes values that a spreadsheet would evaluate or convert', () => {
   const cellOf = (value: string | Buffer | null) => {
     const { bytes } = scan([{ value }], { output: { as: 'csv', topic: 't', partition: 0 } })
     return Buffer.from(bytes).toString().replace('"t",0,0,1970-01-01T00:00:00.000Z,,', '')

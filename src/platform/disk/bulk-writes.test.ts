@@ -14,8 +14,8 @@ import { nodeDisk } from './disk.ts'
 const mib = 1 << 20
 const isKnown = process.platform === 'linux' && [0xef53, 0x58465342].includes(statfsSync(tmpdir()).type)
 
-describeBothWays('long writes', calls => {
-  it('show at once to all readers, whatever is written, read, cut and written again meanwhile', async () => {
+describeBothWays('large writes', calls => {
+  it('are visible to all readers at once, despite concurrent reads, truncations and rewrites', async () => {
     await using dir = await tempDir()
     const prng = new Prng(7)
     const file = await nodeDisk(dir.path, { calls, readersGoneMs: 0 }).open('log', 'create')
@@ -42,7 +42,7 @@ describeBothWays('long writes', calls => {
   })
 
   const skip = !isKnown ? 'needs ext4 or XFS' : skipWithout('fincore')
-  it('and their first reader leave the page cache alone; the second fills it', { skip }, async () => {
+  it('bypass the page cache, as does their first reader; a second reader fills it', { skip }, async () => {
     await using dir = await tempDir()
     const file = await nodeDisk(dir.path, { calls, readersGoneMs: 0 }).open('log', 'create')
     const cachedBytes = () => {
@@ -62,7 +62,7 @@ describeBothWays('long writes', calls => {
     await file.close()
   })
 
-  it('go through the page cache while somebody reads files', { skip }, async () => {
+  it('go through the page cache while files are being read', { skip }, async () => {
     await using dir = await tempDir()
     const disk = nodeDisk(dir.path, { calls, readersGoneMs: 60_000 })
     const [read, written] = [await disk.open('read', 'create'), await disk.open('written', 'create')]
@@ -74,7 +74,7 @@ describeBothWays('long writes', calls => {
     await Promise.all([read.close(), written.close()])
   })
 
-  it('leave no descriptor open, even when the file is closed while it is read ahead', async () => {
+  it('leave no descriptor open, even when the file is closed during a read-ahead', async () => {
     await using dir = await tempDir()
     const openFiles = () => (process.platform === 'linux' ? readdirSync('/proc/self/fd').length : 0)
     const before = openFiles()

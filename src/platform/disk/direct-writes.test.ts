@@ -43,7 +43,7 @@ test('where direct reads work and direct writes do not, writes are synced throug
   assert.deepEqual(seen, ['refused', 'write', 'sync', 'write', 'sync'])
 })
 
-test('a short direct write goes on at a sector, and its memory is given back once, also after an error', async () => {
+test('a short direct write resumes at a sector boundary, and its buffer is released once, also after an error', async () => {
   const bytes = Buffer.concat(['a', 'b', 'c'].map(fill => Buffer.alloc(512, fill)))
   const full = new Error('the disk is full')
   const cases = [

@@ -9,7 +9,7 @@ import type { Disk } from '../../io/disk.ts'
 import { giveMemory, takeMemory } from './aligned-memory.ts'
 import { nodeDisk, spaceOf } from './disk.ts'
 
-describeBothWays('the machine’s disk', calls => {
+describeBothWays('the local disk', calls => {
   let root: string
   let disk: Disk
 
@@ -38,7 +38,7 @@ describeBothWays('the machine’s disk', calls => {
     assert.ok((await readFile(join(root, 'many'))).equals(Buffer.concat(chunks)))
   })
 
-  it('writes synced, in one call where the system has one, and leaves no descriptor open', async () => {
+  it('stores the bytes of synced writes, and leaves no descriptor open', async () => {
     const openFiles = async () => (process.platform === 'linux' ? (await readdir('/proc/self/fd')).length : 0)
     const before = await openFiles()
     const file = await disk.open('synced', 'create')
@@ -56,7 +56,7 @@ describeBothWays('the machine’s disk', calls => {
     assert.equal(await openFiles(), before)
   })
 
-  it('removes a long file, and leaves its bytes to who has it under another name', async () => {
+  it('removes a large file without damaging its other hard links', async () => {
     const openFiles = async () => (process.platform === 'linux' ? (await readdir('/proc/self/fd')).length : 0)
     const bytes = Buffer.alloc(9 << 20, 'tide')
     await writeFile(join(root, 'long'), bytes)
@@ -70,7 +70,7 @@ describeBothWays('the machine’s disk', calls => {
     assert.equal(await openFiles(), before)
   })
 
-  it('shows at once what was written past the cache, by whole sectors or not', async () => {
+  it('makes direct writes visible to reads at once, whether or not they are whole sectors', async () => {
     const sector = 512
     const file = await disk.open('direct', 'create')
     const expected = Buffer.alloc(6 << 20)
@@ -93,7 +93,7 @@ describeBothWays('the machine’s disk', calls => {
     await file.close()
   })
 
-  it('writes by way of the page cache where there is no memory for direct writes', {
+  it('writes through the page cache if no memory is available for direct writes', {
     skip: process.platform !== 'linux' && 'elsewhere none are direct',
   }, async t => {
     const file = await disk.open('short of memory', 'create')
@@ -121,7 +121,7 @@ describeBothWays('the machine’s disk', calls => {
     await file.close()
   })
 
-  it('reads short only at the end of the file', async () => {
+  it('returns a short read only at the end of the file', async () => {
     await writeFile(join(root, 'short'), 'abc')
     const file = await disk.open('short', 'read')
     assert.equal(await file.read(Buffer.alloc(10), 1), 2)
@@ -130,7 +130,7 @@ describeBothWays('the machine’s disk', calls => {
     await file.close()
   })
 
-  it('opens in three modes: what must exist, and what is made but never emptied', async () => {
+  it('opens only existing files in read and write mode, and does not truncate a file in create mode', async () => {
     await assert.rejects(disk.open('missing', 'read'), { code: 'ENOENT' })
     await assert.rejects(disk.open('missing', 'write'), { code: 'ENOENT' })
     await writeFile(join(root, 'kept'), 'kept')
@@ -144,7 +144,7 @@ describeBothWays('the machine’s disk', calls => {
     await readOnly.close()
   })
 
-  it('makes, lists, renames and removes', async () => {
+  it('creates, lists, renames and removes files and directories', async () => {
     await disk.makeDirectory('topics/one')
     await disk.makeDirectory('topics/one')
     for (const name of ['b', 'a']) await (await disk.open(`topics/one/${name}`, 'create')).close()
@@ -163,14 +163,14 @@ describeBothWays('the machine’s disk', calls => {
     assert.deepEqual(await disk.list('topics'), [])
   })
 
-  it('says where it is and how much space there is', async () => {
+  it('reports its path, and its total and free space', async () => {
     const { path, totalBytes, freeBytes } = await disk.space()
     assert.equal(path, root)
     assert.ok(freeBytes > 0 && freeBytes <= totalBytes)
     await assert.rejects(nodeDisk(`${root}/nowhere`).space(), { code: 'ENOENT' })
   })
 
-  it('counts space in the blocks that df counts in, not in those that the file system likes to transfer', () => {
+  it('computes space from the fragment size, as df does, not from the preferred I/O size', () => {
     const stats = {
       type: 0x65735546,
       bsize: 1 << 20,
@@ -195,7 +195,7 @@ describeBothWays('the machine’s disk', calls => {
     assert.equal(spaceOf('/data', { ...stats, bavail: -5 }).freeBytes, 0)
   })
 
-  it('does without the sync of folders where there is none, and says so once', {
+  it('skips directory syncs on a file system that lacks them, and reports that once', {
     skip: process.platform !== 'linux' && 'needs /proc, whose folders cannot be synced',
   }, async () => {
     const told: string[] = []
@@ -206,7 +206,7 @@ describeBothWays('the machine’s disk', calls => {
     await assert.rejects(proc.syncDirectory('nowhere'), { code: 'ENOENT' })
   })
 
-  it('never leaves its root, and never uses a closed descriptor', async () => {
+  it('refuses paths outside its root, and calls on a closed file', async () => {
     await assert.rejects(async () => disk.open('../outside', 'create'), { name: 'InvariantViolation' })
     await assert.rejects(async () => disk.list('/etc'), { name: 'InvariantViolation' })
     const file = await disk.open('closed', 'create')

@@ -43,7 +43,7 @@ test('waiting callers share one sync of their folder, which begins after their c
   assert.equal(syncs.begun, 32 + 1)
 })
 
-test('a sync that fails frees its place', { skip }, async () => {
+test('a failed folder sync does not block later syncs', { skip }, async () => {
   await using dir = await tempDir()
   const failing = Array.from({ length: 100 }, (_, i) => syncFolder(join(dir.path, `${i}`)))
   await Promise.all(failing.map(one => assert.rejects(one, { code: 'ENOENT' })))

@@ -10,7 +10,7 @@ import { SendfileReservations } from './sendfile-leases.ts'
 
 const kib = 1024
 
-it('a long read goes in pieces while somebody writes with a sync, so that he waits for one of them, of a lent file, too', async () => {
+it('a large read is split into pieces during synced writes, also for a file reserved for sendfile', async () => {
   await using dir = await tempDir()
   const lengths: number[] = []
   const read = fs.read as (...args: unknown[]) => void
@@ -52,7 +52,7 @@ it('a long read goes in pieces while somebody writes with a sync, so that he wai
   }
 })
 
-it('a scan gives what a read does: past the page cache, at the end of the file, and where memory or place are not fit for it', async () => {
+it('a scan returns the same bytes as a read, also at the end of the file and with unaligned buffers or positions', async () => {
   await using dir = await tempDir()
   const content = new Prng(1).bytes((1 << 20) + 1234)
   const file = await nodeDisk(dir.path).open('long', 'create')

@@ -24,7 +24,7 @@ for (const [path, isLocal] of [
   ['/mnt/alone/inner/data', false],
   ['/mnt/covered/data', false],
 ] as const) {
-  it(`locks in ${path} ${isLocal ? 'are of this machine only' : 'count for everybody'}`, () => {
+  it(`locks in ${path} ${isLocal ? 'apply to this machine only' : 'apply to all machines'}`, () => {
     assert.equal(areLocksLocal(mountInfo, path), isLocal)
   })
 }

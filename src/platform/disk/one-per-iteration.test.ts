@@ -3,7 +3,7 @@ import { stat } from 'node:fs'
 import { it } from 'node:test'
 import { EventLoopPacer } from './one-per-iteration.ts'
 
-it('lets the first go on at once, and the event loop look at sockets before each other one', async () => {
+it('the pacer lets the first caller continue at once, and each further one in a later event loop iteration', async () => {
   const turns = new EventLoopPacer()
   let turn = 0
   let isOver = false

@@ -8,7 +8,9 @@ import { removalPace, removeSlowly } from './slow-removal.ts'
 
 const mib = 1 << 20
 
-it('frees a long file in steps, once its name is gone', { skip: process.platform === 'win32' }, async () => {
+it('removing a large file unlinks it, and then truncates it in steps', {
+  skip: process.platform === 'win32',
+}, async () => {
   await using dir = await tempDir()
   const path = join(dir.path, 'long')
   writeFileSync(path, Buffer.alloc(4 * mib))
@@ -26,7 +28,7 @@ it('frees a long file in steps, once its name is gone', { skip: process.platform
   assert.deepEqual([...new Set(sizes)], [3, 2, 1])
 })
 
-it('frees a file that somebody has lent once he gives it back, in steps, and nobody waits for him', {
+it('removing a file reserved for sendfile returns at once, and truncates it in steps after its release', {
   skip: process.platform === 'win32',
 }, async () => {
   await using dir = await tempDir()
@@ -56,7 +58,7 @@ it('frees a file that somebody has lent once he gives it back, in steps, and nob
   assert.deepEqual([...new Set(sizes)], [6, 4, 2])
 })
 
-it('removes several long files one after the other, and a short one before what is left of them', {
+it('large files are removed one at a time, and a small file does not wait for them', {
   skip: process.platform === 'win32',
 }, async () => {
   await using dir = await tempDir()
@@ -85,7 +87,7 @@ it('removes several long files one after the other, and a short one before what 
   assert.deepEqual(longSteps.filter((name, i) => name !== longSteps[i - 1]).toSorted(), ['a', 'b', 'c'])
 })
 
-it('lets a file that others wait for go before all else, in few steps', {
+it('an urgent removal finishes before all others, in few steps', {
   skip: process.platform === 'win32',
 }, async () => {
   await using dir = await tempDir()
@@ -113,7 +115,7 @@ it('lets a file that others wait for go before all else, in few steps', {
   assert.ok(steps.filter(step => step === 'urgent').length <= 2 * 8)
 })
 
-it('frees so little at once that nobody notices, and more only where it would take long', () => {
+it('a file is freed in steps of 1 MiB, and in larger or faster steps only if it is very large', () => {
   assert.deepEqual(removalPace(16 * mib), { stepBytes: mib, restMs: 25 })
   assert.deepEqual(removalPace(1000 * mib), { stepBytes: mib, restMs: 5 })
   assert.deepEqual(removalPace(2500 * mib), { stepBytes: 2 * mib, restMs: 4 })

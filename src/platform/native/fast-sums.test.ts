@@ -68,7 +68,7 @@ function someBatches(prng: Prng, base: number): Buffer {
   return Buffer.concat(batches)
 }
 
-it('a broker that cannot have it says why in one line, which is no warning', { skip }, async () => {
+it('a broker that cannot build the checksum add-on logs the reason at info level', { skip }, async () => {
   await using dir = await tempDir()
   // Under a file no folder can be made.
   const env = { XDG_CACHE_HOME: join(import.meta.filename, 'cache'), CACHE_DIRECTORY: '' }

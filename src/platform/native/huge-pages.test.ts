@@ -11,7 +11,7 @@ const isOffered = existsSync(modePath) && !readFileSync(modePath, 'latin1').incl
 const quoted = (path: string) => JSON.stringify(new URL(path, import.meta.url).href)
 
 describe('huge pages', { skip: isOffered ? skipWithout('cc') : 'needs transparent huge pages' }, () => {
-  it('come into use in the middle of a read, and files keep their bytes', async () => {
+  it('can be enabled between reads of a file, without changing the bytes that are read', async () => {
     await using dir = await tempDir()
     const program = `
       import assert from 'node:assert/strict'

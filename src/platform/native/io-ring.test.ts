@@ -17,11 +17,11 @@ import { IoRing, type RingAddOn } from './io-ring.ts'
 const { EPERM, EAGAIN } = constants.errno
 const tide = [Buffer.from('low '), Buffer.from('tide')]
 
-describe('a ring', { skip: withoutRing }, () => {
+describe('an io_uring ring', { skip: withoutRing }, () => {
   const real = ringAddOn as RingAddOn
   const changed = (change: Partial<RingAddOn>): RingAddOn => Object.assign(Object.create(null), members(real), change)
 
-  it('brings all that is asked in one go to the kernel in one call, and what is more than it holds later', async () => {
+  it('submits concurrent requests in one system call, and those beyond its capacity later', async () => {
     const taken: number[] = []
     const submit: RingAddOn['submit'] = ring => taken[taken.push(real.submit(ring)) - 1] as number
     await using opened = await openRing(changed({ submit }))
@@ -40,7 +40,7 @@ describe('a ring', { skip: withoutRing }, () => {
     )
   })
 
-  it('fails with the errors of Node’s own calls', async () => {
+  it('fails with the same errors as Node’s own file calls', async () => {
     await using opened = await openRing()
     const full = openSync('/dev/full', 'w')
     for (const ask of ['read', 'write', 'sync', 'writeAndSync'] as const) {
@@ -53,7 +53,7 @@ describe('a ring', { skip: withoutRing }, () => {
     closeSync(full)
   })
 
-  it('tells of a sync that fails behind its write, and does not ask for it again', {
+  it('reports a sync that fails after its write, and does not retry it', {
     skip: withoutFailingDrive,
   }, async t => {
     await using opened = await openRing()
@@ -70,7 +70,7 @@ describe('a ring', { skip: withoutRing }, () => {
     closeSync(fd)
   })
 
-  it('says that the disk is full where it fills within a linked pair, and goes on when there is room', {
+  it('reports ENOSPC if the disk fills during a linked write and sync, and works again once space is freed', {
     skip: withoutSmallDisk,
   }, async () => {
     await using opened = await openRing()
@@ -93,7 +93,7 @@ describe('a ring', { skip: withoutRing }, () => {
     [EPERM, ['EPERM: operation not permitted, io_uring_enter']],
     [EAGAIN, []],
   ] as const) {
-    it(`leaves to threads what the kernel does not take, syncs too (errno ${errno})`, async t => {
+    it(`falls back to threads for writes and syncs that the kernel refuses (errno ${errno})`, async t => {
       const told: string[] = []
       const refusing = changed({ push: () => undefined, submit: () => -errno })
       await using opened = await openRing(refusing, why => told.push(why))
@@ -108,7 +108,7 @@ describe('a ring', { skip: withoutRing }, () => {
     })
   }
 
-  it('keeps the directory locked by itself, and a start waits for that', async () => {
+  it('keeps the data directory locked until it closes, and a starting broker waits for that', async () => {
     await using dir = await tempDir()
     const lock = await lockDataDir(dir.path)
     const { byte } = lock.lasting()!
@@ -124,7 +124,7 @@ describe('a ring', { skip: withoutRing }, () => {
     await (await next).release()
   })
 
-  it('ends what it was asked before it closes, frees the directory at once, and leaves the rest to threads', async () => {
+  it('finishes pending requests on close, releases the directory lock at once, and passes later ones to threads', async () => {
     await using dir = await tempDir()
     await using file = await newFile()
     const lock = await lockDataDir(dir.path)

@@ -68,14 +68,14 @@ describe('sendfile', { skip: isLinux ? skipWithout('cc') : 'needs Linux' }, () =
     return Buffer.concat(chunks)
   }
 
-  it('is compiled once, and found again', async () => {
+  it('is compiled once, and then loaded from the cache', async () => {
     const files = readdirSync(join(dir.path, 'cache'))
     assert.equal(files.length, 1)
     assert.ok(await loadSendFile({ tell, cache: join(dir.path, 'cache') }))
     assert.deepEqual([readdirSync(join(dir.path, 'cache')), why], [files, []])
   })
 
-  it('is done without, for a reason in one line, where it cannot be had or others could change it', async () => {
+  it('is disabled with a one-line reason if it cannot be built or loaded, or others can write to its cache', async () => {
     const reasons: string[] = []
     const load = (cache: string) =>
       loadSendFile({ tell: reason => void reasons.push(reason), cache: join(dir.path, cache) })
@@ -105,7 +105,7 @@ describe('sendfile', { skip: isLinux ? skipWithout('cc') : 'needs Linux' }, () =
     assert.deepEqual(readdirSync(join(dir.path, 'nothing')), [])
   })
 
-  it('is compiled anew where what is there does not work here, as after a move to an older system', async () => {
+  it('is recompiled if the cached build does not load, as after a move to an older system', async () => {
     const [name = ''] = readdirSync(join(dir.path, 'cache'))
     const moved = join(dir.path, 'moved')
     mkdirSync(moved, { mode: 0o700 })
@@ -115,7 +115,7 @@ describe('sendfile', { skip: isLinux ? skipWithout('cc') : 'needs Linux' }, () =
     assert.ok(statSync(join(moved, name)).size > 1000)
   })
 
-  it('is compiled by several at a time without harm', async () => {
+  it('can be compiled concurrently into the same cache', async () => {
     const cache = join(dir.path, 'shared')
     const loaded = await Promise.all([1, 2, 3].map(() => loadSendFile({ tell, cache })))
     assert.deepEqual([why, loaded.includes(null), readdirSync(cache).length], [[], false, 1])
@@ -142,14 +142,14 @@ describe('sendfile', { skip: isLinux ? skipWithout('cc') : 'needs Linux' }, () =
     await close()
   })
 
-  it('is given up at once, and nothing said, when nobody wants it any more', async () => {
+  it('stops loading silently, and leaves no files, when its signal aborts', async () => {
     const signal = AbortSignal.timeout(0)
     const tell = (reason: string) => assert.fail(reason)
     assert.equal(await loadSendFile({ tell, cache: join(dir.path, 'late'), signal }), null)
     assert.deepEqual(readdirSync(join(dir.path, 'late')), [])
   })
 
-  it('is not used again where the file system refuses it, and what it did not send is still there to be read', async () => {
+  it('is disabled after the file system refuses it, and the unsent bytes can still be read', async () => {
     await using both = await connection()
     const refused: number[] = []
     // A file of /proc, which has no way to it, stands for such a file system.
@@ -169,7 +169,7 @@ describe('sendfile', { skip: isLinux ? skipWithout('cc') : 'needs Linux' }, () =
     closeSync(stranger)
   })
 
-  it('leaves all to be read where it has no thread or no memory', async () => {
+  it('reports 0 bytes sent, instead of failing, if it gets no thread or memory', async () => {
     await using both = await connection()
     // The add-on throws at once: it has no promise yet.
     const send: SendFile = () => {
@@ -182,7 +182,7 @@ describe('sendfile', { skip: isLinux ? skipWithout('cc') : 'needs Linux' }, () =
     await file.close()
   })
 
-  it('has a file that is closed and removed until it is given back, and a client gets what it was, however late it reads', async () => {
+  it('keeps a removed file open until it is released, and a client that reads late still gets the original bytes', async () => {
     await using both = await connection()
     const openFiles = () => readdirSync('/proc/self/fd').length
     const open = openFiles()

@@ -19,7 +19,7 @@ describe('encoding JSON as Avro', () => {
   const logical = (type: string, logicalType: string, more = {}) => ({ type, logicalType, name: 'F', ...more })
   const decimal = logical('bytes', 'decimal', { precision: 30, scale: 2 })
 
-  it('gives the bytes that avsc gives', () => {
+  it('produces the same bytes as avsc', () => {
     const schema = record({ type: 'map', values: { type: 'array', items: ['null', 'string', 'int', 'boolean'] } })
     const item = fc.oneof(fc.constant(null), fc.string({ unit: 'grapheme' }), fc.integer(), fc.boolean())
     const [library, { root }] = [avsc.Type.forSchema(schema as avsc.Schema), parsed(schema)]
@@ -30,7 +30,7 @@ describe('encoding JSON as Avro', () => {
     )
   })
 
-  it('takes what the decoder prints, with all its digits', () => {
+  it("accepts the decoder's output, and keeps every digit", () => {
     for (const [type, json] of [
       ['long', '-9223372036854775808'],
       ['float', '0.1'],
@@ -54,7 +54,7 @@ describe('encoding JSON as Avro', () => {
     assert.equal(again('bytes', '{}', { default: '\u00ff' }), '{"a":"/w=="}')
   })
 
-  it('refuses a value that would change, and names its field', () => {
+  it('refuses a value that cannot be encoded exactly, and names its field', () => {
     for (const [type, json, message] of [
       ['int', '{"a":2147483648}', /field a must be a whole number of 32 bits/],
       ['long', '{"a":1.5}', /whole number/],
@@ -84,7 +84,7 @@ describe('encoding JSON as Protobuf', () => {
     } ${plain}`
   const schema = protobuf.parse({ type: 'PROTOBUF', text, imports: [] })
 
-  it('gives what protobufjs reads, after the index of the message', () => {
+  it('writes the message index, followed by bytes that protobufjs can read', () => {
     const bytes = protobufEncoder(
       schema,
       'p.Plain',
@@ -98,7 +98,7 @@ describe('encoding JSON as Protobuf', () => {
     )
   })
 
-  it('takes what the decoder prints', () => {
+  it("accepts the decoder's output", () => {
     for (const member of [
       '"kind":"B"',
       '"count":18446744073709551615',
@@ -113,7 +113,7 @@ describe('encoding JSON as Protobuf', () => {
       assert.equal(protobuf.decode(schema, protobufEncoder(schema, undefined)(`{${member}}`)), `{${member}}`)
   })
 
-  it('refuses a value that would change, and names its field', () => {
+  it('refuses a value that cannot be encoded exactly, and names its field', () => {
     for (const [json, message] of [
       ['{"kind":"C"}', /field kind must be one of A, B/],
       ['{"count":-1}', /without a sign/],

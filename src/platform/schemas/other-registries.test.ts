@@ -32,7 +32,7 @@ describe('Avro', () => {
   })
   const { assertSame, conflicts } = using('AVRO', avro, JSON.stringify, { size })
 
-  it('finds a schema with a wrapped primitive, a repeated namespace or a qualified name', () => {
+  it('treats wrapped primitives, repeated namespaces and qualified names as the same schema', () => {
     assertSame('string', { type: 'string' })
     assertSame(record('x.A', record('B'), 'B'), record('x.A', { ...record('B'), namespace: 'x' }, 'x.B'))
   })
@@ -48,11 +48,11 @@ describe('Protobuf', () => {
   const message = (fields: string) => file(`import "e"; import "confluent/meta.proto"; message A { ${fields} }`)
   const { parse, assertSame } = using('PROTOBUF', protobuf, String, { e: file('enum E { Z = 0; }') })
 
-  it('ignores partial names and the order of imports', () => {
+  it('treats partially qualified names and reordered imports as the same schema', () => {
     assertSame(message('y.E e = 1;'), file('import "confluent/meta.proto"; import "e"; message A { .x.y.E e = 1; }'))
   })
 
-  it('takes a descriptor whose field has a relative type name and no type', () => {
+  it('accepts a descriptor whose field has a relative type name and no type', () => {
     const schema = parse(message('E e = 1;'))
     Object.assign(schema.file.messages[0]!.field[0]!, { type: undefined, typeName: 'E' })
     assertSame(encodeFile(schema.file), message('E e = 1;'))
@@ -65,7 +65,7 @@ describe('Protobuf', () => {
     assert.match(protobuf.text(parse(descriptor)), /optional \.x\.y\.E e = 1 .*key: "k"/)
   })
 
-  it('takes generated oneofs and map entries that are written out, and serves what protoc accepts', () => {
+  it('accepts spelled-out synthetic oneofs and map entries, and prints them in the form that protoc accepts', () => {
     const pairs = [
       ['oneof _a { optional int32 a = 1 [deprecated = true]; }', 'optional int32 a = 1 [deprecated = true];'],
       [

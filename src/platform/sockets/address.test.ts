@@ -4,7 +4,7 @@ import fc from '../../base/testing/fast-check.ts'
 import { addressText, kafkaHost, parseAddress, plainHost } from './address.ts'
 
 describe('an address', () => {
-  it('is read as it is written', () => {
+  it('parses back to the host and port that were formatted', () => {
     const host = fc.oneof(fc.ipV4(), fc.ipV6(), fc.domain())
     fc.assert(
       fc.property(host, fc.integer({ min: 1, max: 65_535 }), (host, port) => {
@@ -13,7 +13,7 @@ describe('an address', () => {
     )
   })
 
-  it('is nothing else', () => {
+  it('is refused unless it is a valid host:port', () => {
     for (const text of [
       '',
       'host',
@@ -31,13 +31,13 @@ describe('an address', () => {
     }
   })
 
-  it('of IPv4 within IPv6 is told as IPv4', () => {
+  it('that is IPv4-mapped is reported as IPv4', () => {
     assert.equal(plainHost('::ffff:192.0.2.7'), '192.0.2.7')
     assert.equal(plainHost('::1'), '::1')
     assert.equal(plainHost('::ffff:1'), '::ffff:1')
   })
 
-  it('is told as Java prints it', () => {
+  it('is formatted as Java prints it', () => {
     assert.equal(kafkaHost('127.0.0.1'), '/127.0.0.1')
     assert.equal(kafkaHost('::1'), '/0:0:0:0:0:0:0:1')
     assert.equal(kafkaHost('::'), '/0:0:0:0:0:0:0:0')

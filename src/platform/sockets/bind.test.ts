@@ -4,7 +4,7 @@ import type { Server } from 'node:net'
 import { it } from 'node:test'
 import { bind } from './bind.ts'
 
-it('takes :: for all IPv4 addresses on a kernel without IPv6', { skip: process.platform !== 'linux' }, async () => {
+it('binding to :: falls back to 0.0.0.0 on a kernel without IPv6', { skip: process.platform !== 'linux' }, async () => {
   const bound: string[] = []
   class WithoutIPv6 extends EventEmitter {
     listen({ host }: { host: string }, done: () => void) {

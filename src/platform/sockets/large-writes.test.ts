@@ -6,7 +6,7 @@ import { ropeOf } from '../../base/rope.ts'
 import { noteSyncedWrite } from '../disk/single-records.ts'
 import { isLong, sendLong } from './large-writes.ts'
 
-describe('a long answer', () => {
+describe('a large response', () => {
   const answer = ropeOf(Buffer.from(Array.from({ length: 3_000_000 }, (_, at) => at % 251)))
   let server: net.Server
   let client: net.Socket
@@ -29,7 +29,7 @@ describe('a long answer', () => {
     ['', 1 << 20],
     [', beside single records', 256 << 10],
   ] as const)
-    it(`comes whole, and is given to the system in pieces${beside}`, async t => {
+    it(`arrives complete, and is written to the socket in pieces${beside}`, async t => {
       t.mock.method(performance, 'now', () => 0)
       if (beside !== '') noteSyncedWrite(512)
       const received: Buffer[] = []
@@ -50,7 +50,7 @@ describe('a long answer', () => {
       assert.equal(most, pieceBytes)
     })
 
-  it('ends where the client is gone', async () => {
+  it('is abandoned when the client resets the connection', async () => {
     client.pause()
     const sending = sendLong(accepted, ropeOf(Buffer.alloc(64 << 20)), () => undefined)
     client.resetAndDestroy()

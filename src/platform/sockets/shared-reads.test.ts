@@ -40,7 +40,7 @@ describe('an accepted socket', () => {
     return { text, memory }
   }
 
-  it('is read into memory that all of them share', async () => {
+  it('is read into a buffer that all sockets share', async () => {
     const [a, b] = await Promise.all([connection(), connection()])
     assert.notEqual(a.socket, a.accepted, 'this Node is not the one that we know: reads cost more')
     a.client.write('from a')
@@ -51,7 +51,7 @@ describe('an accepted socket', () => {
     assert.deepEqual(ofA.memory, ofB.memory)
   })
 
-  it('is read into the room that is offered, as far as it reaches', async () => {
+  it('is read into a buffer that the caller offers', async () => {
     const own = Buffer.alloc(10)
     let isOffered = false
     const { client, socket } = await connection(() => (isOffered ? own : null))
@@ -63,7 +63,7 @@ describe('an accepted socket', () => {
     assert.equal(own.toString(), '0123456789')
   })
 
-  it('answers, pauses, ends and knows its client like any other', async () => {
+  it('writes, pauses, closes and reports its remote port like an ordinary socket', async () => {
     const { server, client, accepted, socket } = await connection()
     assert.equal(socket.remotePort, client.localPort)
     socket.write('hello')
@@ -84,7 +84,7 @@ describe('an accepted socket', () => {
     await closed
   })
 
-  it('of a Node that is not like ours is left as it is, and read all the same', async () => {
+  it('is left unchanged, and is still readable, if Node lacks the internal API for shared reads', async () => {
     const { client, accepted, socket } = await connection(undefined, accepted => {
       const { _handle } = accepted as unknown as { _handle: object }
       Object.defineProperty(_handle, 'useUserBuffer', { value: undefined })
@@ -95,8 +95,8 @@ describe('an accepted socket', () => {
   })
 })
 
-describe('a socket that connects', () => {
-  it('is read in the same way, also where its host has several addresses', async () => {
+describe('an outgoing socket', () => {
+  it("is read into the caller's buffer, also if its host has several addresses", async () => {
     const greet = (socket: net.Socket) => socket.end('hello')
     const servers = await bind({
       host: 'localhost',
@@ -118,8 +118,8 @@ describe('a socket that connects', () => {
   })
 })
 
-describe('an accepted socket inside TLS', () => {
-  it('is read into memory that all of them share, or into the room that is offered', async () => {
+describe('an accepted TLS socket', () => {
+  it('is read into a buffer that all sockets share, or into one that the caller offers', async () => {
     const lasting = { fromMs: Date.now() - 60_000, toMs: Date.now() + 60_000 }
     const { certificate: cert, key } = issueAuthority({ name: 'here', ...lasting })
     const server = tls.createServer({ cert, key })
@@ -152,7 +152,7 @@ describe('an accepted socket inside TLS', () => {
     }
   })
 
-  it('reports the records of one read as one event, without waiting for the room to fill, and goes on behind a full room', async () => {
+  it('emits the TLS records of one read as one event, before the offered buffer is full, and continues past it', async () => {
     const { certificate: cert, key } = issueAuthority({
       name: 'here',
       fromMs: Date.now() - 60_000,

@@ -19,7 +19,7 @@ async function nodeNamed(name: string) {
 
 const ask = (port: number, request = '') => text(connect(port, host).end(request))
 
-it('a balancer takes the nodes in turn, skips those that refuse, and disconnects a client that none accepts', async () => {
+it('a TCP balancer picks nodes round-robin, skips those that refuse, and disconnects the client if all do', async () => {
   await using balancer = await TcpBalancer.open({ host, port: 0, portOption: 'port' })
   assert.equal(await ask(balancer.port), '')
   const [a, b] = [await nodeNamed('a'), await nodeNamed('b')]
@@ -32,7 +32,7 @@ it('a balancer takes the nodes in turn, skips those that refuse, and disconnects
   assert.equal(await ask(balancer.port), '')
 })
 
-it('a balancer that closes ends its connections on both sides', async () => {
+it('closing a TCP balancer closes its connections on both sides', async () => {
   await using node = await nodeNamed('a')
   const balancer = await TcpBalancer.open({ host, port: 0, portOption: 'port' })
   balancer.targets = () => [node.at]

@@ -14,7 +14,7 @@ import {
 } from './location.ts'
 import { openStore } from './open.ts'
 
-describe('the place of a store', () => {
+describe('an object store location', () => {
   it('is a bucket with a prefix, a folder, or off', () => {
     assert.deepEqual(parseStoreLocation('s3://logs/tide/a/?region=eu-west-1'), {
       kind: 's3',
@@ -36,7 +36,7 @@ describe('the place of a store', () => {
     assert.deepEqual(parseStoreLocation('off'), { kind: 'off' })
   })
 
-  it('is written as it can be read again', () => {
+  it('is formatted as text that parses to the same location', () => {
     for (const text of [
       's3://logs/tide?region=eu-west-1',
       's3://logs/?region=x&endpoint=http://[::1]:7070',
@@ -55,7 +55,7 @@ describe('the place of a store', () => {
     }
   })
 
-  it('is Google Cloud Storage by its name, or where the URL says so', () => {
+  it('is recognized as Google Cloud Storage by its endpoint, or by provider=gcs', () => {
     const endpoints = ['storage.googleapis.com', 'store.test&provider=gcs', 'store.test', 'notgoogleapis.com']
     const found = endpoints.map(one => isGoogle(parseStoreLocation(`s3://logs?endpoint=https://${one}`) as S3Location))
     assert.deepEqual(found, [true, true, false, false])
@@ -82,7 +82,7 @@ describe('the place of a store', () => {
     }
   })
 
-  it('names a container of Azure, and is written back as it was given', () => {
+  it('can name an Azure container, and is formatted as it was given', () => {
     for (const [text, url] of Object.entries({
       'azure://tide/logs': 'https://tide.blob.core.windows.net/logs',
       'azure://tide/logs/a/b?credentials=workload-identity': 'https://tide.blob.core.windows.net/logs',
@@ -94,7 +94,7 @@ describe('the place of a store', () => {
     }
   })
 
-  it('is refused with the part that is wrong', () => {
+  it('is refused with a message that names the invalid part', () => {
     const wrong: Record<string, RegExp> = {
       '': /names no store/,
       's3://logs': /lacks its region/,
@@ -143,7 +143,7 @@ describe('the place of a store', () => {
     }
   })
 
-  it('never repeats a secret that somebody wrote there', () => {
+  it('that contains a secret is refused without repeating the secret', () => {
     const secret = 'hush7hush'
     for (const text of [
       `s3://me:${secret}@logs/a?region=a`,
@@ -178,7 +178,7 @@ describe('the place of a store', () => {
     '$(STORE_hush)': /s3:\/\/BUCKET/,
   }
 
-  it('is no folder if it looks like the name of a bucket, unless it is written as a path', () => {
+  it('is not taken for a folder if it looks like a mistyped bucket, unless it is written as a path', () => {
     for (const [text, sentence] of Object.entries(mistakes)) {
       const place = parseStoreLocation(text)
       assert.ok(place instanceof InvalidStoreLocation, `${text} is taken`)
@@ -204,7 +204,7 @@ describe('the place of a store', () => {
     assert.doesNotMatch(warnings.join(), /hush/)
   })
 
-  it('is of no use without credentials in the environment, and no request is made', async () => {
+  it('on S3 fails to open without credentials in the environment, and the error names the missing variables', async () => {
     const url = 's3://logs?endpoint=http://127.0.0.1:9'
     await assert.rejects(openStore(url, {}), { code: 'CONFIG', message: /AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY/ })
     await assert.rejects(openStore(url, { AWS_ACCESS_KEY_ID: 'a' }), { message: /set AWS_SECRET_ACCESS_KEY/ })

@@ -7,7 +7,7 @@ const chosen = (url: string, environment: Environment) => proxyFor(new URL(url),
 const HTTPS_PROXY = 'http://proxy.test:3128/'
 
 describe('the proxy for a URL', () => {
-  it('is HTTPS_PROXY in either case, with or without a scheme, and for HTTPS only', () => {
+  it('comes from HTTPS_PROXY or https_proxy, with or without a scheme, and applies only to HTTPS', () => {
     assert.equal(chosen('https://s3.test', {}), null)
     assert.equal(chosen('https://s3.test', { HTTPS_PROXY: ' proxy.test:3128 ' }), HTTPS_PROXY)
     assert.equal(chosen('https://s3.test', { HTTPS_PROXY, https_proxy: 'https://lower.test' }), 'https://lower.test/')
@@ -24,7 +24,7 @@ describe('the proxy for a URL', () => {
     for (const node of ['22.22.0', '24.5.0', '24.21.0', '25.0.0']) assert.ok(proxyFor(target, { HTTPS_PROXY }, node))
   })
 
-  it('is none where NO_PROXY covers the host', () => {
+  it('is not used if NO_PROXY covers the host', () => {
     for (const [url, covering, others] of [
       [
         'https://logs.s3.test',
@@ -43,7 +43,7 @@ describe('the proxy for a URL', () => {
     }
   })
 
-  it('is refused without its password where it cannot be used', () => {
+  it('is refused if it is unusable, and the error omits its password', () => {
     for (const text of ['socks5://me:hush@proxy.test', 'http://me:hush%@proxy.test', 'http://me:hush@']) {
       assert.throws(() => chosen('https://s3.test', { HTTPS_PROXY: text }), {
         code: 'CONFIG',

@@ -9,7 +9,7 @@ import { FolderJournalVolume } from './volume.ts'
 
 const idOf = (digit: number) => String(digit).repeat(32)
 
-test('nodes that give a shared folder an id at the same time all get the same', async () => {
+test('nodes that concurrently assign an id to a shared folder all get the same id', async () => {
   await using dir = await tempDir()
   const path = join(dir.path, 'volume')
   assert.equal(await new FolderJournalVolume(path, nodeClock).open(null), null)
@@ -21,7 +21,7 @@ test('nodes that give a shared folder an id at the same time all get the same', 
   assert.deepEqual(await readdir(path), ['journals'])
 })
 
-test('a volume that was unmounted or exchanged takes no put, and does not pass for an empty one', async () => {
+test('a volume that was unmounted or replaced refuses puts, gets and lists instead of appearing empty', async () => {
   await using dir = await tempDir()
   const path = join(dir.path, 'volume')
   const volume = new FolderJournalVolume(path, nodeClock)

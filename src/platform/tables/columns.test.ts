@@ -61,7 +61,7 @@ describe('the column of a field', () => {
     ['Protobuf', message, 'id total'],
     ['Avro', record, 'id total<amount'],
   ] as const) {
-    it(`is renamed for the ${format} type that has it alone, in any order of versions`, async () => {
+    it(`is renamed if only one ${format} type uses it, in any order of versions`, async () => {
       for (const order of [
         [0, 1, 2, 0],
         [2, 1, 0, 0],
@@ -77,7 +77,7 @@ describe('the column of a field', () => {
       }
     })
 
-    it(`is not renamed for another ${format} type, which comes before or after the rename`, async () => {
+    it(`is not renamed if another ${format} type shares it, whether that type comes before or after the rename`, async () => {
       for (const isBefore of [true, false]) {
         const table = new TestTable()
         const [first, other, second] = [of(table, 'id amount'), of(table, 'id amount', 'B'), of(table, renamed)]
@@ -107,7 +107,7 @@ describe('the column of a field', () => {
   })
 })
 
-describe('every row agrees with its record', () => {
+describe('every table row matches its record', () => {
   /** A field's name is its identity, with an `x` for each rename. */
   interface Field {
     readonly name: string
@@ -187,7 +187,7 @@ describe('every row agrees with its record', () => {
     return renames
   }
 
-  it('name by name, apart from the renames of its own type, while mixed schemas evolve', async () => {
+  it('field by field, except for renames within its own type, while schemas of mixed formats evolve', async () => {
     const first = Number(process.env['TEST_SEED'] ?? 1)
     let renames = 0
     for (let seed = first; seed < first + Number(process.env['TABLE_SEEDS'] ?? 40); seed++) renames += await check(seed)

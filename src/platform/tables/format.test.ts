@@ -11,13 +11,13 @@ const arrayOf = (items: unknown) => ({ type: 'array', items })
 const long = (value: bigint | number) => protobufjs.Writer.create().sint64(String(value)).finish()
 const object = (properties: object, more = {}) => ({ type: 'object', properties, ...more })
 
-describe('rows without typed values', () => {
-  it('has only _kafka and no file without records', async () => {
+describe('a table without schemas', () => {
+  it('has only the _kafka column, and no data file while it has no records', async () => {
     const { columns, files } = await tableFormat.encoder(null).finish()
     assert.deepEqual([columns.fields.map(({ name }) => name), files], [['_kafka'], []])
   })
 
-  it('keeps text as text, other bytes as bytes, and tombstones, headers and wild timestamps', async () => {
+  it('keeps text as text and other values as bytes, and keeps tombstones, headers and out-of-range timestamps', async () => {
     const table = new TestTable()
     const headers = [
       { key: 'a', value: Buffer.of(255) },
@@ -66,15 +66,15 @@ describe('rows without typed values', () => {
     assert.deepEqual([kept, table.errorRows, table.described], [values, 4, ''])
   })
 
-  it('types a key, and takes a number that only looks like a schema id without an error', async () => {
+  it('decodes a key by its schema, and reports no error for a key that only looks like it has a schema id', async () => {
     const table = new TestTable()
     await table.commit({ key: table.avro({ id: 'int' })({ id: 7 }) }, { key: Buffer.of(0, 0, 0, 0, 1, 0, 0, 0) })
     assert.deepEqual(await table.values(), [{ _key: { id: 7 } }, { _key: null }])
   })
 })
 
-describe('Avro', () => {
-  it('maps each type', async () => {
+describe('a table of Avro records', () => {
+  it('maps each Avro type to a column type', async () => {
     const table = new TestTable()
     const row = table.avro({
       flag: 'boolean',
@@ -116,7 +116,7 @@ describe('Avro', () => {
     assert.deepEqual([row!['value'], row!._kafka['value_bytes']], [{ a: 2 }, [...value]])
   })
 
-  it('keeps all 64 bits, and refuses what a column would wrap', async () => {
+  it('keeps all 64 bits of a long, and refuses values that would overflow their column', async () => {
     const table = new TestTable()
     const of = (type: unknown) => table.register('AVRO', JSON.stringify(type))
     const longs = [-(2n ** 63n), 2n ** 63n - 1n, 2n ** 53n + 1n, 2n ** 48n, -(2n ** 48n), -(2n ** 32n) - 1n]
@@ -133,10 +133,10 @@ describe('Avro', () => {
   })
 })
 
-describe('Protobuf', () => {
+describe('a table of Protobuf records', () => {
   const imports = ['timestamp', 'wrappers', 'struct'].map(name => `import "google/protobuf/${name}.proto";`).join(' ')
 
-  it('maps each type, with zeros where a writer leaves them out', async () => {
+  it('maps each Protobuf type to a column type, with zero values for fields that the writer omits', async () => {
     const table = new TestTable()
     const row =
       table.proto(`${imports} message A { int32 a = 1; optional sint64 b = 2; uint32 c = 3; E e = 4; repeated sfixed32 r = 5;
@@ -156,7 +156,7 @@ describe('Protobuf', () => {
     assert.deepEqual(await table.values(), [zeros, { ...zeros, ...full, ...changed }])
   })
 
-  it('takes empty messages, and messages and oneofs that share their names', async () => {
+  it('accepts empty messages, and messages and oneofs that share their names', async () => {
     const table = new TestTable()
     const row =
       table.proto(`message A { message Data { oneof is { Ping ping = 1; B b = 2; } } Data data = 1; } message Ping {}
@@ -168,7 +168,7 @@ describe('Protobuf', () => {
     ])
   })
 
-  it('follows the presence of proto2 and of editions', async () => {
+  it('follows the field presence rules of proto2 and of editions', async () => {
     const table = new TestTable()
     const edition = 'edition = "2023"; message A { int32 a = 1; int32 b = 2 [features.field_presence = IMPLICIT]; }'
     const files = ['syntax = "proto2"; message A { optional int32 a = 1; optional int32 b = 2; }', edition]
@@ -186,7 +186,7 @@ describe('Protobuf', () => {
     assert.deepEqual([row!['a'], row!._kafka['value_bytes'], row!._kafka['error']], [1, [...value], null])
   })
 
-  it('cuts no number in a message that becomes JSON', async () => {
+  it('reports an oversized number instead of truncating it, in a message that is stored as JSON', async () => {
     const table = new TestTable()
     const row = table.proto('message A { A a = 1; int32 n = 2; repeated int32 r = 3; }')
     const wide = protobufjs.Writer.create()
@@ -205,8 +205,8 @@ describe('Protobuf', () => {
   })
 })
 
-describe('JSON Schema', () => {
-  it('maps each type, through references and combinations', async () => {
+describe('a table of JSON Schema records', () => {
+  it('maps each JSON type to a column type, through references and combinations', async () => {
     const table = new TestTable()
     const properties = {
       id: { type: 'integer' },
@@ -255,7 +255,7 @@ describe('JSON Schema', () => {
     )
   })
 
-  it('gives each field a name that every reader can tell from the others', async () => {
+  it('gives each field a column name that is valid, and unique ignoring case', async () => {
     const table = new TestTable()
     const names = ['id', 'ID', 'a.b', 'a b', '', '_kafka', '_key', '_file', '__proto__']
     const framed = table.register('JSON', object(Object.fromEntries(names.map(name => [name, { type: 'string' }]))))
@@ -268,7 +268,7 @@ describe('JSON Schema', () => {
   })
 })
 
-describe('versions of a schema', () => {
+describe('schema evolution in a table', () => {
   for (const isOneFile of [true, false]) {
     it(`adds, renames and promotes columns within lists, in ${isOneFile ? 'one file' : 'a merge'}`, async () => {
       const table = new TestTable()
@@ -309,7 +309,7 @@ describe('versions of a schema', () => {
   })
 })
 
-describe('limits', () => {
+describe('a table at its limits', () => {
   const errorOf = async (schema: unknown, ...bytes: (Uint8Array | number[])[]) => {
     const table = new TestTable()
     await table.commit(table.register('AVRO', schema)(...bytes))
@@ -318,7 +318,7 @@ describe('limits', () => {
   const ints = (count: number, prefix: string) =>
     Object.fromEntries(Array.from({ length: count }, (_, at) => [prefix + at, 'int']))
 
-  it('refuses the schema that would make the table too wide, and goes on with the others', async () => {
+  it('refuses a schema that would exceed 1000 columns, and continues with the other schemas', async () => {
     const table = new TestTable()
     const [full, more] = [ints(986, 'a'), ints(1, 'b')].map(fields => table.register('AVRO', recordOf('A', fields)))
     await table.commit(full!(Buffer.alloc(986)), more!([0]), full!(Buffer.alloc(986)))
@@ -340,7 +340,7 @@ describe('limits', () => {
     assert.equal(await errorOf(recordOf('A', ints(10_000, 'a'))), error)
   })
 
-  it('keeps the schemas in use parsed, up to a total size', () => {
+  it('caches the parsed schemas in use, up to a total size', () => {
     const staysParsed = (...sizesKib: number[]) => {
       const texts = sizesKib.map((kib, at) => JSON.stringify(recordOf(`A${at}`, {})).padEnd(kib << 10))
       const round = () => texts.map(text => decode({ type: 'AVRO', text, imports: [] }, Buffer.of()) as Decoded)
@@ -365,7 +365,7 @@ describe('limits', () => {
   })
 })
 
-describe('a field that does not fit', () => {
+describe('a field that does not fit its column', () => {
   /** Each row's values and error. A row with an error must keep its bytes. */
   async function outcomes(table: TestTable, ...values: Buffer[]) {
     await table.commit(...values)
@@ -376,7 +376,7 @@ describe('a field that does not fit', () => {
     })
   }
 
-  it('is null beside the other fields of JSON, unless the record is malformed', async () => {
+  it('is null while the other JSON fields are kept, unless the record is malformed', async () => {
     const table = new TestTable()
     const [n, s] = [{ type: 'integer' }, { type: 'string' }]
     const more = { list: { type: 'array', items: object({ n }) }, map: { type: 'object', additionalProperties: n } }
@@ -400,7 +400,7 @@ describe('a field that does not fit', () => {
     ])
   })
 
-  it('is null beside the other fields of Avro', async () => {
+  it('is null while the other Avro fields are kept', async () => {
     const table = new TestTable()
     const fields = { s: 'string', d: decimal(2, 0), m: { type: 'map', values: 'int' }, n: 'int' }
     const framed = table.register('AVRO', recordOf('A', fields))
@@ -412,7 +412,7 @@ describe('a field that does not fit', () => {
     ])
   })
 
-  it('is null, and not zero, beside the other fields of Protobuf', async () => {
+  it('is null, not zero, while the other Protobuf fields are kept', async () => {
     const table = new TestTable()
     const row = table.proto(`import "google/protobuf/timestamp.proto"; message A { int32 n = 1; string s = 2;
       uint32 u = 3; repeated int32 r = 4; map<string, bool> m = 5; google.protobuf.Timestamp t = 6; }`)
@@ -456,7 +456,7 @@ describe('the columns that release 0.7.0 lacks', () => {
     assert.deepEqual([rows[4]!['_type_2'], rows[4]!['_timestamp'], rows[5]!['_timestamp']], ['own', 1_000_000n, null])
   })
 
-  it('are not added to a table that has begun without them', async () => {
+  it('are not added to a table that was created without them', async () => {
     const table = new TestTable()
     const row = table.avro({ _type: 'string' })
     await table.commit(row({ _type: 'a' }))
@@ -499,7 +499,7 @@ describe('the columns that release 0.7.0 lacks', () => {
     assert.deepEqual(await table.present(), [former, { ...former, at2: 1_000_000n, n2: '0.5' }])
   })
 
-  it('take a string of JSON as a timestamp only if it must be one', async () => {
+  it('treat a JSON string as a timestamp only if its schema allows no other string', async () => {
     const table = upgraded()
     const time = { type: 'string', format: 'date-time' }
     const properties = { a: time, b: { anyOf: [time, { type: 'null' }] }, c: { anyOf: [time, { type: 'string' }] } }
@@ -508,7 +508,7 @@ describe('the columns that release 0.7.0 lacks', () => {
   })
 })
 
-describe('values that name no schema', () => {
+describe('values without a schema id', () => {
   it("get the columns of the topic's subject, and keep their text", async () => {
     const table = new TestTable()
     table.register('JSON', object({ n: { type: 'integer' }, s: { type: 'string' } }))

@@ -14,7 +14,7 @@ const decode = (schema: unknown, hex: string) => avro.decode(parse(schema), Buff
 const array = (items: unknown) => ({ type: 'array', items })
 
 describe('an Avro schema', () => {
-  it('is read as people save it, and keeps every digit', () => {
+  it('may have a byte order mark, comments and CRLF line ends, and keeps every digit', () => {
     const clean =
       '{"type":"record","name":"A","doc":"http://a /* b */","fields":[{"name":"a","type":"long","default":9223372036854775807}]}'
     const saved = read(`\ufeff// "one\r\n${clean.replaceAll(',', ', /* two */\r\n')}\r\n`)
@@ -85,7 +85,7 @@ describe('an Avro schema', () => {
     assert.throws(() => read('{"type":'), /not JSON/)
   })
 
-  it('has an invalid default only if imported, and then it does not count', () => {
+  it('may have an invalid default only if imported, and that default is ignored for compatibility', () => {
     const schema = order('string', { default: null })
     assert.throws(() => avro.checkNew!(parse(schema)), /default of Order\.a/)
     assert.match(conflicts(schema, record('Order'))[0]!, /no valid default/)
@@ -113,7 +113,7 @@ describe('Avro compatibility', () => {
     assert.deepEqual(conflicts(order('int', { aliases: ['a'] }), writer), [])
   })
 
-  it('names the field and the rule', () => {
+  it('names the field and the broken rule in each conflict', () => {
     const lines = (...fields: object[]) => order(['null', array(record('Line', ...fields))])
     const reader = lines({ name: 'n', type: 'int' }, { name: 's', type: suit('A') }, { name: 'x', type: 'int' })
     assert.deepEqual(conflicts(reader, lines({ name: 'n', type: 'long' }, { name: 's', type: suit('A', 'B') })), [
@@ -125,7 +125,7 @@ describe('Avro compatibility', () => {
 })
 
 describe('an Avro record', () => {
-  it('has the values that avsc encoded', () => {
+  it('decodes to the values that avsc encoded', () => {
     const types = ['boolean', 'float', 'double', ['null', 'string'], array('int'), { type: 'map', values: 'long' }]
     const schema = record('A', ...types.map((type, n) => ({ name: `f${n}`, type })))
     const value = { f0: true, f1: 0.1, f2: -1e300, f3: 'é\n"', f4: [-(2 ** 31), 2 ** 31 - 1], f5: { k: -5 } }
@@ -141,7 +141,7 @@ describe('an Avro record', () => {
     assert.equal(decode(array('int'), '03040204020600'), '[1,2,3]')
   })
 
-  it('has exact longs and readable logical types', () => {
+  it('decodes with exact longs and readable logical types', () => {
     assert.equal(decode('long', 'ffffffffffffffffff01'), '-9223372036854775808')
     assert.equal(
       decode({ type: 'long', logicalType: 'timestamp-millis' }, 'feffffffffffffffff01'),
@@ -157,7 +157,7 @@ describe('an Avro record', () => {
     assert.equal(decode('double', '000000000000f87f'), '"NaN"')
   })
 
-  it('of garbage fails with the reason', () => {
+  it('that is malformed fails to decode, with the reason', () => {
     assert.throws(() => decode(array('null'), 'feffffffffffff0f'), /count/)
     assert.throws(() => decode(array('null'), 'feff07'.repeat(1000)), /too many empty values/)
     assert.throws(() => decode(order('Order'), ''), /nested deeper/)

@@ -20,7 +20,7 @@ const draft4 = { $schema: 'http://json-schema.org/draft-04/schema#' }
 const draft2020 = { $schema: 'https://json-schema.org/draft/2020-12/schema' }
 
 describe('a JSON Schema', () => {
-  it('is read as people save it, and keeps every digit', () => {
+  it('may have a byte order mark, comments and CRLF line ends, and keeps every digit', () => {
     const saved = read('\ufeff{ // ids\r\n "type": "integer",\r\n "maximum": 9223372036854775807 }')
     assert.equal(jsonSchema.text(saved), '{"type":"integer","maximum":9223372036854775807}')
     assert.equal(jsonSchema.canonical(saved), '{"maximum":9223372036854775807,"type":"integer"}')
@@ -106,7 +106,7 @@ describe('JSON Schema compatibility', () => {
     for (const [wide, narrow] of pairs) assert.equal(conflicts(wide, narrow), '')
   })
 
-  it('names the property and the rule', () => {
+  it('names the property and the broken rule in each conflict', () => {
     for (const [wide, narrow, rule] of pairs) assert.match(conflicts(narrow, wide), rule)
   })
 
@@ -116,7 +116,7 @@ describe('JSON Schema compatibility', () => {
     assert.match(conflicts(not(number), not(string)), /could not be checked/)
   })
 
-  it('forgets what followed from a wrong assumption about a recursive schema', () => {
+  it('finds a conflict in a recursive definition that it had first assumed to be compatible', () => {
     const [a, b] = [{ $ref: '#/$defs/a' }, { $ref: '#/$defs/b' }]
     const schema = (n: object) => ({
       ...open({ first: { anyOf: [open({ b }), open({})] }, second: a }),

@@ -22,7 +22,7 @@ describe('a Protobuf schema', () => {
     })
   }
 
-  it('keeps the entries of maps in their places', () => {
+  it('keeps map entry types in declaration order among the nested messages', () => {
     const names = read(protoSamples['order.proto']!).file.messages[0]!.messages.map(each => each.name)
     assert.deepEqual(names, ['Before', 'LinesBySkuEntry', 'Line', 'X2yEntry', 'After'])
   })
@@ -76,7 +76,7 @@ describe('a Protobuf schema', () => {
 describe('Protobuf compatibility', () => {
   const conflicts = (reader: string, writer: string) => protobuf.conflicts(read(reader), read(writer)).join('\n')
 
-  it('allows what keeps the encoding', () => {
+  it('allows changes that keep the wire encoding', () => {
     const pairs = [
       ['int64 b = 1; string c = 3;', 'int32 a = 1; map<string, A> m = 2;'],
       ['enum E { X = 0; } E a = 1; bytes b = 2;', 'int32 a = 1; repeated string b = 2;'],
@@ -89,7 +89,7 @@ describe('Protobuf compatibility', () => {
     for (const [reader, writer] of pairs) assert.equal(conflicts(message(reader), message(writer)), '')
   })
 
-  it('names the field and the rule', () => {
+  it('names the field and the broken rule in each conflict', () => {
     const cases = [
       ['sint32 a = 1;', 'int32 a = 1;', /^A\.a: in field 1, the reader's sint32 cannot read the writer's int32$/],
       ['', 'message B {}', /^A\.B: the writer has this message/],
@@ -116,7 +116,7 @@ describe('Protobuf compatibility', () => {
 })
 
 describe('a Protobuf record', () => {
-  it('names its message by indexes, or has none', () => {
+  it('selects its message type by indexes, or the first message if it has none', () => {
     const text = proto3('message A { int32 a = 1; } message B { map<int32, A> m = 1; message C { int32 c = 1; } }')
     for (const indexes of ['00', '0200', '']) assert.equal(decode(text, `${indexes} 0807`), '{"a":7}')
     for (const indexes of ['040202', '040200']) assert.equal(decode(text, `${indexes} 0807`), '{"c":7}')
@@ -129,7 +129,7 @@ describe('a Protobuf record', () => {
     assert.equal(protobuf.decode(schema, Buffer.from('000807', 'hex')), '{"a":7}')
   })
 
-  it('has exact numbers, lists, groups, extensions and unknown fields', () => {
+  it('decodes with exact numbers, lists, groups, extensions and unknown fields', () => {
     const text = message('uint64 a = 1; sint64 b = 2; repeated int32 c = 3; oneof o { bool d = 4; float e = 5; }')
     assert.equal(
       decode(text, '00 08ffffffffffffffffff01 10ffffffffffffffffff01 1a020102 1803 2001 2dcdcccc3d 3809'),
@@ -158,7 +158,7 @@ describe('a Protobuf record', () => {
     }
   })
 
-  it('of garbage is JSON, or fails with a reason', () => {
+  it('of random bytes decodes to valid JSON, or fails with a reason', () => {
     assert.throws(() => decode(message('string a = 1;'), '00 0affffffff07'), /ends before/)
     const schema = read(protoSamples['order.proto']!)
     const decodes = (bytes: Uint8Array) => {

@@ -32,7 +32,7 @@ describe('a Parquet file', () => {
     assert.equal(row_groups[0]!.columns[0]!.meta_data!.statistics, undefined)
   })
 
-  it('has bounds in the encodings of Iceberg', () => {
+  it("has column bounds in Iceberg's encodings", () => {
     assert.deepEqual(boundsOf('long', 5, -1, 2n ** 62n), ['ffffffffffffffff', '0000000000000040'])
     assert.deepEqual(boundsOf('float', 0), ['00000080', '00000000'])
     assert.deepEqual(boundsOf('decimal(9, 2)', -128n, 128n), ['80', '0080'])
@@ -41,7 +41,7 @@ describe('a Parquet file', () => {
     assert.deepEqual(boundsOf('int', null), [undefined, undefined])
   })
 
-  it('has short bounds of whole characters around every text', () => {
+  it('has short string bounds that end at whole characters and enclose every value', () => {
     const unit = fc.constantFrom('a', '\x7f', 'é', '\ud7ff', '\uffff', '🌊', '\u{10ffff}')
     const texts = fc.array(fc.string({ unit, maxLength: 14, size: 'max' }), { minLength: 1 })
     fc.assert(
@@ -100,7 +100,7 @@ describe('a Parquet file', () => {
     })
   }
 
-  it('gives up the buffer of a large value when its page ends', t => {
+  it('releases the buffer of a large value when its page ends', t => {
     const chunk = new ParquetFile(columnOf('binary')).places[0]!.chunks[0]!
     chunk.add(0, Buffer.alloc(2 << 20))
     chunk.endPage()
