@@ -5,7 +5,7 @@ import { buildBatch } from './build-batch.ts'
 import { buildMarker, readMarker } from './control-batch.ts'
 import { readBatchHeader } from './record-batch.ts'
 
-test('a marker has the bytes that Kafka writes', () => {
+test('a transaction marker has the bytes that Kafka writes', () => {
   const marker = buildMarker({ isCommit: true, coordinatorEpoch: 3 }, { producerId: 7, producerEpoch: 2 }, 1000)
   const header = readBatchHeader(marker)
   assert.deepEqual([header.bytes, header.attributes, header.baseSequence, header.recordCount], [78, 0x30, -1, 1])
@@ -13,7 +13,7 @@ test('a marker has the bytes that Kafka writes', () => {
   assert.equal(marker.subarray(61).toString('hex'), '20000000' + '08' + '00000001' + '0c' + '000000000003' + '00')
 })
 
-test('what a marker says is read back, and other batches say nothing', () => {
+test('a transaction marker is read back as written, and other batches are not read as markers', () => {
   for (const marker of [
     { isCommit: true, coordinatorEpoch: 0 },
     { isCommit: false, coordinatorEpoch: 70_000 },

@@ -59,12 +59,12 @@ function assertResponse<A extends Api>(api: A, version: number, draft: Draft<A['
   assert.equal(again.toString('hex'), wanted.toString('hex'), 'what was read is written the same')
 }
 
-describe('ApiVersions', () => {
-  test('request 0: a header of version 1 and nothing else', () => {
+describe('the wire format of ApiVersions', () => {
+  test('request v0 is only a v1 header', () => {
     assertRequest(apis.apiVersions, 0, {}, framed("0012 0000 00000007 0003 'cli'"))
   })
 
-  test('request 3, Q5: the client id of a flexible header keeps its int16 length, tags follow it', () => {
+  test('request v3 keeps the int16 length of the client id in its flexible header, followed by tags', () => {
     assertRequest(
       apis.apiVersions,
       3,
@@ -73,17 +73,17 @@ describe('ApiVersions', () => {
     )
   })
 
-  test('response 0', () => {
+  test('response v0 matches the protocol guide', () => {
     const draft = { errorCode: 0, apiKeys: [{ apiKey: 18, minVersion: 0, maxVersion: 4 }] }
     assertResponse(apis.apiVersions, 0, draft, framed('00000007', '0000 00000001 0012 0000 0004'))
   })
 
-  test('response 3, Q3: the body is flexible, the header is not', () => {
+  test('response v3 has a flexible body but a non-flexible header', () => {
     const draft = { errorCode: 0, apiKeys: [{ apiKey: 18, minVersion: 0, maxVersion: 4 }] }
     assertResponse(apis.apiVersions, 3, draft, framed('00000007', '0000 02 0012 0000 0004 00 00000000 00'))
   })
 
-  test('response 4: tagged fields in the order of their tags, each with its size', () => {
+  test('response v4 has its tagged fields in tag order, each with its size', () => {
     const draft = {
       errorCode: 0,
       apiKeys: [],
@@ -96,10 +96,10 @@ describe('ApiVersions', () => {
   })
 })
 
-describe('Produce', () => {
+describe('the wire format of Produce', () => {
   const records = ropeOf(Buffer.from('abc'))
 
-  test('request 3', () => {
+  test('request v3 matches the protocol guide', () => {
     assertRequest(
       apis.produce,
       3,
@@ -108,7 +108,7 @@ describe('Produce', () => {
     )
   })
 
-  test('request 9', () => {
+  test('request v9 matches the protocol guide', () => {
     assertRequest(
       apis.produce,
       9,
@@ -133,7 +133,7 @@ describe('Produce', () => {
     )
   })
 
-  test('response 3 and response 10 with the new leader', () => {
+  test('response v3, and response v10 with the new leader, match the protocol guide', () => {
     const partition = { index: 2, errorCode: 6, baseOffset: -1 }
     assertResponse(
       apis.produce,
@@ -161,8 +161,8 @@ describe('Produce', () => {
   })
 })
 
-describe('Fetch', () => {
-  test('request 4', () => {
+describe('the wire format of Fetch', () => {
+  test('request v4 matches the protocol guide', () => {
     assertRequest(
       apis.fetch,
       4,
@@ -180,7 +180,7 @@ describe('Fetch', () => {
     )
   })
 
-  test('request 12', () => {
+  test('request v12 matches the protocol guide', () => {
     assertRequest(
       apis.fetch,
       12,
@@ -199,7 +199,7 @@ describe('Fetch', () => {
     )
   })
 
-  test('response 4 with records', () => {
+  test('response v4 with records matches the protocol guide', () => {
     const partition = {
       partitionIndex: 1,
       errorCode: 0,
@@ -219,15 +219,15 @@ describe('Fetch', () => {
   })
 })
 
-describe('what is offered', () => {
-  test('Q1: Produce is offered from version 0, and served from version 3', () => {
+describe('supported APIs and versions', () => {
+  test('Produce is advertised from version 0, and served from version 3', () => {
     assert.deepEqual(apis.produce.advertised, [0, 13])
     assert.equal(servesVersion(apis.produce, 2), false)
     assert.equal(servesVersion(apis.produce, 3), true)
     assert.equal(servesVersion(apis.produce, 14), false)
   })
 
-  test('Q2: the ranges hold every exact version that old librdkafka looks for', () => {
+  test('every exact version that old librdkafka checks for is served', () => {
     const checked: readonly (readonly [Api, number])[] = [
       [apis.produce, 3],
       [apis.produce, 7],
@@ -247,12 +247,12 @@ describe('what is offered', () => {
     for (const [api, version] of checked) assert.ok(servesVersion(api, version), `${api.name} ${version}`)
   })
 
-  test('an API is found by its key; others are absent', () => {
+  test('an API is found by its key, and an unsupported key finds none', () => {
     for (const api of apiList) assert.equal(apiByKey(api.key), api)
     for (const key of [-1, 4, 5, 999]) assert.equal(apiByKey(key), undefined)
   })
 
-  test('Q3: the response of ApiVersions has header 0 in every version, others follow their bodies', () => {
+  test('the ApiVersions response always has header v0; other headers are flexible when their bodies are', () => {
     assert.equal(responseHeaderVersion(apis.apiVersions, 4), 0)
     assert.equal(requestHeaderVersion(apis.apiVersions, 3), 2)
     assert.equal(requestHeaderVersion(apis.apiVersions, 99), 2)
@@ -261,19 +261,19 @@ describe('what is offered', () => {
   })
 })
 
-describe('headers', () => {
-  test('Q3: of a request in an unknown version, the prefix can be read', () => {
+describe('request headers', () => {
+  test('the API key, version and correlation id can be read from a request of an unknown version', () => {
     const frame = unframed(framed('0012 0063 0000002a ff ff ff ff'))
     assert.deepEqual(peekRequest(frame), { apiKey: 18, apiVersion: 99, correlationId: 42 })
   })
 
-  test('a frame shorter than the prefix is refused', () => {
+  test('a frame too short for the API key, version and correlation id is refused', () => {
     for (let length = 0; length < requestPrefixBytes; length++) {
       assert.throws(() => peekRequest(ropeOf(Buffer.alloc(length))), ProtocolError)
     }
   })
 
-  test('a null client id, an empty one, and one of another encoding', () => {
+  test('a null or empty client id is accepted, and invalid UTF-8 or an invalid length is refused', () => {
     const read = (id: string) =>
       readRequestHeader(new WireReader(ropeOf(bytesOf('0012 0000 00000001', id))), 1).clientId
     assert.equal(read('ffff'), null)
@@ -290,17 +290,17 @@ describe('headers', () => {
   })
 })
 
-describe('a body that does not end where its frame does', () => {
+describe('a request body', () => {
   const whole = encodeRequest(apis.metadata, 12, client, { topics: [{ topicId: noTopicId, name: 'orders' }] })
   const body = sliceRope(whole, frameLengthBytes, whole.length)
 
-  test('is refused when it is cut at any byte', () => {
+  test('is refused when it is truncated at any byte', () => {
     for (let length = 0; length < body.length; length++) {
       assert.throws(() => decodeRequest(apis.metadata, 12, sliceRope(body, 0, length)), ProtocolError)
     }
   })
 
-  test('is taken for what it is when bytes follow it, as by Apache Kafka', () => {
+  test('is accepted with trailing bytes, as in Apache Kafka', () => {
     const { topics } = decodeRequest(apis.metadata, 12, ropeOf(...body.chunks, Buffer.alloc(1))).body
     assert.deepEqual(topics, [{ topicId: noTopicId, name: 'orders' }])
   })

@@ -38,7 +38,7 @@ test('a frame is read the same when it arrives in two parts, split at every byte
   }
 })
 
-test('any bodies come out of any chunks in order, and what is held adds up', () => {
+test('frames are read in order from any chunking, with an exact count of pending bytes and no leaked buffers', () => {
   const body = fc.oneof(
     { weight: 5, arbitrary: fc.uint8Array({ maxLength: 60 }) },
     { weight: 1, arbitrary: fc.nat(400_000).map(length => Uint8Array.from({ length }, (_, i) => i % 253)) },
@@ -88,7 +88,7 @@ test('any bodies come out of any chunks in order, and what is held adds up', () 
   )
 })
 
-test('frames that were handed out stay as they were, whatever arrives later', () => {
+test('a frame that was returned is not changed by bytes that arrive later', () => {
   const reader = new FrameReader(limits)
   const stream = Buffer.concat(Array.from({ length: 200 }, (_, i) => frameOf(Buffer.from(`frame ${i}`))))
   const frames = []
@@ -102,7 +102,7 @@ test('frames that were handed out stay as they were, whatever arrives later', ()
   )
 })
 
-test('a large frame is not joined, and most of it is not copied: it says where the next bytes belong', () => {
+test("a large frame is read mostly into the reader's own buffers, without copying or joining", () => {
   const body = Buffer.from(Uint8Array.from({ length: 1_000_000 }, (_, i) => i % 251))
   const stream = frameOf(body)
   const pool = new BufferPool(4 << 20)
@@ -125,16 +125,16 @@ test('a large frame is not joined, and most of it is not copied: it says where t
   assert.equal(pool.lentBytes, 0)
 })
 
-test('ten thousand frames of one chunk come out within a moment', () => {
+test('ten thousand frames in one chunk are read in under a second of CPU time', () => {
   const stream = Buffer.concat(Array.from({ length: 10_000 }, () => frameOf(Buffer.alloc(20))))
   const tookMs = cpuMsOf(() => assert.equal(framesOf([stream]).length, 10_000))
   assert.ok(tookMs < 1000, `${tookMs} ms`)
 })
 
-describe('a length that cannot be', () => {
+describe('an invalid frame length', () => {
   const strict = { bytesMin: 8, bytesMax: 1000 }
   for (const length of [0, 3, 7, 1001, -1, 0x7fff_ffff, -0x8000_0000]) {
-    test(`${length} is refused as soon as its four bytes are there`, () => {
+    test(`of ${length} is refused as soon as its four bytes arrive`, () => {
       const bytes = Buffer.alloc(4)
       bytes.writeInt32BE(length)
       const reader = new FrameReader(strict)
@@ -147,22 +147,22 @@ describe('a length that cannot be', () => {
     })
   }
 
-  test('the bounds themselves are taken', () => {
+  test('does not include the minimum and maximum lengths, which are accepted', () => {
     assert.equal(framesOf([frameOf(Buffer.alloc(8))], new FrameReader(strict)).length, 1)
     assert.equal(framesOf([frameOf(Buffer.alloc(1000))], new FrameReader(strict)).length, 1)
   })
 
-  test('the PROXY protocol of a load balancer is named', () => {
+  test("from a load balancer's PROXY header gives an error that names the PROXY protocol", () => {
     for (const header of ['PROXY TCP4 ', '\r\n\r\n\0\r\nQUIT\n'])
       assert.throws(() => framesOf([Buffer.from(header)], new FrameReader(strict)), /PROXY protocol.*send-proxy/)
   })
 
-  test('HTTP is named', () => {
+  test('from an HTTP request gives an error that says this is not the HTTP port', () => {
     for (const line of ['GET / HTTP/1.1', 'POST /api/v1'])
       assert.throws(() => framesOf([Buffer.from(line)], new FrameReader(strict)), /not the HTTP port/)
   })
 
-  test('an HTTP request and a TLS hello are refused at once', () => {
+  test("from an HTTP request or a TLS hello is refused at once, also with Kafka's default size limit", () => {
     const kafka = { bytesMin: 8, bytesMax: 100 * 1024 * 1024 }
     for (const hello of ['GET / HTTP/1.1\r\n', '\x16\x03\x01\x02\x00\x01\x00\x01']) {
       assert.throws(() => framesOf([Buffer.from(hello, 'latin1')], new FrameReader(kafka)), ProtocolError)
@@ -170,8 +170,8 @@ describe('a length that cannot be', () => {
   })
 })
 
-describe('memory follows what has arrived', () => {
-  test('a declared length allocates nothing', () => {
+describe('the memory of a frame reader', () => {
+  test('does not grow with a declared length alone', () => {
     const reader = new FrameReader({ bytesMin: 0, bytesMax: 0x7fff_ffff })
     const before = process.memoryUsage()
     reader.push(Buffer.from('7fffffff', 'hex'))
@@ -180,7 +180,7 @@ describe('memory follows what has arrived', () => {
     assert.ok(process.memoryUsage().arrayBuffers - before.arrayBuffers < 1 << 20)
   })
 
-  test('a drip-fed frame is kept in few chunks', () => {
+  test('holds a frame that arrives byte by byte in few chunks', () => {
     const reader = new FrameReader({ bytesMin: 0, bytesMax: 1 << 20 })
     const length = Buffer.alloc(4)
     length.writeInt32BE(200_000)
@@ -196,7 +196,7 @@ describe('memory follows what has arrived', () => {
   })
 
   for (const begun of [2, 10]) {
-    test(`${begun} bytes of a frame that has begun do not keep alive the chunk of the frames before it`, () => {
+    test(`does not keep the chunk of earlier frames for the first ${begun} bytes of the next frame`, () => {
       const second = frameOf(Buffer.from('the second'))
       const chunk = Buffer.concat([frameOf(Buffer.alloc(64 * 1024)), second.subarray(0, begun)])
       const reader = new FrameReader(limits)
@@ -211,7 +211,7 @@ describe('memory follows what has arrived', () => {
     })
   }
 
-  test('half a frame holds little more than has arrived of it, whatever its length says', () => {
+  test('is proportional to the bytes that have arrived of a partial frame, whatever its declared length', () => {
     for (const arrived of [1, 900, 5_000, 20_000, 70_000, 300_000, 700_000]) {
       const pool = new BufferPool(0)
       const reader = new FrameReader({ bytesMin: 0, bytesMax: 0x7fff_ffff }, pool)
@@ -227,7 +227,7 @@ describe('memory follows what has arrived', () => {
   })
 })
 
-test('a frame is written with its length before it, around chunks that are not copied', () => {
+test('a frame is written with a length prefix, and without copying its record chunks', () => {
   const records = Buffer.from('records')
   const frame = writeFrame(to => {
     to.int16(1)

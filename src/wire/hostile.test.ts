@@ -107,15 +107,15 @@ function attack(samples: readonly Sample[], count: number, decode: (sample: Samp
   assert.ok(slowestMs < 500, `one took ${slowestMs} ms`)
 }
 
-test(`${mutantsOfAllRequests} mutated requests: protocol errors only`, () => {
+test(`decoding ${mutantsOfAllRequests} mutated requests throws only protocol errors`, () => {
   attack(samplesOf('request'), mutantsOfAllRequests, ({ api, version }, frame) => decodeRequest(api, version, frame))
 })
 
-test(`${mutantsOfAllResponses} mutated responses: protocol errors only`, () => {
+test(`decoding ${mutantsOfAllResponses} mutated responses throws only protocol errors`, () => {
   attack(samplesOf('response'), mutantsOfAllResponses, ({ api, version }, frame) => decodeResponse(api, version, frame))
 })
 
-test('random bytes as requests: protocol errors only', () => {
+test('decoding random bytes as requests throws only protocol errors', () => {
   const prng = new Prng(seed)
   for (let i = 0; i < 20_000; i++) {
     const api = prng.pick(apiList)
@@ -124,7 +124,7 @@ test('random bytes as requests: protocol errors only', () => {
   }
 })
 
-test('every request cut at every byte is refused', () => {
+test('every request is refused when it is truncated at any byte', () => {
   for (const { api, version, bytes } of samplesOf('request').filter((_, i) => i % 4 === 0)) {
     for (let length = 0; length < bytes.length; length++) {
       const cut = ropeOf(bytes.subarray(0, length))
@@ -137,7 +137,7 @@ test('every request cut at every byte is refused', () => {
   }
 })
 
-describe('what is declared is not believed', () => {
+describe('a declared array length', () => {
   /** A Fetch request up to its array of topics, whose count is then a lie. */
   function fetchWithTopics(version: number, count: string): Rope {
     const empty = encodeRequest(
@@ -165,7 +165,7 @@ describe('what is declared is not believed', () => {
     [12, '80808080808001'],
   ]
   for (const [version, count] of lies) {
-    test(`a count of topics of ${count} in Fetch ${version} is refused and costs nothing`, () => {
+    test(`of ${count} for the topics of Fetch v${version} is refused without a large allocation`, () => {
       const frame = fetchWithTopics(version, count)
       const before = process.memoryUsage()
       assert.throws(() => decodeRequest(apis.fetch, version, frame), ProtocolError)
@@ -174,7 +174,7 @@ describe('what is declared is not believed', () => {
     })
   }
 
-  test('the count that is there is read: the place of the lies above is the right one', () => {
+  test('of zero at the same position is accepted, so the cases above change the right bytes', () => {
     for (const [version, zero] of [
       [4, '00000000'],
       [12, '01'],
@@ -202,19 +202,19 @@ describe('a large frame of the smallest elements', () => {
     body: { outer: array(struct({ inner: array(struct({ name: string })) })) },
   })
 
-  test('cannot make millions of objects by one count', () => {
+  test('is refused if one array declares millions of elements', () => {
     // The count of the outer array, then for each element an empty array and no tagged fields.
     const body = Buffer.concat([Buffer.from([0x81, 0x80, 0x80, 0x02]), Buffer.alloc(frameBytes, Buffer.from([1, 0]))])
     assertRefusedSoon(() => readBody(nested, 0, new WireReader(ropeOf(body))))
   })
 
-  test('cannot make millions of objects by many small counts', () => {
+  test('is refused if many small arrays add up to too many elements', () => {
     // 200,000 elements with one element inside each: the empty string, no tagged fields, twice.
     const body = Buffer.concat([Buffer.from([0xc1, 0x9a, 0x0c]), Buffer.alloc(800_001, Buffer.from([2, 1, 0, 0]))])
     assertRefusedSoon(() => readBody(nested, 0, new WireReader(ropeOf(body))))
   })
 
-  test('cannot make it skip tagged fields for ever', () => {
+  test('is refused if it has millions of tagged fields', () => {
     const tags = Buffer.concat([
       Buffer.from([0x80, 0x80, 0x80, 0x02]),
       Buffer.alloc(frameBytes, Buffer.from([0x09, 0x00])),
@@ -223,7 +223,7 @@ describe('a large frame of the smallest elements', () => {
     assertRefusedSoon(() => decodeRequest(apis.apiVersions, 3, frame))
   })
 
-  test('cannot make it search its chunks again and again: many records fields in many chunks', () => {
+  test('is decoded in under a second if it has 20,000 records fields in 16-byte chunks', () => {
     const partitions = Array.from({ length: 20_000 }, (_, index) => ({ index, records: ropeOf(Buffer.alloc(20)) }))
     const request = { acks: 1, timeoutMs: 1, topicData: [{ name: 't', partitionData: partitions }] }
     const frame = flattenRope(encodeRequest(apis.produce, 9, { correlationId: 1, clientId: null }, request)).subarray(4)

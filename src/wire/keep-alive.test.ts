@@ -63,13 +63,13 @@ class Line {
   }
 }
 
-describe('signs of life on a connection', () => {
+describe('keep-alives between nodes', () => {
   for (const [channel, version, frames] of [
     ['control', 1, 24],
     ['data', 1, 2],
     ['data', 0, 480],
   ] as const) {
-    it(`are ${frames} in two idle minutes on ${channel}, at version ${version}`, () => {
+    it(`take ${frames} frames in two idle minutes on the ${channel} channel, at version ${version}`, () => {
       const line = new Line(channel, version)
       line.run(10_000)
       const before = line.ends[0].sent
@@ -78,7 +78,7 @@ describe('signs of life on a connection', () => {
     })
   }
 
-  it('show a link that dies while it is idle within 1.5 s of the first message, and without one in 6.5 s', () => {
+  it('detect a dead idle connection within 1.5 s of the next message, or within 6.5 s without one', () => {
     for (let idleForMs = 10_000; idleForMs < 15_000; idleForMs += 330) {
       const [data, control] = [new Line('data'), new Line('control')]
       for (const line of [data, control]) {
@@ -95,7 +95,7 @@ describe('signs of life on a connection', () => {
     }
   })
 
-  it('never give up a peer that lives, whatever crosses, takes long or is not read', () => {
+  it('never drop a live peer, despite crossing messages, slow frames or paused reads', () => {
     for (let seed = 1; seed <= 30; seed++) {
       const prng = new Prng(seed)
       const line = new Line(prng.pick(['control', 'data']))

@@ -70,7 +70,7 @@ function meet(dialer: HandshakeOptions, acceptor: HandshakeOptions, wanted = acc
 const outcome = (step: HandshakeStep) => (step.is === 'refused' ? step.why : step.is)
 
 describe('the handshake between nodes', () => {
-  it('tells each who the other is', () => {
+  it('gives each node the identity of the other', () => {
     for (const secret of [null, secretOf('open sesame')]) {
       const { dialer, acceptor } = meet(introductionOf(3, { secret }), introductionOf(1, { secret }))
       assert.ok(dialer.is === 'agreed' && acceptor.is === 'agreed')
@@ -79,7 +79,7 @@ describe('the handshake between nodes', () => {
     }
   })
 
-  it('carries those who have no cluster yet', () => {
+  it('accepts a node that has no cluster id yet', () => {
     const empty = factsOf(2, { clusterId: null, diskId: null, incarnation: 0, lostDisks: [] })
     const { dialer } = meet(introductionOf(3), introductionOf(2, { self: empty }))
     assert.ok(dialer.is === 'agreed')
@@ -103,7 +103,7 @@ describe('the handshake between nodes', () => {
     })
   })
 
-  it('tells both why not', () => {
+  it('gives both nodes the reason for a refusal', () => {
     const a = secretOf('a')
     const b = secretOf('b')
     const old = factsOf(1, { featureLevels: [5, 6] })
@@ -123,7 +123,7 @@ describe('the handshake between nodes', () => {
     }
   })
 
-  it('needs one value of the secret in common', () => {
+  it('succeeds only if the nodes have at least one secret in common', () => {
     const cases = { 'ab a': 'agreed', 'ab b': 'agreed', 'b ab': 'agreed', 'ab cb': 'agreed', 'ab cd': 'wrong secret' }
     for (const [values, expected] of Object.entries(cases)) {
       const [one, other] = values.split(' ').map(letters => ({ secret: secretOf(...letters) }))
@@ -132,7 +132,7 @@ describe('the handshake between nodes', () => {
     }
   })
 
-  it('takes no proof that was made for another connection, or by the other side', () => {
+  it('refuses a proof that is replayed from another connection, or reflected to its sender', () => {
     const secret = secretOf('a')
     const acceptor = introductionOf(1, { secret })
     const first = new DialerHandshake(introductionOf(3, { secret }), 'control', acceptor.self.nodeId)
@@ -145,7 +145,7 @@ describe('the handshake between nodes', () => {
     assert.equal(outcome(first.take({ ...overheard, kind: 6 })), 'wrong secret')
   })
 
-  it('is a protocol error where it is not one', () => {
+  it('throws only protocol errors for malformed frames', () => {
     const hello = sent(new DialerHandshake(introductionOf(3), 'ask', 1 as NodeId).begin())
     const take = (frame: ReceivedFrame) => new AcceptorHandshake(introductionOf(1)).take(frame)
     assert.equal(take(hello).is, 'under way')

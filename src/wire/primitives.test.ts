@@ -76,7 +76,7 @@ describe('numbers', () => {
     | 'varlong'
 
   for (const [method, bytes, value] of cases) {
-    test(`${method} ${value} is ${bytes}`, () => {
+    test(`${method} ${value} is encoded as ${bytes}`, () => {
       assert.equal(readerOf(bytes)[method](), value)
       assert.equal(new WireReader(crumbs(hex(bytes)))[method](), value)
       assert.equal(
@@ -86,7 +86,7 @@ describe('numbers', () => {
     })
   }
 
-  test('a saturating int64 beyond 2^53 reads as the nearest number that is exact', () => {
+  test('a saturating int64 beyond 2^53 reads as the nearest safe integer', () => {
     assert.equal(readerOf('0020000000000000').int64Saturating(), Number.MAX_SAFE_INTEGER)
     assert.equal(readerOf('ffdfffffffffffff').int64Saturating(), Number.MIN_SAFE_INTEGER)
   })
@@ -96,12 +96,12 @@ describe('numbers', () => {
     assert.deepEqual([from.bool(), from.bool(), from.bool()], [false, true, true])
   })
 
-  test('a varint may have zeros at its end', () => {
+  test('a varint may be padded with trailing zeros', () => {
     assert.equal(readerOf('8000').uvarint(), 0)
     assert.equal(readerOf('ff8000').uvarint(), 127)
   })
 
-  test('varints of random values come back, and are as long as stated', () => {
+  test('random varints are read back as written, and have the predicted length', () => {
     fc.assert(
       fc.property(fc.nat(0xffff_ffff), fc.integer(), fc.maxSafeInteger(), (unsigned, signed, long) => {
         const to = new WireWriter()
@@ -117,7 +117,7 @@ describe('numbers', () => {
   })
 })
 
-describe('numbers that are refused', () => {
+describe('the wire codec refuses', () => {
   const refused: readonly (readonly [what: string, bytes: string, read: (from: WireReader) => unknown])[] = [
     ['an int64 above 2^53', '0020000000000000', from => from.int64()],
     ['an int64 below -2^53', 'ffdfffffffffffff', from => from.int64()],
@@ -139,7 +139,7 @@ describe('numbers that are refused', () => {
     })
   }
 
-  test('a number that does not fit is not written', () => {
+  test('to write a number that does not fit its type', () => {
     const to = new WireWriter()
     for (const write of [
       () => to.int8(128),
@@ -157,7 +157,7 @@ describe('numbers that are refused', () => {
 })
 
 describe('lengths', () => {
-  test('-1 is null, in compact form 0', () => {
+  test('null is encoded as -1, or as 0 in compact form', () => {
     assert.equal(readerOf('ffff').length16(), -1)
     assert.equal(readerOf('ffffffff').length32(), -1)
     assert.equal(readerOf('00').lengthCompact(), -1)
@@ -177,7 +177,7 @@ describe('lengths', () => {
     }
   })
 
-  test('elements must have room, and there is a bound for all of a message', () => {
+  test('an element count must fit in the remaining bytes, and within the limit for the whole message', () => {
     readerOf('00000000').claimElements(2, 2)
     assert.throws(() => readerOf('00000000').claimElements(2, 3), ProtocolError)
     const from = new WireReader(ropeOf(Buffer.alloc(100)), 10)
@@ -188,7 +188,7 @@ describe('lengths', () => {
 })
 
 describe('strings', () => {
-  test('UTF-8 of every kind, wherever the chunks end', () => {
+  test('any UTF-8 text is read back as written, however it is split into chunks', () => {
     const texts = fc.string({ unit: 'binary', maxLength: 40 })
     const places = fc.array(fc.nat(), { maxLength: 6 })
     fc.assert(
@@ -205,13 +205,13 @@ describe('strings', () => {
     assert.equal(readerOf('efbbbf61').string(4), '\uFEFFa')
   })
 
-  test('what is not UTF-8 is refused', () => {
+  test('invalid UTF-8 is refused', () => {
     for (const bytes of ['ff', 'c3', 'c080', 'eda080', 'f8888080', '61ff']) {
       assert.throws(() => readerOf(bytes).string(bytes.length / 2), ProtocolError, bytes)
     }
   })
 
-  test('more than 32767 bytes are refused on both sides', () => {
+  test('more than 32767 bytes are refused on reading and on writing', () => {
     const long = Buffer.alloc(0x8000, 'a')
     assert.throws(() => new WireReader(ropeOf(long)).string(0x8000), ProtocolError)
     assert.equal(new WireReader(ropeOf(long)).string(0x7fff).length, 0x7fff)
@@ -220,7 +220,7 @@ describe('strings', () => {
     }
   })
 
-  test('null and empty are told apart', () => {
+  test('null and the empty string have different encodings', () => {
     const parts = [null, ''].flatMap(text => [false, true].map(compact => written(to => to.string(text, compact))))
     assert.deepEqual(parts, ['ffff', '00', '0000', '01'])
   })
@@ -268,7 +268,7 @@ describe('tagged fields', () => {
     }
   })
 
-  test('a size of 128 bytes or more, nested twice, is put right afterwards', () => {
+  test('nested size prefixes are written correctly for fields of 128 bytes or more', () => {
     const inner = 'x'.repeat(127)
     const to = new WireWriter(64)
     to.int8(1)
@@ -287,8 +287,8 @@ describe('tagged fields', () => {
   })
 })
 
-describe('positions', () => {
-  test('are the same however the bytes are cut', () => {
+describe('the wire reader', () => {
+  test('tracks its position correctly, however the bytes are split into chunks', () => {
     const bytes = Buffer.from(Array.from({ length: 64 }, (_, i) => i))
     fc.assert(
       fc.property(fc.array(fc.nat(), { maxLength: 10 }), fc.array(fc.nat(12), { maxLength: 10 }), (cuts, steps) => {
@@ -310,7 +310,7 @@ describe('positions', () => {
     )
   })
 
-  test('bytes left over at the end are refused', () => {
+  test('refuses bytes that are left over at the end', () => {
     assert.throws(() => readerOf('00').finish(), ProtocolError)
   })
 })

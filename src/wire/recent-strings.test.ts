@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Prng } from '../base/prng.ts'
 import { latin1Of, uuidOf } from './recent-strings.ts'
 
-test('strings and ids that take each other’s places, or come again, are those of their bytes', () => {
+test('the caches of recent strings and topic ids return the right value after hits and evictions', () => {
   const random = new Prng(1)
   for (let i = 0; i < 5_000; i++) {
     const text = Buffer.from(Array.from({ length: random.between(2, 6) }, () => random.between(0x61, 0x64)))

@@ -45,7 +45,7 @@ const byHand = Buffer.from(
 describe('a batch derived by hand', () => {
   const { header, records } = parts(ropeOf(byHand))
 
-  test('has these fields', () => {
+  test('decodes to the expected header fields', () => {
     assert.deepEqual(
       [header.baseOffset, header.leaderEpoch, header.magic, header.lastOffsetDelta, header.recordCount],
       [100, 3, 2, 1, 2],
@@ -53,7 +53,7 @@ describe('a batch derived by hand', () => {
     assert.deepEqual([header.baseTimestamp, header.maxTimestamp, header.producerId], [1000, 1005, -1])
   })
 
-  test('has these records', () => {
+  test('decodes to the expected records', () => {
     assert.equal(header.bytes, byHand.length)
     assert.deepEqual(readRecords(header, records), [
       { offset: 100, timestampMs: 1000, key: Buffer.from('k'), value: Buffer.from('v1'), headers: [] },
@@ -81,8 +81,8 @@ function walked(header: BatchHeader, records: Rope, count = Number.POSITIVE_INFI
   return seen
 }
 
-describe('any records', () => {
-  test('come back as they were, wherever the chunks end', () => {
+describe('random records', () => {
+  test('are read back as written, however they are split into chunks', () => {
     fc.assert(
       fc.property(drafts, cuts, (given, places) => {
         const { header, records } = parts(cutIntoChunks(buildBatch(given, { baseOffset: 7 }), places))
@@ -104,7 +104,7 @@ describe('any records', () => {
     )
   })
 
-  test('are walked with their offsets and times, as far as somebody wants to', () => {
+  test('are iterated with their offsets and timestamps until the caller stops', () => {
     fc.assert(
       fc.property(drafts, cuts, fc.nat(8), (given, places, count) => {
         const { header, records } = parts(cutIntoChunks(buildBatch(given, { baseOffset: 7 }), places))
@@ -115,7 +115,7 @@ describe('any records', () => {
   })
 })
 
-test("where the broker's time was stamped on, every record has it", () => {
+test('every record of a batch stamped with LogAppendTime has that timestamp', () => {
   const batch = ropeOf(buildBatch([{ timestampMs: 5 }, { timestampMs: 9 }]))
   const stamped = stampLogAppendTime(batch, parts(batch).header, 777)
   const { header, records } = parts(batch)
@@ -127,7 +127,7 @@ test("where the broker's time was stamped on, every record has it", () => {
   ])
 })
 
-test('a walk stops where it is told to, and looks no further', () => {
+test('iterating over records stops when the caller says so, and does not parse the rest', () => {
   const batch = buildBatch([{ value: 'a' }, { value: 'b' }, { value: 'c' }])
   batch.fill(0xff, batch.length - 5)
   const { header, records } = parts(ropeOf(batch))
@@ -137,7 +137,7 @@ test('a walk stops where it is told to, and looks no further', () => {
   assert.throws(() => walkRecords(header, records, () => true), ProtocolError)
 })
 
-describe('records that lie are protocol errors', () => {
+describe('a protocol error is thrown for', () => {
   const one: readonly RecordDraft[] = [{ key: 'k', value: 'v', headers: [['h', 'x']] }]
 
   function refused(batch: Buffer): void {
@@ -146,19 +146,20 @@ describe('records that lie are protocol errors', () => {
     assert.throws(() => checkRecords(header, records, () => {}), ProtocolError)
   }
 
-  test('offsets that leave one out, come twice or go back, where they are checked', () => {
+  test('record offsets that skip, repeat or decrease, when the records are checked', () => {
     for (const second of [0, 2, 3]) {
       const { header, records } = parts(ropeOf(buildBatch([{}, { offsetDelta: second }, {}], { lastOffsetDelta: 5 })))
       assert.throws(() => checkRecords(header, records, () => {}), ProtocolError)
     }
   })
 
-  test('more or fewer of them than the header says', () => {
+  test('more or fewer records than the header declares', () => {
     refused(buildBatch(one, { recordCount: 2, lastOffsetDelta: 1 }))
     refused(buildBatch([...one, ...one], { recordCount: 1, lastOffsetDelta: 0 }))
   })
 
-  test('an offset beyond the last one', () => refused(buildBatch([{ offsetDelta: 5 }], { lastOffsetDelta: 0 })))
+  test("a record offset beyond the batch's last offset", () =>
+    refused(buildBatch([{ offsetDelta: 5 }], { lastOffsetDelta: 0 })))
 
   test('lengths that are negative or run over the end', () => {
     for (const [at, value] of [
@@ -177,7 +178,7 @@ describe('records that lie are protocol errors', () => {
     }
   })
 
-  test('mutations of any kind', () => {
+  test('random corruption of records, and no other kind of error is', () => {
     const prng = new Prng(1)
     const whole = buildBatch([...one, ...one, ...one])
     let failed = 0
@@ -202,8 +203,8 @@ describe('records that lie are protocol errors', () => {
   })
 })
 
-describe('stamps', () => {
-  test('base offset and leader epoch change in place, the checksum stays right, wherever the chunks end', () => {
+describe('a batch header', () => {
+  test('gets its base offset and leader epoch in place and keeps a valid checksum, in any chunking', () => {
     fc.assert(
       fc.property(cuts, fc.maxSafeInteger().map(Math.abs), fc.nat(), (places, offset, epoch) => {
         const batch = cutIntoChunks(buildBatch([{ value: 'x' }]), places)
@@ -217,11 +218,11 @@ describe('stamps', () => {
     )
   })
 
-  test('a rope of fewer bytes than a header has none', () => {
+  test('reads as null from too few bytes', () => {
     assert.equal(readBatchHeaderOfRope(ropeFrom([Buffer.alloc(30), Buffer.alloc(30)])), null)
   })
 
-  test('the codec is told by its name, and null for one that nobody knows', () => {
+  test('gives its codec by name, or null for an unknown codec', () => {
     const codecs = [0, 1, 2, 3, 4, 5, 7].map(bits => {
       const batch = buildBatch([{}])
       batch.writeInt16BE(bits, 21)
@@ -231,7 +232,7 @@ describe('stamps', () => {
   })
 })
 
-test('an int64 as a number comes back, and is NaN where no number holds it', () => {
+test('an int64 is read back as written, or as NaN if it is not a safe integer', () => {
   fc.assert(
     fc.property(fc.maxSafeInteger(), value => {
       const buffer = Buffer.alloc(10)

@@ -415,7 +415,7 @@ for (const message of apiList.flatMap(api => [api.request, api.response])) {
       })
     }
 
-    test('fields that must not be dropped are those that Kafka does not call ignorable', () => {
+    test('the essential fields are exactly those that Kafka does not mark as ignorable', () => {
       const ignorable = kafkaIgnorable(current!)
       for (const [name, essential] of lostFields(message, message.body)) {
         assert.equal(essential, !ignorable.get(name), name)
@@ -424,12 +424,12 @@ for (const message of apiList.flatMap(api => [api.request, api.response])) {
   })
 }
 
-test('the tables are as they were when they were last compared with the schemas', () => {
+test("the message schemas are unchanged since they were last compared with Kafka's", () => {
   const found = apiList.map(api => [api.name, layoutOf(api.request), layoutOf(api.response)].join(' '))
   assert.deepEqual(found, compared)
 })
 
-describe("tables of Kafka's", { skip }, () => {
+describe("compared with Kafka's sources", { skip }, () => {
   test('the error table has every name and code', () => {
     assert.deepEqual({ ...kafkaErrors }, kafkaErrorCodes())
   })

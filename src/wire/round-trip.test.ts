@@ -36,7 +36,7 @@ function read(message: Message, version: number, rope: Rope): unknown {
 for (const message of apiList.flatMap(api => [api.request, api.response])) {
   describe(message.name, () => {
     for (const version of versionsOf(message)) {
-      test(`version ${version} reads what it wrote`, () => {
+      test(`version ${version} is read back as written`, () => {
         const places = fc.array(fc.nat(), { maxLength: 12 })
         fc.assert(
           fc.property(draftsOf(message, version), places, (draft, cuts) => {

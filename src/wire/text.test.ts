@@ -41,42 +41,50 @@ function shown({ mode, content }: TextFrame): string {
 
 const line = (text: string) => Buffer.from(text)
 
-describe('frames', () => {
+describe('the text protocol in frames', () => {
   const cases: readonly (readonly [string, Buffer, readonly string[]])[] = [
-    ['one', frame('GET t'), ['f GET t']],
-    ['two in a row', Buffer.concat([frame('GET t'), frame('GET u')]), ['f GET t', 'f GET u']],
-    ['as long as may be', frame('x'.repeat(64)), [`f ${'x'.repeat(64)}`]],
-    ['of nothing', Buffer.concat([word(0), frame('A')]), ['f ERR invalid frame length', 'f A']],
-    ['a byte too long', Buffer.concat([frame('x'.repeat(65)), frame('A')]), ['f ERR invalid frame length', 'f A']],
-    ['a megabyte', Buffer.concat([frame('x'.repeat(1 << 20)), frame('A')]), ['f ERR invalid frame length', 'f A']],
-    ['that are no UTF-8', Buffer.concat([frame(Buffer.from([0xff])), frame('A')]), ['f ERR invalid utf-8', 'f A']],
-    ['with newlines inside', frame('PUT t a\nb\\n'), ['f PUT t a\nb\\n']],
+    ['one frame', frame('GET t'), ['f GET t']],
+    ['two frames in a row', Buffer.concat([frame('GET t'), frame('GET u')]), ['f GET t', 'f GET u']],
+    ['a frame at the limit', frame('x'.repeat(64)), [`f ${'x'.repeat(64)}`]],
+    ['an empty frame', Buffer.concat([word(0), frame('A')]), ['f ERR invalid frame length', 'f A']],
     [
-      'whose length begins like a word',
+      'a frame one byte too long',
       Buffer.concat([frame('x'.repeat(65)), frame('A')]),
       ['f ERR invalid frame length', 'f A'],
     ],
     [
-      'that announce more than comes',
+      'a frame of a megabyte',
+      Buffer.concat([frame('x'.repeat(1 << 20)), frame('A')]),
+      ['f ERR invalid frame length', 'f A'],
+    ],
+    ['invalid UTF-8', Buffer.concat([frame(Buffer.from([0xff])), frame('A')]), ['f ERR invalid utf-8', 'f A']],
+    ['newlines inside a frame', frame('PUT t a\nb\\n'), ['f PUT t a\nb\\n']],
+    [
+      'a length whose first byte is a letter',
+      Buffer.concat([frame('x'.repeat(65)), frame('A')]),
+      ['f ERR invalid frame length', 'f A'],
+    ],
+    [
+      'a frame shorter than its declared length',
       Buffer.concat([frame('A'), word(15), line('PUT logs hello')]),
       ['f A', 'f ERR frame announces 15 bytes, 14 received'],
     ],
     [
-      'that announce less than comes',
+      'a frame longer than its declared length',
       Buffer.concat([word(13), line('PUT logs hello\n')]),
       ['f PUT logs hell', "f ERR 2 of the 4 bytes of a frame's length received"],
     ],
-    ['with the newline that echo adds', Buffer.concat([frame('GET t'), line('\n')]), ['f GET t']],
+    ['the trailing newline that echo adds', Buffer.concat([frame('GET t'), line('\n')]), ['f GET t']],
   ]
   for (const [name, bytes, expected] of cases) {
-    it(`${name}, in any pieces`, () => {
+    it(`handles ${name}, in any chunking`, () => {
       for (const sizes of bytes.length > 1e6 ? [[1 << 16], [70_001]] : [[bytes.length], [1], [3], [5, 1]]) {
         assert.deepEqual(read(bytes, sizes), expected)
       }
     })
   }
 
-  it('are given up when they are far too long', () => {
+  it('throws a protocol error after discarding 16 MiB of an oversized frame', () => {
     const zeros = Buffer.alloc(1 << 16)
     const reader = new TextReader(bytesMax)
     reader.push(word(0xffff_ffff))
@@ -92,39 +100,43 @@ describe('frames', () => {
     assert.equal(dropped, 16 << 20)
   })
 
-  it('are frames still when a length that is too long is spelt like a word', () => {
+  it('is not mistaken for lines when an oversized length begins with a letter', () => {
     const bytes = Buffer.concat([word(0x00_01_01_41), Buffer.alloc(0x01_01_41), frame('A')])
     assert.deepEqual(read(bytes), ['f ERR invalid frame length', 'f A'])
   })
 })
 
-describe('lines', () => {
+describe('the text protocol in lines', () => {
   const cases: readonly (readonly [string, Buffer, readonly string[]])[] = [
-    ['one', line('GET t\n'), ['l GET t']],
-    ['that end in CR LF', line('HELP\r\nGET t\r\n'), ['l HELP', 'l GET t']],
-    ['of three letters', line('GET\nPUT\n'), ['l GET', 'l PUT']],
-    ['that are empty', line('HELP\n\n\r\nHELP\n'), ['l HELP', 'l ', 'l ', 'l HELP']],
-    ['as long as may be', line(`PUT t ${'x'.repeat(58)}\r\nHELP\n`), [`l PUT t ${'x'.repeat(58)}`, 'l HELP']],
-    ['a byte too long', line(`PUT t ${'x'.repeat(59)}\nHELP\n`), ['l ERR line too long', 'l HELP']],
-    ['far too long', line(`PUT t ${'x'.repeat(5000)}\nHELP\n`), ['l ERR line too long', 'l HELP']],
-    ['with what is escaped', line('PUT t a\\nb\\\\n\\t\\\\\\n\\\n'), ['l PUT t a\nb\\n\\t\\\n\\']],
+    ['one line', line('GET t\n'), ['l GET t']],
+    ['CRLF line ends', line('HELP\r\nGET t\r\n'), ['l HELP', 'l GET t']],
+    ['lines of three letters', line('GET\nPUT\n'), ['l GET', 'l PUT']],
+    ['empty lines', line('HELP\n\n\r\nHELP\n'), ['l HELP', 'l ', 'l ', 'l HELP']],
+    ['a line at the limit', line(`PUT t ${'x'.repeat(58)}\r\nHELP\n`), [`l PUT t ${'x'.repeat(58)}`, 'l HELP']],
+    ['a line one byte too long', line(`PUT t ${'x'.repeat(59)}\nHELP\n`), ['l ERR line too long', 'l HELP']],
+    ['a line far over the limit', line(`PUT t ${'x'.repeat(5000)}\nHELP\n`), ['l ERR line too long', 'l HELP']],
+    ['escape sequences', line('PUT t a\\nb\\\\n\\t\\\\\\n\\\n'), ['l PUT t a\nb\\n\\t\\\n\\']],
     [
-      'that are no UTF-8',
+      'invalid UTF-8',
       Buffer.concat([line('HELP\n'), Buffer.from([0xc3, 0x0a]), line('HELP\n')]),
       ['l HELP', 'l ERR invalid utf-8', 'l HELP'],
     ],
-    ['without an end', line('PUT t half of it'), ['l ERR no newline after the 16 bytes of the last line']],
-    ['without an end, and short', line('GE'), ['l ERR no newline after the 2 bytes of the last line']],
-    ['behind a byte-order mark', line('\ufeffGET t\r\n'), ['l GET t']],
-    ['like those of HTTP, but not first', line('HELP\nGET / HTTP/1.1\n'), ['l HELP', 'l GET / HTTP/1.1']],
+    [
+      'a last line without a newline',
+      line('PUT t half of it'),
+      ['l ERR no newline after the 16 bytes of the last line'],
+    ],
+    ['two bytes without a newline', line('GE'), ['l ERR no newline after the 2 bytes of the last line']],
+    ['a byte-order mark', line('\ufeffGET t\r\n'), ['l GET t']],
+    ['an HTTP request line after the first line', line('HELP\nGET / HTTP/1.1\n'), ['l HELP', 'l GET / HTTP/1.1']],
   ]
   for (const [name, bytes, expected] of cases) {
-    it(`${name}, in any pieces`, () => {
+    it(`handles ${name}, in any chunking`, () => {
       for (const sizes of [[bytes.length], [1], [3], [5, 1], [100, 1]]) assert.deepEqual(read(bytes, sizes), expected)
     })
   }
 
-  it('in UTF-16 are told to be that, with and without a mark', () => {
+  it('reports UTF-16 input as such, with or without a byte-order mark', () => {
     const text = 'PUT t x\r\nGET t\r\n'
     for (const start of ['', '\ufeff']) {
       const bytes = Buffer.from(start + text, 'utf16le')
@@ -135,7 +147,7 @@ describe('lines', () => {
     }
   })
 
-  it('are given up when one has no end', () => {
+  it('throws a protocol error for a line that never ends', () => {
     const reader = new TextReader(bytesMax)
     assert.throws(() => {
       for (let i = 0; i < 600; i++) {
@@ -145,7 +157,7 @@ describe('lines', () => {
     }, ProtocolError)
   })
 
-  it('are given up when the first is of HTTP: a page in a browser can make it send anything', () => {
+  it('throws a protocol error if the first line is an HTTP request, which any web page could send', () => {
     for (const first of ['POST / HTTP/1.1', 'GET /x HTTP/1.0', 'OPTIONS * HTTP/1.1', 'CONNECT a:1 HTTP/1.1']) {
       assert.throws(() => read(line(`${first}\r\nHost: localhost\r\n\r\nPUT t evil\n`)), ProtocolError, first)
     }
@@ -159,8 +171,8 @@ describe('lines', () => {
   })
 })
 
-describe('any bytes', () => {
-  it('are understood the same in any pieces', () => {
+describe('the text protocol with random input', () => {
+  it('gives the same result in any chunking', () => {
     const texts = fc.array(
       fc.oneof(
         fc.string({ unit: fc.constantFrom('a', ' ', '\\', '\n', 'ü', '🌊'), maxLength: 80 }).map(text => frame(text)),
@@ -182,7 +194,7 @@ describe('any bytes', () => {
     )
   })
 
-  it('that are bad leave the next good frame as it is', () => {
+  it('reads a valid frame correctly after invalid ones', () => {
     const bad = fc.oneof(
       fc.constant(word(0)),
       fc.integer({ min: bytesMax + 1, max: 5000 }).map(length => frame(Buffer.alloc(length, 0xa5))),
@@ -198,7 +210,7 @@ describe('any bytes', () => {
     )
   })
 
-  it('of a reply come back as they were, in one line where that is asked for', () => {
+  it('encodes a reply as one frame or one line, and reads an escaped command back unchanged', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'binary', maxLength: 50 }), text => {
         const bytes = encodeTextReply('frames', text)

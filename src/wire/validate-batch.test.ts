@@ -50,8 +50,8 @@ function verdict(batch: Rope | Buffer | null, overrides: Partial<BatchRules> = {
   return validateBatch(rope, { ...rules, ...overrides }).error
 }
 
-describe('taken', () => {
-  test('a plain batch, with its header and its very bytes', () => {
+describe('batch validation accepts', () => {
+  test('a plain batch, and returns its header and the same bytes', () => {
     const rope = ropeOf(batchWith())
     const result = validateBatch(rope, rules)
     assert.equal(result.error, 'NONE')
@@ -61,13 +61,13 @@ describe('taken', () => {
     assert.equal(result.header.maxTimestamp, nowMs + 1)
   })
 
-  test('however it is cut into chunks', () => {
+  test('a batch that is split into any chunks', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(), { maxLength: 8 }), cuts => verdict(cutIntoChunks(batchWith(), cuts)) === 'NONE'),
     )
   })
 
-  test('an idempotent producer, a transactional one, and every codec', () => {
+  test('idempotent batches, transactional batches, and every codec', () => {
     assert.equal(verdict(batchWith({ producerId: 5, producerEpoch: 0, baseSequence: 0 })), 'NONE')
     const transactional = { producerId: 5, producerEpoch: 0, baseSequence: 7, transactional: true }
     assert.equal(verdict(batchWith(transactional)), 'NONE')
@@ -83,17 +83,17 @@ describe('taken', () => {
   })
 })
 
-describe('refused', () => {
+describe('batch validation refuses', () => {
   const refused: readonly (readonly [string, KafkaErrorName, Rope | Buffer | null, Partial<BatchRules>?])[] = [
-    ['null', 'INVALID_RECORD', null],
-    ['nothing', 'INVALID_RECORD', ropeFrom([])],
+    ['null records', 'INVALID_RECORD', null],
+    ['zero bytes', 'INVALID_RECORD', ropeFrom([])],
     ['a message of magic 0', 'INVALID_RECORD', changed(batch => batch.writeInt8(0, 16))],
     ['a message of magic 1', 'INVALID_RECORD', changed(batch => batch.writeInt8(1, 16))],
     ['magic 9', 'INVALID_RECORD', changed(batch => batch.writeInt8(9, 16))],
     ['a short message of magic 1', 'INVALID_RECORD', batchWith().subarray(0, 30).fill(1, 16, 17)],
     ['two batches', 'INVALID_RECORD', Buffer.concat([batchWith(), batchWith()])],
-    ['a batch and a byte', 'INVALID_RECORD', Buffer.concat([batchWith(), Buffer.alloc(1)])],
-    ['a stump of 3 bytes', 'CORRUPT_MESSAGE', batchWith().subarray(0, 3)],
+    ['a batch with a trailing byte', 'INVALID_RECORD', Buffer.concat([batchWith(), Buffer.alloc(1)])],
+    ['the first 3 bytes of a batch', 'CORRUPT_MESSAGE', batchWith().subarray(0, 3)],
     ['a header without its last byte', 'CORRUPT_MESSAGE', batchWith().subarray(0, 60)],
     ['a batch without its last byte', 'CORRUPT_MESSAGE', batchWith().subarray(0, -1)],
     ['a length of 0', 'CORRUPT_MESSAGE', changed(batch => batch.writeInt32BE(0, 8))],
@@ -108,15 +108,15 @@ describe('refused', () => {
       batchWith({ compression: { codec: 'zstd', compress: bytes => bytes } }),
       { produceVersion: 6 },
     ],
-    ['a base offset', 'INVALID_RECORD', batchWith({ baseOffset: 1 })],
+    ['a non-zero base offset', 'INVALID_RECORD', batchWith({ baseOffset: 1 })],
     ['a base offset beyond 2^53', 'INVALID_RECORD', changed(batch => batch.fill(0x7f, 0, 8))],
     ['no records', 'INVALID_RECORD', batchWith({}, [])],
     ['a negative count', 'INVALID_RECORD', batchWith({ recordCount: -1 })],
-    ['a count that its last offset belies', 'INVALID_RECORD', batchWith({ recordCount: 3 })],
-    ['a last offset that its count belies', 'INVALID_RECORD', batchWith({ lastOffsetDelta: 5 })],
+    ['a count that contradicts the last offset', 'INVALID_RECORD', batchWith({ recordCount: 3 })],
+    ['a last offset that contradicts the count', 'INVALID_RECORD', batchWith({ lastOffsetDelta: 5 })],
     ['more records than its bytes can hold', 'INVALID_RECORD', batchWith({ recordCount: 1000, lastOffsetDelta: 999 })],
     [
-      'more records than any compression makes so small',
+      'more records than its compressed bytes can hold',
       'INVALID_RECORD',
       batchWith({
         recordCount: 0x7fff_ffff,
@@ -129,20 +129,20 @@ describe('refused', () => {
     ['a producer id without an epoch', 'INVALID_RECORD', batchWith({ producerId: 5, baseSequence: 0 })],
     ['a negative producer id', 'INVALID_RECORD', batchWith({ producerId: -2, producerEpoch: 0, baseSequence: 0 })],
     ['a producer id beyond 2^53', 'INVALID_RECORD', changed(batch => batch.fill(0x7f, 43, 51))],
-    ['a transaction of nobody', 'INVALID_RECORD', batchWith({ transactional: true })],
+    ['a transactional batch without a producer id', 'INVALID_RECORD', batchWith({ transactional: true })],
     [
-      'the time of an append, where the broker gives that',
+      'a LogAppendTime batch for a LogAppendTime topic',
       'INVALID_TIMESTAMP',
       batchWith({ logAppendTime: true }),
       { timestampType: 'LogAppendTime' },
     ],
     [
-      'the time of an append that was at none',
+      'a LogAppendTime batch without a timestamp',
       'INVALID_TIMESTAMP',
       batchWith({ logAppendTime: true, maxTimestamp: -1 }),
     ],
     ['records that do not decode', 'INVALID_RECORD', changed(batch => batch.fill(0xff, 61))],
-    ['a byte behind the last record', 'INVALID_RECORD', lengthened(batchWith())],
+    ['a byte after the last record', 'INVALID_RECORD', lengthened(batchWith())],
     ['a timestamp too far ahead', 'INVALID_TIMESTAMP', batchWith({}, [{ timestampMs: nowMs + hourMs + 1 }])],
     [
       'a timestamp too far back',
@@ -156,31 +156,31 @@ describe('refused', () => {
     test(`${what}: ${error}`, () => assert.equal(verdict(batch, overrides), error))
   }
 
-  test('a reason is a sentence', () => {
+  test('an oversized batch with a message that names max.message.bytes', () => {
     const result = validateBatch(ropeOf(batchWith()), { ...rules, maxMessageBytes: 80 })
     assert.ok(result.error !== 'NONE')
     assert.match(result.message, /max\.message\.bytes allows 80/)
   })
 })
 
-describe('timestamps', () => {
-  test('none (-1) is taken whatever the bounds', () => {
+describe('timestamp validation', () => {
+  test('accepts a missing timestamp (-1), whatever the bounds', () => {
     const batch = batchWith({}, [{ value: 'x', timestampMs: -1 }])
     assert.equal(verdict(batch, { timestampBeforeMaxMs: 1000 }), 'NONE')
   })
 
-  test('the bounds themselves are taken', () => {
+  test('accepts timestamps exactly at the bounds', () => {
     const batch = batchWith({}, [{ timestampMs: nowMs - hourMs }, { timestampMs: nowMs + hourMs }])
     assert.equal(verdict(batch, { timestampBeforeMaxMs: hourMs }), 'NONE')
   })
 
-  test("are not looked at where the broker's own are used", () => {
+  test('is skipped on a LogAppendTime topic', () => {
     const batch = batchWith({}, [{ timestampMs: nowMs + 99 * hourMs }])
     assert.equal(verdict(batch, { timestampType: 'LogAppendTime' }), 'NONE')
   })
 })
 
-describe('the highest timestamp', () => {
+describe('the max timestamp of a validated batch', () => {
   const old = nowMs - 30 * 24 * hourMs
   const mixed = [{ value: 'from the archive', timestampMs: old }, { value: 'new', timestampMs: nowMs }, { value: 'x' }]
 
@@ -195,7 +195,7 @@ describe('the highest timestamp', () => {
   }
 
   for (const stated of [old, 0, -1, nowMs - 5, nowMs + 2 * hourMs]) {
-    test(`is what the records say, whatever the header does (${stated})`, () => {
+    test(`is taken from the records, even if the header says ${stated}`, () => {
       assert.equal(settled(batchWith({ maxTimestamp: stated }, mixed)).maxTimestamp, nowMs)
     })
   }
@@ -206,12 +206,12 @@ describe('the highest timestamp', () => {
     assert.equal(settled(updateBatchCrc(batch)).maxTimestamp, nowMs + 1)
   })
 
-  test('is -1 where no record has one, and where all lie before 1970, as in Kafka', () => {
+  test('is -1 if no record has a timestamp, or all are before 1970, as in Kafka', () => {
     assert.equal(settled(batchWith({ baseTimestamp: -1, maxTimestamp: 7 }, [{}])).maxTimestamp, -1)
     assert.equal(settled(batchWith({}, [{ timestampMs: -5 }])).maxTimestamp, -1)
   })
 
-  test('is found however far records lie apart in time, however long they are and however they are cut', () => {
+  test('is found for any record timestamps, record sizes and chunking', () => {
     const time = fc.oneof(fc.integer({ min: -200, max: 200 }), fc.integer({ min: -nowMs, max: hourMs }))
     const record = fc.record({ after: time, length: fc.oneof(fc.nat(200), fc.nat(40_000)) })
     fc.assert(
@@ -228,33 +228,34 @@ describe('the highest timestamp', () => {
     )
   })
 
-  test('of a batch that had the time of its append stays, and its records have their own again', () => {
+  test('is kept for a LogAppendTime batch, whose timestamp type is reset to CreateTime', () => {
     const header = settled(batchWith({ logAppendTime: true, maxTimestamp: nowMs - 7 }, mixed))
     assert.deepEqual([header.attributes, header.maxTimestamp], [0, nowMs - 7])
   })
 })
 
-describe('a timestamp out of range is told with dates', () => {
+describe('the error for an out-of-range timestamp', () => {
   const told = (timestampMs: number, overrides: Partial<BatchRules> = {}) => {
     const result = validateBatch(ropeOf(batchWith({}, [{ timestampMs }])), { ...rules, ...overrides })
     return result.error === 'NONE' ? '' : result.message
   }
 
-  test('the clocks differ', () => {
+  test('shows both dates and suggests a wrong clock, if the record is from the future', () => {
     const message = told(nowMs + 2 * hourMs)
     assert.match(message, /2023-11-15T00:13:20.000Z.*broker's clock says 2023-11-14T22:13:20.000Z/)
     assert.match(message, /message.timestamp.after.max.ms allows it to be ahead by 1 h. Is one of the clocks wrong\?/)
   })
 
-  test('the unit differs', () => assert.match(told(nowMs * 1000), /in microseconds or nanoseconds\?/))
+  test('suggests a wrong unit, if the timestamp is in microseconds', () =>
+    assert.match(told(nowMs * 1000), /in microseconds or nanoseconds\?/))
 
-  test('the record is old', () => {
+  test('shows the date and the allowed age, if the record is too old', () => {
     const message = told(nowMs - 2 * hourMs, { timestampBeforeMaxMs: 90_000 })
     assert.match(message, /2023-11-14T20:13:20.000Z.*message.timestamp.before.max.ms allows an age of 90 s/)
   })
 })
 
-test('a flipped bit anywhere behind the leader epoch is found, and never taken', () => {
+test('a batch with any flipped bit after the leader epoch is refused', () => {
   const whole = batchWith({ producerId: 5, producerEpoch: 0, baseSequence: 0 })
   for (let bit = 16 * 8; bit < whole.length * 8; bit++) {
     const batch = Buffer.from(whole)
@@ -263,7 +264,7 @@ test('a flipped bit anywhere behind the leader epoch is found, and never taken',
   }
 })
 
-test('random changes, right checksum or not, give a verdict and never an exception', () => {
+test('validating a randomly changed batch header never throws, whether or not its checksum is valid', () => {
   const prng = new Prng(3)
   for (let i = 0; i < 20_000; i++) {
     const batch = Buffer.from(batchWith())

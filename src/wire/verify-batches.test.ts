@@ -30,7 +30,7 @@ describe('verifying a range of batches', () => {
     }
   })
 
-  it('stops before a batch that is cut off', () => {
+  it('stops before a truncated batch', () => {
     for (let length = size; length < 2 * size; length++)
       assert.deepEqual(verifyBatches(range.subarray(0, length), expected), first)
   })

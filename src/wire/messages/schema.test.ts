@@ -66,7 +66,7 @@ function decode<M extends Message>(of: M, version: number, hex: string): Body<M>
   return body
 }
 
-describe('a field', () => {
+describe('a message field', () => {
   test('that a version does not have reads as its default', () => {
     assert.deepEqual(decode(example, 0, '05 0008 0001 61'), {
       id: 5,
@@ -84,20 +84,20 @@ describe('a field', () => {
     assert.equal(encode(example, 1, { id: 5, name: '' }), '05 0007 01 0000 00000000'.replaceAll(' ', ''))
   })
 
-  test('that a version does not have is left out, when it may be', () => {
+  test('that a version does not have is dropped on writing, if it is ignorable', () => {
     const draft = { id: 5, name: '', old: 99, items: [{ a: 1, b: 2 }], note: 'dropped' }
     assert.equal(encode(example, 0, draft), '0500630000')
     assert.equal(encode(example, 1, draft), '05 0063 01 0000 00000001 01'.replaceAll(' ', ''))
   })
 
-  test('that matters is not left out in silence', () => {
+  test('that is essential and not at its default cannot be written in a version that lacks it', () => {
     assert.throws(() => encode(example, 1, { id: 5, name: '', critical: 3 }), InvariantViolation)
     assert.throws(() => encode(example, 3, { id: 5, name: '', place: { x: 1 } }), InvariantViolation)
     assert.ok(encode(example, 1, { id: 5, name: '', critical: -1 }))
     assert.ok(encode(example, 3, { id: 5, name: '', place: { x: -1, y: -1 } }))
   })
 
-  test('has the same shape in every version, so that reading stays fast', () => {
+  test('has the same place in the decoded object in every version, so that reading stays fast', () => {
     const names = ['05 0000 0000', '05 0000 00 0000 00000000'].map((hex, version) =>
       Object.keys(decode(example, version, hex)),
     )
@@ -105,13 +105,13 @@ describe('a field', () => {
   })
 })
 
-describe('null', () => {
-  test('is taken where the version allows it', () => {
+describe('a null field', () => {
+  test('is accepted in versions where the field is nullable', () => {
     assert.equal(decode(example, 2, '05 00 ffff 00000000 00000001').name, null)
     assert.equal(encode(example, 2, { id: 5, name: null }), '05 01 ffff 00000000 ffffffff'.replaceAll(' ', ''))
   })
 
-  test('has a byte of its own before a struct', () => {
+  test('of a struct type is marked by a byte before the struct', () => {
     const versions = [0, 1] as const
     const place = nullableSince(1, struct({ x: int8 }))
     const optional = message({ name: 'Optional', apiKey: 0, versions, flexibleSince: 1, body: { place, last: int8 } })
@@ -122,7 +122,7 @@ describe('null', () => {
     assert.equal(encode(optional, 0, { place: { x: 7 }, last: 2 }), '0702')
   })
 
-  test('is refused before, on both sides', () => {
+  test('is refused on reading and writing in versions where the field is not nullable', () => {
     assert.throws(() => decode(example, 1, '05 0000 00 ffff 00000000'), ProtocolError)
     assert.throws(() => encode(example, 1, { id: 5, name: null }), InvariantViolation)
   })
@@ -143,14 +143,14 @@ describe('tagged fields', () => {
     assert.equal(encode(example, 3, { ...draft, note: 'n' }), hex(`${plain} 01 01 02 02 6e`))
   })
 
-  test('are read in any order, unknown ones skipped, one of a later version among them', () => {
+  test('are read in any order, and skipped if they are unknown or belong to a later version', () => {
     const body = decode(example, 4, `${plain} 03 01 02 02 6e 63 01 ff 00 03 07 08 00`)
     assert.deepEqual([body.note, body.place], ['n', { x: 7, y: 8 }])
     assert.deepEqual(decode(example, 3, `${plain} 01 00 03 07 08 00`).place, { x: -1, y: -1 })
   })
 })
 
-test('types that no message of this version of tidelog uses work all the same', () => {
+test('rarely used field types are read back as written, and refused when truncated', () => {
   const rare = message({
     name: 'Rare',
     apiKey: 0,
@@ -165,13 +165,13 @@ test('types that no message of this version of tidelog uses work all the same', 
   }
 })
 
-test('defaults are shared between bodies, and cannot be changed', () => {
+test('default values, which decoded messages share, are frozen', () => {
   const { items, place } = decode(example, 0, '05 0000 0000')
   assert.ok(Object.isFrozen(items))
   assert.ok(Object.isFrozen(place))
 })
 
-test('a version outside the table, and elements without bytes, are faults of the program', () => {
+test('an unsupported version, zero-size array elements or an invalid field name violate an invariant', () => {
   assert.equal(supportsVersion(example, 4), true)
   for (const version of [-1, 5]) assert.throws(() => decode(example, version, ''), InvariantViolation)
   const hollow = message({
@@ -206,6 +206,6 @@ const draftLacksName: Draft<typeof example> = { id: 1 }
 // @ts-expect-error null where the table never allows it
 const draftNull: Draft<typeof example> = { id: null, name: '' }
 
-test('types follow from the table (checked by the compiler)', () => {
+test("TypeScript types follow from a message's schema (checked by the compiler)", () => {
   assert.ok(bodyType && draftNeedsOnly && draftLacksName && draftNull)
 })
