@@ -8,7 +8,7 @@ import { by, kinds, log, Story } from './testing/story.ts'
 const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])[] = [
   [
     'duplicate',
-    'a repeat of an idempotent producer is acknowledged at another offset',
+    'a retry of an idempotent producer is acknowledged at another offset',
     story => {
       const a = story.batch(1, by(0))
       story.ok(a, 0).ok(a, 1)
@@ -24,7 +24,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'duplicate',
-    'a plain batch lies there more often than it was sent',
+    'a non-idempotent batch is stored more often than it was sent',
     story => {
       const a = story.batch()
       story.ok(a, 0).read(0, log(0, [a], [a]))
@@ -32,7 +32,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'duplicate',
-    'it turns out only afterwards that one of two attempts was refused',
+    'a batch is stored twice, and one of its two attempts is refused later',
     story => {
       const a = story.batch()
       story.ok(a, 0)
@@ -42,7 +42,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'early deletion',
-    'the log starts where nobody trimmed it to',
+    'the log starts above the requested trim',
     story => {
       const [a, b] = [story.batch(2), story.batch(2)]
       story
@@ -54,7 +54,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'epoch regress',
-    'an older leader epoch behind a newer one, in one read',
+    'an older leader epoch follows a newer one in one read',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story.unknown(a, b).read(0, log(0, [a, 2], [b, 1]), 2, { epoch: 2 })
@@ -62,7 +62,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'epoch regress',
-    'an older leader epoch behind a newer one, across reads that go backwards',
+    'an older leader epoch follows a newer one, across reads that go backwards',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -73,7 +73,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'hole',
-    'a read jumps',
+    'a read skips an offset',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -84,7 +84,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'hole',
-    'a read begins behind what was asked for',
+    'a read begins after the requested offset',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -105,10 +105,10 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
         .read(0, log(1, [b]), 2)
     },
   ],
-  ['hole', 'a read gives nothing below the watermark', story => story.ok(story.batch(), 0).read(0, [], 1)],
+  ['hole', 'a read below the high watermark is empty', story => story.ok(story.batch(), 0).read(0, [], 1)],
   [
     'inconsistent offsets',
-    'another record is read where one was',
+    'two reads return different records at one offset',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -119,7 +119,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'inconsistent offsets',
-    'the same record comes with another leader epoch',
+    'the same record is read with another leader epoch',
     story => {
       const a = story.batch()
       story
@@ -141,7 +141,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'inconsistent offsets',
-    'the writer alone acknowledges a record where another of its own epoch is',
+    'an acks=1 record is acknowledged at the offset of another record of the same epoch',
     story => {
       const [a, b] = [story.batch(), story.batch(1, { acks: 1 })]
       story
@@ -157,7 +157,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'lost write',
-    'something else is read where a record was acknowledged',
+    'a different record is read at an acknowledged offset',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -168,7 +168,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'lost write',
-    'the log ends before what was acknowledged',
+    'the log ends before an acknowledged record',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -179,7 +179,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'lost write',
-    'the log ends before what was read',
+    'the log ends before a record that was read',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -191,7 +191,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'lost write',
-    'what the writer acknowledged alone is gone though it wrote on',
+    'an acks=1 record is gone although the leader did not change',
     story => {
       const [a, b] = [story.batch(), story.batch(1, { acks: 1 })]
       story
@@ -202,7 +202,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'lease ignored',
-    'a writer that was replaced acknowledges alone what it was sent long after',
+    'a leader acknowledges an acks=1 batch long after it was replaced',
     story => {
       const solo = (records = 1) => story.batch(records, { acks: 1 })
       story.ok(solo(), 0).ok(solo(), 1, 2, 2)
@@ -212,7 +212,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'offset regress',
-    'a node goes back while it runs',
+    'the high watermark of a running node decreases',
     story => {
       const a = story.batch()
       story
@@ -223,7 +223,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'offset regress',
-    'the log start of a node goes back while it runs',
+    'the log start offset of a running node decreases',
     story => {
       const a = story.batch(3)
       story.unknown(a).trim(2)
@@ -232,7 +232,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'out of order',
-    'a later sequence lies before an earlier one',
+    'a later sequence number is stored before an earlier one',
     story => {
       const [a, b] = [story.batch(1, by(0)), story.batch(1, by(1))]
       story.unknown(a, b).drained(log(0, [b], [a]))
@@ -254,10 +254,14 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
       story.unknown(a, b).drained(log(0, [b]))
     },
   ],
-  ['phantom', 'nobody sent it', story => story.read(0, [{ offset: 0, serial: 77, leaderEpoch: 1 }])],
   [
     'phantom',
-    'it was sent to another partition',
+    'no producer sent a record that is read',
+    story => story.read(0, [{ offset: 0, serial: 77, leaderEpoch: 1 }]),
+  ],
+  [
+    'phantom',
+    'a record that is read was sent to another partition',
     story => {
       const a = story.batch(1, { partition: 1 })
       story.unknown(a).read(0, log(0, [a]))
@@ -265,7 +269,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'read above the high watermark',
-    'a read gives more than the node calls committed',
+    'a read returns uncommitted records',
     story => {
       const a = story.batch(2)
       story.unknown(a).read(0, log(0, [a]), 1)
@@ -273,7 +277,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'refused write is visible',
-    'it is read after all its attempts were refused',
+    'a batch is read after all its attempts were refused',
     story => {
       const a = story.batch()
       story.refused(a).read(0, log(0, [a]))
@@ -281,7 +285,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'refused write is visible',
-    'it is refused after it was read',
+    'a batch is refused after it was read',
     story => {
       const a = story.batch()
       const request = story.send(a)
@@ -290,17 +294,17 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'stale watermark',
-    'the writer does not count as committed what was acknowledged before it was asked',
+    "the leader's high watermark is below an offset that was acknowledged before the read",
     story => story.ok(story.batch(2), 0).read(0, [], 0),
   ],
   [
     'stale watermark',
-    'whatever the order of the acknowledgements',
+    'the high watermark is below an offset that was acknowledged out of order',
     story => story.ok(story.batch(), 1).ok(story.batch(), 0).read(0, [], 1),
   ],
   [
     'stale watermark',
-    'nor does a later writer',
+    "a later leader's high watermark is below an acknowledged offset",
     story => story.ok(story.batch(2), 0).read(0, [], 0, { node: 2, epoch: 3, isWriter: true }),
   ],
   [
@@ -322,7 +326,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'two writers',
-    'two nodes call themselves the writer of an epoch',
+    'two nodes claim to be the leader in one epoch',
     story => story.read(0, [], 0, { node: 1, isWriter: true }).read(0, [], 0, { node: 2, isWriter: true }),
   ],
   [
@@ -332,7 +336,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'unjustified refusal',
-    'the newest epoch of a producer is called an old one',
+    'the newest epoch of a producer is refused as an old one',
     story => {
       story.ok(story.batch(1, by(0)), 0)
       story.refused(story.batch(1, by(0, 1)), 'INVALID_PRODUCER_EPOCH')
@@ -340,7 +344,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'unreadable',
-    'fewer nodes than promised give a record at the end',
+    'too few nodes return a record in the final read',
     story => {
       const a = story.batch()
       story.ok(a, 0).drained(log(0, [a]), {}, [1, 2])
@@ -357,7 +361,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'watermark regress',
-    'a new writer shows less than the one before it did',
+    'a new leader has a lower high watermark than its predecessor',
     story => {
       const a = story.batch(2)
       story.unknown(a).read(0, log(0, [a]))
@@ -366,7 +370,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'watermark regress',
-    'a zombie commits above where the new epoch began',
+    'a zombie leader commits above the start of the new epoch',
     story => {
       const a = story.batch(2)
       story.read(0, [], 0, { node: 2, epoch: 2, isWriter: true }).unknown(a)
@@ -375,7 +379,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'written in the past',
-    'a batch comes to lie below what was acknowledged before it was sent',
+    'a batch is stored below an offset that was acknowledged before it was sent',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -386,7 +390,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
   ],
   [
     'zombie write',
-    'an older producer epoch lies behind a newer one',
+    'an older producer epoch is stored after a newer one',
     story => {
       const [a, b] = [story.batch(1, by(0)), story.batch(1, by(0, 1))]
       story.unknown(a, b).drained(log(0, [b], [a]))
@@ -395,13 +399,13 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
 ]
 
 for (const [kind, title, plant] of planted) {
-  test(`${kind}: ${title}`, () => {
+  test(`the oracle reports "${kind}" when ${title}`, () => {
     const story = new Story()
     plant(story)
     assert.ok(kinds(story).includes(kind), `found: ${kinds(story).join(', ') || 'nothing'}`)
   })
 }
 
-test('every kind of anomaly has a planted history', () => {
+test('every kind of anomaly has a history that tests it', () => {
   assert.deepEqual([...new Set(planted.map(([kind]) => kind))].sort(), [...anomalyKinds].sort())
 })

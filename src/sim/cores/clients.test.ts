@@ -38,7 +38,7 @@ function run(seed: number, manners: Partial<Manners>, forMs = 20_000): Run {
   return { cluster, clients, kinds: [...new Set(anomalies.map(anomaly => anomaly.kind))] }
 }
 
-test('an honest cluster behind a rough network: much is done, nothing is held against it', () => {
+test('simulated clients make progress on a correct cluster with a lossy network, and the oracle reports nothing', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const { cluster, clients, kinds } = run(seed, rough)
     assert.deepEqual(kinds, [], `seed ${seed}`)
@@ -50,7 +50,7 @@ test('an honest cluster behind a rough network: much is done, nothing is held ag
   }
 })
 
-test('what makes producers begin anew is reached', () => {
+test('the workload reaches timeouts, refusals, abandoned batches, trims, and new producer ids and epochs', () => {
   const reached = { epochs: 0, timeouts: 0, givenUp: 0, refusals: 0, trims: 0, ids: 0 }
   for (let seed = 1; seed <= 20; seed++) {
     const { tallies } = run(seed, rough).clients
@@ -64,7 +64,7 @@ test('what makes producers begin anew is reached', () => {
   for (const [what, count] of Object.entries(reached)) assert.ok(count >= 20, `${what}: ${count}`)
 })
 
-test('a cluster that loses what it acknowledged, writes twice, or writes what it refused, is found out', () => {
+test('the oracle catches a cluster that loses acknowledged records, writes duplicates or stores refused batches', () => {
   const found = (bug: Partial<Manners>) => {
     const kinds = new Set<string>()
     for (let seed = 1; seed <= 5; seed++)
@@ -76,13 +76,13 @@ test('a cluster that loses what it acknowledged, writes twice, or writes what it
   assert.ok(found({ writesRefused: 0.5 }).has('refused write is visible'))
 })
 
-test('the same seed is the same workload', () => {
+test('the same seed gives the same workload', () => {
   const events = (seed: number) => JSON.stringify(run(seed, rough, 3000).clients.history.events)
   assert.equal(events(7), events(7))
   assert.notEqual(events(7), events(8))
 })
 
-test('requests without an answer are given up: clients of a dead cluster ask on, at a bounded pace, and stop', () => {
+test('simulated clients of a dead cluster keep retrying at a bounded rate, and stop when told to', () => {
   const cluster = new FakeCluster(1, { loss: 1 })
   cluster.findWriter = () => {
     cluster.requests += 1
@@ -95,7 +95,7 @@ test('requests without an answer are given up: clients of a dead cluster ask on,
   assert.ok(clients.isQuiet)
 })
 
-test('a node that gives nothing does not keep the last reading from its end, and is said to give nothing', () => {
+test('the final read finishes although a node refuses reads, and the oracle reports the records as unreadable', () => {
   const cluster = new FakeCluster(3)
   const clients = startClients(cluster, new History(), { ...options, trimPauseMs: null })
   cluster.run(5000)
@@ -117,7 +117,7 @@ test('a node that gives nothing does not keep the last reading from its end, and
   assert.deepEqual([...new Set(kinds)], ['unreadable'])
 })
 
-test('an idempotent producer begins no sixth open batch at one node, nor a second one before its first is known', () => {
+test('a simulated idempotent producer has at most five batches in flight per node, and one until its first ack', () => {
   for (let seed = 1; seed <= 10; seed++) {
     const cluster = new FakeCluster(seed, { ...rough, delayMs: 60 }, 1)
     const history = new History()

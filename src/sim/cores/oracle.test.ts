@@ -8,7 +8,7 @@ import type { ProduceRequest, ReadRecord } from './client-gateway.ts'
 import type { Destroyed } from './history.ts'
 import { by, kinds, log, Story } from './testing/story.ts'
 
-test('a sound history: repeats, refusals, a failover that keeps a tail, a zombie, a restart, a trim', () => {
+test('the oracle accepts a valid history with retries, refusals, a failover, a zombie leader, a restart and a trim', () => {
   const story = new Story()
   const [a, b, c, d, e] = [
     story.batch(2),
@@ -32,7 +32,7 @@ test('a sound history: repeats, refusals, a failover that keeps a tail, a zombie
   assert.deepEqual(kinds(story), [])
 })
 
-test('an answer that was long on its way may be older than what others have said since', () => {
+test('a delayed read response may be older than the responses that overtook it', () => {
   const story = new Story()
   const [a, b] = [story.batch(), story.batch()]
   const early = story.ask(0)
@@ -45,7 +45,7 @@ test('an answer that was long on its way may be older than what others have said
   assert.deepEqual(kinds(story), [])
 })
 
-test('what only the writer had may go with it: by the next leader epoch, or only as told', () => {
+test('acks=1 records may be lost in a leader change; with tellsWriterLosses only if the loss was announced', () => {
   const lose = (tellsWriterLosses: boolean, isTold: boolean) => {
     const story = new Story()
     const [a, b, c] = [story.batch(), story.batch(2, { acks: 1 }), story.batch()]
@@ -59,7 +59,7 @@ test('what only the writer had may go with it: by the next leader epoch, or only
   assert.deepEqual(lose(true, false), ['lost write'])
 })
 
-test('a replaced writer may go on alone for a while, and answer late what it was sent early', () => {
+test('a replaced leader may acknowledge acks=1 batches for a short time, and respond late to earlier requests', () => {
   const story = new Story()
   const [a, b, c] = [story.batch(), story.batch(1, { acks: 1 }), story.batch(1, { acks: 1 })]
   story.ok(a, 0)
@@ -72,7 +72,7 @@ test('a replaced writer may go on alone for a while, and answer late what it was
   assert.deepEqual(kinds(story), [])
 })
 
-test('another refusal of a producer tells nothing', () => {
+test('the oracle accepts sequence errors, and epoch errors that are indefinite or hit an old producer epoch', () => {
   const story = new Story()
   story.refused(story.batch(1, by(0)), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
   story.refused(story.batch(1, by(0)), 'INVALID_PRODUCER_EPOCH', false).ok(story.batch(1, by(0, 1)), 0)
@@ -80,7 +80,7 @@ test('another refusal of a producer tells nothing', () => {
   assert.deepEqual(kinds(story), [])
 })
 
-test('a trimmed log: what came before is not missed, what comes behind is', () => {
+test('after a trim, missing sequence numbers are accepted before the log start but reported after it', () => {
   const trimmed = (sequence: number, epoch: number) => {
     const story = new Story()
     const [a, b, c] = [story.batch(1, by(0)), story.batch(1, by(1)), story.batch(1, by(0, 1))]
@@ -93,7 +93,7 @@ test('a trimmed log: what came before is not missed, what comes behind is', () =
   assert.deepEqual(trimmed(1, 1), ['out of order'])
 })
 
-test('more disks gone than tolerated: offsets are given out again, watermarks go back, a producer begins elsewhere', () => {
+test('reused offsets and a lower high watermark are accepted only after an announced loss of those records', () => {
   const lose = (loss: Partial<Destroyed> | null) => {
     const story = new Story()
     const [a, b, c] = [story.batch(), story.batch(2, by(0)), story.batch(1, by(2))]
@@ -111,7 +111,7 @@ test('more disks gone than tolerated: offsets are given out again, watermarks go
   assert.notDeepEqual(lose({ from: 1, to: 3, what: 'writer only' }), [])
 })
 
-test('a loss excuses what lay in its range under older leader epochs, and nothing else', () => {
+test('an announced loss excuses only records in its offset range from older leader epochs', () => {
   const lost = { from: 1, to: 3, belowLeaderEpoch: 2 } as const
   const after = (tell: (story: Story, a: ProduceRequest, b: ProduceRequest) => Story) => {
     const story = new Story()
@@ -167,7 +167,7 @@ test('a loss excuses what lay in its range under older leader epochs, and nothin
   )
 })
 
-test('what only the writer had is no excuse for what was acknowledged with acks=all', () => {
+test('an announced loss of leader-only records does not excuse losing a record acknowledged with acks=all', () => {
   const story = new Story()
   const [a, b] = [story.batch(), story.batch()]
   story.ok(a, 0).destroyed({ from: 0, to: 1, what: 'writer only' }).unknown(b)
@@ -175,7 +175,7 @@ test('what only the writer had is no excuse for what was acknowledged with acks=
   assert.deepEqual([...new Set(kinds(story))], ['lost write'])
 })
 
-test('what the writer acknowledged alone is missed where it was neither trimmed nor taken over', () => {
+test('a missing acks=1 record is reported as lost if there was neither a trim nor a leader change', () => {
   const story = (end: number) => {
     const told = new Story()
     const solo = () => told.batch(2, { acks: 1 })
@@ -187,7 +187,7 @@ test('what the writer acknowledged alone is missed where it was neither trimmed 
   assert.deepEqual(story(4), ['lost write'])
 })
 
-test('a read that was sent before a node started again may be answered out of its new memory', () => {
+test("a read sent before a node restarts may return the node's lower high watermark from after the restart", () => {
   const story = new Story()
   const a = story.batch()
   story.unknown(a).read(0, log(0, [a]), 1, { node: 2 })
@@ -196,7 +196,7 @@ test('a read that was sent before a node started again may be answered out of it
   assert.deepEqual(kinds(story), [])
 })
 
-test('a sealed segment without a copy stays a hole, and nothing else comes there', () => {
+test('a sealed segment that lost all replicas may be unreadable, but its offsets may not be reused', () => {
   const tell = (story: Story, then: (story: Story, records: ReadRecord[]) => Story) => {
     const [a, b, c] = [story.batch(), story.batch(2), story.batch()]
     story.ok(a, 0).ok(b, 1).ok(c, 3)

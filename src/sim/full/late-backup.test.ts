@@ -12,7 +12,7 @@ const late = 3 as NodeId
 
 // Without a snapshot the others replay their log from its start, and the late node loses and regains every topic.
 for (const hasSnapshot of [false, true]) {
-  test(`a late node has the cluster's partitions and offsets (the others have ${hasSnapshot ? 'a' : 'no'} snapshot)`, async () => {
+  test(`a node that starts late from a newer backup serves committed offsets (the others have ${hasSnapshot ? 'a' : 'no'} snapshot)`, async () => {
     const run = new NodesRun(1, { isUnhurried: true, storeShare: 0 })
     const finish = finisherOf(run)
     const engine = (nodeId: number) => run.machine(nodeId).incarnation!.engine!

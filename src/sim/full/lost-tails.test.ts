@@ -77,7 +77,7 @@ async function begin(replicationFactor: number, configs: Record<string, string> 
   return { run, finish, leader, write, commit, committed, expectCut }
 }
 
-test('an offset falls back after a restore from backups that are seconds apart', async () => {
+test('a committed offset is rewound after a restore from backups that are seconds apart', async () => {
   const { run, finish, leader, write, commit, expectCut } = await begin(1)
   const backUp = async (nodeId: number) => {
     const files = await finish(takeBackup(run.machine(nodeId).incarnation!.engine!.backups))
@@ -123,7 +123,7 @@ for (const isSealed of [false, true]) {
   })
 }
 
-test('an offset falls back after a restore from the object store', async () => {
+test('a committed offset is rewound after a restore from the object store', async () => {
   const { run, finish, write, commit, expectCut } = await begin(
     3,
     { 'remote.storage.enable': 'false' },
@@ -146,7 +146,7 @@ test('an offset falls back after a restore from the object store', async () => {
   await expectCut(20, 0)
 })
 
-test('an offset falls back after `cluster recover`', async () => {
+test('a committed offset is rewound after `cluster recover`', async () => {
   const { run, leader, write, commit, expectCut } = await begin(1)
   await commit('ahead', await write(10))
   await run.pass(1000)
@@ -161,7 +161,7 @@ test('an offset falls back after `cluster recover`', async () => {
   await expectCut(20, 0)
 })
 
-test('an offset falls back after `cluster recover --topic`', async () => {
+test('a committed offset is rewound after `cluster recover --topic`', async () => {
   const { run, leader, write, commit, expectCut } = await begin(1)
   await commit('ahead', await write(10))
   const lost = leader()!.leader
@@ -194,7 +194,7 @@ for (const fault of ['stop', 'kill'] as const) {
   })
 }
 
-test('an offset falls back after an unclean election of an empty disk, for which the consumer waits', async () => {
+test('a committed offset is rewound after an unclean election of an empty disk, and an offset fetch waits for that', async () => {
   const { run, leader, write, commit, committed, expectCut } = await begin(1, unclean)
   await commit('ahead', await write(10))
   const lost = leader()!.leader
@@ -210,7 +210,7 @@ test('an offset falls back after an unclean election of an empty disk, for which
 })
 
 for (const sealed of [0, 20]) {
-  test(`an offset falls back to ${sealed} after \`cluster remove --dead --accept-data-loss\``, async () => {
+  test(`a committed offset is rewound to ${sealed} after \`cluster remove --dead --accept-data-loss\``, async () => {
     const { run, finish, leader, write, commit, expectCut } = await begin(1)
     const nodeId = leader()!.leader
     await write(10)
@@ -225,7 +225,7 @@ for (const sealed of [0, 20]) {
   })
 }
 
-test('the simulator notices offsets that are reused without a cut', async () => {
+test('the simulator reports offsets that are reused without a recorded truncation', async () => {
   const { run, leader } = await begin(1)
   const lost = leader()!.leader
   run.takeAway(lost)
@@ -243,7 +243,7 @@ test('the simulator notices offsets that are reused without a cut', async () => 
   )
 })
 
-test('an offset falls back after the cluster has taken back a shorter segment from a disk that rejoined', async () => {
+test('a committed offset is rewound after the cluster has adopted a shorter segment from a disk that rejoined', async () => {
   const { run, leader, commit, expectCut } = await begin(1)
   const { nodeId, files } = run.machine(leader()!.leader)
   // This leaves the disks as if the offset had been synced, and records 10 to 19 had not.
@@ -257,7 +257,7 @@ test('an offset falls back after the cluster has taken back a shorter segment fr
   await expectCut(20, 10)
 })
 
-test('an offset falls back after the takeover of a diskless topic has accepted a missing object', async () => {
+test('a committed offset is rewound after the takeover of a diskless topic has accepted a missing object', async () => {
   const { run, leader, write, commit, expectCut } = await begin(3, { 'tidelog.flush': 'store' }, { storeShare: 1 })
   const journalKeys = () => [...run.bucket!.objects.keys()].filter(key => key.includes('/j/'))
   const before = journalKeys()
@@ -275,7 +275,7 @@ test('an offset falls back after the takeover of a diskless topic has accepted a
 })
 
 for (const replicationFactor of [1, 3]) {
-  test(`an offset falls back after a power loss under a relaxed topic with ${replicationFactor} replicas`, async () => {
+  test(`a committed offset is rewound after a power loss with tidelog.flush=relaxed and ${replicationFactor} replicas`, async () => {
     const { run, commit, expectCut } = await begin(replicationFactor, { 'tidelog.flush': 'relaxed' })
     await run.pass(3000)
     // This leaves the disks as if the offset had been synced, and records 10 to 19 had not.
@@ -287,7 +287,7 @@ for (const replicationFactor of [1, 3]) {
   })
 }
 
-test('an offset that a transaction staged before a loss falls back, and the fallback never replaces a later one', async () => {
+test('an offset that a transaction staged before a loss is rewound, but a rewind never replaces a later commit', async () => {
   const { run, finish, write, commit, committed } = await begin(3)
   const producer = { producerId: 7, producerEpoch: 0 }
   const groups = () => {
@@ -316,7 +316,7 @@ test('an offset that a transaction staged before a loss falls back, and the fall
 })
 
 for (const flush of ['sync', 'relaxed']) {
-  test(`an ordinary failover with tidelog.flush=${flush} moves no offset, and raises no feature level`, async () => {
+  test(`an ordinary failover with tidelog.flush=${flush} rewinds no committed offset, and raises no feature level`, async () => {
     const { run, leader, write, commit, committed } = await begin(3, { 'tidelog.flush': flush })
     await commit('ahead', 1000)
     const { featureLevel } = run.metadata!

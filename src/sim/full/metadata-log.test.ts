@@ -43,7 +43,7 @@ async function clusterAt(level: number) {
   return { run, bucket, finish, follower, create, stored, createStored, keysIn, warnings, restoredTopics }
 }
 
-test('a restore has what any node was told is stored, from the log; after its claim nothing is stored any more', async () => {
+test('a restore replays all metadata that was confirmed as stored, and the old cluster can store no more', async () => {
   const { run, create, stored, createStored, keysIn, restoredTopics } = await clusterAt(diskless)
   const snapshots = keysIn('m')
   await createStored('a', 'b')
@@ -54,7 +54,7 @@ test('a restore has what any node was told is stored, from the log; after its cl
   run.end()
 })
 
-test('below level 11 the store has snapshots only, as release 0.2.0 expects', async () => {
+test('below feature level 11 the store has only metadata snapshots, as release 0.2.0 expects', async () => {
   const { run, create, keysIn, restoredTopics } = await clusterAt(diskless - 1)
   await create('a')
   await run.pass(2000)
@@ -63,7 +63,7 @@ test('below level 11 the store has snapshots only, as release 0.2.0 expects', as
   run.end()
 })
 
-test('a wait outlasts an outage of the store and a change of the leader', async () => {
+test('a wait for metadata to be stored survives a store outage and a change of controller', async () => {
   const { run, bucket, finish, follower, create, restoredTopics } = await clusterAt(diskless)
   bucket.trouble = 'STORE_BUSY'
   await create('a')
@@ -80,7 +80,7 @@ test('a wait outlasts an outage of the store and a change of the leader', async 
   run.end()
 })
 
-test('a missing part of the log that a later one proves needs --accept-data-loss', async () => {
+test('a restore needs --accept-data-loss if a part in the middle of the metadata log is missing', async () => {
   const { run, bucket, createStored, keysIn, warnings, restoredTopics } = await clusterAt(diskless)
   await createStored('a')
   const before = keysIn('l')
@@ -94,7 +94,7 @@ test('a missing part of the log that a later one proves needs --accept-data-loss
   run.end()
 })
 
-test('snapshots are rare, old parts of the log go, and the log bridges a corrupt snapshot', async () => {
+test('metadata snapshots are rare, old log parts are deleted, and a restore uses the log past corrupt snapshots', async () => {
   const { run, bucket, finish, follower, stored, createStored, keysIn, restoredTopics } = await clusterAt(diskless)
   const [first] = keysIn('m').slice(-1)
   await createStored('a')

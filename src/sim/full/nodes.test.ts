@@ -8,7 +8,7 @@ import { NodesRun, type NodesScenario, runNodes } from './run.ts'
 import { nodesScenarios } from './scenarios/index.ts'
 import { runUntil } from './testing/seeds.ts'
 
-test('whole nodes keep what they acknowledge; a seed twice is the same run', async () => {
+test('whole nodes keep acknowledged records under kills and network partitions, and a seed repeats its run', async () => {
   for (const scenario of nodesScenarios.filter(({ name }) => /kills|partitions/.test(name))) {
     const first = await runUntil(scenario, ['clients: acknowledged batches'])
     const second = await runNodes({ seed: first.seed, scenario })
@@ -16,7 +16,7 @@ test('whole nodes keep what they acknowledge; a seed twice is the same run', asy
   }
 })
 
-test('all features run together while disks are replaced; a seed twice is the same run', async () => {
+test('all features run together while disks are replaced, and a seed repeats its run', async () => {
   const scenario = nodesScenarios.find(({ name }) => name === 'nodes-grow') as NodesScenario
   const wanted = ['disks replaced', 'healthy answers judged', 'transactions aborted', 'groups: commit: NONE']
   const first = await runUntil(scenario, [...wanted, 'compaction: looks'], 4)
@@ -24,7 +24,7 @@ test('all features run together while disks are replaced; a seed twice is the sa
   assert.equal(second.hash, first.hash)
 })
 
-test('"healthy" is judged by the disks: it is false when two of them lose their segments unnoticed', async () => {
+test('the simulator reports a cluster that claims to be healthy after two disks have silently lost their segments', async () => {
   // With some seeds a node happens to open one of the files first, and reports it: then the loss was noticed.
   let found: string | undefined = 'false corruption'
   for (let seed = 1; seed <= 20 && found === 'false corruption'; seed++) {
@@ -45,7 +45,7 @@ test('"healthy" is judged by the disks: it is false when two of them lose their 
   assert.equal(found, 'healthy, and no node may be lost')
 })
 
-test('what a member has deleted since its last snapshot is not reported as lost', async () => {
+test('segments that a node has deleted since its last metadata snapshot are not reported as lost', async () => {
   const run = new NodesRun(1)
   await run.begin()
   const engineOf = (nodeId: number) => run.machine(nodeId).incarnation?.engine

@@ -100,13 +100,13 @@ test('a node that is far behind copies four large segments at once, without paus
   assert.ok(speed > 8, `${speed} times the rate`)
 })
 
-test('a node that lacks little copies it with pauses', async () => {
+test('a node that is only slightly behind copies at a throttled rate', async () => {
   const { speed, hurries } = await rebuild(1, 3 * batchBytes)
   assert.equal(hurries, 0)
   assert.ok(speed < 2, `${speed} times the rate`)
 })
 
-test('a rebuild on a slow disk leaves the journal its space, makes no node sick, and survives a power cut', async () => {
+test('a rebuild on a slow disk does not fill the journal, marks no node as sick, and survives a power cut', async () => {
   const { run, replace, append, engine, isRebuilt } = await withSegments(6, MiB)
   run.machine(third).slowness *= 10
   await replace()
@@ -139,7 +139,7 @@ test('a rebuild on a slow disk leaves the journal its space, makes no node sick,
 })
 
 for (const isReplaced of [true, false])
-  test(`a node that kept crashing ${isReplaced ? 'hands no blame to its replacement' : 'waits with its old disk'}`, async () => {
+  test(`a node that kept crashing ${isReplaced ? 'is trusted again with a new disk' : 'stays distrusted on its old disk'}`, async () => {
     const { run } = await withSegments(1, batchBytes)
     const blaming = () => run.engines.filter(({ node }) => node.conditions.isRelapsing(third)).length
     for (let crash = 0; crash < 2; crash++) {

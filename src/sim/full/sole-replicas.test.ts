@@ -37,7 +37,7 @@ async function begin() {
   return { run, node, partition, roll, snapshot, restart }
 }
 
-test('it starts if that segment was replaced, and a later one is sealed', async () => {
+test('a node whose snapshot lists an open segment that its journal lacks starts if that segment was replaced since', async () => {
   const { run, partition, roll, snapshot, restart } = await begin()
   await snapshot()
   await roll()
@@ -47,7 +47,7 @@ test('it starts if that segment was replaced, and a later one is sealed', async 
   assert.deepEqual(await restart(), { leaderEpoch: 0, logEndOffset: 1 })
 })
 
-test('it fails over if that segment is still open, because carried batches may be lost too', async t => {
+test('a node whose journal lacks the only replica of a still open segment starts a new leader epoch', async t => {
   const { node, roll, snapshot, restart } = await begin()
   t.mock.method(node.ports.store, 'write', () => {})
   await roll()

@@ -43,13 +43,13 @@ async function site() {
   return { ground, run, writer, relay, zone, client, produce, fetch, leaderFor, [Symbol.dispose]: () => run.end() }
 }
 
-describe('zones', () => {
+describe('zone-aware brokers', () => {
   it('keep the order of batches under faults', async () => {
     const wanted = ['hints', 'lookups', 'referrals', 'relay objects'].map(what => `zones: ${what}`)
     await runUntil(zoneScenarios[0]!, wanted, 7)
   })
 
-  it('name the writer to clients without a zone, of an unknown zone, and of a zone without a live node', async () => {
+  it('report the real leader to clients with no zone, an unknown zone, or a zone without a live node', async () => {
     using at = await site()
     const { run, writer, relay, zone, leaderFor } = at
     assert.equal(await leaderFor(`tidelog_zone=${zone};x=y`), relay)
@@ -60,7 +60,7 @@ describe('zones', () => {
     assert.equal(await leaderFor(`tidelog_zone=${zone}`), writer)
   })
 
-  it('name the writer to a client from its first ShareFetch on, and still relay its records', async () => {
+  it('report the real leader to a client after its first ShareFetch, and still relay its records', async () => {
     using at = await site()
     const { ground, run, writer, relay, zone, client, produce, leaderFor } = at
     const topicId = run.engines[0]!.topicByName('t')!.id
@@ -121,7 +121,7 @@ describe('zones', () => {
     assert.equal(described?.topics[0]?.partitions[0]?.errorCode, 0)
   })
 
-  it('go on reading while the store is away, and delete the objects of a dead node after a minute', async () => {
+  it('keep serving reads in a store outage, and delete the relay objects of a dead node after a minute', async () => {
     using at = await site()
     const { ground, run, produce, fetch } = at
     await ground.finish(produce(-1, large, 't'))

@@ -67,8 +67,8 @@ class LargeCluster extends Cluster {
   }
 }
 
-describe('thousands of partitions', () => {
-  it('move with the commands that they need, which share their messages and are never too old', () => {
+describe('with thousands of partitions,', () => {
+  it("a node's death and return take few extra metadata commands, which are batched and never refused as too old", () => {
     const cluster = new LargeCluster({})
     const led = cluster.partitions.filter(({ index }) => cluster.writerOf(index) === cluster.victim).length
     cluster.kill()
@@ -82,7 +82,7 @@ describe('thousands of partitions', () => {
     assert.ok(appends < entries / 8, `${appends} appends for ${entries} commands`)
   })
 
-  it('are caught up with in steps by a node that returns', () => {
+  it('a returning node applies the metadata that it missed in bounded steps', () => {
     const cluster = new LargeCluster({})
     cluster.kill()
     cluster.reach('all have left the dead node', () => cluster.isWithoutVictim)
@@ -99,7 +99,7 @@ describe('thousands of partitions', () => {
     assert.equal(longestStep, nodeSettings.appliedAtOnceMax)
   })
 
-  it('do not delay the roll of one that a producer writes to', () => {
+  it('a partition that a producer writes to rolls without waiting for the idle ones', () => {
     const cluster = new LargeCluster({ syncMs: 20 })
     cluster.kill()
     const { partition, response } = cluster.writeLast()
@@ -108,7 +108,7 @@ describe('thousands of partitions', () => {
     assert.ok(cluster.witness.reached.rolls < 800, `${cluster.witness.reached.rolls} rolls came first`)
   })
 
-  it('refuse a batch before its append if too few replicas are left, and ask for placements a few at a time', () => {
+  it('a batch is refused before its append if too few replicas are left, and placement requests are paced', () => {
     const cluster = new LargeCluster({ minInsync: 3 })
     cluster.kill()
     assert.deepEqual(cluster.writeLast().response, { ok: false, error: 'NOT_ENOUGH_REPLICAS', isDefinite: true })
@@ -121,7 +121,7 @@ describe('thousands of partitions', () => {
     assert.equal(cluster.writeLast().response.ok, true)
   })
 
-  it('are all handed over by a node that stops, also if that takes longer than the timeout', () => {
+  it('a stopping node hands over all its partitions, even if that takes longer than the timeout', () => {
     const cluster = new LargeCluster({ partitions: 4500, syncMs: 200 })
     const beganMs = cluster.nowMs
     let stoppedMs = 0

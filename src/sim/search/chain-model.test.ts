@@ -12,8 +12,8 @@ import type { Searchable } from './searchable.ts'
 const now = () => performance.now()
 const named = (name: string) => chainModels.find(model => model.name === name) as Searchable
 
-describe('the search of the chain', () => {
-  it('comes to an end with two nodes, and finds nothing (the others: npm run search)', () => {
+describe('the model checker for the segment chain', () => {
+  it('exhausts the two-node model without a violation (other models: npm run search)', () => {
     const result = named('chain-two-nodes').search({ statesMax: 100_000, timeMs: 50_000, now })
     assert.equal(result.violation, null)
     assert.equal(result.end, 'complete')
@@ -23,7 +23,7 @@ describe('the search of the chain', () => {
     }
   })
 
-  it('walks through every model without finding anything', () => {
+  it('finds no violation in a random walk through each model', () => {
     for (const model of chainModels) {
       assert.equal(model.walk({ seed: 7, timeMs: 200, actionsMax: 200, now }).violation, null, model.name)
     }
@@ -43,20 +43,20 @@ const batch = (base: number): Batch => ({
 })
 const segment = 1 as SegmentId
 
-describe('the disk of the search', () => {
+describe("the model checker's disk", () => {
   const opened = withWrite(emptyDisk(false), {
     write: 1,
     record: { kind: 'open', partition, segment, base: 0 as Offset, epoch: 1, producers: [] },
   })
   const written = withWrite(opened, { write: 2, record: { kind: 'batch', segment, batch: batch(0) } })
 
-  it('shows what is written, and keeps what is durable', () => {
+  it('shows written batches, and keeps only the synced ones in a crash', () => {
     assert.deepEqual(visibleOf(written).map(endOf), [1])
     assert.deepEqual(visibleOf(crashed(written, true)), [])
     assert.deepEqual(visibleOf(crashed(synced(written), true)).map(endOf), [1])
   })
 
-  it('forgets what was acknowledged before the sync, up to the last fence, and says that it may have', () => {
+  it('loses relaxed writes back to the last fence in a crash, and marks the replica as dirty', () => {
     const relaxed = { ...written, safe: [] }
     assert.deepEqual(visibleOf(crashed(synced(relaxed), true)), [])
     const fenced = withWrite(relaxed, { write: 3, record: { kind: 'fence', segment, epoch: 2 } })
@@ -65,7 +65,7 @@ describe('the disk of the search', () => {
     assert.deepEqual([left?.batches.length, left?.isDirty], [1, true])
   })
 
-  it('refuses what must not be: a hole, a lower fence, a change of what is sealed', () => {
+  it('refuses an offset gap, a lowered fence, and a change to a sealed segment', () => {
     const hole = withWrite(written, { write: 3, record: { kind: 'batch', segment, batch: batch(5) } })
     assert.throws(() => visibleOf(hole), /no holes/)
     const sealed = withWrite(written, { write: 3, record: { kind: 'seal', segment, end: 1 as Offset, checksum: 1 } })
@@ -77,7 +77,7 @@ describe('the disk of the search', () => {
   })
 })
 
-describe('promises', () => {
+describe('the chain model checks that committed records', () => {
   const [configuration] = chainConfigurations
   const { env } = chainModel(configuration as (typeof chainConfigurations)[number])
   const [first] = env.records
@@ -90,7 +90,7 @@ describe('promises', () => {
     assert.throws(() => observed(env, [{ note: 'readable', end: 1 as Offset, crcs: [1] }]), /I9/)
   })
 
-  it('are covered by every seal, whoever sealed', () => {
+  it('are included in every seal, and that a seal has the right epoch', () => {
     const [open] = first?.chain ?? []
     assert.ok(first !== undefined && open !== undefined)
     const record = {

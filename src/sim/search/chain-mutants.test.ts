@@ -4,7 +4,7 @@ import { whyNotPlanted } from '../single/mutants.ts'
 import { chainConfigurations } from './chain-configurations.ts'
 import { chainMutants } from './chain-mutants.ts'
 
-test('every planted bug of the chain still finds the text that it changes', () => {
+test('every planted chain bug still matches the source text that it changes', () => {
   const edits = chainMutants.flatMap(mutant => mutant.edits)
   assert.deepEqual(
     edits.map(whyNotPlanted).filter(why => why !== null),

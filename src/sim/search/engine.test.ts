@@ -76,8 +76,8 @@ function mutualExclusion(isBroken: boolean): Model<Peer, Ask, 'ask', never, null
   }
 }
 
-describe('the search', () => {
-  it('sees every state once, and says how deep they lie', () => {
+describe('the model checker', () => {
+  it('visits every state once, and reports the depth of the search', () => {
     const result = search(counters(3, 9), limits)
     assert.equal(result.end, 'complete')
     assert.equal(result.states, 10 ** 3)
@@ -86,13 +86,13 @@ describe('the search', () => {
     assert.equal(result.steps, 9, 'each distinct step is taken once')
   })
 
-  it('finds nothing where nothing is broken, and says what it has reached', () => {
+  it('finds no violation in a correct model, and reports which situations it reached', () => {
     const result = search(mutualExclusion(false), limits)
     assert.equal(result.end, 'complete')
     assert.deepEqual([...result.sights], [['inside', 2]])
   })
 
-  it('shows what is broken by a shortest trace', () => {
+  it('reports a violation with a shortest trace', () => {
     const { end, violation } = search(mutualExclusion(true), limits)
     assert.equal(end, 'violation')
     assert.equal(violation?.sentence, 'one peer at a time is inside')
@@ -108,7 +108,7 @@ describe('the search', () => {
     assert.deepEqual(violation.state, ['0 inside', '1 inside'])
   })
 
-  it('shows the action that broke something in the middle', () => {
+  it('ends the trace with the action that threw', () => {
     const model = counters(2, 5)
     const { violation } = search(
       {
@@ -125,12 +125,12 @@ describe('the search', () => {
     assert.deepEqual(violation.state, ['3', '0'])
   })
 
-  it('shows an initial state that is broken by no action at all', () => {
+  it('reports an invalid initial state with an empty trace', () => {
     const { violation } = search({ ...counters(1, 1), checkNode: () => invariant(false, 'never') }, limits)
     assert.deepEqual(violation, { sentence: 'never', trace: [], state: ['0'] })
   })
 
-  it('takes what is urgent alone and at once, and tells of it in the trace', () => {
+  it('runs urgent events at once, without interleaving, and lists them in the trace', () => {
     // Each node counts to 3; from an odd number it goes on at once.
     const counting = counters(2, 3)
     const model: Model<{ value: number }, never, 'add' | 'go on', never, null> = {
@@ -150,13 +150,13 @@ describe('the search', () => {
     assert.deepEqual(search(later, limits).violation?.trace, ['add at 0', 'go on at 0', 'add at 0'])
   })
 
-  it('says when a bound ended it', () => {
+  it('reports whether the state limit or the time limit ended the search', () => {
     assert.equal(search(counters(3, 99), { ...limits, statesMax: 1000 }).end, 'states')
     let nowMs = 0
     assert.equal(search(counters(3, 99), { ...limits, timeMs: 5, now: () => nowMs++ }).end, 'time')
   })
 
-  it('catches a step that writes to what it shares', () => {
+  it('reports a step that modifies shared data', () => {
     const model = mutualExclusion(false)
     const { violation } = search(
       {
@@ -199,24 +199,24 @@ function letters(network: Model<string[], Letter, string, string, number>['netwo
 }
 
 describe('the network of a model', () => {
-  it('delivers once, in any order, or never', () => {
+  it('delivers each message at most once, in any order', () => {
     // Before; then nothing, a, b, ab, ba.
     assert.equal(search(letters({ consume: true, duplicatesMax: 0 }), limits).states, 1 + 5)
   })
 
-  it('delivers again within a bound', () => {
+  it('duplicates messages up to a limit', () => {
     // One repeat: of a and b in every order with one of them twice, a state for each word and what is still in flight.
     const { states, end } = search(letters({ consume: true, duplicatesMax: 1 }), limits)
     assert.equal(end, 'complete')
     assert.equal(states, 1 + 5 + 2 + 4 + 2 + 6)
   })
 
-  it('delivers any number of times when it keeps what is in flight', () => {
+  it('delivers a message any number of times in keep mode', () => {
     // All words over a and b of up to three letters.
     assert.equal(search(letters('keep'), limits).states, 1 + 1 + 2 + 4 + 8)
   })
 
-  it('forgets what a model calls spent', () => {
+  it('still finds a violation when the model marks delivered messages as spent', () => {
     const model = letters('keep')
     const { violation } = search(
       {
@@ -230,11 +230,11 @@ describe('the network of a model', () => {
     assert.deepEqual(violation?.state, ['sent', 'ab'])
   })
 
-  it('forgets nothing that a node still reacts to, whatever the model says', () => {
+  it('keeps a message that a node still reacts to, even if the model marks it as spent', () => {
     assert.equal(search({ ...letters('keep'), isSpent: () => true }, limits).states, 1 + 15)
   })
 
-  it('takes a budget from the environment', () => {
+  it('lets a model limit its events by a budget in the environment', () => {
     const model = letters('keep')
     const { states } = search(
       { ...model, eventsAt: (_node, env, index) => (index === 0 && env < 3 ? ['write'] : []) },
@@ -247,13 +247,13 @@ describe('the network of a model', () => {
 describe('a random walk', () => {
   const walkLimits = { seed: 7, timeMs: 2_000, actionsMax: 100, now: () => performance.now() }
 
-  it('finds what is broken, and the same again with the same seed', () => {
+  it('finds a violation, and the same one again with the same seed', () => {
     const found = walk(mutualExclusion(true), walkLimits)
     assert.equal(found.violation?.sentence, 'one peer at a time is inside')
     assert.deepEqual(walk(mutualExclusion(true), walkLimits), found)
   })
 
-  it('walks until its time is over', () => {
+  it('starts new walks until its time limit', () => {
     let nowMs = 0
     const { walks, violation } = walk(letters('keep'), { ...walkLimits, timeMs: 10, now: () => nowMs++ })
     assert.equal(violation, null)
@@ -281,12 +281,12 @@ describe('the search for dead ends', () => {
     },
   })
 
-  it('finds none where every state has a way to the goal', () => {
+  it('finds none if every state can reach the goal', () => {
     const { end, states, progressStates } = search(jumping(9), limits)
     assert.deepEqual([end, states, progressStates], ['complete', 7, 2])
   })
 
-  it('finds a cycle that only a fault leaves', () => {
+  it('finds a cycle that only a fault can leave', () => {
     const { violation, progressStates } = search(jumping(3), limits)
     assert.deepEqual([violation?.sentence, violation?.state, progressStates], ['it can reach 5', ['-1'], null])
   })

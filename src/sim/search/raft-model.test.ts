@@ -8,14 +8,14 @@ import { findSearchMutant, searchMutants } from './mutants.ts'
 const limits: SearchLimits = { statesMax: 2_000_000, timeMs: 50_000, now: () => performance.now() }
 const model = (name: string) => models.find(other => other.name === name)!
 
-test('a removal is searched to the end, and nothing is broken (all of it: npm run search)', () => {
+test('the Raft model of a removal is exhausted without a violation (all models: npm run search)', () => {
   const { end, violation, sights } = model('raft-removal').search(limits)
   assert.deepEqual(violation, null)
   assert.equal(end, 'complete')
   assert.ok((sights.get('leader of term 2') ?? 0) > 0, 'the rival came to lead')
 })
 
-test('a walk goes through every model of Raft and finds nothing', () => {
+test('a random walk through each Raft model finds no violation', () => {
   for (const each of models.filter(({ name }) => name.startsWith('raft'))) {
     const { violation, walks } = each.walk({ seed: 1, timeMs: 300, actionsMax: 200, now: limits.now })
     assert.deepEqual(violation, null, each.name)
@@ -23,13 +23,13 @@ test('a walk goes through every model of Raft and finds nothing', () => {
   }
 })
 
-test('every planted bug of the cores still finds the text that it changes, and a model', () => {
+test('every planted bug of the cores still matches the source text that it changes, and names a model', () => {
   const problems = searchMutants.flatMap(({ edits }) => edits.map(whyNotPlanted)).filter(why => why !== null)
   assert.deepEqual(problems, [])
   for (const { name, model: wanted } of searchMutants) assert.ok(model(wanted) !== undefined, name)
 })
 
-test('a planted bug is found (all of them: npm run search -- --mutants)', async () => {
+test('the model checker finds a planted bug (all bugs: npm run search -- --mutants)', async () => {
   const mutant = searchMutants.find(({ model: wanted }) => wanted === 'raft-removal')
   assert.ok(mutant !== undefined)
   const { violation } = await findSearchMutant(mutant, limits)

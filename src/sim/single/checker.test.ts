@@ -115,7 +115,7 @@ const kindsOf = (story: Story) => check(story.events).map(({ kind }) => kind)
 const upTo = (highWatermark: number, logStartOffset = 0): Marks => ({ highWatermark, logStartOffset })
 const producer = (sequence: number, epoch = 0): Producer => ({ id: 9, epoch, sequence })
 
-test('a sound history has no anomaly', () => {
+test('the checker finds no anomaly in a valid history', () => {
   const story = new Story()
   const [a, b, c, d] = [story.batch(2), story.batch(1, producer(0)), story.batch(3, producer(1)), story.batch()]
   story.ok(a, 0).ok(b, 2).unknown(c).refused(d, 'MESSAGE_TOO_LARGE')
@@ -139,7 +139,7 @@ test('a retry must get the offset of its original', () => {
   assert.ok(kindsOf(story).includes('duplicate'))
 })
 
-test('a relaxed topic may lose its newest records with the power, and only then', () => {
+test('a relaxed topic may lose its newest records in a power loss, but not in a kill', () => {
   const lose = (rules: Partial<PartitionRules>, how: 'power' | 'kill') => {
     const story = new Story(rules)
     const [a, b, c] = [story.batch(), story.batch(), story.batch()]
@@ -160,7 +160,7 @@ test('a relaxed topic may lose its newest records with the power, and only then'
   assert.notDeepEqual(lose({}, 'power'), [])
 })
 
-test('damage that is reported is no loss, damage that is not is one', () => {
+test('records in a range that is reported as corrupt do not count as lost', () => {
   const story = new Story()
   const [a, b] = [story.batch(2), story.batch()]
   story.ok(a, 0).ok(b, 2).note({ type: 'rot' })
@@ -179,7 +179,7 @@ test('a kill excuses a loss only after pages were dropped, and only in a relaxed
   assert.deepEqual([isLoss(true, true), isLoss(true, false), isLoss(false, true)], [false, true, true])
 })
 
-test('corruption may take the end of a log only if the node reports it', () => {
+test("corruption excuses the loss of a log's tail only if the node reports it", () => {
   for (const isReported of [true, false]) {
     const story = new Story()
     story.ok(story.batch(), 0).note({ type: 'rot' })
@@ -197,7 +197,7 @@ test('only a relaxed topic may forget sequences in a power loss', () => {
   }
 })
 
-test('a missing object excuses no other offset, and none once it is back', () => {
+test('a missing object excuses only its own offsets, and none once it is back', () => {
   for (const records of [[1, 2], null] as const) {
     const story = new Story()
     story.ok(story.batch(), 0).ok(story.batch(), 1)
@@ -206,7 +206,7 @@ test('a missing object excuses no other offset, and none once it is back', () =>
   }
 })
 
-test('what a missing object had may be unreadable', () => {
+test('the records of a missing object may be unreadable', () => {
   const story = new Story()
   const [a, b] = [story.batch(), story.batch()]
   story
@@ -226,7 +226,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'acknowledged but not readable',
-    'the watermark stays below what was acknowledged',
+    'the high watermark stays below an acknowledged offset',
     story => story.ok(story.batch(2), 0).read(0, [], upTo(0)),
   ],
   [
@@ -239,7 +239,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'duplicate',
-    'an idempotent batch lies there twice, acknowledged once',
+    'an idempotent batch is stored twice and acknowledged once',
     story => {
       const a = story.batch(1, producer(0))
       story
@@ -250,7 +250,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'duplicate',
-    'a plain batch lies there more often than it was sent',
+    'a non-idempotent batch is stored more often than it was sent',
     story => {
       const a = story.batch()
       story.ok(a, 0).drained([at(0, a), at(1, a)], upTo(2))
@@ -258,7 +258,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'early deletion',
-    'records go that were neither old nor too many',
+    'records within both retention limits are deleted',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story.ok(a, 0).ok(b, 1).marks(2, 1)
@@ -267,12 +267,12 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'false corruption',
-    'damage is reported where there is none',
+    'a read of an intact log reports corruption',
     story => story.ok(story.batch(), 0).read(0, [], upTo(1), { error: 'CORRUPT_MESSAGE' }),
   ],
   [
     'false corruption',
-    'an object is missing, and more is unreadable than it had',
+    'records outside a missing object are unreadable',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -284,14 +284,18 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'false corruption',
-    'a missing object is back, and unreadable all the same',
+    'a missing object is back but still unreadable',
     story => {
       story.ok(story.batch(), 0).note({ type: 'missing', partition: 'p', records: [0, 1] })
       story.note({ type: 'missing', partition: 'p', records: null })
       story.read(0, [], upTo(1), { error: 'CORRUPT_MESSAGE' })
     },
   ],
-  ['garbled read', 'bytes that are no batches', story => story.ok(story.batch(), 0).read(0, 'wrong checksum', upTo(1))],
+  [
+    'garbled read',
+    'a read returns invalid batches',
+    story => story.ok(story.batch(), 0).read(0, 'wrong checksum', upTo(1)),
+  ],
   [
     'hole',
     'a read leaves out a batch',
@@ -306,7 +310,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'hole',
-    'nothing lies at the end of what the watermark promises',
+    'the log ends below the high watermark',
     story => {
       const a = story.batch()
       story.ok(a, 0).drained([at(0, a)], upTo(2))
@@ -326,7 +330,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'invented',
-    'a batch that nobody sent',
+    'no producer sent a batch that is read',
     story => {
       const stranger = story.batch()
       story.ok(story.batch(), 0).read(1, [at(1, stranger)], upTo(2))
@@ -334,7 +338,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'invented',
-    'a batch of another partition',
+    'a batch of another partition is read',
     story => {
       const { sent, bytes } = story.batch()
       const elsewhere = { sent: { ...sent, partition: 'q' }, bytes }
@@ -355,7 +359,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'lost write',
-    'an acknowledged batch lies in damage that nobody reported',
+    'an acknowledged batch is missing outside the reported corruption',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -373,7 +377,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'out of order',
-    'a producer’s batches are swapped',
+    'a batch in the middle of a producer’s sequence is missing',
     story => {
       const [a, b] = [story.batch(1, producer(0)), story.batch(1, producer(1))]
       const c = story.batch(1, producer(2))
@@ -386,7 +390,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'read above the high watermark',
-    'a read shows what is not committed',
+    'a read returns uncommitted records',
     story => {
       const a = story.batch(2)
       story.unknown(a).read(0, [at(0, a)], upTo(1))
@@ -394,7 +398,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'refused write is visible',
-    'a batch that was refused for sure is there',
+    'a batch that was definitely refused is stored',
     story => {
       const a = story.batch()
       story.refused(a, 'MESSAGE_TOO_LARGE').drained([at(0, a)], upTo(1))
@@ -407,12 +411,12 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'unjustified error',
-    'a topic that nobody deleted is unknown',
+    'a topic that was never deleted is unknown',
     story => story.refused(story.batch(), 'UNKNOWN_TOPIC_OR_PARTITION'),
   ],
   [
     'unjustified refusal',
-    'the producer window is lost',
+    'a producer’s next sequence number is refused',
     story => {
       story.ok(story.batch(1, producer(0)), 0)
       story.refused(story.batch(1, producer(1)), 'OUT_OF_ORDER_SEQUENCE_NUMBER', true)
@@ -420,7 +424,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'wrong answer by time',
-    'a search skips a record',
+    'a lookup by timestamp skips a record',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -432,7 +436,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'wrong answer by time',
-    'the record with the largest timestamp is another',
+    'a lookup of the largest timestamp returns the wrong record',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -442,11 +446,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
       story.note({ type: 'found latest', partition: 'p', found: { offset: 1, timestampMs: virtualEpochMs } })
     },
   ],
-  [
-    'wrong range',
-    'a read gives nothing though there is something',
-    story => story.ok(story.batch(), 0).read(0, [], upTo(1)),
-  ],
+  ['wrong range', 'a read is empty although records exist', story => story.ok(story.batch(), 0).read(0, [], upTo(1))],
   [
     'wrong range',
     'a read begins with another batch than the one asked for',
@@ -460,7 +460,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'wrong range',
-    'a read gives more bytes than it may',
+    'a read exceeds its byte limit',
     story => {
       const [a, b] = [story.batch(), story.batch()]
       story
@@ -471,7 +471,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
   ],
   [
     'zombie write',
-    'an old epoch writes behind a newer one',
+    'an old producer epoch writes after a newer one',
     story => {
       const [a, b, c] = [story.batch(1, producer(0)), story.batch(1, producer(0, 1)), story.batch(1, producer(1))]
       story
@@ -484,7 +484,7 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
 ]
 
 for (const [kind, what, plant, rules] of planted) {
-  test(`caught as "${kind}": ${what}`, () => {
+  test(`the checker reports "${kind}" when ${what}`, () => {
     const story = new Story(rules)
     plant(story)
     const kinds = check(story.events).map(anomaly => anomaly.kind)
@@ -492,7 +492,7 @@ for (const [kind, what, plant, rules] of planted) {
   })
 }
 
-test('every kind of anomaly is planted somewhere', () => {
+test('every kind of anomaly has a history that tests it', () => {
   const kinds = new Set(planted.map(([kind]) => kind))
   assert.deepEqual(
     anomalyKinds.filter(kind => !kinds.has(kind)),
@@ -500,7 +500,7 @@ test('every kind of anomaly is planted somewhere', () => {
   )
 })
 
-test('where the topic names a codec, a batch of another is known again by its records, and told when it was stored as it came', () => {
+test('on a topic with a codec, the checker recognizes a recompressed batch and reports one that was not', () => {
   const gzipped = { id: 4, timestampsMs: [7, 9], fillBytes: 50, codec: 'gzip', producer: null } as const
   const [sent, other] = [makeBatch(gzipped), makeBatch({ ...gzipped, id: 5 })]
   const rules = { ...strict, codec: 'zstd' } as const
@@ -513,7 +513,7 @@ test('where the topic names a codec, a batch of another is known again by its re
   assert.notEqual(fingerprint(stored, strict), fingerprint(sent, strict))
 })
 
-test('a batch may lack its records below the log start, and no other', async () => {
+test('a batch may lack only its records below the log start offset', async () => {
   const spec = { id: 4, timestampsMs: [7, 9, 8], fillBytes: 10, codec: 'gzip', producer: null } as const
   const sent = makeBatch(spec)
   const read = (batch: Buffer, below: number) => readBatches(batch, strict, { erased: { below, sent: () => sent } })
@@ -525,14 +525,14 @@ test('a batch may lack its records below the log start, and no other', async () 
   assert.match(String(read(changed, 2)), /miscounts/)
 })
 
-test('batches that have a checksum in common are told apart', () => {
+test('batches with the same checksum have different fingerprints', () => {
   const [one, other] = [7583, 56627].map(id => {
     return makeBatch({ id, timestampsMs: [0], fillBytes: 0, codec: 'none', producer: null })
   }) as [Buffer, Buffer]
   assert.notEqual(fingerprint(one, strict), fingerprint(other, strict))
 })
 
-test('batches are read as they were made, and no bit can change unnoticed', () => {
+test('the checker notices any flipped bit in a batch, except in its base offset and leader epoch', () => {
   const bytes = new Story().batch(3, producer(7)).bytes
   const [stored] = readBatches(bytes, strict)
   assert.ok(typeof stored === 'object')

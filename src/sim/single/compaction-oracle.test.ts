@@ -56,7 +56,7 @@ function emptied(batch: Buffer): Buffer {
 
 const late = { error: 'NONE', records: emptyRope, isLate: true }
 
-test('a storage error is excused only in a cluster, and not at the end of the run', async () => {
+test('the compaction oracle excuses a storage error only in a cluster, and not at the end of the run', async () => {
   const failing = async (error: string, hasOthers: boolean, isStopping: boolean) => {
     const { oracle, planted, findings } = await table(hasOthers)
     oracle.isStopping = isStopping
@@ -69,7 +69,7 @@ test('a storage error is excused only in a cluster, and not at the end of the ru
   assert.deepEqual(await failing('CORRUPT_MESSAGE', true, false), ['compaction: unreadable'])
 })
 
-test('an empty response is excused only if the store is late', async () => {
+test('the compaction oracle excuses an empty response only if the object store is slow', async () => {
   for (const isLate of [true, false]) {
     const { planted, findings } = await table()
     planted.push(() => ({ ...late, isLate }))
@@ -77,7 +77,7 @@ test('an empty response is excused only if the store is late', async () => {
   }
 })
 
-test('a record may be removed during a read only if the read then finds its successor', async () => {
+test('compaction may remove a record during a read only if the read then finds a newer one with its key', async () => {
   for (const removed of [[0], [0, 1]]) {
     const { leader, planted, write, remove, findings } = await table()
     planted.push(async () => {

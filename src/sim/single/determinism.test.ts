@@ -6,7 +6,7 @@ import { openEngine } from './node.ts'
 import { scenarios } from './scenarios/index.ts'
 import { runScenario } from './simulation.ts'
 
-test('a seed twice is the same run, event by event', async () => {
+test('the same seed repeats a single-node simulation event by event', async () => {
   const hashes = new Set<string>()
   for (let seed = 1; seed <= 8; seed++) {
     const scenario = scenarios[seed % scenarios.length]
@@ -20,7 +20,7 @@ test('a seed twice is the same run, event by event', async () => {
   assert.equal(hashes.size, 8, 'different seeds are different runs')
 })
 
-test('and so is a cluster’s', () => {
+test('the same seed repeats a cluster simulation event by event', () => {
   const hashes = new Set<string>()
   for (const scenario of clusterScenarios.filter(({ name }) =>
     ['storm', 'close', 'zombie-own-seal-in-flight'].includes(name),

@@ -57,7 +57,7 @@ function assertFinds(kind: GroupAnomalyKind | 'ack after failed sync', story: St
   )
 }
 
-test('only an offset from before a restore may fall back, and only to the end of the empty topic', () => {
+test('only an offset committed before a restore may be rewound, and only to the end of the empty topic', () => {
   const restored = () => new Story().commit(1).commit(2).note({ type: 'cluster restored' })
   const kindsOf = ({ events }: Story) => check(events).map(({ kind }) => kind)
   assert.deepEqual(kindsOf(restored().fetch(0)), [])
@@ -66,7 +66,7 @@ test('only an offset from before a restore may fall back, and only to the end of
   assert.deepEqual(kindsOf(new Story().commit(1).fetch(0)), ['invented commit', 'commit went back'])
 })
 
-test('a sound history', () => {
+test('the group oracle finds no anomaly in a valid history', () => {
   const story = new Story()
     .fetch(null)
     .commit(1, null)
@@ -97,17 +97,18 @@ test('a sound history', () => {
   assert.deepEqual(check(story.events), [])
 })
 
-test('lost commit', () => assertFinds('lost commit', new Story().commit(1).restart().fetch(null)))
+test('the group oracle reports an acknowledged commit that is gone after a restart', () =>
+  assertFinds('lost commit', new Story().commit(1).restart().fetch(null)))
 
-test('lost commit, that somebody had seen', () => {
+test('the group oracle reports a lost commit that was never acknowledged but had been fetched', () => {
   assertFinds('lost commit', new Story().commit(1, null).fetch(1).restart().fetch(null))
 })
 
-test('lost commit, though the deletion was refused', () => {
+test('the group oracle reports a commit that is gone although its deletion was refused', () => {
   assertFinds('lost commit', new Story().commit(1).remove('NON_EMPTY_GROUP').fetch(null))
 })
 
-test('a fetch may overtake a deletion, but the outcome of the deletion still holds', () => {
+test('an offset fetch may overtake a deletion, but the outcome of the deletion still holds', () => {
   const overtaken = (error: KafkaErrorName | null) =>
     new Story()
       .commit(1)
@@ -119,45 +120,48 @@ test('a fetch may overtake a deletion, but the outcome of the deletion still hol
   assertFinds('lost commit', overtaken('NON_EMPTY_GROUP').fetch(null))
 })
 
-test('a deletion with an unknown outcome excuses no later commit', () => {
+test('a deletion with an unknown outcome does not excuse the loss of a later commit', () => {
   const undecided = () => new Story().commit(1).remove('NOT_COORDINATOR')
   assert.deepEqual(check(undecided().fetch(null).events), [])
   assertFinds('lost commit', undecided().commit(2).fetch(null))
 })
 
-test('commit went back', () => assertFinds('commit went back', new Story().commit(1).commit(2).restart().fetch(1)))
+test('the group oracle reports a committed offset that reverts to an earlier commit', () =>
+  assertFinds('commit went back', new Story().commit(1).commit(2).restart().fetch(1)))
 
-test('deleted offset is back', () => {
+test('the group oracle reports a deleted offset that reappears', () => {
   assertFinds('deleted offset is back', new Story().commit(1).remove().restart().fetch(1))
 })
 
-test('invented commit', () => assertFinds('invented commit', new Story().commit(1).fetch(2)))
+test('the group oracle reports an offset that was never committed', () =>
+  assertFinds('invented commit', new Story().commit(1).fetch(2)))
 
-test('invented commit, of another partition', () => {
+test('the group oracle reports an offset for a partition that had no commit', () => {
   assertFinds('invented commit', new Story().commit(1).fetch(1, { partition: 1, offset: 1 }))
 })
 
-test('refused commit is visible', () => {
+test('the group oracle reports a refused commit that is visible', () => {
   assertFinds('refused commit is visible', new Story().commit(1).commit(2, 'UNKNOWN_MEMBER_ID').fetch(2))
 })
 
-test('zombie commit', () => {
+test('the group oracle reports a commit that is accepted from an old generation', () => {
   assertFinds('zombie commit', new Story().assigned('a', 1).assigned('b', 2).commit(1, 'NONE', 1))
 })
 
-test('assigned twice', () => assertFinds('assigned twice', new Story().assigned('a', 1).assigned('b', 1)))
+test('the group oracle reports a partition that is assigned to two members in one generation', () =>
+  assertFinds('assigned twice', new Story().assigned('a', 1).assigned('b', 1)))
 
-test('ack after failed sync', () => {
+test('the group oracle reports a commit that is acknowledged after a failed sync', () => {
   assertFinds('ack after failed sync', new Story().note({ type: 'sync failed' }).commit(1))
 })
 
-test('after reported damage commits may be lost, and none is invented', () => {
+test('after reported corruption commits may be lost, but not invented', () => {
   const damaged = new Story().commit(1).commit(2).note({ type: 'rot' }).note({ type: 'damage reported' }).fetch(1)
   assert.deepEqual(check(damaged.fetch(null).events), [])
   assertFinds('invented commit', damaged.fetch(3))
 })
 
-test('offsets of a topic that was made again go at the next start at the latest, and later ones stay', () => {
+test('offsets of a recreated topic must be gone by the next start, and later commits must stay', () => {
   const replaced = new Story()
     .commit(1)
     .note({ type: 'topic going' })
@@ -172,7 +176,7 @@ test('offsets of a topic that was made again go at the next start at the latest,
   assertFinds('lost commit', later.restart().fetch(null))
 })
 
-test('every kind of anomaly is planted somewhere', () => {
+test('every kind of group anomaly has a history that tests it', () => {
   assert.deepEqual(
     groupAnomalyKinds.filter(kind => !found.has(kind)),
     [],

@@ -102,7 +102,7 @@ class Archived {
   }
 }
 
-it('a quiet node asks for nothing but the sweep’s lists, which find what a killed upload has left; all requests are counted', async () => {
+it("an idle node sends only the sweep's lists, which find a killed upload's orphan; all requests are counted", async () => {
   const quiet = new Archived()
   const { world } = quiet
   assert.ok(await world.start())
@@ -138,7 +138,7 @@ it('a quiet node asks for nothing but the sweep’s lists, which find what a kil
   await world.close()
 })
 
-it('a store that is away for ten minutes holds up no producer, and has everything soon after', async () => {
+it('a ten-minute store outage delays no producer, and all segments are uploaded soon after', async () => {
   const uploaded = new Archived()
   const { world, bucket } = uploaded
   assert.ok(await world.start())

@@ -44,12 +44,12 @@ function findings(configs: object, next: Parameters<typeof metadataOf>[0]): stri
   return found
 }
 
-test('a segment may leave the store when all of it has expired', () => {
+test('a segment may be deleted from the store only when all of it has expired', () => {
   assert.deepEqual(findings(tiered, { logStartOffset: 10 }), [])
   assert.deepEqual(findings(tiered, { logStartOffset: 9 }), ['covered less'])
 })
 
-test('a segment may leave the store only if its topic can have stopped using it', () => {
+test('an unexpired segment may be deleted from the store only if its topic may have stopped using the store', () => {
   assert.deepEqual(findings(tiered, { configs: disabled, version: 2 }), [])
   assert.deepEqual(findings(diskless, { configs: { 'tidelog.flush': 'sync' }, version: 2 }), [])
   assert.deepEqual(findings(tiered, { version: 3 }), [], 'disabled and enabled between two checks')
@@ -58,12 +58,12 @@ test('a segment may leave the store only if its topic can have stopped using it'
   assert.deepEqual(findings({}, { version: 3 }), ['covered less'], 'tiered by default')
 })
 
-test('a segment that is diskless, or lacks a quorum of complete replicas, stays in the store', () => {
+test('a segment that is diskless, or lacks a quorum of complete replicas, must stay in the store', () => {
   for (const segment of [{ complete: [1] }, { journal: 1 }])
     assert.deepEqual(findings(tiered, { configs: disabled, version: 2, segment }), ['covered less'])
 })
 
-test('only a diskless or abandoned segment may lose its replicas before the stored metadata has its upload', () => {
+test('only a diskless or abandoned segment may lose its replicas before the stored metadata records its upload', () => {
   const released = (more: object) => findings(tiered, { segment: { ...uploaded, replicas: [], ...more } })
   assert.deepEqual([released({ journal: 1 }), released({ sealReason: 'given up' })], [[], []])
   assert.deepEqual([released({}), released({ originId: 0 })], [['last copy'], ['last copy']])

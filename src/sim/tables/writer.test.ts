@@ -36,7 +36,7 @@ function begin(partitions = 1, overrides: Partial<WriterDeps> = {}) {
   }
 }
 
-test('an open transaction waits, and an aborted one never appears', async () => {
+test('a table waits for an open transaction, and never shows aborted records', async () => {
   const { partition, pass, values, progress } = begin()
   partition.append(1)
   partition.append(1, true)
@@ -61,7 +61,7 @@ test('a partition without a leader is reported, and does not hold up the others'
   assert.deepEqual([values(), process.writer.status.problem, process.writer.status.lag], [['1.0', '0.0'], null, 0])
 })
 
-test('the table goes on after records that were deleted too early, and records the gap', async () => {
+test('a table continues after records that were deleted too early, and records the gap', async () => {
   const { partition, commits, pass, values, progress } = begin()
   await commits(1)
   partition.append(4)
@@ -71,7 +71,7 @@ test('the table goes on after records that were deleted too early, and records t
   assert.deepEqual([progress().missedOffsets, progress().gaps.map(({ from, to }) => [from, to])], [2, [[1, 3]]])
 })
 
-test('a cluster that takes its store back adds the records that it wrote meanwhile', async () => {
+test('a cluster that takes its store back adds the records that it wrote meanwhile to the table', async () => {
   const { world, partition, commits, pass } = begin()
   await commits(1)
   const backup = partition.log
@@ -88,7 +88,7 @@ test('a cluster that takes its store back adds the records that it wrote meanwhi
   assert.deepEqual(rows.slice(7), ['2 2 0.2', '2 3 0.3', '2 4 0.9'])
 })
 
-test('a writer stops where the partition has other records than the table has read', async () => {
+test("a table writer stops if the partition's records differ from those that the table has read", async () => {
   const { world, partition, process, commits, pass, values } = begin()
   const empty = partition.log
   await commits(1)
@@ -102,7 +102,7 @@ test('a writer stops where the partition has other records than the table has re
   assert.match(writer.status.problem ?? '', /has read other records than partition 0 has at offset 0.*Stop any/)
 })
 
-test('a cluster repeats no rows after a copy of it has moved the table back', async () => {
+test("a cluster repeats no rows after a clone of it has moved the table's position back", async () => {
   const { world, partition, commits, pass, values, progress } = begin()
   await commits(2)
   const copy = new ModelPartition(0)
@@ -118,7 +118,7 @@ test('a cluster repeats no rows after a copy of it has moved the table back', as
   assert.deepEqual(values(), ['0.0', '0.1', '0.2', '0.3', '0.4'])
 })
 
-test('a writer does not extend the version of a cluster that has taken the store', async () => {
+test('a table writer does not commit on top of a version from a cluster that has taken over the store', async () => {
   const { world, partition, process, commits, pass, values } = begin()
   await commits(1)
   partition.append(1)
@@ -139,7 +139,7 @@ for (const [shared, lost, added] of [
   [0, 2, 4],
   [100, 30, 40],
 ] as const) {
-  test(`after ${shared} records, a rollback replaces ${lost} with ${added} in the same epoch, and none is skipped`, async () => {
+  test(`a table skips no record when a rollback replaces ${lost} with ${added} in one epoch, after ${shared} records`, async () => {
     const { world, partition, process, commits, pass, values, progress } = begin()
     await commits(shared)
     const copy = partition.log
@@ -161,7 +161,7 @@ for (const [shared, lost, added] of [
   })
 }
 
-test('a batch that cannot be read is one row with an error', async () => {
+test('a batch that cannot be read becomes one row with an error', async () => {
   const { world, partition, commits, progress } = begin()
   partition.appendRaw({ recordCount: 7, lastOffsetDelta: 0 })
   await commits(1)
@@ -225,7 +225,7 @@ for (const [name, disturb] of Object.entries<(world: TableWorld) => void>({
   'a manifest cannot be read': world =>
     world.bucket.lose([...world.bucket.objects.keys()].findLast(key => key.includes('-open-')) ?? ''),
 })) {
-  test(`nothing is deleted while ${name}`, async () => {
+  test(`no table file is deleted while ${name}`, async () => {
     const { world, commits, process } = begin()
     await commits(11)
     process.kill()
@@ -248,7 +248,7 @@ test('a sweep leaves the files of other programs', async () => {
   assert.equal(keys('own.parquet').length, 1)
 })
 
-test('rows expire from sealed manifests too, never early, and the offsets outlive them', async () => {
+test('rows expire from sealed manifests too, never early, and the table keeps its offsets afterwards', async () => {
   // Every file is large.
   const { world, commits, pass, values, keys } = begin(1, { fileBytesMax: 100 })
   await commits(120)
@@ -270,7 +270,7 @@ test('merges do not keep rows much beyond their retention', async () => {
   assert.ok(values().length >= 47 && values().length <= 48 + 6 + 2, `${values().length} rows`)
 })
 
-test('a table in a store that was copied elsewhere names only the new place', async () => {
+test('a table whose store was copied to another location refers only to the new location', async () => {
   const { world, process, commits, pass, values } = begin(1, { fileBytesMax: 100 })
   await commits(102)
   process.kill()
@@ -283,7 +283,7 @@ test('a table in a store that was copied elsewhere names only the new place', as
   assert.equal(values().length, 102)
 })
 
-test('a commit that arrives after the removal of its table does not remain', async () => {
+test('a commit that arrives after the removal of its table leaves no objects', async () => {
   const { world, partition, process, commits, pass, keys } = begin()
   await commits(2)
   const held = Promise.withResolvers<void>()
@@ -298,7 +298,7 @@ test('a commit that arrives after the removal of its table does not remain', asy
   assert.deepEqual(keys(folder), [])
 })
 
-test('the removal of a table leaves the objects of other programs, which are no table', async () => {
+test('removing a table leaves the objects of other programs, which are not listed as a table', async () => {
   const { world, process, commits, pass, keys } = begin()
   await commits(2)
   const foreign = ['', 'data/', 'data/notes.txt', 'metadata/old/v9.metadata.json', 'é'].map(path => folder + path)
@@ -430,7 +430,7 @@ for (const isEarlier of [false, true]) {
   })
 }
 
-test('every snapshot within tidelog.table.history.ms stays readable, and the older ones go', async () => {
+test('every snapshot within tidelog.table.history.ms stays readable, and older ones are deleted', async () => {
   const { world, commits, keys } = begin()
   world.settings = { ...world.settings, commitMs: hourMs, historyMs: dayMs }
   await commits(40)
@@ -441,7 +441,7 @@ test('every snapshot within tidelog.table.history.ms stays readable, and the old
   assert.deepEqual([world.metadata?.snapshots.length, keys('/manifests/').length], [1, 2])
 })
 
-test('a limit on snapshots shortens a long history, and tells so', () => {
+test('the limit on snapshots shortens a long history, which is then reported as short', () => {
   const snapshots = Array.from({ length: 1200 }, (_, at) => ({ 'timestamp-ms': at * minuteMs }) as Snapshot)
   const outcomes = [hourMs, 10 * hourMs, dayMs].map(historyMs => {
     const kept = keptSnapshots(snapshots, 1200 * minuteMs, historyMs)

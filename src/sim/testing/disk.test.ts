@@ -6,7 +6,7 @@ import { FileSystem } from './file-system.ts'
 
 const hello = Buffer.from('hello')
 
-test('a plain disk in memory keeps what is written', async () => {
+test('the simulated disk supports writes, reads, truncation, renames and removals', async () => {
   const disk = new MemoryDisk()
   await disk.makeDirectory('a/b')
   const file = await disk.open('a/b/c', 'create')
@@ -35,7 +35,7 @@ test('a plain disk in memory keeps what is written', async () => {
   assert.deepEqual(disk.violations, [])
 })
 
-test('synced bytes under a synced name outlive the power, a killed process loses nothing that was written', async () => {
+test('synced bytes in a synced directory survive a power loss, and a kill loses nothing that was written', async () => {
   const disk = new MemoryDisk()
   const file = await disk.open('f', 'create')
   await file.write([hello], 0)
@@ -48,7 +48,7 @@ test('synced bytes under a synced name outlive the power, a killed process loses
   assert.equal(after.kill().files.peek('f').toString(), 'hellohello')
 })
 
-test('a full disk takes what fits, refuses the rest, and takes more when there is room', async () => {
+test('a full simulated disk writes what fits, fails with ENOSPC, and accepts more once it has space', async () => {
   const disk = new MemoryDisk({ files: new FileSystem({ capacityBytes: 8 }) })
   const file = await disk.open('f', 'create')
   await assert.rejects(file.write([hello, hello], 0), { code: 'ENOSPC' })
@@ -59,7 +59,7 @@ test('a full disk takes what fits, refuses the rest, and takes more when there i
   assert.deepEqual(await disk.space(), { path: 'memory', totalBytes: 100, freeBytes: 90 })
 })
 
-test('what a dead process had under way never resolves, and may be there in part', async () => {
+test("a killed process's writes in progress never resolve, and may be partly applied", async () => {
   const lengths = new Set<number>()
   for (let seed = 0; seed < 60; seed++) {
     const disk = new MemoryDisk({ prng: new Prng(seed) })
@@ -78,7 +78,7 @@ test('what a dead process had under way never resolves, and may be there in part
   assert.ok(lengths.has(0) && lengths.has(10) && lengths.size > 5, [...lengths].join())
 })
 
-test('a lying disk, failing operations and a limit of descriptors', async () => {
+test('the simulated disk can fake a sync, fail an operation, and limit open descriptors', async () => {
   const disk = new MemoryDisk({
     descriptorsMax: 1,
     fault: operation =>
@@ -94,7 +94,7 @@ test('a lying disk, failing operations and a limit of descriptors', async () => 
   assert.deepEqual(disk.openPaths, [])
 })
 
-test('misuse is noticed', async () => {
+test('the simulated disk reports misuse, such as overlapping writes or a call after close', async () => {
   const disk = new MemoryDisk({ fault: operation => (operation.kind === 'sync' ? { error: 'EIO' } : null) })
   const file = await disk.open('f', 'create')
   const bytes = Buffer.from('abc')
@@ -121,7 +121,7 @@ test('misuse is noticed', async () => {
   ])
 })
 
-test('a sync that finds no room says so once; the next one of the descriptor means nothing', async () => {
+test('a sync that exceeds the quota fails once, and a second sync succeeds without making the data durable', async () => {
   let lost = 0
   for (let seed = 1; seed <= 20; seed++) {
     const full = { is: true }
@@ -141,7 +141,7 @@ test('a sync that finds no room says so once; the next one of the descriptor mea
   assert.ok(lost > 10, `${lost} of 20 lost something`)
 })
 
-test('a file system may be full only at the sync of what has grown', async () => {
+test('the simulated disk can report ENOSPC only at the sync of a file that has grown', async () => {
   const disk = new MemoryDisk({ files: new FileSystem({ capacityBytes: 1000, fullAtSync: true }) })
   disk.files.poke('there', Buffer.alloc(900))
   const there = await disk.open('there', 'write')

@@ -81,7 +81,7 @@ test('a power loss right after a sync changes nothing', () => {
   )
 })
 
-test('a sync covers what was there when it began, not what came during it', () => {
+test('a sync makes durable only what was written before it began', () => {
   const outcomes = overSeeds(prng => {
     const files = new FileSystem()
     const file = files.create('f')
@@ -118,7 +118,7 @@ test('after a failed sync a second one succeeds and saves nothing, unless the se
   assert.deepEqual(lostOnly(true), ['kept'])
 })
 
-test('names come back one by one, unless their folder was synced', () => {
+test('a power loss may undo each creation, removal or rename separately, unless the folder was synced', () => {
   const outcomes = overSeeds(prng => {
     const files = new FileSystem()
     files.makeFolder('d')
@@ -151,7 +151,7 @@ test('names come back one by one, unless their folder was synced', () => {
   assert.deepEqual(folder, ['', 'd/f'], 'a folder that its parent does not name takes all it holds with it')
 })
 
-test('a removed file takes up room until its last descriptor is closed', () => {
+test('a removed file takes up space until its last descriptor is closed', () => {
   const files = new FileSystem({ capacityBytes: 100 })
   const file = files.create('f')
   files.acquire(file)

@@ -26,13 +26,13 @@ async function busyRun(seed: number): Promise<string> {
   return scheduler.hash
 }
 
-test('a seed is a run', async () => {
+test('the same seed gives the same schedule, and another seed a different one', async () => {
   const first = await busyRun(1)
   assert.equal(await busyRun(1), first)
   assert.notEqual(await busyRun(2), first)
 })
 
-test('events happen in order of time, and everything that waits for promises has run before the next', async () => {
+test('simulated events run in time order, and pending promises settle before the next event', async () => {
   const scheduler = new Scheduler(1)
   const seen: string[] = []
   scheduler.after(2, () => void seen.push(`second at ${scheduler.nowMs}`))
@@ -50,7 +50,7 @@ test('events happen in order of time, and everything that waits for promises has
   assert.equal(scheduler.nowMs, 12)
 })
 
-test('timers are never early, and die with their process', async () => {
+test('simulated timers never fire early, and do not fire after their process has died', async () => {
   const scheduler = new Scheduler(3)
   let alive = true
   const clock = scheduler.clock(() => alive)

@@ -159,7 +159,7 @@ function foundIn(history: (oracle: TransactionOracle) => void): string[] {
 }
 
 for (const kind of transactionAnomalies) {
-  test(`${kind} is found, and not where there is none`, () => {
+  test(`the transaction oracle reports "${kind}" only in the history that has it`, () => {
     const { good, bad } = histories[kind]
     assert.deepEqual(foundIn(good), [])
     assert.deepEqual(foundIn(bad), [kind])

@@ -5,7 +5,7 @@ import { clusterScenarios } from '../scenarios/index.ts'
 import { clusterMutants } from './mutant-list.ts'
 import { editsOf, findClusterMutant } from './mutants.ts'
 
-test('every planted bug of the cluster still finds the text that it changes, and its scenario', () => {
+test('every planted cluster bug still matches the source text that it changes, and names a scenario', () => {
   const problems = clusterMutants.flatMap(editsOf).map(whyNotPlanted)
   assert.deepEqual(
     problems.filter(why => why !== null),
@@ -16,7 +16,7 @@ test('every planted bug of the cluster still finds the text that it changes, and
   assert.equal(new Set(clusterMutants.map(({ name }) => name)).size, clusterMutants.length)
 })
 
-test('a planted bug of each core is found (all of them: npm run sim -- --cluster --mutants)', async () => {
+test('the simulator finds a planted bug in each core (all bugs: npm run sim -- --cluster --mutants)', async () => {
   const wanted = ['seals without copying the tail', 'votes twice in a term', 'keeps the leader epoch over a recovery']
   for (const mutant of clusterMutants.filter(({ name }) => wanted.includes(name))) {
     assert.notEqual(await findClusterMutant(mutant, () => {}), null, mutant.name)

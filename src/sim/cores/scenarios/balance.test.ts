@@ -6,7 +6,7 @@ import { loadOf } from '../../../cluster/node-load.ts'
 import { nodeSettings } from '../../../node/settings.ts'
 import { Cluster } from '../cluster.ts'
 
-test('a fourth node has its share of 1,000 partitions within 5 simulated seconds, and no history is copied', t => {
+test('a fourth node leads its share of 1,000 partitions within 5 simulated seconds, and copies no old segment', t => {
   const partitions = 1000
   const shape = { nodes: 3, founders: 'all', partitions, replicas: 3, minInsync: 2, rotates: false } as const
   const cluster = new Cluster({ seed: 1, tuning: { ...nodeSettings, ...shape, tickMs: 20 } })

@@ -8,7 +8,7 @@ import { clusterScenarios } from './index.ts'
 const seedsMax = 40
 const stories = clusterScenarios.filter(scenario => scenario.run !== undefined)
 
-describe('the stories of a cluster', () => {
+describe('the cluster scenarios', () => {
   for (const scenario of stories) {
     it(`${scenario.name}: ${scenario.title}`, () => {
       // A degraded cluster runs for minutes, ten times as long as the others.
@@ -24,14 +24,14 @@ describe('the stories of a cluster', () => {
     })
   }
 
-  it('begin on a good day when nobody could ever lead on their network', () => {
+  it('still get acknowledged writes with a seed whose network would never let a leader be elected', () => {
     const scenario = clusterScenarios.find(({ name }) => name === 'archived') as ClusterScenario
     const { anomalies, counts } = runCluster({ seed: 1491, scenario })
     assert.deepEqual(anomalies, [])
     assert.ok((counts.get('clients: acknowledged batches') ?? 0) > 0)
   })
 
-  it('have names of their own', () => {
+  it('have unique names', () => {
     assert.equal(new Set(clusterScenarios.map(({ name }) => name)).size, clusterScenarios.length)
   })
 })

@@ -11,13 +11,13 @@ import { DisklessFixture } from './fixture.ts'
 
 const journalOf = ({ run }: DisklessFixture) => [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
 
-test('a frozen writer acknowledges nothing that the takeover has not found', async () => {
+test('a frozen leader of a diskless topic acknowledges no record that the takeover has missed', async () => {
   const scenario = disklessScenarios.find(({ name }) => name === 'nodes-stored-frozen')
   assert.ok(scenario !== undefined)
   await runUntil(scenario, ['frozen writers'], 2)
 })
 
-test('a store that is away during a takeover holds up the stored topic alone, and loses nothing', async () => {
+test('an object store outage during a takeover blocks only the diskless topic, and loses no records', async () => {
   using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await run.createTopic('replicated', 3, {})
@@ -37,7 +37,7 @@ test('a store that is away during a takeover holds up the stored topic alone, an
   assert.equal(await ground.valuesOf('stored'), 'ab')
 })
 
-test('a graceful stop uploads the segments that it seals, so that nobody waits for the takeover', async () => {
+test('a graceful stop uploads the segments that it seals, so that clients do not wait for a takeover', async () => {
   using ground = await DisklessFixture.start()
   const { run } = ground
   await ground.createStored('stored', 1)
@@ -80,7 +80,7 @@ test('a graceful stop leaves its segments to the takeover when the store does no
   assert.equal(await ground.valuesOf('stored'), 'ab')
 })
 
-test('batches that wait for the store fill a window and no more; then they are refused at once', async () => {
+test('batches that wait for the object store are limited in bytes, and further ones are refused at once', async () => {
   using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await run.createTopic('replicated', 3, {})
@@ -98,7 +98,7 @@ test('batches that wait for the store fill a window and no more; then they are r
   assert.equal(outcomes.filter(error => error === 'NONE').length, 15)
 })
 
-test('a takeover waits where an acknowledged object is missing, and names it', async () => {
+test('a takeover waits while an acknowledged journal object is missing, and its warning names the object', async () => {
   using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await ground.createStored('stored', 1)
@@ -115,7 +115,7 @@ test('a takeover waits where an acknowledged object is missing, and names it', a
   assert.equal(await ground.valuesOf('stored'), 'abcd')
 })
 
-test('the journal stays short, the cache is evicted, and a deleted topic leaves nothing but seals', async () => {
+test('a diskless journal stays short, the cache is evicted, and a deleted topic leaves only a journal seal', async () => {
   using ground = await DisklessFixture.start({
     sharedMs: 0,
     ackMs: 1,
@@ -151,7 +151,7 @@ test('the journal stays short, the cache is evicted, and a deleted topic leaves 
   assert.equal(run.metadata?.journals.records.size, 0)
 })
 
-test('a store whose "only if new" is not atomic gets no stored topic, and the feature level stays', async () => {
+test('a diskless topic is refused on a store without atomic conditional puts, and the feature level stays', async () => {
   using ground = await DisklessFixture.start()
   ground.bucket.overwrites = true
   const engine = ground.run.engines[0] as Engine
@@ -162,7 +162,7 @@ test('a store whose "only if new" is not atomic gets no stored topic, and the fe
   assert.ok(engine.node.metadata.featureLevel < 11)
 })
 
-test('a move does not wait for a repeated question, also where the next writer learns of it first', async () => {
+test('moving the leader of a diskless partition delays an append by less than 1.5 s', async () => {
   using ground = await DisklessFixture.start()
   await ground.createStored('stored', 1)
   for (let move = 0; move < 8; move++) {

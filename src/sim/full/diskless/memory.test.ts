@@ -43,7 +43,7 @@ for (const [what, folder] of [
   })
 }
 
-test('a slow put keeps the header of a batch that is stamped again, as for the next segment', async () => {
+test('a slow put keeps the original header of a batch that is given a new offset and epoch meanwhile', async () => {
   using ground = await DisklessFixture.start()
   await ground.createStored('stored', 1)
   const proceed = delayNextPut(ground, '/j/')

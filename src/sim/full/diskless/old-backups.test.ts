@@ -141,7 +141,7 @@ class BackedUp extends Cluster {
 }
 
 for (const [kind, configs] of Object.entries({ released, replicated, diskless })) {
-  test(`${kind} segments that were merged after the backup are back, with the transactions as of the backup`, async () => {
+  test(`a restore recovers ${kind} segments that were merged after the backup, with the backup's transactions`, async () => {
     using cluster = new BackedUp()
     await cluster.begin(configs)
     await cluster.write('aborted', '1', inTransaction(1))
@@ -175,7 +175,7 @@ for (const [kind, configs] of Object.entries({ released, replicated, diskless })
   })
 }
 
-test('before the store is taken over, health reports the missing offsets, and nothing is written or given up', async () => {
+test('until a restored cluster takes over the store, health reports missing offsets and the store is unchanged', async () => {
   using cluster = new BackedUp()
   const { run } = cluster
   await cluster.begin(released)
@@ -195,7 +195,7 @@ test('before the store is taken over, health reports the missing offsets, and no
   assert.equal(await cluster.whenHealthy(), 'a=1 b=1 c=1')
 })
 
-test('an object with the same offsets, epoch and length but other records is passed over', async () => {
+test('a restore ignores an object with the same offsets, epoch and length but different records', async () => {
   using cluster = new BackedUp()
   await cluster.begin(released)
   await cluster.segments('a', 'b', 'c')
@@ -213,7 +213,7 @@ test('an object with the same offsets, epoch and length but other records is pas
   assert.equal(await cluster.whenHealthy(), 'a=1 b=1 c=1')
 })
 
-test('if all disks are lost during the recovery, a restore that accepts losses gives up none of these records', async () => {
+test('if all disks are lost while merged records are being recovered, a restore that accepts losses keeps them', async () => {
   using cluster = new BackedUp()
   await cluster.begin(released)
   await cluster.segments('a', 'b', 'c')
@@ -231,7 +231,7 @@ test('if all disks are lost during the recovery, a restore that accepts losses g
   assert.match(await cluster.whenHealthy(), /^a=1 b=1 c=1/)
 })
 
-test('what retention has removed is reported, and can be given up', async () => {
+test('records that retention deleted after the backup are reported as missing, and the operator can give them up', async () => {
   using cluster = new BackedUp()
   await cluster.begin(released)
   await cluster.segments('a', 'b', 'c', 'd')
@@ -246,7 +246,7 @@ test('what retention has removed is reported, and can be given up', async () => 
 })
 
 for (const [kind, configs] of Object.entries({ released, diskless })) {
-  test(`of ${kind} segments that were compacted after the backup, only the removed records are given up`, async () => {
+  test(`for ${kind} segments that were compacted after the backup, only the removed records are given up`, async () => {
     using cluster = new BackedUp()
     await cluster.begin(configs)
     await cluster.segments('ab', 'cd', 'ef', 'g')
@@ -262,7 +262,7 @@ for (const [kind, configs] of Object.entries({ released, diskless })) {
   })
 }
 
-test('a consumer reaches the end of a log of which giving up has left only emptied segments', async () => {
+test('a consumer reaches the end of a log in which cluster give-up has left only empty segments', async () => {
   using cluster = new BackedUp()
   await cluster.begin(diskless)
   await cluster.segments('ab', 'cd')
@@ -283,7 +283,7 @@ test('a consumer reaches the end of a log of which giving up has left only empti
 })
 
 for (const seed of [1, 2]) {
-  test(`giving up hides no key of a compacted topic whose newest record is outside the listed ranges (${seed})`, async () => {
+  test(`cluster give-up keeps each compacted key whose newest record is outside the listed ranges (seed ${seed})`, async () => {
     using cluster = new BackedUp()
     const prng = new Prng(seed)
     const newest = new Map<string, number>()
@@ -320,7 +320,7 @@ for (const seed of [1, 2]) {
   })
 }
 
-test('aborted records stay hidden if they are left, and compaction has removed their marker', async () => {
+test('restored aborted records stay hidden even if compaction has removed their abort marker', async () => {
   using cluster = new BackedUp()
   await cluster.begin(released)
   await cluster.write('aborted', '1', inTransaction(1))
@@ -345,7 +345,7 @@ test('aborted records stay hidden if they are left, and compaction has removed t
 })
 
 for (const [kind, configs] of Object.entries({ released, replicated, diskless })) {
-  test(`a backup from before the erasure of a trim restores every untrimmed record of a ${kind} segment`, async () => {
+  test(`a backup from before trimmed records were erased restores every untrimmed record of a ${kind} segment`, async () => {
     using cluster = new BackedUp(8000)
     await cluster.begin(configs)
     await cluster.write('aborted', '1', inTransaction(1))
@@ -365,7 +365,7 @@ for (const [kind, configs] of Object.entries({ released, replicated, diskless })
   })
 }
 
-test('an erased segment is restored even if a transaction reaches into it from records that the backup has', async () => {
+test('an erased segment is restored even if it ends a transaction that began in records that the backup has', async () => {
   using cluster = new BackedUp(8000)
   await cluster.begin({ 'retention.ms': '-1' })
   await cluster.write('aborted', '1', inTransaction(1))

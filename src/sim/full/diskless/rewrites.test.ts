@@ -16,7 +16,7 @@ const compacted = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0
 
 const isClean = ({ cleanedTo, end }: Segment) => cleanedTo === end
 
-test('a stored topic is compacted, and a tombstone keeps its time across the loss of every disk', async () => {
+test('a diskless topic is compacted, and a tombstone keeps its expiry time across the loss of every disk', async () => {
   using cluster = new Cluster(true)
   await cluster.begin({
     ...compacted,
@@ -84,7 +84,7 @@ test('aborted records that were read before compaction removed them are not show
   assert.equal(await cluster.committed(), 'b=1')
 })
 
-test('the merger joins small segments and empties shared objects; transactions, producers and epochs stay', async () => {
+test('the merger joins small segments and empties shared objects, preserving transactions, producers and epochs', async () => {
   using cluster = new Cluster(false)
   await cluster.begin({ 'tidelog.flush': 'store' })
   for (let i = 0; i < 16; i++) {
@@ -126,7 +126,7 @@ test('the merger joins small segments and empties shared objects; transactions, 
   assert.deepEqual(cluster.partition.endOfEpoch(leaderEpoch), { epoch: leaderEpoch, endOffset: highWatermark })
 })
 
-test('a compacted topic moves to the store with tiered storage, and back to all its replicas without it', async () => {
+test('a compacted topic moves to the store when tiered storage is enabled, and back to all replicas when disabled', async () => {
   using cluster = new Cluster(false)
   await cluster.begin(compacted)
   for (const key of ['a', 'b', 'b']) {
@@ -177,7 +177,7 @@ test('merged segments of a tiered topic keep their replicas, so disabling tiered
   assert.equal(await cluster.committed(), shown)
 })
 
-test('segments that only the store has are merged there, and a node that was down drops its replicas', async () => {
+test('segments that are only in the store are merged there, and a node that was down drops its old replicas', async () => {
   using cluster = new Cluster(false)
   await cluster.begin(tiered)
   const shown = await writeSlowly(cluster)
@@ -194,7 +194,7 @@ test('segments that only the store has are merged there, and a node that was dow
   assert.equal(await cluster.committed(), shown)
 })
 
-test('a raised segment.ms merges old segments, and a restore finds their records and open transactions', async () => {
+test('raising segment.ms merges old segments, and a restore finds their records and open transactions', async () => {
   using cluster = new Cluster(false)
   await cluster.begin({ ...tiered, 'segment.ms': '3000' })
   await cluster.allowMerges()
@@ -259,7 +259,7 @@ test('a slow topic is compacted when it has many segments, although it does not 
 })
 
 for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
-  test(`a lost object does not hold up the merges of later segments ${kind} replicas`, async () => {
+  test(`a lost object does not block the merging of later segments ${kind} replicas`, async () => {
     using cluster = new Cluster(false)
     await cluster.begin({ ...tiered, 'local.retention.ms': local, 'tidelog.segment.records': '2' })
     for (const value of '12345') {
@@ -274,7 +274,7 @@ for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
 }
 
 for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
-  test(`a merge ${kind} replicas keeps a log start inside a segment, and the offsets of timestamps`, async () => {
+  test(`a merge ${kind} replicas preserves a log start offset inside a segment, and lookups by timestamp`, async () => {
     using cluster = new Cluster(false)
     await cluster.begin({ ...tiered, 'local.retention.ms': local, 'tidelog.segment.records': '6' })
     const times: number[] = []
@@ -295,7 +295,7 @@ for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
   })
 }
 
-test('a disk that rejoins after merges saves only the records whose offsets were given out again', async () => {
+test('a disk that rejoins after merges sets aside only the records whose offsets were reused', async () => {
   using cluster = new Cluster(false)
   const { run } = cluster
   await cluster.begin({ ...tiered, 'tidelog.segment.records': '2' }, 1)
@@ -325,7 +325,7 @@ test('a disk that rejoins after merges saves only the records whose offsets were
   assert.deepEqual(run.anomalies, [])
 })
 
-test('a disk that rejoins after an erasure saves the records whose offsets were given out again', async () => {
+test('a disk that rejoins after an erasure sets aside the records whose offsets were reused', async () => {
   using cluster = new Cluster(false, 4000)
   const { run } = cluster
   await cluster.begin({}, 1)

@@ -59,7 +59,7 @@ test('a topic that is being deleted does not hold up the restore of the others i
   assert.deepEqual((await restore(ground)).topics, [{ name: 'kept', restored: 2, missing: 0, isDiskless: true }])
 })
 
-test('a corrupt cache copy is no loss: readers retry, and get the records from the journal', async () => {
+test('a corrupt cache copy loses no records: readers retry, and get them from the journal', async () => {
   using ground = await DisklessFixture.start({ sharedMs: 0 }, 1 << 20)
   const { run } = ground
   await ground.createStored('stored', 1)
@@ -110,7 +110,7 @@ test('a cluster is not healthy while records wait for the object store or for a 
   assert.equal(await valuesOf(ground, 'stored'), 'abcd')
 })
 
-test('a node that was cut off reports no loss when another has taken over a journal and deleted it', async () => {
+test('a partitioned node reports no loss when another node has taken over its journal and deleted it', async () => {
   using ground = await DisklessFixture.start({ taskIntervalMs: 100 })
   const { run, bucket } = ground
   await ground.createStored('stored', 1)
@@ -137,7 +137,7 @@ test('a node that was cut off reports no loss when another has taken over a jour
   assert.deepEqual([run.machine(nodeId).storeProblems, await valuesOf(ground, 'stored')], [[], 'ab'])
 })
 
-test('with --accept-data-loss a takeover ends the partition before the missing object, and it takes records again', async () => {
+test('with --accept-data-loss a takeover truncates the partition at a missing object, and appends resume', async () => {
   using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await ground.createStored('stored', 1)
@@ -179,7 +179,7 @@ test('nodes that start from old backups write no shared object, which could repl
   assert.equal(await valuesOf(ground, 'stored'), 'abcd')
 })
 
-test('the replication factor of a stored topic keeps no node from draining, and a recovery gives up none of it', async () => {
+test('the replication factor of a diskless topic blocks no drain, and a recovery gives up none of its records', async () => {
   using ground = await DisklessFixture.start()
   const { run } = ground
   const drain = () => {
@@ -199,7 +199,7 @@ test('the replication factor of a stored topic keeps no node from draining, and 
   assert.match(drain() ?? '', /replicas of changed;/)
 })
 
-test('a node with another store acknowledges nothing, and takes over no journal', async () => {
+test('a node with the wrong object store acknowledges nothing, and takes over no journal', async () => {
   using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await createAt(ground, 'stored', 2 as NodeId)

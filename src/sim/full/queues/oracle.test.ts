@@ -29,7 +29,7 @@ function findings(seen: Partial<QueueOracle>, letters: Letter[] = []): string[] 
   return [...oracle.violations(log, letters)].map(({ kind }) => kind)
 }
 
-test('a key is free without a dead letter only if its job died before a restore', () => {
+test('the queue oracle lets a key move on without a dead letter only if its job died before a restore', () => {
   const after = (first: Delivery, lettersLostMs: number) =>
     findings({ deliveries: [first, delivery(1, 20, 'accept')], lettersLostMs })
   assert.deepEqual(after(delivery(0, 10, 'reject'), 30), [])
@@ -38,14 +38,14 @@ test('a key is free without a dead letter only if its job died before a restore'
   assert.deepEqual(after(delivery(0, 10, 'release', 2), 30), ['key out of order'])
 })
 
-test('a cancellation frees the key of its own job, which is then not delivered', () => {
+test("the queue oracle lets a cancellation free its job's key, and reports a delivery of the cancelled job", () => {
   const cancelled = (offset: number) =>
     findings({ deliveries: [delivery(1, 20, 'accept')], cancellations: [{ partition: 0, offset, confirmedMs: 10 }] })
   assert.deepEqual(cancelled(0), [])
   assert.deepEqual(cancelled(1), ['cancelled job delivered', 'key out of order'])
 })
 
-test('a retry of dead letters brings back only a dead job, and not before it began', () => {
+test('the queue oracle accepts a redelivery after a retry only for a dead job, and only once the retry has begun', () => {
   const again = (type: End['type'], beganMs: number) =>
     findings(
       {

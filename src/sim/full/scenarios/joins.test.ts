@@ -16,7 +16,7 @@ test('nodes join under faults, and are found at new addresses', async () => {
   for (const scenario of joinScenarios) await runUntil(scenario, wanted[scenario.name]!)
 })
 
-test('the id of a running node is refused, and that changes nothing', async () => {
+test('a join with the id of a running node is refused, and changes no metadata', async () => {
   const run = new NodesRun(1, { isUnhurried: true })
   await run.begin(true)
   const joiner = new Joiner(run, 2 as NodeId)

@@ -19,6 +19,6 @@ test('three nodes shrink to one', async () => {
   assert.equal((await countsOf('nodes-shrink-to-one'))('nodes removed'), 2)
 })
 
-test('nodes are drained and removed under all features', async () => {
+test('nodes are drained and removed while all features are in use', async () => {
   await countsOf('nodes-drain', 'nodes removed')
 })

@@ -2,7 +2,7 @@ import { test } from 'node:test'
 import { runUntil } from '../testing/seeds.ts'
 import { queueScenarios } from './queues.ts'
 
-test("a queue keeps its promises under faults and an operator's actions", async () => {
+test("a queue keeps its guarantees under faults and an operator's actions", async () => {
   const scenario = queueScenarios.find(({ name }) => name === 'queues-operator')!
   const wanted = ['later deliveries', 'delayed deliveries', 'dead jobs retried', 'acknowledged by share consumers']
   await runUntil(
@@ -12,7 +12,7 @@ test("a queue keeps its promises under faults and an operator's actions", async 
   )
 })
 
-test('ids, replacements and results keep their promises under faults', async () => {
+test('job ids, replacements and results keep their guarantees under faults', async () => {
   const scenario = queueScenarios.find(({ name }) => name === 'queues-handles')!
   await runUntil(
     scenario,

@@ -13,7 +13,7 @@ test('with three racks, less than 1 % of the fetched bytes cross racks', async (
   assert.ok(across < within / 100, `${across} bytes across racks, ${within} within`)
 })
 
-test('under faults, followers serve what the leader would, and send consumers back', async () => {
+test('under faults, followers serve the same records as the leader, and redirect consumers back to it', async () => {
   const wanted = ['records from followers', 'committed records from followers', 'sent back']
   await runUntil(
     faulty!,

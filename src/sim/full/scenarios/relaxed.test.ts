@@ -11,7 +11,7 @@ import { runUntil } from '../testing/seeds.ts'
 import { Transactions } from '../transactions.ts'
 import { relaxedCrashes } from './relaxed.ts'
 
-test('relaxed topics fail over after power losses that take their last records, and transactions stay whole', async () => {
+test('relaxed topics fail over after power losses that lose their last records, and transactions stay atomic', async () => {
   await runUntil(relaxedCrashes, ['ledger: records lost', 'changes to tidelog.flush=sync'], 15)
 })
 
