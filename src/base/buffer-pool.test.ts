@@ -4,8 +4,8 @@ import { BufferPool, pooledUnder } from './buffer-pool.ts'
 
 const kib = 1024
 
-describe('a pool of buffers', () => {
-  it('uses memory again, and overwrites it before that where a test asks for it', () => {
+describe('a buffer pool', () => {
+  it('reuses a returned buffer, and overwrites it first if a test asks for that', () => {
     const pool = new BufferPool(1024 * kib, true)
     const first = pool.take(100 * kib)
     first.bytes.fill(1)
@@ -15,7 +15,7 @@ describe('a pool of buffers', () => {
     assert.equal(pool.take(120 * kib), first, 'one that fits, though it was taken for less')
   })
 
-  it('leaves a buffer alone until each of its holders has given it back, and no longer', () => {
+  it('reuses a buffer only after all its holders have returned it', () => {
     const pool = new BufferPool(1024 * kib, true)
     const buffer = pool.take(20 * kib)
     buffer.bytes.fill(1)
@@ -29,7 +29,7 @@ describe('a pool of buffers', () => {
     assert.equal(pooledUnder(Buffer.alloc(5)), undefined)
   })
 
-  it('keeps so many idle bytes, those that were used last', () => {
+  it('limits its idle bytes, and keeps the most recently used buffers', () => {
     const pool = new BufferPool(64 * kib)
     const taken = Array.from({ length: 6 }, () => pool.take(16 * kib))
     assert.equal(pool.lentBytes, 6 * 16 * kib)
@@ -48,13 +48,13 @@ describe('a pool of buffers', () => {
     assert.equal(pool.take(50 * kib), large)
   })
 
-  it('is given nothing twice', () => {
+  it('throws if a buffer is returned twice', () => {
     const buffer = new BufferPool(1024 * kib).take(1)
     buffer.giveBack()
     assert.throws(() => buffer.giveBack(), /given back once/)
   })
 
-  it('makes very large buffers to measure, and lets them go', () => {
+  it('allocates very large buffers at their exact size, and frees them on return', () => {
     const pool = new BufferPool(64 << 20)
     const buffer = pool.take(5_000_000)
     assert.equal(buffer.bytes.length, 5_000_000)

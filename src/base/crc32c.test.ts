@@ -4,21 +4,21 @@ import { crc32c as nativeCrc32c } from '@node-rs/crc32'
 import { crc32c, crc32cShort, joinCrc32c } from './crc32c.ts'
 import { Prng } from './prng.ts'
 
-test('the check value of the algorithm', () => {
+test('every CRC-32C routine gives the standard check value', () => {
   const digits = Buffer.from('123456789')
   assert.equal(crc32c(digits), 0xe3069283)
   assert.equal(crc32cShort(digits), 0xe3069283)
   assert.equal(nativeCrc32c(digits), 0xe3069283)
 })
 
-test('known values: nothing, zeros, ones, counting up (RFC 3720, B.4)', () => {
+test('CRC-32C matches the test vectors of RFC 3720, B.4', () => {
   assert.equal(crc32c(Buffer.alloc(0)), 0)
   assert.equal(crc32c(Buffer.alloc(32)), 0x8a9136aa)
   assert.equal(crc32c(Buffer.alloc(32, 0xff)), 0x62a8ab43)
   assert.equal(crc32c(Buffer.from(Array.from({ length: 32 }, (_, i) => i))), 0x46dd794e)
 })
 
-test('the native and the portable routine agree at every length, on both sides of the border between them', () => {
+test('the native and portable CRC-32C routines agree at every length up to 700 bytes', () => {
   const prng = new Prng(1)
   for (let length = 0; length <= 700; length++) {
     const bytes = prng.bytes(length)
@@ -28,7 +28,7 @@ test('the native and the portable routine agree at every length, on both sides o
   }
 })
 
-test('a sum may be taken in parts, and of unaligned views', () => {
+test('a checksum can be computed in parts, and over unaligned views', () => {
   const prng = new Prng(2)
   const bytes = prng.bytes(5000)
   const whole = nativeCrc32c(bytes, 0)
@@ -40,7 +40,7 @@ test('a sum may be taken in parts, and of unaligned views', () => {
   }
 })
 
-test('sums of two stretches make that of both', () => {
+test('the checksums of two adjacent ranges combine into the checksum of both', () => {
   const prng = new Prng(4)
   const bytes = prng.bytes(70_000)
   for (const length of [0, 1, 2, 3, 255, 256, 65_536, ...Array.from({ length: 100 }, () => prng.between(0, 70_000))]) {
@@ -49,7 +49,7 @@ test('sums of two stretches make that of both', () => {
   }
 })
 
-test('a flipped bit changes the sum', () => {
+test('any flipped bit changes the checksum', () => {
   const prng = new Prng(3)
   const bytes = prng.bytes(200)
   const sum = crc32c(bytes)

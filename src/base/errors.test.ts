@@ -8,7 +8,7 @@ function unnamed(errno: number): Error {
   return Object.assign(new Error(`${text}: ${text}, write`), { code: text, errno, syscall: 'write' })
 }
 
-test('a quota that is used up is a full disk, though Node has no name for it', () => {
+test('an exceeded disk quota (EDQUOT) counts as a full disk, although Node has no name for it', () => {
   // Linux; macOS and the BSDs.
   for (const errno of [-122, -69]) {
     assert.equal(systemCode(unnamed(errno)), 'EDQUOT')
@@ -18,7 +18,7 @@ test('a quota that is used up is a full disk, though Node has no name for it', (
   assert.ok(!isTransient(unnamed(-9999)))
 })
 
-test('codes of this program are not those of the system', () => {
+test('error codes of tidelog and of Node are not mistaken for system error codes', () => {
   assert.equal(systemCode(new TidelogError('DISK_FULL', 'no room')), null)
   assert.ok(isDiskFull(new TidelogError('DISK_FULL', 'no room')))
   assert.equal(systemCode(Object.assign(new Error('x'), { code: 'ERR_INVALID_ARG_TYPE' })), null)

@@ -8,7 +8,7 @@ const mib = 1 << 20
 describe('the memory budget', () => {
   afterEach(() => setMemoryLimit(0))
 
-  it('leaves the program its part of the limit when all buffers are full', () => {
+  it('leaves part of the memory limit to the rest of the process when all buffers are full', () => {
     for (const [limit, forBuffers] of [
       [256, 128],
       [1024, 800],
@@ -21,14 +21,14 @@ describe('the memory budget', () => {
     }
   })
 
-  it('changes no size without a limit, or with a large one', () => {
+  it('does not reduce a buffer size if there is no limit, or a large one', () => {
     for (const limit of [0, 2 ** 36, 2 ** 64]) {
       setMemoryLimit(limit)
       assert.equal(withinBudget('journal', 128 * mib), 128 * mib)
     }
   })
 
-  it('bounds what a pool keeps, also one that was made before the limit was known', () => {
+  it('limits the idle bytes of a pool, also one that was created before the limit was set', () => {
     const pool = new BufferPool(16 * mib)
     setMemoryLimit(256 * mib)
     for (const buffer of Array.from({ length: 8 }, () => pool.take(mib))) buffer.giveBack()

@@ -4,7 +4,7 @@ import kafkajs from 'kafkajs'
 import { murmur2, partitionOfKey } from './murmur2.ts'
 import fc from './testing/fast-check.ts'
 
-test('hashes are those of the Java client', () => {
+test('murmur2 gives the same hashes as the Java client', () => {
   const known: readonly (readonly [string, number])[] = [
     ['21', -973932308],
     ['foobar', -790332482],
@@ -16,7 +16,7 @@ test('hashes are those of the Java client', () => {
   for (const [text, hash] of known) assert.equal(murmur2(Buffer.from(text)), hash, text)
 })
 
-test('any key lies where another client looks for it', () => {
+test('every key maps to the same partition as in the default partitioner of KafkaJS', () => {
   const partitioner = kafkajs.Partitioners.DefaultPartitioner()
   const partitionMetadata = Array.from({ length: 7 }, (_, partitionId) => ({
     partitionErrorCode: 0,

@@ -16,7 +16,7 @@ const patterns = fc
 const choices = fc.array(patterns, { minLength: 1, maxLength: 3 }).map(parts => parts.join('|'))
 const texts = fc.string({ unit: fc.constantFrom('a', 'b', 'c', '.', '1', '\n'), maxLength: 8 })
 
-test("a whole text matches as by JavaScript's own patterns", () => {
+test('a name pattern matches whole names exactly as a JavaScript regular expression does', () => {
   fc.assert(
     fc.property(choices, texts, (source, text) => {
       assert.equal(compiled(source)?.matches(text), new RegExp(`^(?:${source})$`).test(text), `${source} ${text}`)
@@ -25,7 +25,7 @@ test("a whole text matches as by JavaScript's own patterns", () => {
   )
 })
 
-test('anchors at the ends change nothing', () => {
+test('a name pattern may have ^ and $ at its ends', () => {
   const pattern = compiled('^orders-.*$')
   assert.deepEqual(
     ['orders-1', 'my-orders-1', 'orders'].map(text => pattern?.matches(text)),
@@ -53,6 +53,6 @@ test('a pattern that is invalid or too large is refused', () => {
   assert.equal(compiled('(((a{100}){100}){100})'), null)
 })
 
-test('a pattern that others take for ever to match takes no time', () => {
+test('a pattern that causes catastrophic backtracking in other engines finishes on a long name', () => {
   assert.equal(compiled('(a+)+b')?.matches('a'.repeat(20_000)), false)
 })

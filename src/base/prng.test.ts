@@ -6,21 +6,21 @@ function draws(prng: Prng, count: number): number[] {
   return Array.from({ length: count }, () => prng.uint32())
 }
 
-test('a seed twice gives the same run', () => {
+test('the same seed gives the same random sequence', () => {
   assert.deepEqual(draws(new Prng(42), 1000), draws(new Prng(42), 1000))
   assert.deepEqual(new Prng(42).bytes(100), new Prng(42).bytes(100))
 })
 
-test('neighbouring seeds, and seeds that differ only above 32 bits, give different runs', () => {
+test('neighbouring seeds, and seeds that differ only above 32 bits, give different sequences', () => {
   const runs = [0, 1, 2, 0x1_0000_0000, 0x1_0000_0001].map(seed => draws(new Prng(seed), 8).join())
   assert.equal(new Set(runs).size, runs.length)
 })
 
-test('the same values on every machine and for ever, as recorded seeds depend on them', () => {
+test('a seed gives fixed values on every machine, because recorded seeds depend on them', () => {
   assert.deepEqual(draws(new Prng(7), 4), [100587536, 2849664703, 2976894644, 2427842431])
 })
 
-test('draws stay in their range and reach both ends', () => {
+test('random numbers stay in their range and reach both ends of it', () => {
   const prng = new Prng(5)
   const seen = new Set<number>()
   for (let i = 0; i < 2000; i++) {
@@ -31,7 +31,7 @@ test('draws stay in their range and reach both ends', () => {
   assert.deepEqual([...seen].sort(), [3, 4, 5, 6, 7, 8])
 })
 
-test('chances and bits come out even', () => {
+test('chance() and each random bit have the expected frequency', () => {
   const prng = new Prng(6)
   const count = 100_000
   let hits = 0
@@ -45,7 +45,7 @@ test('chances and bits come out even', () => {
   for (const [bit, sum] of ones.entries()) assert.ok(Math.abs(sum / count - 0.5) < 0.01, `bit ${bit}: ${sum / count}`)
 })
 
-test('a fork is a stream of its own: draws from it do not shift its parent', () => {
+test("a forked generator is independent: drawing from it does not change its parent's sequence", () => {
   const one = new Prng(8)
   const other = new Prng(8)
   const fork = one.fork()
@@ -56,7 +56,7 @@ test('a fork is a stream of its own: draws from it do not shift its parent', () 
   assert.notDeepEqual(parent, taken)
 })
 
-test('picking needs something to pick from', () => {
+test('picking from an empty list throws', () => {
   assert.throws(() => new Prng(1).pick([]), RangeError)
   assert.equal(new Prng(1).pick(['only']), 'only')
 })

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ResourceStack } from './resource-stack.ts'
 
-describe('what was opened', () => {
-  it('is closed in the reverse order, whatever fails, and by its last owner only', async () => {
+describe('a resource stack', () => {
+  it('closes its resources once, in reverse order, despite failures, and not after they were moved', async () => {
     const closed: string[] = []
     const opened = new ResourceStack()
     opened.defer(() => closed.push('first'))

@@ -38,7 +38,7 @@ test('the length of a rope is that of its bytes', () => {
   fc.assert(fc.property(ropes, rope => rope.length === joined(rope).length))
 })
 
-test('a cursor cuts the same bytes as a buffer does, in any order', () => {
+test('a rope cursor returns the same slices as a buffer, in any order of access', () => {
   fc.assert(
     fc.property(ropes, fc.array(fc.tuple(fc.nat(), fc.nat())), (rope, pairs) => {
       const cursor = new RopeCursor(rope)
@@ -54,7 +54,7 @@ test('a cursor cuts the same bytes as a buffer does, in any order', () => {
   )
 })
 
-test('flattening joins', () => {
+test('flattening a rope concatenates its chunks', () => {
   fc.assert(fc.property(ropes, rope => flattenRope(rope).equals(joined(rope))))
 })
 
@@ -63,7 +63,7 @@ test('flattening one chunk copies nothing', () => {
   assert.equal(flattenRope(ropeOf(only)), only)
 })
 
-test('neighbours in memory become one chunk, and nothing else does', () => {
+test('only chunks that are adjacent in memory are merged into one', () => {
   const memory = Buffer.from('low tide, high tide')
   const at = (from: number, to: number) => memory.subarray(from, to)
   const chunks = [at(0, 3), at(3, 3), at(3, 8), at(9, 10), at(10, 14), Buffer.from('!'), at(0, 3)]
@@ -73,7 +73,7 @@ test('neighbours in memory become one chunk, and nothing else does', () => {
   fc.assert(fc.property(ropes, ({ chunks }) => Buffer.concat(joinNeighbours(chunks)).equals(Buffer.concat(chunks))))
 })
 
-test('a slice has the bytes of the range', () => {
+test('a slice of a rope has the bytes of its range', () => {
   fc.assert(
     fc.property(ranges, ({ rope, from, to }) => {
       const slice = sliceRope(rope, from, to)
@@ -89,7 +89,7 @@ test('a slice is a view: a write through it shows in the rope', () => {
   assert.equal(joined(rope).toString(), 'abXYZf')
 })
 
-test('a peek has the bytes of the range', () => {
+test('peeking into a rope returns the bytes of the range', () => {
   fc.assert(
     fc.property(ranges, ({ rope, from, to }) => peekRope(rope, from, to).equals(joined(rope).subarray(from, to))),
   )
@@ -105,7 +105,7 @@ test('joining ropes joins their bytes', () => {
   )
 })
 
-test('a stamp overwrites its range and nothing else', () => {
+test('writing into a rope overwrites its range and nothing else', () => {
   fc.assert(
     fc.property(ranges, fc.nat(255), ({ rope, from, to }, fill) => {
       const own = ropeFrom(rope.chunks.map(bytes => Buffer.from(bytes)))
@@ -116,7 +116,7 @@ test('a stamp overwrites its range and nothing else', () => {
   )
 })
 
-test('the checksum of a range is that of its bytes, and goes on from the one before', () => {
+test("the checksum of a rope's range is that of its bytes, and can continue an earlier checksum", () => {
   fc.assert(
     fc.property(ranges, ({ rope, from, to }) => {
       const bytes = joined(rope)
@@ -126,7 +126,7 @@ test('the checksum of a range is that of its bytes, and goes on from the one bef
   )
 })
 
-test('a range outside the rope is a fault of the program', () => {
+test('a range outside the rope violates an invariant', () => {
   const rope = ropeOf(Buffer.from('abc'))
   for (const [from, to] of [
     [-1, 2],

@@ -10,39 +10,39 @@ function decoded(bytes: Buffer, size = bytes.length): string {
   return Buffer.concat([...parts, decoder.end()]).toString()
 }
 
-describe('text', () => {
+describe('the streaming text decoder', () => {
   const text = 'id,name\r\n1,Zoë 🌊\r\n'
   const swapped = (bytes: Buffer) => Buffer.from(bytes).swap16()
   const saved: Readonly<Record<string, Buffer>> = {
     'UTF-8': Buffer.from(text),
-    'UTF-8 with a mark': Buffer.from(`\ufeff${text}`),
-    'UTF-16': Buffer.from(text, 'utf16le'),
-    'UTF-16 with a mark': Buffer.from(`\ufeff${text}`, 'utf16le'),
-    'UTF-16, the other way round': swapped(Buffer.from(text, 'utf16le')),
-    'UTF-16, the other way round, with a mark': swapped(Buffer.from(`\ufeff${text}`, 'utf16le')),
+    'UTF-8 with a byte-order mark': Buffer.from(`\ufeff${text}`),
+    'UTF-16LE': Buffer.from(text, 'utf16le'),
+    'UTF-16LE with a byte-order mark': Buffer.from(`\ufeff${text}`, 'utf16le'),
+    'UTF-16BE': swapped(Buffer.from(text, 'utf16le')),
+    'UTF-16BE with a byte-order mark': swapped(Buffer.from(`\ufeff${text}`, 'utf16le')),
   }
   for (const [name, bytes] of Object.entries(saved)) {
-    it(`of ${name} is the same in any pieces`, () => {
+    it(`decodes ${name} in any chunking`, () => {
       for (const size of [1, 2, 3, 5, bytes.length]) assert.equal(decoded(bytes, size), text)
     })
   }
 
-  it('of no or few bytes is what it is', () => {
+  it('decodes empty and very short input', () => {
     for (const short of ['', 'a', '\n', 'ab', 'a\n']) assert.equal(decoded(Buffer.from(short), 1), short)
     assert.equal(decoded(Buffer.from([0xef, 0xbb, 0xbf])), '')
   })
 
-  it('is not kept back: a short line is out before the next comes', () => {
+  it('returns a short line at once, without waiting for more input', () => {
     assert.equal(new Utf8Decoder().push(Buffer.from('a\n')).toString(), 'a\n')
   })
 
-  it('of other encodings, and bytes of any kind, go through', () => {
+  it('passes bytes of other encodings through unchanged', () => {
     const latin1 = Buffer.from('Zo\xeb\n', 'latin1')
     const decoder = new Utf8Decoder()
     assert.deepEqual(Buffer.concat([decoder.push(latin1), decoder.end()]), latin1)
   })
 
-  it('that is no UTF-16 though it begins so is told apart', () => {
+  it('throws for invalid UTF-16 after a UTF-16 byte-order mark', () => {
     assert.throws(() => decoded(Buffer.from([0xff, 0xfe, 0x41, 0x00, 0x00, 0xdc, 0x41, 0x00])), InvalidUtf16Error)
     assert.throws(() => decoded(Buffer.from([0xff, 0xfe, 0x41, 0x00, 0x41])), InvalidUtf16Error, 'half a character')
   })

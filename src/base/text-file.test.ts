@@ -6,24 +6,24 @@ const text = 'name=Zoë\nsecond=✓ 🌊\n'
 const little = Buffer.from(text, 'utf16le')
 const big = Buffer.from(little).swap16()
 
-describe('a text is read', () => {
+describe('a text file is decoded', () => {
   const files: Record<string, Buffer> = {
     'in UTF-8': Buffer.from(text),
     'in UTF-8 with a byte-order mark': Buffer.from(`\ufeff${text}`),
-    'in UTF-16': Buffer.concat([Buffer.from([0xff, 0xfe]), little]),
-    'in UTF-16 with its bytes swapped': Buffer.concat([Buffer.from([0xfe, 0xff]), big]),
-    'in UTF-16 without a mark': little,
-    'in swapped UTF-16 without a mark': big,
+    'in UTF-16LE with a byte-order mark': Buffer.concat([Buffer.from([0xff, 0xfe]), little]),
+    'in UTF-16BE with a byte-order mark': Buffer.concat([Buffer.from([0xfe, 0xff]), big]),
+    'in UTF-16LE without a byte-order mark': little,
+    'in UTF-16BE without a byte-order mark': big,
   }
   for (const [name, bytes] of Object.entries(files)) it(name, () => assert.equal(decodeText(bytes), text))
 
-  it('when there is none', () => assert.equal(decodeText(Buffer.alloc(0)), ''))
+  it('when it is empty', () => assert.equal(decodeText(Buffer.alloc(0)), ''))
 })
 
-it('bytes of another encoding are marked, so that nobody takes them for text', () => {
+it('bytes of another encoding are decoded as a marker for unreadable text', () => {
   assert.equal(decodeText(Buffer.from('Zoë', 'latin1')), `Zo${unreadable}`)
 })
 
-it('lines end as on any system', () => {
+it('lines are split at LF, CRLF and CR', () => {
   assert.deepEqual(splitLines('a\nb\r\nc\rd\n\ne'), ['a', 'b', 'c', 'd', '', 'e'])
 })
