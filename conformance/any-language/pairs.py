@@ -102,7 +102,7 @@ def test_gives_up_at_the_first_error(tidelog: Broker, is_correct: bool) -> None:
 def test_relies_on_an_order_across_partitions(tidelog: Broker, is_correct: bool) -> None:
     tidelog.create_topic("in", partitions=2)
     seen: list[bytes] = []
-    with closing(consumer_of(tidelog, **{"fetch.wait.max.ms": 10})) as consumer:
+    with closing(consumer_of(tidelog, "classic", **{"fetch.wait.max.ms": 10})) as consumer:
         consumer.subscribe(["in"])
         tidelog.produce("in", b"1", partition=0)
         consume(consumer, lambda message: seen.append(message.value() or b""), lambda: bool(consumer.assignment()))
@@ -124,7 +124,7 @@ def test_commits_outside_its_transaction(tidelog: Broker, is_correct: bool) -> N
     producer = producer_of(tidelog, **{"transactional.id": "copier"})
     producer.init_transactions()
     copied: set[bytes | None] = set()
-    with closing(consumer_of(tidelog, **{"enable.auto.commit": False})) as consumer:
+    with closing(consumer_of(tidelog, "classic", **{"enable.auto.commit": False})) as consumer:
 
         def copy(message: Message) -> None:
             producer.begin_transaction()
