@@ -29,6 +29,12 @@ const cache = new Map<string, Parsed>()
 const cachedLengthMax = Math.min(getHeapStatistics().heap_size_limit / 120, limits.schemaLength * 4)
 let cachedLength = 0
 const hashes = new WeakMap<SchemaSource, string>()
+/**
+ * One cursor stays alive between jobs. A forced garbage collection otherwise frees the hidden class of cursors, and V8
+ * discards the optimised code of all decoders with it.
+ */
+const kept: Cursor[] = []
+const noBytes = Buffer.alloc(0)
 
 /** Returns the decoded value, or the reason why the bytes cannot become columns. */
 export function decode(source: SchemaSource, bytes: Buffer): Decoded | string {
@@ -44,6 +50,9 @@ export function decode(source: SchemaSource, bytes: Buffer): Decoded | string {
     return value === null && problem !== null ? problem : { decoder, value, typeName, hasMore, problem }
   } catch (error) {
     return inField(cursor.path, asError(error).message)
+  } finally {
+    cursor.bytes = noBytes
+    kept[0] = cursor
   }
 }
 

@@ -27,6 +27,13 @@ function accept(cursor: Cursor, byte: number): boolean {
   return true
 }
 
+export function acceptBytes(cursor: Cursor, expected: Buffer): boolean {
+  const { bytes, at } = cursor
+  for (let i = 0; i < expected.length; i++) if (bytes[at + i] !== expected[i]) return false
+  cursor.at += expected.length
+  return true
+}
+
 function each(cursor: Cursor, end: number, read: () => void): void {
   cursor.at++
   if (accept(cursor, end)) return
@@ -37,10 +44,18 @@ function each(cursor: Cursor, end: number, read: () => void): void {
 
 export const eachItem = (cursor: Cursor, read: () => void): void => each(cursor, code(']'), read)
 
-export const eachMember = (cursor: Cursor, read: (name: string) => void): void =>
+/** A member's name, and that name as JSON. */
+export interface KnownName {
+  readonly name: string
+  readonly json: Buffer
+}
+
+/** `guess` gives the name that probably comes next, because comparing bytes costs far less than making a string. */
+export const eachMember = (cursor: Cursor, read: (name: string) => void, guess?: () => KnownName | undefined): void =>
   each(cursor, code('}'), () => {
     if (kindAt(cursor) !== 'string') throw notJson()
-    const name = stringAt(cursor).toString()
+    const likely = guess?.()
+    const name = likely !== undefined && acceptBytes(cursor, likely.json) ? likely.name : stringAt(cursor).toString()
     if (!accept(cursor, colon)) throw notJson()
     read(name)
   })
@@ -68,13 +83,42 @@ export function stringAt(cursor: Cursor): Buffer | string {
 export const wellFormed = (cursor: Cursor, text: Buffer | string): Buffer | string | null =>
   typeof text !== 'string' || text.isWellFormed() ? text : cursor.misfit('a string has half of a surrogate pair')
 
+const [minus, point, zero, closingBrace] = [...'-.0}'].map(code) as [number, number, number, number]
+const literals = ['true', 'false', 'null'].map(name => ({ name, json: Buffer.from(name) }))
+const isPart = (byte = 0) => byte > space && byte !== comma && (byte | 0x20) !== closingBrace
+
+/**
+ * Reads a number of at most 15 digits without an exponent. Such digits and their power of ten are exact doubles, so
+ * their quotient is rounded as `Number` would round it. Returns null, and reads nothing, for any other token.
+ */
+function shortNumberAt(cursor: Cursor, allowsFraction: boolean): number | null {
+  const { bytes } = cursor
+  const first = cursor.at + Number(bytes[cursor.at] === minus)
+  let [at, digits, scale] = [first, 0, 0]
+  for (; isPart(bytes[at]); at++) {
+    const digit = bytes[at]! - zero
+    if (bytes[at] === point && allowsFraction && scale === 0 && at > first) scale = 1
+    else if (digit < 0 || digit > 9 || at - first >= 15 || (scale === 0 && at > first && digits === 0)) return null
+    else {
+      digits = digits * 10 + digit
+      scale *= 10
+    }
+  }
+  if (at === first || scale === 1) return null
+  const value = (first > cursor.at ? -digits : digits) / (scale || 1)
+  cursor.at = at
+  return value
+}
+
 /** A number, `true`, `false` or `null`. */
 export function wordAt(cursor: Cursor): string {
+  for (const { name, json } of literals) {
+    if (!isPart(cursor.bytes[cursor.at + json.length]) && acceptBytes(cursor, json)) return name
+  }
   const { bytes, at: start } = cursor
-  const isPart = (byte = 0) => byte > space && byte !== comma && (byte | 0x20) !== code('}')
   while (isPart(bytes[cursor.at])) cursor.at++
   const word = bytes.toString('latin1', start, cursor.at)
-  if (word !== 'true' && word !== 'false' && word !== 'null' && !number.test(word)) throw notJson()
+  if (!number.test(word)) throw notJson()
   return word
 }
 
@@ -88,9 +132,9 @@ function digitsOf(word: string): { sign: string; digits: string; power: number }
 }
 
 export function longAt(cursor: Cursor): number | bigint | null {
-  const word = wordAt(cursor)
-  if (/^-?\d{1,15}$/.test(word)) return Number(word)
-  const { sign, digits, power } = digitsOf(word)
+  const short = shortNumberAt(cursor, false)
+  if (short !== null) return short
+  const { sign, digits, power } = digitsOf(wordAt(cursor))
   if (power < 0) return cursor.misfit('an integer has a fraction')
   // The digits and the power are capped at 20, which already overflows an int64.
   return cursor.int64(BigInt(`${sign}0${digits.slice(0, 20)}`) * 10n ** BigInt(Math.min(power, 20)))
@@ -101,9 +145,11 @@ export function longAt(cursor: Cursor): number | bigint | null {
  * with as many digits as the record has.
  */
 export function doubleAt(cursor: Cursor): number | null {
+  const short = shortNumberAt(cursor, true)
+  if (short !== null) return short
   const word = wordAt(cursor)
   const value = Number(word)
-  if (word.length <= 15 && !/e/i.test(word)) return value
+  if (String(value) === word) return value
   const { digits, power } = digitsOf(word)
   const isSame = (printed: string) => digitsOf(printed).digits === digits && digitsOf(printed).power === power
   const length = Math.min(Math.max(digits.length, 1), 100)

@@ -6,6 +6,7 @@ import type { Scalar } from '../parquet/values.ts'
 import { isoTimestamp } from './conversions.ts'
 import { type Cursor, notUtf8 } from './cursor.ts'
 import {
+  acceptBytes,
   doubleAt,
   eachItem,
   eachMember,
@@ -21,6 +22,8 @@ import { type Decoder, listOf, mapOf, onlyNull, scalar, sizeCheck, structOf, typ
 type Reader = Decoder<Cursor>
 
 type Inner = (members: readonly { readonly owner: Rule; readonly rule: Rule }[]) => Reader
+
+const byteOrderMark = Buffer.from('\ufeff')
 
 const reader = (type: string, read: Reader['read']): Reader => ({ shape: scalar(type), read })
 
@@ -79,7 +82,7 @@ export function jsonDecoder(root: Rule, title: string | null): Reader {
     read(cursor) {
       cursor.typeName = title
       if (!isUtf8(cursor.bytes)) throw new Error(notUtf8)
-      if (cursor.bytes.toString('utf8', 0, 3) === '\ufeff') cursor.skip(3)
+      acceptBytes(cursor, byteOrderMark)
       const value = read(cursor)
       if (kindAt(cursor) !== 'end') throw new Error('the record has text after its last value')
       return value
@@ -157,17 +160,21 @@ function object(parts: readonly Rule[], inner: Inner): Reader {
   }
   const fields = [...declared].map(([name, members], at) => ({ name, at, ...inner(members) }))
   const byName = new Map(fields.map(field => [field.name, field]))
+  const names = fields.map(({ name }) => ({ name, json: Buffer.from(JSON.stringify(name)) }))
   return {
     shape: structOf(fields),
     read(cursor) {
       cursor.count(fields.length)
       const values: Value[] = fields.map(() => undefined)
-      eachMember(cursor, name => {
+      let next = 0
+      const readMember = (name: string) => {
         const field = byName.get(name)
         if (field === undefined || values[field.at] !== undefined) cursor.hasMore = true
-        if (field === undefined) skip(cursor, 0)
-        else values[field.at] = cursor.field(name, field.read)
-      })
+        if (field === undefined) return skip(cursor, 0)
+        values[field.at] = cursor.field(name, field.read)
+        next = field.at + 1
+      }
+      eachMember(cursor, readMember, () => names[next])
       return values
     },
   }
