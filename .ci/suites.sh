@@ -2,7 +2,7 @@
 # whatever became of those before it. The last lines of the output name what failed.
 set -u -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-export CI=true NO_COLOR=1 TEST_KAFKA_MESSAGES=required
+export CI=true NO_COLOR=1 TEST_KAFKA_MESSAGES=required TEST_HISTORY=required
 
 wanted=()
 # The folder in which results are kept, if any.
@@ -18,6 +18,13 @@ trap 'for each in ${begun[@]+"${begun[@]}"}; do kill "${each%% *}" 2>/dev/null; 
 # All suites are wanted unless the script has named some in `wanted`.
 is_wanted() {
   [ ${#wanted[@]} -eq 0 ] || [ "$1" = install ] || [[ " ${wanted[*]} " == *" $1 "* ]]
+}
+
+# want_part K/N: wants every Nth suite of the script, beginning with the Kth. N machines can so share its work.
+want_part() {
+  [[ ${1-} =~ ^([1-9][0-9]*)/([1-9][0-9]*)$ ]] || give_up 'a part is given as in --part 1/3'
+  mapfile -t wanted < <(awk '/^(suite|begin) /{ print $2 }' ".ci/${0##*/}" | sed -n "${BASH_REMATCH[1]}~${BASH_REMATCH[2]}p")
+  ((BASH_REMATCH[1] <= BASH_REMATCH[2] && ${#wanted[@]} > 0)) || give_up "there is no part $1"
 }
 
 # suite NAME MINUTES COMMAND...
@@ -41,13 +48,14 @@ suite() {
 begin() {
   local name=$1 minutes=$2
   shift 2
+  is_wanted "$name" || return 0
   timeout --kill-after=10s "${minutes}m" "$@" </dev/null >"$said/$name" 2>&1 &
   begun+=("$! $name $minutes")
 }
 
 finish() {
   local each pid name minutes status began
-  for each in "${begun[@]}"; do
+  for each in ${begun[@]+"${begun[@]}"}; do
     read -r pid name minutes <<<"$each"
     began=$SECONDS
     printf '\n=== %s (at most %s min), beside the suites above\n' "$name" "$minutes"

@@ -1,12 +1,34 @@
-/** Node's `spec` reporter, with the slowest files before the totals. */
+/** Node's `spec` reporter, with the slowest files before the totals. With `TEST_REPORT=brief`, it only counts passed tests. */
 import { relative } from 'node:path'
 import { Readable } from 'node:stream'
 import { spec, type TestEvent } from 'node:test/reporters'
 
 const filesShown = 10
+const testsPerLine = 250
 
 export default async function* report(events: AsyncIterable<TestEvent>): AsyncGenerator<unknown> {
-  yield* Readable.from(withSlowest(events)).compose(new spec())
+  const { TEST_REPORT } = process.env
+  const all = withSlowest(events)
+  yield* Readable.from(TEST_REPORT === 'brief' ? withoutPassed(all) : all).compose(new spec())
+}
+
+const printed = (message: string): TestEvent => ({ type: 'test:stdout', data: { file: '', message } })
+
+async function* withoutPassed(events: AsyncIterable<TestEvent>): AsyncGenerator<TestEvent> {
+  const titles: string[] = []
+  let passed = 0
+  for await (const event of events) {
+    if (event.type === 'test:start') titles.splice(event.data.nesting, titles.length, event.data.name)
+    else if (event.type === 'test:pass' && !event.data.skip && !event.data.todo) {
+      if (event.data.details.type !== 'suite' && ++passed % testsPerLine === 0)
+        yield printed(`${passed} tests passed, up to ${relative('.', event.data.file ?? '')}\n`)
+    } else if (event.type === 'test:pass' || event.type === 'test:fail') {
+      const name = [...titles.slice(0, event.data.nesting), event.data.name].join(' > ')
+      const data = { ...event.data, nesting: 0, name }
+      yield { type: 'test:start', data }
+      yield { ...event, data } as TestEvent
+    } else if (event.type !== 'test:diagnostic' || event.data.file === undefined) yield event
+  }
 }
 
 async function* withSlowest(events: AsyncIterable<TestEvent>): AsyncGenerator<TestEvent> {
@@ -20,6 +42,6 @@ async function* withSlowest(events: AsyncIterable<TestEvent>): AsyncGenerator<Te
     if (event.type !== 'test:plan' || event.data.nesting > 0 || tookMs.size < 2) continue
     const slowest = [...tookMs].sort(([, a], [, b]) => b - a).slice(0, filesShown)
     const lines = slowest.map(([file, ms]) => `${(ms / 1000).toFixed(1).padStart(7)} s  ${file}\n`)
-    yield { type: 'test:stdout', data: { file: '', message: `\nThe slowest files:\n${lines.join('')}\n` } }
+    yield printed(`\nThe slowest files:\n${lines.join('')}\n`)
   }
 }

@@ -82,6 +82,8 @@ const args = [
   ...options,
   ...groupsOf(files).map(group => entryOf(group, folder)),
 ]
-const runner = spawn(process.execPath, args, { stdio: 'inherit' })
+const isWholeSuite = words.length === 0 && suite in filesPerProcessMax
+const env = { TEST_REPORT: isWholeSuite ? 'brief' : 'full', ...process.env }
+const runner = spawn(process.execPath, args, { stdio: 'inherit', env })
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => runner.kill(signal))
 runner.on('exit', code => process.exit(code ?? 1))

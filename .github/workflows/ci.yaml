@@ -10,21 +10,47 @@ permissions:
 
 jobs:
   gate:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 40
-    # .ci/run installs Debian's packages, and the tests of failing disks mount file systems.
-    container:
-      image: node:24-bookworm
-      options: --init --privileged
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [1, 2, 3]
+    uses: ./.github/workflows/part.yaml
+    with:
+      script: run
+      part: ${{ matrix.part }}/3
+      minutes: 40
+
+  start:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { os: macos-15, node: 24 }
+          - { os: windows-2025, node: 24 }
+          - { os: ubuntu-24.04, node: 22 }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 15
+    defaults:
+      run:
+        shell: bash
     steps:
       - uses: actions/checkout@v5
         with:
-          # The tests of upgrades run earlier releases from the history.
-          fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-node@v5
         with:
-          go-version: stable
-          cache: false
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+          node-version: ${{ matrix.node }}
+          check-latest: true
+      - run: npm install
+      - name: Start a broker, and write and read a record
+        run: |
+          node --input-type=module <<'END'
+          import assert from 'node:assert/strict'
+          import { startBroker } from 'tidelog'
+          const broker = await startBroker({ storage: { dir: `${process.env.RUNNER_TEMP}/data` } })
+          await broker.createTopic('orders')
+          await broker.produce('orders', [{ value: 'first' }])
+          const records = await Array.fromAsync(broker.read('orders'))
+          await broker.close()
+          assert.deepEqual(records.map(({ value }) => String(value)), ['first'])
+          END

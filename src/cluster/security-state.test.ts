@@ -235,7 +235,7 @@ test('an ACL for a subnet matches only if it was added at its feature level, als
     apply({ do: 'changeAcls', removals: [], additions: [acl], matchesSubnets })
   const verdicts = () => {
     const restored = decodeMetadata(encodeMetadata(metadata))
-    assert.equal(restored.checksum, metadata.checksum)
+    assert.equal(restored.checksum(), metadata.checksum())
     return ['10.1.0.1', '10.2.0.1'].map(host => restored.security.acls.decide({ ...common, host }))
   }
   apply({ do: 'setFeatureLevel', level: 16 })

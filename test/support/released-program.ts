@@ -8,10 +8,13 @@ import { join } from 'node:path'
 import { unpack } from './archive.ts'
 import { root } from './source.ts'
 
-/** Why it cannot be had, for tests that are skipped without it; false where it can. */
+/** Why tests of this commit are skipped; false if the history has it. In CI, a missing commit is a failure. */
 export function isHistoryMissing(commit: string): string | false {
   const { status } = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root })
-  return status === 0 ? false : `needs git, and a checkout with the commit ${commit}`
+  const why = status === 0 ? false : `needs git, and a checkout with the commit ${commit}`
+  const { TEST_HISTORY } = process.env
+  if (why && TEST_HISTORY === 'required') throw new Error(`A test ${why}: run git fetch --unshallow.`)
+  return why
 }
 
 /** Why the suite `upgrades` skips this commit: it is missing, or `UPGRADE_FROM` selects another. Otherwise false. */

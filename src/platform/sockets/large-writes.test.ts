@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import * as net from 'node:net'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { ropeOf } from '../../base/rope.ts'
-import { noteSyncedWrite } from '../disk/single-records.ts'
+import { RecentActivity } from '../disk/recent-activity.ts'
 import { isLong, sendLong } from './large-writes.ts'
 
 describe('a large response', () => {
@@ -30,8 +30,7 @@ describe('a large response', () => {
     [', beside single records', 256 << 10],
   ] as const)
     it(`arrives complete, and is written to the socket in pieces${beside}`, async t => {
-      t.mock.method(performance, 'now', () => 0)
-      if (beside !== '') noteSyncedWrite(512)
+      t.mock.getter(RecentActivity.prototype, 'areAny', () => beside !== '')
       const received: Buffer[] = []
       client.on('data', chunk => received.push(chunk))
       let moves = 0
