@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { peekRope } from '../src/base/rope.ts'
-import { endOf } from '../src/log/read.ts'
+import { endOf } from '../src/log/segments/scan.ts'
 import { apis } from '../src/wire/api-keys.ts'
 import { batchHeaderBytes, readBatchHeader } from '../src/wire/record-batch.ts'
 import { KafkaClient } from '../test/support/kafka-client.ts'

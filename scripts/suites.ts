@@ -16,7 +16,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/sim/tables/{run,year}.test.ts',
     'src/sim/search/*-model.test.ts',
     'src/**/{walk,random-walk,soundness}.test.ts',
-    'src/{raft/core,log/recovery,cluster/control/sickness}.test.ts',
+    'src/{raft/core,log/recovery/recovery,cluster/control/sickness}.test.ts',
   ],
   // Whole engines and clusters in the test's process, through minutes of virtual time or seconds of real time.
   integration: [

@@ -20,7 +20,7 @@ import {
   writtenVersions,
 } from '../src/coordinator/groups/model/offsets-format.ts'
 import { transactionLogKey, transactionLogValue } from '../src/coordinator/transactions/transactions-format.ts'
-import { checkpointEntry } from '../src/log/checkpoint.ts'
+import { encodeWhole } from '../src/log/disk/whole-file.ts'
 import {
   encodeEntryHeader,
   encodeFileHeader,
@@ -31,9 +31,9 @@ import {
   groupHeaderBytes,
   journalVersion,
   sectorBytes,
-} from '../src/log/journal-format.ts'
-import { replicaEntry } from '../src/log/replica-facts.ts'
-import { encodeWhole } from '../src/log/whole-file.ts'
+} from '../src/log/journal/journal-format.ts'
+import { checkpointEntry } from '../src/log/segments/checkpoint.ts'
+import { replicaEntry } from '../src/log/segments/replica-facts.ts'
 import { int32, type Message, message } from '../src/wire/messages/schema.ts'
 import { onDisk } from '../src/wire/on-disk.ts'
 import { batchUnsummedBytes } from '../src/wire/record-batch.ts'

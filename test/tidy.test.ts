@@ -43,6 +43,14 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   console: [],
 }
 
+/**
+ * Modules whose folders have a fixed order: a folder imports only from those before it. `.` stands for the files at the top
+ * of the module.
+ */
+const folderOrders: Readonly<Record<string, readonly string[]>> = {
+  log: ['disk', 'journal', 'producers', 'segments', 'reading', 'flushing', 'recovery', '.', 'repair', 'compaction'],
+}
+
 /** Files beside the modules: the entry points for programs that embed tidelog. */
 const entryPoints: ReadonlySet<string> = new Set(['src/index.ts', 'src/testing.ts', 'src/queue.ts'])
 
@@ -74,11 +82,11 @@ const supportNames = /[./](?:test-\w+|fakes|mocks|fixtures)[./]/
 const linesMax = 700
 
 /** In these folders classes refer to each other, so no move of a type ends their cycles. Only there may an import of a type close a cycle. */
-const typeCycleFolders: ReadonlySet<string> = new Set(['src/log', 'src/cluster', 'src/sim/cores', 'src/sim/full'])
+const typeCycleFolders: ReadonlySet<string> = new Set(['src/cluster', 'src/sim/cores', 'src/sim/full'])
 
 const filesMax = 35
-/** One file for each Kafka API, twice; and the log, whose files all work on the same few objects. */
-const largeFolders: ReadonlySet<string> = new Set(['src/broker/handlers', 'src/wire/messages', 'src/log'])
+/** One file for each Kafka API, twice. */
+const largeFolders: ReadonlySet<string> = new Set(['src/broker/handlers', 'src/wire/messages'])
 
 /** Words that earlier code used in identifiers, each with the term to use instead. */
 const retiredWords: readonly (readonly [words: RegExp, instead: string])[] = [
@@ -219,6 +227,13 @@ describe('the code base', () => {
     assertNone(
       'These folders import each other in a cycle; move what they share below both:',
       folderCycles(shipped).map(cycle => cycle.join(' → ')),
+    )
+  })
+
+  it('keeps the order of the folders within a module, types included', () => {
+    assertNone(
+      'A folder imports only from those before it in `folderOrders`; a new one needs a place there and in docs/internals/architecture.md:',
+      Object.entries(folderOrders).flatMap(([module, order]) => outOfOrder(shipped, module, order)),
     )
   })
 
@@ -374,7 +389,8 @@ describe('the source scanner of these tests', () => {
       parseSource(`${folder}/b.ts`, "import type { A } from './a.ts'"),
     ]
     assert.equal(cycles(pair('src/broker')).length, 1)
-    assert.deepEqual(cycles(pair('src/log')), [])
+    assert.equal(cycles(pair('src/log')).length, 1)
+    assert.deepEqual(cycles(pair('src/sim/cores')), [])
   })
 
   it('finds cycles between a folder and its child, through types and different files', () => {
@@ -382,6 +398,15 @@ describe('the source scanner of these tests', () => {
     const up = parseSource('src/a/b/three.ts', "import type { T } from '../four.ts'")
     assert.deepEqual(folderCycles([down]), [])
     assert.deepEqual(folderCycles([down, up]), [['src/a', 'src/a/b', 'src/a']])
+  })
+
+  it('finds an import from a later folder of a module, and a folder that has no place in the order', () => {
+    const found = (path: string, text: string) =>
+      outOfOrder([parseSource(path, text)], 'a', ['low', '.', 'high']).length
+    assert.equal(found('src/a/one.ts', "import './low/two.ts'\nimport './three.ts'\nimport '../b/high/four.ts'"), 0)
+    assert.equal(found('src/a/one.ts', "import type { T } from './high/two.ts'"), 1)
+    assert.equal(found('src/a/low/two.ts', "import '../one.ts'"), 1)
+    assert.equal(found('src/a/other/two.ts', ''), 1)
   })
 })
 
@@ -411,6 +436,18 @@ function folderCycles(files: readonly Source[]): string[][] {
     graph.set(folder, new Set(targets.map(target => dirname(target)).filter(other => other !== folder)))
   }
   return cyclesIn(graph)
+}
+
+function outOfOrder(files: readonly Source[], module: string, order: readonly string[]): string[] {
+  const placeOf = (path: string) => order.indexOf(/^src\/[^/]+\/([^/]+)\//.exec(path)?.[1] ?? '.')
+  const own = files.filter(({ path }) => moduleOf(path) === module)
+  const unplaced = own.filter(({ path }) => placeOf(path) < 0).map(({ path }) => `${path} is in no listed folder`)
+  const upward = eachImport(own, (source, entry) => {
+    const target = targetOf(source, entry)
+    if (target === null || moduleOf(target) !== module) return null
+    return placeOf(target) > placeOf(source.path) ? `imports ${target}` : null
+  })
+  return [...unplaced, ...upward]
 }
 
 function cyclesIn(graph: ReadonlyMap<string, Iterable<string>>): string[][] {

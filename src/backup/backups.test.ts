@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
-import { BackgroundIoQueue } from '../log/background-throttle.ts'
+import { BackgroundIoQueue } from '../log/disk/background-throttle.ts'
 import type { FileNow } from '../log/files-now.ts'
 import { ManualClock } from '../sim/testing/clock.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'

@@ -12,9 +12,9 @@ import { systemCode } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import type { Disk, DiskFile } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
-import { type BackgroundIoQueue, BackgroundWriteThrottle, pieceBytes } from '../log/background-throttle.ts'
+import { type BackgroundIoQueue, BackgroundWriteThrottle, pieceBytes } from '../log/disk/background-throttle.ts'
+import { readWholeFile } from '../log/disk/whole-file.ts'
 import type { FileNow } from '../log/files-now.ts'
-import { readWholeFile } from '../log/whole-file.ts'
 import type { SnapshotDisk } from './snapshot-disk.ts'
 
 export interface BackupFile extends FileNow {

@@ -563,7 +563,7 @@ test('every Kafka error that the sources name is provoked by a test', () => {
     ...globSync('{broker,config,engine,coordinator}/**/*.ts', { cwd: root }).filter(
       file => !/test|gateway\.ts|text-service/.test(file),
     ),
-    ...['wire/validate-batch.ts', 'log/producers.ts', 'log/read.ts', 'log/partition-log.ts'],
+    ...['wire/validate-batch.ts', 'log/producers/producers.ts', 'log/reading/read.ts', 'log/partition-log.ts'],
   ]
   const named = files.flatMap(file =>
     [...readFileSync(`${root}${file}`, 'utf8').matchAll(/'([A-Z][A-Z_]+)'/g)].map(match => match[1] as string),

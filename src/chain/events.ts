@@ -4,7 +4,7 @@
  * core.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
-import type { ProducerState } from '../log/producers.ts'
+import type { ProducerState } from '../log/producers/producers.ts'
 import type { Batch, ChainMessage, Peer } from './messages.ts'
 import type { Partition, PartitionId, Placement, Replica, SealReason } from './segment.ts'
 

@@ -4,7 +4,7 @@
  * its end.
  */
 import type { Offset } from '../base/ids.ts'
-import { noteBatch, type ProducerState, putProducer } from '../log/producers.ts'
+import { noteBatch, type ProducerState, putProducer } from '../log/producers/producers.ts'
 import type { Batch, MessageOf, Peer } from './messages.ts'
 import { isSealedInEarlierGeneration, noteCommit, tableOf } from './replica.ts'
 import { hasChecksum, type Segment } from './segment.ts'

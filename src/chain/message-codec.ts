@@ -3,8 +3,8 @@
  * in their stored form, and the decoder reads their offsets and producer fields from the batch headers.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
-import { originFields, producerTable } from '../log/producer-table.ts'
-import type { ProducerState } from '../log/producers.ts'
+import { originFields, producerTable } from '../log/producers/producer-table.ts'
+import type { ProducerState } from '../log/producers/producers.ts'
 import { betweenNodes, enumIndexOf, enumValueAt, type Kinds, kind, PeerMessageUnionCodec } from '../wire/kinds.ts'
 import {
   array,

@@ -4,7 +4,7 @@
  * socket.
  */
 import type { DiskId, NodeId, Offset, SegmentId } from '../base/ids.ts'
-import type { ProducerState } from '../log/producers.ts'
+import type { ProducerState } from '../log/producers/producers.ts'
 import type { TransactionPart } from '../wire/control-batch.ts'
 import type { BatchOrigin } from '../wire/record-batch.ts'
 import type { PartitionId } from './segment.ts'

@@ -4,7 +4,7 @@
  * `forgetProducers`.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
-import { expireProducers, type ProducerState, type ProducerTable, unexpired } from '../log/producers.ts'
+import { expireProducers, type ProducerState, type ProducerTable, unexpired } from '../log/producers/producers.ts'
 import { readableEnd } from './replica.ts'
 import { isReplica, type PartitionId, partitionKey, segmentAt, unsealed, uploadedEnd } from './segment.ts'
 import { type Chain, hasNoRemoteReplicas, type LocalSegment, type PartitionState } from './state.ts'

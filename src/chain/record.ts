@@ -5,7 +5,7 @@
  */
 
 import type { Offset, SegmentId } from '../base/ids.ts'
-import type { ProducerState } from '../log/producers.ts'
+import type { ProducerState } from '../log/producers/producers.ts'
 import { producersAtEnd, verifyAndSeal } from './local-replicas.ts'
 import { noteRecovered } from './recoverer.ts'
 import { dropReplica, dropSurplus, evictCaches, noteRemovals } from './removal.ts'

@@ -11,7 +11,7 @@
  */
 
 import type { Offset, SegmentId } from '../base/ids.ts'
-import { slackOf } from '../log/background-throttle.ts'
+import { slackOf } from '../log/disk/background-throttle.ts'
 import type { ChainEvent, ProposalOutcome } from './events.ts'
 import { truncate, verifyAndSeal } from './local-replicas.ts'
 import type { MessageOf } from './messages.ts'

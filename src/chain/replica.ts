@@ -7,7 +7,7 @@
  * made it durable (`onDurable`).
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
-import { noteBatch, type ProducerState } from '../log/producers.ts'
+import { noteBatch, type ProducerState } from '../log/producers/producers.ts'
 import type { Batch, MessageOf, Peer, ReplicaCondition, Unfit } from './messages.ts'
 import {
   isReplica,

@@ -9,7 +9,7 @@
  * It does the same if the segment may lack batches that it had acknowledged in the previous one (`mayLackCarried`).
  */
 import type { SegmentId } from '../base/ids.ts'
-import type { ProducerState } from '../log/producers.ts'
+import type { ProducerState } from '../log/producers/producers.ts'
 import { producersAtEnd } from './local-replicas.ts'
 import { onRecover } from './recoverer.ts'
 import { learnEpoch, learnProducers, noteCommit, tableOf } from './replica.ts'

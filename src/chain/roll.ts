@@ -13,7 +13,7 @@
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
-import { type ProducerState, withLoss } from '../log/producers.ts'
+import { type ProducerState, withLoss } from '../log/producers/producers.ts'
 import { isCompleting, uncommittedBytes } from './backpressure.ts'
 import type { ChainCommand, ChainEvent, ProposalOutcome } from './events.ts'
 import type { Batch, MessageOf, Peer } from './messages.ts'

@@ -4,7 +4,7 @@
  * repairer.
  */
 import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
-import type { ProducerState, ProducerTable } from '../log/producers.ts'
+import type { ProducerState, ProducerTable } from '../log/producers/producers.ts'
 import type { Acks, ChainCommand, ChainEffect, ChainRecord, NewBatch, ProduceError, RestoredSegment } from './events.ts'
 import type { Batch, ChainMessage, Peer, ReplicaCondition } from './messages.ts'
 import type { Partition, PartitionId, PartitionKey, Placement, Replica, SealReason } from './segment.ts'

@@ -7,7 +7,7 @@
  * `loaded`. Each loaded result is returned only once, so a caller that needs several must remember its progress.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
-import type { ProducerState } from '../log/producers.ts'
+import type { ProducerState } from '../log/producers/producers.ts'
 import type { Batch } from './messages.ts'
 import type { PartitionId } from './segment.ts'
 

@@ -7,7 +7,7 @@
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
-import { checkBatch, withoutCopied } from '../log/producers.ts'
+import { checkBatch, withoutCopied } from '../log/producers/producers.ts'
 import {
   earnCredit,
   isFullFor,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { NodeId, SegmentId, TopicId } from '../base/ids.ts'
-import { decodeWhole } from '../log/whole-file.ts'
+import { decodeWhole } from '../log/disk/whole-file.ts'
 import { decodeCommand } from './commands.ts'
 import { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata, fromFile, metadataFile } from './snapshot.ts'

@@ -6,7 +6,7 @@
 import { backoffMs } from '../base/backoff.ts'
 import type { TopicId } from '../base/ids.ts'
 import { type Rope, sliceRope } from '../base/rope.ts'
-import { endOf } from '../log/read.ts'
+import { endOf } from '../log/segments/scan.ts'
 import { fillerOffsetsMax, isFiller, splitBatches } from '../services/links/copied-batches.ts'
 import type { CopyRequest } from '../services/links/messages.ts'
 import {

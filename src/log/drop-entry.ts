@@ -3,12 +3,12 @@
  * deleted.
  */
 import { type Rope, ropeOf } from '../base/rope.ts'
-import type { JournalRun, Pinned } from './forwarding.ts'
-import type { JournalFile } from './journal-files.ts'
-import { entryKinds } from './journal-format.ts'
+import type { JournalRun, Pinned } from './flushing/forwarding.ts'
+import type { JournalFile } from './journal/journal-files.ts'
+import { entryKinds } from './journal/journal-format.ts'
 import type { PartitionLog } from './partition-log.ts'
-import { encodeDrop } from './replica-facts.ts'
-import type { SegmentReplica } from './segment-replica.ts'
+import { encodeDrop } from './segments/replica-facts.ts'
+import type { SegmentReplica } from './segments/segment-replica.ts'
 
 export class DropJournalEntry implements Pinned {
   readonly kind = entryKinds.drop

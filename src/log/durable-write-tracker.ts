@@ -3,11 +3,11 @@
  * 1, 2, 3 … The journal syncs them almost in order, but urgent entries overtake batches. The core is notified of a
  * write only when all earlier ones are durable too.
  */
-import type { CachedBatch } from './batches-in-memory.ts'
+import type { BatchInMemory } from './segments/segment-replica.ts'
 
 export class DurableWriteTracker {
   readonly #onDurable: (write: number) => void
-  readonly #onWritten: (batch: CachedBatch, isSynced: boolean) => void
+  readonly #onWritten: (batch: BatchInMemory, isSynced: boolean) => void
   /** All writes up to this number are durable. */
   #through = 0
   #told = 0
@@ -20,7 +20,7 @@ export class DurableWriteTracker {
    */
   constructor(
     onDurable: (write: number) => void,
-    onWritten: (batch: CachedBatch, isSynced: boolean) => void = () => {},
+    onWritten: (batch: BatchInMemory, isSynced: boolean) => void = () => {},
   ) {
     this.#onDurable = onDurable
     this.#onWritten = onWritten
@@ -42,7 +42,7 @@ export class DurableWriteTracker {
     void Promise.resolve().then(() => this.tell())
   }
 
-  written(batch: CachedBatch): void {
+  written(batch: BatchInMemory): void {
     this.#onWritten(batch, false)
   }
 
@@ -50,7 +50,7 @@ export class DurableWriteTracker {
    * Like `done`, but calls `onWritten` for a synced batch at once, even if earlier writes are still pending. An offset
    * commit must not wait for producers' writes, which may be pending for a long time on a full disk.
    */
-  doneBeforeOthers(batch: CachedBatch): void {
+  doneBeforeOthers(batch: BatchInMemory): void {
     this.done(batch.write)
     if (batch.write > this.#through) this.#onWritten(batch, true)
   }

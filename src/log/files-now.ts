@@ -3,10 +3,10 @@
  * what a power loss would leave. All of it is collected in one event loop iteration, so that no file is ahead of the
  * journal.
  */
-import type { JournalPosition } from './journal.ts'
-import type { JournalFile } from './journal-files.ts'
-import { sectorBytes } from './journal-format.ts'
-import type { SegmentReplica } from './segment-replica.ts'
+import type { JournalPosition } from './journal/journal.ts'
+import type { JournalFile } from './journal/journal-files.ts'
+import { sectorBytes } from './journal/journal-format.ts'
+import type { SegmentReplica } from './segments/segment-replica.ts'
 
 export interface FileNow {
   readonly path: string

@@ -1,6 +1,6 @@
 /** The callbacks and events through which the log store reaches its owner. */
 import type { TidelogError } from '../base/errors.ts'
-import type { MonitoredDisk } from './disk-space-monitor.ts'
+import type { MonitoredDisk } from './disk/disk-space-monitor.ts'
 
 /** Events of the log store that are reported to the operator. */
 export type LogEvent =

@@ -4,8 +4,8 @@ import type { TidelogError } from '../base/errors.ts'
 import { Prng } from '../base/prng.ts'
 import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
 import { systemError } from '../sim/testing/file-system.ts'
-import { loadCheckpointTable } from './checkpoint.ts'
 import type { LogStoreSettings } from './log-store.ts'
+import { loadCheckpointTable } from './segments/checkpoint.ts'
 import { rest, until } from './testing/journal.ts'
 import {
   Chain,

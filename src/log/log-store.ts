@@ -9,19 +9,33 @@ import { Slots } from '../base/concurrently.ts'
 import { isDiskFull, TidelogError } from '../base/errors.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { Rope } from '../base/rope.ts'
-import { type Clock, sleep } from '../io/clock.ts'
-import type { Disk } from '../io/disk.ts'
-import type { Random } from '../io/random.ts'
-import { slackOf } from './background-throttle.ts'
-import { checkpointEntry, loadCheckpointTable, saveCheckpointTable } from './checkpoint.ts'
-import { checkpointRows, replicaRows } from './checkpoint-entry.ts'
-import { FileDescriptorCache } from './descriptors.ts'
-import { DiskFullTracker } from './disk-full-tracker.ts'
-import { DiskSpaceMonitor, type MonitoredDisk } from './disk-space-monitor.ts'
-import type { DropJournalEntry } from './drop-entry.ts'
+import { sleep } from '../io/clock.ts'
+import { slackOf } from './disk/background-throttle.ts'
+import { DiskFullTracker } from './disk/disk-full-tracker.ts'
+import { DiskSpaceMonitor, type MonitoredDisk } from './disk/disk-space-monitor.ts'
+import { HangDetector } from './disk/hang-detector.ts'
+import type { LogIo } from './disk/log-io.ts'
+import { journalFolder, topicsFolder } from './disk/paths.ts'
+import { SpaceReserve } from './disk/space-reserve.ts'
+import { watchedDisk } from './disk/watched-disk.ts'
+import { decodeOrThrowCorrupt, syncFolder } from './disk/whole-file.ts'
 import { type FileNow, journalNow } from './files-now.ts'
-import { Flusher, type FlushSettings } from './flusher.ts'
-import { JournalForwarding } from './forwarding.ts'
+import { type CheckpointedLog, checkpointRows, replicaRows } from './flushing/checkpoint-entry.ts'
+import { Flusher, type FlushSettings } from './flushing/flusher.ts'
+import { JournalForwarding, type PendingDrop } from './flushing/forwarding.ts'
+import { JournalBypass, type JournalBypassSettings } from './flushing/journal-bypass.ts'
+import type { PartitionFlusher } from './flushing/partition-flush.ts'
+import { SealFiller } from './flushing/seal-filler.ts'
+import { Journal } from './journal/journal.ts'
+import { JournalEraser } from './journal/journal-eraser.ts'
+import { type Identity, type JournalFile, JournalFiles, type JournalSettings } from './journal/journal-files.ts'
+import { type EntryHeader, entryKinds } from './journal/journal-format.ts'
+import { findJournalFiles, type ReplayEnd, replayJournal, settleLastGroup } from './journal/journal-replay.ts'
+import type { LogStoreHooks } from './log-hooks.ts'
+import { describeDamage, whyFull } from './problem-texts.ts'
+import { ReadAhead, type ReadAheadSettings } from './reading/read-ahead.ts'
+import { VerifiedRanges } from './reading/verified-ranges.ts'
+import type { FoundRaft, FoundReplica } from './recovery/found-segment.ts'
 import {
   deduplicateBatches,
   type FoundBatch,
@@ -29,29 +43,14 @@ import {
   newFound,
   takeCheckpoint,
   takeRow,
-} from './found-segment.ts'
-import { HangDetector } from './hang-detector.ts'
-import { Journal } from './journal.ts'
-import { JournalBypass, type JournalBypassSettings } from './journal-bypass.ts'
-import { JournalEraser } from './journal-eraser.ts'
-import { type Identity, type JournalFile, JournalFiles, type JournalSettings, journalFolder } from './journal-files.ts'
-import { type EntryHeader, entryKinds } from './journal-format.ts'
-import { findJournalFiles, type ReplayEnd, replayJournal, settleLastGroup } from './journal-replay.ts'
-import { LogCache } from './log-cache.ts'
-import type { LogStoreHooks } from './log-hooks.ts'
-import type { PartitionFlusher } from './partition-flush.ts'
-import type { PartitionLog } from './partition-log.ts'
-import { topicsFolder } from './paths.ts'
-import { describeDamage, whyFull } from './problem-texts.ts'
-import { ReadAhead, type ReadAheadSettings } from './read-ahead.ts'
-import { JournalRecoveryBatchCache } from './replay-cache.ts'
-import { dropEntry, factsOf, type ReplicaFacts, replicaEntry } from './replica-facts.ts'
-import { SealFiller } from './seal-filler.ts'
-import { SegmentMemory } from './segment-memory.ts'
-import { SpaceReserve } from './space-reserve.ts'
-import { VerifiedRanges } from './verified-ranges.ts'
-import { watchedDisk } from './watched-disk.ts'
-import { decodeOrThrowCorrupt, syncFolder } from './whole-file.ts'
+} from './recovery/found-segment.ts'
+import { JournalRecoveryBatchCache } from './recovery/replay-cache.ts'
+import { checkpointEntry, loadCheckpointTable, saveCheckpointTable } from './segments/checkpoint.ts'
+import { FileDescriptorCache } from './segments/descriptors.ts'
+import { LogCache } from './segments/log-cache.ts'
+import { dropEntry, factsOf, replicaEntry } from './segments/replica-facts.ts'
+import { SegmentMemory } from './segments/segment-memory.ts'
+import type { SegmentReplica } from './segments/segment-replica.ts'
 
 export interface LogStoreSettings {
   readonly journal: JournalSettings
@@ -69,28 +68,12 @@ export interface LogStoreSettings {
   readonly readAhead?: ReadAheadSettings | undefined
 }
 
-export interface LogIo {
-  readonly disk: Disk
-  readonly clock: Clock
-  readonly random: Random
-}
-
-/** A replica that the journal or the checkpoint table records. */
-export interface FoundReplica extends ReplicaFacts {
-  readonly id: SegmentId
-  readonly base: Offset
-}
-
-/**
- * A journal entry that recovery found: an entry of the metadata's Raft log, or Raft's term and vote. They are kept in
- * journal order.
- */
-export interface FoundRaft {
-  readonly kind: typeof entryKinds.raftEntry | typeof entryKinds.raftState
-  readonly body: Buffer
-  readonly file: JournalFile
-  /** Its sequence number among all entries of the journal. */
-  readonly sequence: number
+/** What the store needs of each partition's log (`partition-log.ts`). */
+export interface StoredLog extends CheckpointedLog {
+  readonly replicas: readonly SegmentReplica[]
+  readonly flush: PartitionFlusher
+  readonly hasCommits: boolean
+  filesNow(): FileNow[]
 }
 
 /**
@@ -134,7 +117,7 @@ export class LogStore {
   readonly sealFiller = new SealFiller(this, error => this.#fail(error))
   readonly raft: FoundRaft[] = []
   /** Dropped replicas whose files are not deleted yet. */
-  readonly dropped = new Set<DropJournalEntry>()
+  readonly dropped = new Set<PendingDrop>()
   /** What was appended since the start. */
   readonly appended = { records: 0, bytes: 0 }
   /** Counts reads served from memory (hits) and from segment files (misses). */
@@ -155,7 +138,7 @@ export class LogStore {
   readonly spaceMonitor: DiskSpaceMonitor
   /** Has `journal` only if the journal has its own directory. */
   readonly #hangs: { readonly data: HangDetector; readonly journal?: HangDetector }
-  readonly #partitions = new Set<PartitionLog>()
+  readonly #partitions = new Set<StoredLog>()
   readonly #found = new Map<SegmentId, FoundSegment>()
   readonly #replayCache: JournalRecoveryBatchCache
   readonly #roomWaiters = new Set<() => void>()
@@ -305,11 +288,11 @@ export class LogStore {
     return [...journalNow(this.files.live, this.journal.end), ...[...this.#partitions].flatMap(log => log.filesNow())]
   }
 
-  register(log: PartitionLog): void {
+  register(log: StoredLog): void {
     this.#partitions.add(log)
   }
 
-  unregister(log: PartitionLog): void {
+  unregister(log: StoredLog): void {
     this.#partitions.delete(log)
     this.flusher.remove(log.flush)
     for (const replica of log.replicas) replica.leaveBudgets()

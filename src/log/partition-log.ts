@@ -4,33 +4,28 @@
  * The layers above use only this class and `LogStore`.
  *
  * Lifecycle: created by `recover` (once, after the journal replay) or `empty`. Replicas are then opened, appended to,
- * sealed and dropped, and `partition-flush.ts` writes their files.
+ * sealed and dropped, and `log/flushing/partition-flush.ts` writes their files.
  */
 import type { BufferPool } from '../base/buffer-pool.ts'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { transactionPart } from '../wire/control-batch.ts'
-import type { BatchOwner, CachedBatch } from './batches-in-memory.ts'
-import { CheckpointJournalEntry } from './checkpoint-entry.ts'
+import { cacheFolder, folderOfPartition, segmentPath } from './disk/paths.ts'
 import type { DurableWriteTracker } from './durable-write-tracker.ts'
 import { type FileNow, replicaFilesNow } from './files-now.ts'
+import { CheckpointJournalEntry } from './flushing/checkpoint-entry.ts'
+import { PartitionFiles } from './flushing/partition-files.ts'
+import { PartitionFlusher } from './flushing/partition-flush.ts'
 import type { LogStore } from './log-store.ts'
-import { PartitionFiles } from './partition-files.ts'
-import { PartitionFlusher } from './partition-flush.ts'
-import { cacheFolder, folderOfPartition, segmentPath } from './paths.ts'
-import { noteBatch, type ProducerState, type ProducerTable, tableOf } from './producers.ts'
-import {
-  type BatchBoundary,
-  type FileRead,
-  readFile,
-  readSegment,
-  type SegmentRead,
-  type SegmentReadRequest,
-} from './read.ts'
-import { recoverPartition } from './recovery.ts'
-import { gapBytesMax } from './scan.ts'
-import { type ReplicaRecord, SegmentReplica } from './segment-replica.ts'
-import { type SegmentSummary, segmentSummary, summaryOfFile } from './segment-summary.ts'
+import { noteBatch, type ProducerState, type ProducerTable, tableOf } from './producers/producers.ts'
+import { type FileRead, readFile, readSegment, type SegmentRead, type SegmentReadRequest } from './reading/read.ts'
+import { recoverPartition } from './recovery/recovery.ts'
+import type { BatchOwner } from './segments/batches-in-memory.ts'
+import { gapBytesMax } from './segments/scan.ts'
+import type { BatchBoundary } from './segments/segment-index.ts'
+import type { BatchInMemory } from './segments/segment-replica.ts'
+import { type ReplicaRecord, SegmentReplica } from './segments/segment-replica.ts'
+import { type SegmentSummary, segmentSummary, summaryOfFile } from './segments/segment-summary.ts'
 
 export interface PartitionLogOptions {
   readonly store: LogStore
@@ -56,7 +51,7 @@ export interface ReadRequest {
   readonly isUnseen?: boolean
 }
 
-export class PartitionLog implements BatchOwner {
+export class PartitionLog implements BatchOwner<SegmentReplica> {
   readonly store: LogStore
   readonly topicId: TopicId
   readonly index: number
@@ -72,7 +67,7 @@ export class PartitionLog implements BatchOwner {
    * the journal's queue.
    */
   readonly notesBehindBatches = new Map<SegmentId, number>()
-  readonly flush = new PartitionFlusher(this)
+  readonly flush: PartitionFlusher = new PartitionFlusher(this)
   #madeFiles: PartitionFiles | null = null
   /** Sorted by base offset. Any replica may be open, and some of the partition's segments may be missing. */
   #replicas: SegmentReplica[]
@@ -154,11 +149,11 @@ export class PartitionLog implements BatchOwner {
     return this.store.onRoom(waiter)
   }
 
-  batchWritten(batch: CachedBatch): void {
+  batchWritten(batch: BatchInMemory): void {
     if (this.isRelaxed) this.options.writes.written(batch)
   }
 
-  batchDurable(batch: CachedBatch): void {
+  batchDurable(batch: BatchInMemory): void {
     const { replica } = batch
     if (batch.isCut || replica.isDropped) this.letGo(batch)
     else {
@@ -177,7 +172,7 @@ export class PartitionLog implements BatchOwner {
   }
 
   /** Releases a batch that will never be flushed. */
-  letGo(batch: CachedBatch): void {
+  letGo(batch: BatchInMemory): void {
     batch.unpin()
     if (!batch.replica.isCache) this.store.eraser.noteReleased()
     this.store.cache.dropUnflushed(batch.cached)

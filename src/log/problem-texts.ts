@@ -1,6 +1,6 @@
 /** Words a full disk and a corrupt part of the journal for the operator. */
 import { systemCode, TidelogError } from '../base/errors.ts'
-import type { JournalDamage } from './journal-replay.ts'
+import type { JournalDamage } from './journal/journal-replay.ts'
 
 /** Describes a disk-full error for the operator. The operating system has no readable message for an exceeded quota. */
 export function whyFull(full: unknown): string {

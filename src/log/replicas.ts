@@ -7,15 +7,16 @@ import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { Rope } from '../base/rope.ts'
 import { type BatchHeader, stampBatch } from '../wire/record-batch.ts'
-import { CachedBatch } from './batches-in-memory.ts'
-import { CheckpointJournalEntry } from './checkpoint-entry.ts'
 import { DropJournalEntry } from './drop-entry.ts'
-import { entryKinds } from './journal-format.ts'
-import type { FoundReplica, LogStore } from './log-store.ts'
+import { CheckpointJournalEntry } from './flushing/checkpoint-entry.ts'
+import { entryKinds } from './journal/journal-format.ts'
+import type { LogStore } from './log-store.ts'
 import type { PartitionLog } from './partition-log.ts'
-import { type ProducerState, tableOf } from './producers.ts'
-import { encodeDrop, encodeReplica, type ReplicaFacts, ReplicaJournalEntry } from './replica-facts.ts'
-import type { SegmentReplica } from './segment-replica.ts'
+import { type ProducerState, tableOf } from './producers/producers.ts'
+import type { FoundReplica } from './recovery/found-segment.ts'
+import { CachedBatch } from './segments/batches-in-memory.ts'
+import { encodeDrop, encodeReplica, type ReplicaFacts, ReplicaJournalEntry } from './segments/replica-facts.ts'
+import type { BatchInMemory, SegmentReplica } from './segments/segment-replica.ts'
 
 export interface NewReplica {
   readonly id: SegmentId
@@ -105,7 +106,7 @@ export function appendToReplica(
   replica: SegmentReplica,
   { header, bytes, base, mayWait = false }: ReplicaBatch,
   write: number,
-): CachedBatch {
+): BatchInMemory {
   invariant(base === replica.nextOffset, 'a copy has no gaps')
   replica.isBlank = false
   if (replica.leaderEpoch < 0) replica.leaderEpoch = header.leaderEpoch as LeaderEpoch

@@ -1,5 +1,5 @@
 /**
- * While a node's journal commits at intervals (`log/group-commit-policy.ts`), its appends and commit offsets for other nodes
+ * While a node's journal commits at intervals (`log/journal/group-commit-policy.ts`), its appends and commit offsets for other nodes
  * are held until its next journal commit. They then share one socket write per node with the acknowledgements of that
  * commit. Messages on a data connection keep their order.
  *

@@ -16,16 +16,14 @@ import { type BatchPayload, batchOf, payloadOf } from '../chain/payload.ts'
 import { type Partition, type PartitionId, type PartitionKey, partitionKey, type Segment } from '../chain/segment.ts'
 import { type Later, later, type ReplicaChecks, type SegmentFacts, type SegmentStore } from '../chain/store.ts'
 import { sleep, type Timer } from '../io/clock.ts'
-import type { CachedBatch } from '../log/batches-in-memory.ts'
+import { segmentPath } from '../log/disk/paths.ts'
 import { DurableWriteTracker } from '../log/durable-write-tracker.ts'
-import { forwardedShare } from '../log/forwarding.ts'
-import { type CachedBytes, lend, type Slab } from '../log/log-cache.ts'
+import { forwardedShare } from '../log/flushing/forwarding.ts'
+import { removePartitionFolder } from '../log/flushing/partition-files.ts'
 import type { LogStore } from '../log/log-store.ts'
-import { removePartitionFolder } from '../log/partition-files.ts'
 import { PartitionLog } from '../log/partition-log.ts'
-import { segmentPath } from '../log/paths.ts'
-import type { ProducerState } from '../log/producers.ts'
-import { type LocalLog, producersAtBaseOf, producersAtEndOf } from '../log/replay.ts'
+import type { ProducerState } from '../log/producers/producers.ts'
+import { type LocalLog, producersAtBaseOf, producersAtEndOf } from '../log/recovery/producer-replay.ts'
 import {
   appendToReplica,
   dropReplica,
@@ -36,8 +34,10 @@ import {
   truncateReplica,
   updateReplica,
 } from '../log/replicas.ts'
-import { type ReplicaRecord, SegmentReplica } from '../log/segment-replica.ts'
-import { segmentSummary } from '../log/segment-summary.ts'
+import { type CachedBytes, lend, type Slab } from '../log/segments/log-cache.ts'
+import type { BatchInMemory } from '../log/segments/segment-replica.ts'
+import { type ReplicaRecord, SegmentReplica } from '../log/segments/segment-replica.ts'
+import { segmentSummary } from '../log/segments/segment-summary.ts'
 import { type BatchHeader, readBatchHeader } from '../wire/record-batch.ts'
 import type { Node } from './node.ts'
 import { recordOfChain } from './replica-records.ts'
@@ -608,7 +608,7 @@ function fromMemory(replica: SegmentReplica, from: Offset, bytesMax: number): Ba
   return found
 }
 
-function chainBatch({ leaderEpoch }: SegmentReplica, { header, base, cached }: CachedBatch): Batch {
+function chainBatch({ leaderEpoch }: SegmentReplica, { header, base, cached }: BatchInMemory): Batch {
   const placed = header.baseOffset === base ? header : { ...header, baseOffset: base, leaderEpoch }
   return batchOf({ header: placed, bytes: cached.rope, hold: () => lend(cached.slabs) })
 }

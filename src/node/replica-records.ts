@@ -4,10 +4,10 @@
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
-import type { FoundReplica } from '../log/log-store.ts'
-import type { ReplicaFacts } from '../log/replica-facts.ts'
-import type { SealFile } from '../log/seal-file.ts'
-import type { ReplicaRecord } from '../log/segment-replica.ts'
+import type { FoundReplica } from '../log/recovery/found-segment.ts'
+import type { ReplicaFacts } from '../log/segments/replica-facts.ts'
+import type { SealFile } from '../log/segments/seal-file.ts'
+import type { ReplicaRecord } from '../log/segments/segment-replica.ts'
 
 export function recordOfReplica(replica: FoundReplica, segment: Segment | undefined): ReplicaRecord {
   const { id, base, sealedEnd: end, leaderEpoch } = replica

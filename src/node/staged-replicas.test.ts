@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
-import { FileDescriptorCache } from '../log/descriptors.ts'
-import { folderOfPartition } from '../log/paths.ts'
+import { folderOfPartition } from '../log/disk/paths.ts'
+import { FileDescriptorCache } from '../log/segments/descriptors.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
 import { StagedReplicas } from './staged-replicas.ts'
 

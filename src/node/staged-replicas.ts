@@ -10,10 +10,10 @@
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { Partition, PartitionId, Segment } from '../chain/segment.ts'
 import type { Disk } from '../io/disk.ts'
-import type { FileDescriptorCache } from '../log/descriptors.ts'
+import { folderOfPartition, segmentPath } from '../log/disk/paths.ts'
 import type { FileNow } from '../log/files-now.ts'
-import { removeSegmentFiles } from '../log/partition-files.ts'
-import { folderOfPartition, segmentPath } from '../log/paths.ts'
+import { removeSegmentFiles } from '../log/flushing/partition-files.ts'
+import type { FileDescriptorCache } from '../log/segments/descriptors.ts'
 
 export interface Staged {
   readonly partition: PartitionId

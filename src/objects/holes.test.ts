@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LeaderEpoch, Offset, SegmentId, TopicId } from '../base/ids.ts'
-import { noHistory } from '../log/producers.ts'
+import { noHistory } from '../log/producers/producers.ts'
 import { type EndedTransaction, knownInHole } from './holes.ts'
 import type { ObjectPart } from './object-format.ts'
 

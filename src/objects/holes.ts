@@ -12,8 +12,8 @@
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
-import { type ProducerState, tableOf } from '../log/producers.ts'
-import type { OpenRange, SegmentTransactions } from '../log/transactions.ts'
+import { type ProducerState, tableOf } from '../log/producers/producers.ts'
+import type { OpenRange, SegmentTransactions } from '../log/producers/transactions.ts'
 import type { ObjectPart } from './object-format.ts'
 
 export interface Hole {

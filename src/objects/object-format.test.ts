@@ -6,7 +6,7 @@ import type { LeaderEpoch, NodeId, Offset, SegmentId, TopicId } from '../base/id
 import { flattenRope, ropeOf } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
 import type { ObjectStore } from '../io/object-store.ts'
-import { noHistory } from '../log/producers.ts'
+import { noHistory } from '../log/producers/producers.ts'
 import { buildBatch } from '../wire/build-batch.ts'
 import { readBatchHeader, stampBatch } from '../wire/record-batch.ts'
 import { loadDirectory } from './directory.ts'

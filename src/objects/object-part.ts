@@ -5,7 +5,7 @@
 import { crc32c } from '../base/crc32c.ts'
 import type { LeaderEpoch, Offset } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
-import type { SegmentTransactions } from '../log/transactions.ts'
+import type { SegmentTransactions } from '../log/producers/transactions.ts'
 import { verifyBatches } from '../wire/verify-batches.ts'
 import type { ObjectPart } from './object-format.ts'
 

@@ -11,8 +11,8 @@ import { type Rope, ropeFrom, ropeOf } from '../base/rope.ts'
 import type { PartitionId, Segment, UploadedRange } from '../chain/segment.ts'
 import type { Clock } from '../io/clock.ts'
 import type { ObjectStore } from '../io/object-store.ts'
-import { endOf } from '../log/read.ts'
-import { noneKnown, type SegmentTransactions } from '../log/transactions.ts'
+import { noneKnown, type SegmentTransactions } from '../log/producers/transactions.ts'
+import { endOf } from '../log/segments/scan.ts'
 import {
   type BatchHeader,
   batchHeaderBytes,

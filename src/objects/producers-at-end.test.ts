@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import type { UploadedRange } from '../chain/segment.ts'
-import { noHistory, type ProducerState } from '../log/producers.ts'
+import { noHistory, type ProducerState } from '../log/producers/producers.ts'
 import type { ObjectPart } from './object-format.ts'
 import { producersAtEnd } from './producers-at-end.ts'
 

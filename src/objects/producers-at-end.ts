@@ -8,8 +8,8 @@
  */
 import type { Offset } from '../base/ids.ts'
 import type { UploadedRange } from '../chain/segment.ts'
-import { toProducers } from '../log/producer-table.ts'
-import { mergeProducer, type ProducerState, type ProducerTable, withLoss } from '../log/producers.ts'
+import { toProducers } from '../log/producers/producer-table.ts'
+import { mergeProducer, type ProducerState, type ProducerTable, withLoss } from '../log/producers/producers.ts'
 import { isOfObject } from './directory.ts'
 import type { ObjectPart } from './object-format.ts'
 

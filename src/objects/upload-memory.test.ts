@@ -3,7 +3,7 @@ import { describe, it } from 'node:test'
 import { BufferPool } from '../base/buffer-pool.ts'
 import { Prng } from '../base/prng.ts'
 import { ropeOf } from '../base/rope.ts'
-import { LogCache } from '../log/log-cache.ts'
+import { LogCache } from '../log/segments/log-cache.ts'
 import { holdingBody, UploadMemory } from './upload-memory.ts'
 
 describe('the memory of an upload', () => {

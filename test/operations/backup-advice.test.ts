@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { newestFeatureLevel } from '../../src/base/feature-levels.ts'
 import { decodeMetadata, encodeMetadata, fromFile, metadataFile } from '../../src/cluster/snapshot.ts'
-import { loadWhole, saveWhole } from '../../src/log/whole-file.ts'
+import { loadWhole, saveWhole } from '../../src/log/disk/whole-file.ts'
 import { nodeDisk } from '../../src/platform/disk/disk.ts'
 import {
   accept,

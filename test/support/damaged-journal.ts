@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { mkdir, open, readdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { claimedFileSeq, sectorBytes } from '../../src/log/journal-format.ts'
+import { claimedFileSeq, sectorBytes } from '../../src/log/journal/journal-format.ts'
 
 /** The journal file that has this text, and where. */
 export async function findInJournal(dir: string, text: string) {

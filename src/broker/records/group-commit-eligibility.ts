@@ -1,5 +1,5 @@
 /**
- * Decides whether a connection's batches may wait for a group commit (`log/group-commit-policy.ts`). They may not if the
+ * Decides whether a connection's batches may wait for a group commit (`log/journal/group-commit-policy.ts`). They may not if the
  * producer sends each request only after the previous response, because every millisecond of waiting would lower its
  * throughput.
  */

@@ -11,7 +11,7 @@ import { confirmedRefusal } from '../../engine/api/confirmed-refusal.ts'
 import type { Acks, AppendOutcome, Batch, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
 import { RefusedProducerBatches } from '../../engine/partition/missed-batches.ts'
 import type { Clock } from '../../io/clock.ts'
-import { isLaterSequence } from '../../log/producers.ts'
+import { isLaterSequence } from '../../log/producers/producers.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 
 export interface TransactionalAppendsDeps {

@@ -1,7 +1,7 @@
 /** A disk of plain records for tests of the chain's core: what is written is visible at once, and kept by a crash once synced. */
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
-import type { ProducerState } from '../../log/producers.ts'
+import type { ProducerState } from '../../log/producers/producers.ts'
 import type { ChainRecord, RestoredSegment } from '../events.ts'
 import { producersAfter } from '../local-replicas.ts'
 import type { Batch } from '../messages.ts'

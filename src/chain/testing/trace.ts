@@ -1,6 +1,6 @@
 /** Events and effects as the lines of a recorded script. */
 import { unreachable } from '../../base/invariant.ts'
-import type { ProducerState } from '../../log/producers.ts'
+import type { ProducerState } from '../../log/producers/producers.ts'
 import type { ChainCommand, ChainEffect, ChainEvent, ChainRecord } from '../events.ts'
 import type { Batch, ChainMessage } from '../messages.ts'
 import type { Partition, Placement, Replica } from '../segment.ts'

@@ -7,7 +7,7 @@ import { after, before, describe, it } from 'node:test'
 import type { TopicId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { identityTable } from '../../cluster/identity.ts'
-import { checkpointTable } from '../../log/checkpoint.ts'
+import { encodeWhole } from '../../log/disk/whole-file.ts'
 import {
   addEntryChecksum,
   type EntryKind,
@@ -20,9 +20,9 @@ import {
   noEntriesChecksum,
   sectorBytes,
   toSector,
-} from '../../log/journal-format.ts'
-import { dropEntry, replicaEntry } from '../../log/replica-facts.ts'
-import { encodeWhole } from '../../log/whole-file.ts'
+} from '../../log/journal/journal-format.ts'
+import { checkpointTable } from '../../log/segments/checkpoint.ts'
+import { dropEntry, replicaEntry } from '../../log/segments/replica-facts.ts'
 import { encodeHardState } from '../../raft/storage.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { encodeRecord } from '../../wire/on-disk.ts'

@@ -3,7 +3,6 @@
  * crash recovery.
  */
 import { decodeCommand } from '../../cluster/commands.ts'
-import { checkpointEntry } from '../../log/checkpoint.ts'
 import {
   claimedFileSeq,
   decodeFileHeader,
@@ -14,15 +13,16 @@ import {
   groupHeaderBytes,
   sectorBytes,
   unusedFileSeq,
-} from '../../log/journal-format.ts'
+} from '../../log/journal/journal-format.ts'
 import {
   type CheckedEntry,
   type CheckedGroup,
   JournalFileParser,
   type Reads,
   type WalkedFile,
-} from '../../log/journal-walk.ts'
-import { dropEntry, replicaEntry } from '../../log/replica-facts.ts'
+} from '../../log/journal/journal-walk.ts'
+import { checkpointEntry } from '../../log/segments/checkpoint.ts'
+import { dropEntry, replicaEntry } from '../../log/segments/replica-facts.ts'
 import { decodeMembership } from '../../raft/membership.ts'
 import { decodeHardState, decodeRaftEntry, entryTypes } from '../../raft/storage.ts'
 import { decodeRecord } from '../../wire/on-disk.ts'

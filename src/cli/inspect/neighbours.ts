@@ -5,8 +5,8 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
-import { checkpointTable } from '../../log/checkpoint.ts'
-import { decodeWhole } from '../../log/whole-file.ts'
+import { decodeWhole } from '../../log/disk/whole-file.ts'
+import { checkpointTable } from '../../log/segments/checkpoint.ts'
 import { readSeal } from './seal.ts'
 import { InspectedFile } from './source.ts'
 

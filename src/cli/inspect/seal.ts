@@ -1,8 +1,8 @@
 /** Seal files (docs/formats/seal.md): summary and index of a complete segment. */
 import { crc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
-import { sealBody } from '../../log/seal-file.ts'
-import { decodeOrThrowCorrupt } from '../../log/whole-file.ts'
+import { decodeOrThrowCorrupt } from '../../log/disk/whole-file.ts'
+import { sealBody } from '../../log/segments/seal-file.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { readInt64 } from '../../wire/record-batch.ts'
 import { entry, type Finding, type Format, header, plain, problem } from './finding.ts'

@@ -3,7 +3,7 @@ import type { LeaderEpoch, NodeId, Offset, SegmentId, TopicId } from '../../base
 import type { Rope } from '../../base/rope.ts'
 import type { SealReason, SegmentState } from '../../chain/segment.ts'
 import type { Redundancy } from '../../cluster/redundancy.ts'
-import type { SegmentTransactions } from '../../log/transactions.ts'
+import type { SegmentTransactions } from '../../log/producers/transactions.ts'
 import type { FetchBudget } from '../../objects/fetch-budget.ts'
 import type { TransactionPart } from '../../wire/control-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'

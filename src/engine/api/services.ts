@@ -2,7 +2,7 @@
 import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import type { Rope } from '../../base/rope.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
-import type { SealBody } from '../../log/seal-file.ts'
+import type { SealBody } from '../../log/segments/seal-file.ts'
 import type { Staged } from '../../node/staged-replicas.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { AskNode } from './peer-api.ts'

@@ -8,7 +8,7 @@
 import type { Offset } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { Clock } from '../../io/clock.ts'
-import { slackOf } from '../../log/background-throttle.ts'
+import { slackOf } from '../../log/disk/background-throttle.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
 import type { PartitionStore } from '../api/storage.ts'

@@ -6,7 +6,7 @@
 import type { Offset } from '../../base/ids.ts'
 import { concatRopes, type Rope, RopeCursor, ropeOf } from '../../base/rope.ts'
 import { type Partition, segmentAt } from '../../chain/segment.ts'
-import { endOf } from '../../log/read.ts'
+import { endOf } from '../../log/segments/scan.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import type { ReadOutcome, ReadRequest } from '../api/storage.ts'

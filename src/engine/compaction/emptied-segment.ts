@@ -11,7 +11,7 @@ import { SegmentOutputBuffer } from '../../log/compaction/output-buffer.ts'
 import type { CompactedSegment } from '../../log/compaction/round.ts'
 import { CompactedSegmentBuilder } from '../../log/compaction/segment-builder.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
-import type { ProducerState } from '../../log/producers.ts'
+import type { ProducerState } from '../../log/producers/producers.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 
 /** The newest sealed segment, if it is kept only for its producer state, and only disks still have its records. */

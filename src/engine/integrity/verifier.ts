@@ -1,9 +1,9 @@
 /** Verifies this node's replicas against their checksums, for the scrubber and after a failed read. */
 import type { SegmentId } from '../../base/ids.ts'
 import type { ServiceLifetime } from '../../io/lifetime.ts'
-import { pieceBytes } from '../../log/background-throttle.ts'
-import type { SegmentReplica } from '../../log/segment-replica.ts'
-import { verifyReplica } from '../../log/verify-replica.ts'
+import { pieceBytes } from '../../log/disk/background-throttle.ts'
+import { verifyReplica } from '../../log/repair/verify-replica.ts'
+import type { SegmentReplica } from '../../log/segments/segment-replica.ts'
 import type { IntegrityDeps } from './deps.ts'
 
 /** Thrown if the replica was deleted or replaced during a verification or repair. */

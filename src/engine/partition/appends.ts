@@ -9,7 +9,7 @@ import type { LinkRule, ProduceError, ProduceResult } from '../../chain/events.t
 import { producerOf } from '../../chain/queries.ts'
 import { membersOf, unmetMinInsync } from '../../config/min-insync.ts'
 import { isLinked } from '../../config/topic-link.ts'
-import { isAheadOf, localState, type ProducerState } from '../../log/producers.ts'
+import { isAheadOf, localState, type ProducerState } from '../../log/producers/producers.ts'
 import { ProducedBatchPayload } from '../../node/local-replicas.ts'
 import { transactionPart } from '../../wire/control-batch.ts'
 import { type BatchHeader, stampLogAppendTime } from '../../wire/record-batch.ts'

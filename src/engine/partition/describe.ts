@@ -2,7 +2,7 @@
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { producersOf } from '../../chain/queries.ts'
 import { uploadedEnd } from '../../chain/segment.ts'
-import { localState, newestBatch } from '../../log/producers.ts'
+import { localState, newestBatch } from '../../log/producers/producers.ts'
 import { placeOf } from '../api/segment-place.ts'
 import type { ActiveProducer, SegmentFacts, Tiers } from '../api/storage.ts'
 import type { LegacySegmentTimestamps } from './legacy-timestamps.ts'

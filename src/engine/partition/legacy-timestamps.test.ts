@@ -7,7 +7,7 @@ import { machineClock, startNode, type TestNode } from '../../broker/testing/eng
 import { inlineCompute } from '../../broker/testing/inline-compute.ts'
 import type { ProduceResult } from '../../chain/events.ts'
 import type { Compute } from '../../io/compute.ts'
-import { SegmentReplica } from '../../log/segment-replica.ts'
+import { SegmentReplica } from '../../log/segments/segment-replica.ts'
 import { ProducedBatchPayload } from '../../node/local-replicas.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { type BatchOptions, buildBatch, type RecordDraft } from '../../wire/build-batch.ts'

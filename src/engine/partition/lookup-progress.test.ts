@@ -1,7 +1,7 @@
 /** A lookup by time beside local retention, which deletes each replica just before the lookup reaches it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { SegmentReplica } from '../../log/segment-replica.ts'
+import type { SegmentReplica } from '../../log/segments/segment-replica.ts'
 import { findByTime, findMaxTimestamp, type TimeLookup } from './time-lookup.ts'
 
 /** Segments of one record each, whose timestamp is its offset. `searched` has those that were asked of the object store. */

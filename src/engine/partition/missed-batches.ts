@@ -7,7 +7,7 @@
 
 import { BoundedMap } from '../../base/bounded-map.ts'
 import type { LeaderEpoch } from '../../base/ids.ts'
-import { isLaterSequence } from '../../log/producers.ts'
+import { isLaterSequence } from '../../log/producers/producers.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 
 interface Missed extends Moment {

@@ -5,7 +5,7 @@
  * before a marker.
  */
 import type { Offset } from '../../base/ids.ts'
-import { endOf } from '../../log/read.ts'
+import { endOf } from '../../log/segments/scan.ts'
 import {
   type BatchHeader,
   controlBit,

@@ -11,7 +11,7 @@ import { moveOf, replicasOf } from '../../cluster/assignment.ts'
 import { grantedMs } from '../../cluster/control/liveness.ts'
 import { type Redundancy, wholeHistory } from '../../cluster/redundancy.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
-import type { SegmentTransactions } from '../../log/transactions.ts'
+import type { SegmentTransactions } from '../../log/producers/transactions.ts'
 import type { DueSegment } from '../api/holds.ts'
 import type {
   AbortedTransaction,

@@ -7,7 +7,7 @@ import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { Clock } from '../../io/clock.ts'
-import type { AbortedRange, OpenRange, SegmentTransactions } from '../../log/transactions.ts'
+import type { AbortedRange, OpenRange, SegmentTransactions } from '../../log/producers/transactions.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import {

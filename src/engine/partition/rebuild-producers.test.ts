@@ -2,7 +2,7 @@ import { test } from 'node:test'
 import { timedCluster } from '../../broker/testing/timed-cluster.ts'
 import { Producers } from '../../broker/testing/transactional-producers.ts'
 import { isUploaded } from '../../chain/segment.ts'
-import { SealFile, writeSealFile } from '../../log/seal-file.ts'
+import { SealFile, writeSealFile } from '../../log/segments/seal-file.ts'
 import { MemoryStore } from '../tiering/testing/tiering.ts'
 
 const unknown = { producers: [], aborted: [], producersAtBase: null, knowsProducers: false }

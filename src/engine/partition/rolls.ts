@@ -4,7 +4,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import type { SealReason } from '../../chain/segment.ts'
-import type { SegmentReplica } from '../../log/segment-replica.ts'
+import type { SegmentReplica } from '../../log/segments/segment-replica.ts'
 import type { Batch } from '../api/storage.ts'
 import type { PartitionState } from './state.ts'
 

@@ -9,10 +9,10 @@
 import type { LeaderEpoch, Offset } from '../../base/ids.ts'
 import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import { type Compute, decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
-import { batchesFrom, batchesSince } from '../../log/batch-lookup.ts'
-import { pointNearTime } from '../../log/near-time.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
-import type { SegmentReplica } from '../../log/segment-replica.ts'
+import { batchesFrom, batchesSince } from '../../log/reading/batch-lookup.ts'
+import { pointNearTime } from '../../log/reading/near-time.ts'
+import type { SegmentReplica } from '../../log/segments/segment-replica.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import {
   type BatchHeader,

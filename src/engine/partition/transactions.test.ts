@@ -7,7 +7,7 @@ import { mortalClock, startNode, type TestNode } from '../../broker/testing/engi
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
 import { batchOf } from '../../broker/testing/test-broker.ts'
 import { Producers } from '../../broker/testing/transactional-producers.ts'
-import { folderOfPartition } from '../../log/paths.ts'
+import { folderOfPartition } from '../../log/disk/paths.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { apis } from '../../wire/api-keys.ts'

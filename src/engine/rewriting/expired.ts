@@ -11,7 +11,7 @@ import { diskless, untiering } from '../../base/feature-levels.ts'
 import { isDiskless, isGivenUp, isUploaded, type Partition, type Segment } from '../../chain/segment.ts'
 import { completeReplicas } from '../../cluster/chain-changes.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
-import { batchOffsetsMax } from '../../log/empty-batches.ts'
+import { batchOffsetsMax } from '../../log/compaction/empty-batches.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import { outdatedNodes } from '../api/propose-at-level.ts'
 

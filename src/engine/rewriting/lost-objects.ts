@@ -18,7 +18,7 @@ import {
 } from '../../chain/segment.ts'
 import { SegmentDeleted } from '../../log/compaction/round.ts'
 import { mayLackMarkers } from '../../log/compaction/trimmed-batches.ts'
-import { openAmong } from '../../log/transactions.ts'
+import { openAmong } from '../../log/producers/transactions.ts'
 import { ByteRateLimiter } from '../../objects/byte-rate-limiter.ts'
 import { byPartition, isNeeded, missingRanges, type ReferencedRange, segmentToRead } from '../../objects/inventory.ts'
 import type { LostObjects } from '../api/services.ts'

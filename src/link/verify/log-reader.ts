@@ -1,6 +1,6 @@
 /** Reads a partition in order, with the outcome of each transaction. It holds one response, and decodes a batch only on request. */
 import { flattenRope, ropeOf } from '../../base/rope.ts'
-import { endOf } from '../../log/read.ts'
+import { endOf } from '../../log/segments/scan.ts'
 import { splitBatches } from '../../services/links/copied-batches.ts'
 import { readMarker } from '../../wire/control-batch.ts'
 import {

@@ -12,7 +12,7 @@ import {
   batchPrefixBytes,
   readBatchHeader,
 } from '../../wire/record-batch.ts'
-import { endOf } from '../read.ts'
+import { endOf } from '../segments/scan.ts'
 
 export class SegmentBatchReader {
   #bytes = Buffer.alloc(0)

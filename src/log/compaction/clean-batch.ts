@@ -19,7 +19,7 @@ import {
   saturated,
 } from '../../wire/record-batch.ts'
 import { WireWriter } from '../../wire/writer.ts'
-import { endOf } from '../read.ts'
+import { endOf } from '../segments/scan.ts'
 import type { NewestOffsetBitmap } from './newest-offsets.ts'
 import { keysAtOnce, type OffsetMap } from './offset-map.ts'
 import { RecordIterator } from './record-iterator.ts'

@@ -1,9 +1,9 @@
 /** Writes the files of a new segment from finished batches. It verifies and indexes them on the way. */
 import { TidelogError } from '../../base/errors.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import { SegmentChecksummer } from '../rebuild-replica.ts'
-import { encodeSealFile, type SealBody } from '../seal-file.ts'
-import { SegmentIndex } from '../segment-index.ts'
+import { SegmentChecksummer } from '../repair/rebuild-replica.ts'
+import { encodeSealFile, type SealBody } from '../segments/seal-file.ts'
+import { SegmentIndex } from '../segments/segment-index.ts'
 import { type NewSegment, NewSegmentFile } from './new-segment.ts'
 
 export class CopiedSegment {

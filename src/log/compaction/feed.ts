@@ -9,7 +9,7 @@ import type { FilePiece, SealedFile } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { DiskFile } from '../../io/disk.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import type { SegmentReplica } from '../segment-replica.ts'
+import type { SegmentReplica } from '../segments/segment-replica.ts'
 import type { CompactionPace } from './pace.ts'
 
 const readBytes = 2 << 20

@@ -4,7 +4,7 @@
  */
 import type { Compute } from '../../io/compute.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import type { SegmentReplica } from '../segment-replica.ts'
+import type { SegmentReplica } from '../segments/segment-replica.ts'
 import { feed, feedMemory } from './feed.ts'
 import { CompactionPace } from './pace.ts'
 

@@ -3,9 +3,9 @@
  * counts as a segment only after it is renamed to its final name. A start removes leftover temporary files.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
+import { segmentPath } from '../disk/paths.ts'
+import { replaceFile, syncFolder } from '../disk/whole-file.ts'
 import type { LogStore } from '../log-store.ts'
-import { segmentPath } from '../paths.ts'
-import { replaceFile, syncFolder } from '../whole-file.ts'
 import { CompactionPace } from './pace.ts'
 
 export interface NewSegment {

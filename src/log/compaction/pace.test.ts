@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { setMemoryLimit } from '../../base/memory-budget.ts'
 import { sleep } from '../../io/clock.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { backgroundIoOf, pieceBytes } from '../background-throttle.ts'
+import { backgroundIoOf, pieceBytes } from '../disk/background-throttle.ts'
 import type { LogStore } from '../log-store.ts'
 import { CompactionPace } from './pace.ts'
 

@@ -11,7 +11,7 @@ import {
   pieceBytes,
   restPerLightWork,
   restPerWork,
-} from '../background-throttle.ts'
+} from '../disk/background-throttle.ts'
 import type { LogStore } from '../log-store.ts'
 
 /** Without slack, a piece is doubled this often, to 2 MiB. A cloud volume then spends most of its time on transfers. */

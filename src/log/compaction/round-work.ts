@@ -20,8 +20,8 @@ import type {
 } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
 import { type BatchHeader, batchUnsummedBytes } from '../../wire/record-batch.ts'
-import { pieceBytes } from '../background-throttle.ts'
-import { endOf } from '../read.ts'
+import { pieceBytes } from '../disk/background-throttle.ts'
+import { endOf } from '../segments/scan.ts'
 import { SegmentBatchReader } from './batch-reader.ts'
 import {
   type CleanRules,

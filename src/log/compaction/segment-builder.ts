@@ -19,9 +19,9 @@ import {
   transactionalBit,
   writeInt64,
 } from '../../wire/record-batch.ts'
-import { endOf } from '../read.ts'
-import { encodeSealFile, type SealBody } from '../seal-file.ts'
-import { SegmentIndex } from '../segment-index.ts'
+import { endOf } from '../segments/scan.ts'
+import { encodeSealFile, type SealBody } from '../segments/seal-file.ts'
+import { SegmentIndex } from '../segments/segment-index.ts'
 import type { Codecs, Kept } from './clean-batch.ts'
 import type { SegmentOutputBuffer } from './output-buffer.ts'
 

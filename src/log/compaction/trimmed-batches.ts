@@ -21,7 +21,7 @@ import {
   readBatchHeader,
   writeInt64,
 } from '../../wire/record-batch.ts'
-import { endOf } from '../read.ts'
+import { endOf } from '../segments/scan.ts'
 import { RecordIterator } from './record-iterator.ts'
 import { isControl } from './transactions.ts'
 

@@ -7,16 +7,17 @@ import type { Random } from '../../io/random.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { MemoryDisk, type MemoryDiskOptions, type Operation, type OperationKind } from '../../sim/testing/disk.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
-import { Journal, type JournalEntry } from '../journal.ts'
-import { type Identity, type JournalFile, JournalFiles, type JournalSettings } from '../journal-files.ts'
-import { type EntryKind, entryKinds } from '../journal-format.ts'
+import { Journal } from '../journal/journal.ts'
+import type { JournalEntry } from '../journal/journal-entry.ts'
+import { type Identity, type JournalFile, JournalFiles, type JournalSettings } from '../journal/journal-files.ts'
+import { type EntryKind, entryKinds } from '../journal/journal-format.ts'
 import {
   findJournalFiles,
   type JournalDamage,
   type ReplayEnd,
   replayJournal,
   settleLastGroup,
-} from '../journal-replay.ts'
+} from '../journal/journal-replay.ts'
 
 export const identity: Identity = { clusterId: Buffer.alloc(16, 0xc1), diskId: Buffer.alloc(16, 0xd1) }
 

@@ -10,16 +10,15 @@ import { ManualClock } from '../../sim/testing/clock.ts'
 import { MemoryDisk, type MemoryDiskOptions } from '../../sim/testing/disk.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { type BatchHeader, readBatchHeader } from '../../wire/record-batch.ts'
-import type { CachedBatch } from '../batches-in-memory.ts'
+import { folderOfPartition } from '../disk/paths.ts'
 import { DurableWriteTracker } from '../durable-write-tracker.ts'
 import type { LogEvent } from '../log-hooks.ts'
 import { LogStore, type LogStoreSettings } from '../log-store.ts'
 import { PartitionLog, type ReadRequest } from '../partition-log.ts'
-import { folderOfPartition } from '../paths.ts'
-import { checkBatch, tableOf, type Verdict } from '../producers.ts'
-import type { SegmentRead } from '../read.ts'
+import { checkBatch, tableOf, type Verdict } from '../producers/producers.ts'
+import type { SegmentRead } from '../reading/read.ts'
 import { appendToReplica, dropReplica, openReplica, sealReplica } from '../replicas.ts'
-import type { ReplicaRecord, SegmentReplica } from '../segment-replica.ts'
+import type { BatchInMemory, ReplicaRecord, SegmentReplica } from '../segments/segment-replica.ts'
 import { identity, seededRandom, turn, until } from './journal.ts'
 
 export const topicId = '11112222333344445555666677778888' as TopicId
@@ -257,7 +256,7 @@ export class TestPartition {
     return segment
   }
 
-  append({ header, bytes }: TestBatch, onAcknowledged: () => void = () => {}): CachedBatch {
+  append({ header, bytes }: TestBatch, onAcknowledged: () => void = () => {}): BatchInMemory {
     const { open } = this
     const batch = { header, bytes: ropeOf(Buffer.from(bytes)), base: open.nextOffset }
     const write = this.#writes.next(() => {
@@ -269,7 +268,7 @@ export class TestPartition {
   }
 
   /** Appends and waits for the acknowledgement. */
-  async acknowledged(batch: TestBatch): Promise<CachedBatch> {
+  async acknowledged(batch: TestBatch): Promise<BatchInMemory> {
     const done = Promise.withResolvers<void>()
     const appended = this.append(batch, done.resolve)
     await done.promise

@@ -4,11 +4,11 @@ import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
+import { folderOfPartition } from '../disk/paths.ts'
 import type { LogEvent } from '../log-hooks.ts'
 import type { LogStore, LogStoreSettings } from '../log-store.ts'
 import { PartitionLog } from '../partition-log.ts'
-import { folderOfPartition } from '../paths.ts'
-import { noHistory, type ProducerState } from '../producers.ts'
+import { noHistory, type ProducerState } from '../producers/producers.ts'
 import {
   appendToReplica,
   dropReplica,
@@ -18,7 +18,7 @@ import {
   truncateReplica,
   updateReplica,
 } from '../replicas.ts'
-import type { SegmentReplica } from '../segment-replica.ts'
+import type { SegmentReplica } from '../segments/segment-replica.ts'
 import { rest, until } from './journal.ts'
 import { type OpenStore, openStore, smallStore, type TestBatch, testBatch, topicId } from './log.ts'
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
-import { noHistory } from '../../log/producers.ts'
+import { noHistory } from '../../log/producers/producers.ts'
 import { SharedObjectPlanner } from './ledger.ts'
 import { JournalUploadQueue, putsMax, type SentObject } from './queue.ts'
 

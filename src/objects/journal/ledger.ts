@@ -7,7 +7,7 @@
  * neither the batches nor the producer state of a shared object may go beyond that end.
  */
 import type { Offset, SegmentId } from '../../base/ids.ts'
-import { expireProducers, type ProducerState, type ProducerTable, putProducer } from '../../log/producers.ts'
+import { expireProducers, type ProducerState, type ProducerTable, putProducer } from '../../log/producers/producers.ts'
 import { bytesOf, type JournalPart } from './journal-object.ts'
 import type { SentObject } from './queue.ts'
 

@@ -7,7 +7,7 @@
  */
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import type { Rope } from '../../base/rope.ts'
-import type { ProducerState } from '../../log/producers.ts'
+import type { ProducerState } from '../../log/producers/producers.ts'
 import type { JournalObject, JournalPart } from './journal-object.ts'
 
 export interface QueuedBatch {

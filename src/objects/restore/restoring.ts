@@ -22,7 +22,7 @@ import { decodeMetadata, encodeMetadata, fromFile, metadataFile, toFile } from '
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Disk } from '../../io/disk.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
-import { loadWhole, saveWhole } from '../../log/whole-file.ts'
+import { loadWhole, saveWhole } from '../../log/disk/whole-file.ts'
 import {
   byPartition,
   missingAdvice,

@@ -7,7 +7,7 @@ import { after, before, describe, it } from 'node:test'
 import { type TempDir, tempDir } from '../../../test/support/temp-dir.ts'
 import { isRoot, skipWithout } from '../../../test/support/tools.ts'
 import { openLog } from '../../embed/log.ts'
-import { saveCheckpointTable } from '../../log/checkpoint.ts'
+import { saveCheckpointTable } from '../../log/segments/checkpoint.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
 import { takeDataDir } from './take-data-dir.ts'
 

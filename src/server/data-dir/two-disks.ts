@@ -1,6 +1,6 @@
 /** One `Disk` over a data directory and a journal directory. Both have the same layout, so paths stay as they are. */
 import type { Disk } from '../../io/disk.ts'
-import { journalFolder } from '../../log/journal-files.ts'
+import { journalFolder } from '../../log/disk/paths.ts'
 
 export function withJournalOn(data: Disk, journal: Disk): Disk {
   /**

@@ -3,7 +3,7 @@
  * checksums and their offsets are checked, and not their sequence numbers, timestamps, codecs or sizes.
  */
 import { type Rope, RopeCursor, ropeOf } from '../../base/rope.ts'
-import { endOf } from '../../log/read.ts'
+import { endOf } from '../../log/segments/scan.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import {
   type BatchHeader,

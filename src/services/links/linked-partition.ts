@@ -14,7 +14,7 @@ import { within } from '../../engine/api/deadline.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import { markerBatch } from '../../engine/partition/transactions.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import { endOf } from '../../log/read.ts'
+import { endOf } from '../../log/segments/scan.ts'
 import {
   batchHeaderBytes,
   hasHugeTimestamp,

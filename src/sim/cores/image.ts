@@ -10,7 +10,7 @@ import { producersAfter } from '../../chain/local-replicas.ts'
 import type { Batch } from '../../chain/messages.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { SegmentFacts } from '../../chain/store.ts'
-import type { ProducerState } from '../../log/producers.ts'
+import type { ProducerState } from '../../log/producers/producers.ts'
 import type { Effect as RaftEffect, Snapshot } from '../../raft/events.ts'
 import type { HardState, RaftEntry } from '../../raft/storage.ts'
 

@@ -5,6 +5,7 @@
 
 import { crc32c } from '../../base/crc32c.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
+import { folderOfPartition, segmentPath } from '../../log/disk/paths.ts'
 import {
   decodeEntryHeader,
   decodeFileHeader,
@@ -14,8 +15,7 @@ import {
   groupHeaderBytes,
   sectorBytes,
   toSector,
-} from '../../log/journal-format.ts'
-import { folderOfPartition, segmentPath } from '../../log/paths.ts'
+} from '../../log/journal/journal-format.ts'
 import { partitionObjectKey } from '../../objects/keys.ts'
 import type { FileNode, FileSystem } from '../testing/file-system.ts'
 import type { SimulatedBucket } from '../testing/object-store.ts'

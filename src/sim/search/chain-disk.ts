@@ -9,7 +9,7 @@ import { producersAfter } from '../../chain/local-replicas.ts'
 import type { Batch } from '../../chain/messages.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import { type Later, later, type SegmentStore } from '../../chain/store.ts'
-import type { ProducerState } from '../../log/producers.ts'
+import type { ProducerState } from '../../log/producers/producers.ts'
 
 export interface HeldSegment {
   readonly partition: PartitionId

@@ -26,7 +26,7 @@ export const mutants: readonly Mutant[] = [
           find: 'if (this.isRelaxed) this.options',
           replace: 'this.options',
         },
-        { file: 'src/log/journal.ts', find: 'isEager: entries.some(isEager)', replace: 'isEager: true' },
+        { file: 'src/log/journal/journal.ts', find: 'isEager: entries.some(isEager)', replace: 'isEager: true' },
       ],
     },
   },
@@ -37,13 +37,13 @@ export const mutants: readonly Mutant[] = [
     bug: {
       edits: [
         {
-          file: 'src/log/journal-files.ts',
+          file: 'src/log/journal/journal-files.ts',
           find: 'const salt = this.#random.bytes(4).readUInt32BE(0)',
           replace: 'const salt = 7',
         },
-        { file: 'src/log/journal-walk.ts', find: 'group.fileSeq !== file.seq || ', replace: '' },
+        { file: 'src/log/journal/journal-walk.ts', find: 'group.fileSeq !== file.seq || ', replace: '' },
         {
-          file: 'src/log/journal-walk.ts',
+          file: 'src/log/journal/journal-walk.ts',
           find: 'this.#expected === null || header.groupSeq === this.#expected',
           replace: 'true',
         },
@@ -55,7 +55,7 @@ export const mutants: readonly Mutant[] = [
     scenario: 'rot',
     seedsMax: 200,
     bug: edit(
-      'log/journal-replay.ts',
+      'log/journal/journal-replay.ts',
       '#laterGroup(index: number, { header, later }: GroupStep): Promise<number | null> {',
       '#laterGroup(index: number, { header, later }: GroupStep): Promise<number | null> { if (index >= 0) return null',
     ),
@@ -89,7 +89,11 @@ export const mutants: readonly Mutant[] = [
     name: 'does not keep the journal file that has a batch again',
     scenario: 'short-journal',
     seedsMax: 60,
-    bug: edit('log/forwarding.ts', 'this.#pinned.file = this.#file', 'if (this.#file !== null) this.#file.pins--'),
+    bug: edit(
+      'log/flushing/forwarding.ts',
+      'this.#pinned.file = this.#file',
+      'if (this.#file !== null) this.#file.pins--',
+    ),
   },
   {
     name: 'forgets to sync folders (the disk lies)',
@@ -114,7 +118,7 @@ export const mutants: readonly Mutant[] = [
     scenario: 'full-disk',
     seedsMax: 60,
     bug: edit(
-      'log/journal.ts',
+      'log/journal/journal.ts',
       'return file.writeSynced(group.chunks, group.position)',
       'return this.#stalled ? file.sync() : file.writeSynced(group.chunks, group.position)',
     ),
@@ -123,14 +127,14 @@ export const mutants: readonly Mutant[] = [
     name: 'acknowledges after the second sync of a descriptor that told of a full disk',
     scenario: 'full-disk',
     seedsMax: 60,
-    bug: edit('log/journal.ts', 'await file.renew()', ''),
+    bug: edit('log/journal/journal.ts', 'await file.renew()', ''),
   },
   {
     name: 'takes a run for flushed whose sync found no room',
     scenario: 'full-disk',
     seedsMax: 60,
     bug: edit(
-      'log/descriptors.ts',
+      'log/segments/descriptors.ts',
       'if (held !== undefined && isDiskFull(error)) this.#retire(path, held)\n        throw error',
       'if (held !== undefined && isDiskFull(error)) this.#retire(path, held)\n        else throw error',
     ),
@@ -140,7 +144,7 @@ export const mutants: readonly Mutant[] = [
     scenario: 'full-disk',
     seedsMax: 200,
     bug: edit(
-      'log/whole-file.ts',
+      'log/disk/whole-file.ts',
       'await file.write(chunks, 0)\n    await syncFile(file, path)',
       "await file.write(chunks, 0)\n    await syncFile(file, path).catch(error => {\n      if (error.code !== 'DISK_FULL') throw error\n    })",
     ),
@@ -155,14 +159,14 @@ export const mutants: readonly Mutant[] = [
     name: 'loses the producer window of what was sealed',
     scenario: 'mixed',
     seedsMax: 300,
-    bug: edit('log/recovery.ts', 'producers = toProducers(body.producers)', 'producers = []'),
+    bug: edit('log/recovery/recovery.ts', 'producers = toProducers(body.producers)', 'producers = []'),
   },
   {
     name: 'evicts bytes that are not flushed',
     scenario: 'power-losses',
     seedsMax: 60,
     bug: edit(
-      'log/partition-files.ts',
+      'log/flushing/partition-files.ts',
       'await this.#store.descriptors.writeSynced(replica.logPath, sliceRope(left, 0, bytes).chunks, position)',
       'this.#store.descriptors.writeSynced(replica.logPath, sliceRope(left, 0, bytes).chunks, position).catch(() => {})',
     ),
@@ -172,7 +176,7 @@ export const mutants: readonly Mutant[] = [
     scenario: 'power-losses',
     seedsMax: 60,
     bug: edit(
-      'log/partition-flush.ts',
+      'log/flushing/partition-flush.ts',
       'await this.#log.files.write(replica, replica.batches.lackingOf(run), null)',
       'this.#log.files.write(replica, replica.batches.lackingOf(run), null).catch(() => {})',
     ),
@@ -182,7 +186,7 @@ export const mutants: readonly Mutant[] = [
     scenario: 'power-losses',
     seedsMax: 60,
     bug: edit(
-      'log/partition-flush.ts',
+      'log/flushing/partition-flush.ts',
       'this.#log.store.journal.append(new CheckpointJournalEntry(replica, touched, { aborted, durable }))',
       'durable()\n    this.#log.options.writes.tell()\n    this.#log.store.journal.append(new CheckpointJournalEntry(replica, touched, { aborted }))',
     ),
@@ -192,7 +196,7 @@ export const mutants: readonly Mutant[] = [
     scenario: 'mixed',
     seedsMax: 60,
     bug: edit(
-      'log/producers.ts',
+      'log/producers/producers.ts',
       "if (original !== undefined) return { kind: 'duplicate', of: original }",
       'if (original !== undefined) return append',
     ),
@@ -202,7 +206,7 @@ export const mutants: readonly Mutant[] = [
     scenario: 'mixed',
     seedsMax: 100,
     bug: edit(
-      'log/producers.ts',
+      'log/producers/producers.ts',
       'if (header.producerEpoch < state.epoch) {',
       'if (header.producerEpoch < state.epoch) return append\n    if (header.producerEpoch < state.epoch) {',
     ),
@@ -221,7 +225,7 @@ export const mutants: readonly Mutant[] = [
     name: 'hands out what it has read ahead after it has given the memory back',
     scenario: 'read-ahead',
     seedsMax: 20,
-    bug: edit('log/read-ahead.ts', 'this.hits++', 'read.release?.(); return { ...read, release: undefined }'),
+    bug: edit('log/reading/read-ahead.ts', 'this.hits++', 'read.release?.(); return { ...read, release: undefined }'),
   },
   {
     name: 'keeps a segment less than it should',
@@ -507,7 +511,7 @@ export const mutants: readonly Mutant[] = [
     name: 'writes over a journal file that a backup still needs',
     scenario: 'backup',
     seedsMax: 40,
-    bug: edit('log/journal-files.ts', ' && this.#disk.isKept?.(file.name) !== true', ''),
+    bug: edit('log/journal/journal-files.ts', ' && this.#disk.isKept?.(file.name) !== true', ''),
   },
   {
     name: 'removes a file that a backup still needs',
@@ -520,7 +524,7 @@ export const mutants: readonly Mutant[] = [
     scenario: 'erasure',
     seedsMax: 40,
     bug: edit(
-      'log/journal-files.ts',
+      'log/journal/journal-files.ts',
       'this.#spares.some(spare => spare.name === name)',
       '[...this.#spares, ...this.#live.slice(0, this.freeable())].some(spare => spare.name === name)',
     ),
@@ -529,13 +533,13 @@ export const mutants: readonly Mutant[] = [
     name: 'takes a spare that is being zeroed',
     scenario: 'erasure',
     seedsMax: 60,
-    bug: edit('log/journal-files.ts', ' && spare.name !== this.#busy', ''),
+    bug: edit('log/journal/journal-files.ts', ' && spare.name !== this.#busy', ''),
   },
   {
     name: 'leaves deleted records in spare journal files',
     scenario: 'erasure',
     seedsMax: 10,
-    bug: edit('log/journal-eraser.ts', 'const isZero = range', 'const isZero = true || range'),
+    bug: edit('log/journal/journal-eraser.ts', 'const isZero = range', 'const isZero = true || range'),
   },
   {
     name: 'erases the record at the log start with the trimmed ones of its batch',

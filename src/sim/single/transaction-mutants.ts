@@ -98,7 +98,7 @@ export const transactionMutants: readonly Mutant[] = [
     name: 'a restart forgets which transactions were open',
     scenario: 'transactions',
     seedsMax: 60,
-    bug: edit('log/producer-table.ts', 'row.transactionStart as Offset | -1', '-1'),
+    bug: edit('log/producers/producer-table.ts', 'row.transactionStart as Offset | -1', '-1'),
   },
   {
     name: 'what a restore left open is aborted, whatever its coordinator knows',

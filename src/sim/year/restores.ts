@@ -4,7 +4,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { giveUpApi } from '../../broker/internal/messages.ts'
-import { endOf } from '../../log/read.ts'
+import { endOf } from '../../log/segments/scan.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { startLimitMs } from '../full/cluster.ts'
 import type { NodesRun } from '../full/run.ts'

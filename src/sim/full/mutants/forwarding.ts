@@ -9,13 +9,13 @@ export const forwardingMutants = [
     ...withFaults,
     name: "a retry is recognized only among its producer's last five batches",
     kinds: ['produce error'],
-    edits: [{ file: 'src/log/producers.ts', find: 'if (older !== undefined)', replace: 'if (false)' }],
+    edits: [{ file: 'src/log/producers/producers.ts', find: 'if (older !== undefined)', replace: 'if (false)' }],
   },
   {
     ...withFaults,
     name: 'new records with the sequence numbers of an older batch are confirmed',
     kinds: ['lost write'],
-    edits: [{ file: 'src/log/producers.ts', find: ' && batch.fingerprint === fingerprint', replace: '' }],
+    edits: [{ file: 'src/log/producers/producers.ts', find: ' && batch.fingerprint === fingerprint', replace: '' }],
   },
   {
     ...withFaults,

@@ -58,7 +58,7 @@ export const nodesMutants: readonly NodesMutant[] = [
     seedsMax: 60,
     edits: [
       {
-        file: 'src/log/partition-flush.ts',
+        file: 'src/log/flushing/partition-flush.ts',
         find: 'await this.#log.files.write(replica, replica.batches.lackingOf(run), null)',
         replace: 'this.#log.files.write(replica, replica.batches.lackingOf(run), null).catch(() => {})',
       },
@@ -75,7 +75,7 @@ export const nodesMutants: readonly NodesMutant[] = [
         replace: 'if (found.held !== null && found.held.end > end) void',
       },
       {
-        file: 'src/log/recovery.ts',
+        file: 'src/log/recovery/recovery.ts',
         find: 'const heldEnd = Math.min(held.end, replica.end ?? held.end)',
         replace: 'const heldEnd = held.end',
       },
@@ -101,7 +101,7 @@ export const nodesMutants: readonly NodesMutant[] = [
     // uploads.
     edits: [
       { file: 'src/chain/writer.ts', find: 'hasAnswered && batches[0]?.base !== writer.base', replace: 'hasAnswered' },
-      { file: 'src/log/segment-replica.ts', find: 'if (knowsProducers) return {', replace: 'return {' },
+      { file: 'src/log/segments/segment-replica.ts', find: 'if (knowsProducers) return {', replace: 'return {' },
       {
         file: 'src/engine/tiering/segment-object.ts',
         find: 'isRight ? stated : writer.scan.found',

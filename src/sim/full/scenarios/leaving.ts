@@ -12,7 +12,7 @@ import {
   type Segment,
 } from '../../../chain/segment.ts'
 import { type DepartureRequest, type DepartureResult, drainText } from '../../../engine/api/departures.ts'
-import { topicsFolder } from '../../../log/paths.ts'
+import { topicsFolder } from '../../../log/disk/paths.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
 import type { SimulatedBucket } from '../../testing/object-store.ts'

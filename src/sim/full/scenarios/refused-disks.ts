@@ -2,7 +2,7 @@
 import { loadIdentity, type NodeIdentity, saveIdentity } from '../../../cluster/identity.ts'
 import { rejoin } from '../../../engine/joining/rejoin.ts'
 import { leftOverFolder } from '../../../engine/recovery/take-back.ts'
-import { journalFolder } from '../../../log/journal-files.ts'
+import { journalFolder } from '../../../log/disk/paths.ts'
 import { MemoryDisk } from '../../testing/disk.ts'
 import type { FileSystem } from '../../testing/file-system.ts'
 import { startLimitMs } from '../cluster.ts'

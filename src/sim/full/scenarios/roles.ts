@@ -4,7 +4,7 @@
  */
 import type { Prng } from '../../../base/prng.ts'
 import type { NodeRole } from '../../../cluster/record-tables.ts'
-import { cacheFolder, topicsFolder } from '../../../log/paths.ts'
+import { cacheFolder, topicsFolder } from '../../../log/disk/paths.ts'
 import { corruptReplica } from '../corruption.ts'
 import { anyFault } from '../faults.ts'
 import { fillDisk, replaceDisks } from '../operator.ts'
