@@ -7,8 +7,8 @@
 
 import { asError } from '../base/errors.ts'
 import type { DiskId } from '../base/ids.ts'
-import type { NodeAddress } from '../cluster/metadata.ts'
 import { RefusedDiskError } from '../cluster/refused-disk.ts'
+import type { NodeAddress } from '../cluster/state/nodes.ts'
 import { type BrokerConfigs, topicSettings } from '../config/configs.ts'
 import { sharedConfigs } from '../config/shared-configs.ts'
 import { Engine } from '../engine/engine.ts'

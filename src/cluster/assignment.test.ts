@@ -9,8 +9,8 @@ import { type Controller, control, createController, defaultControllerSettings }
 import { createGrantor, defaultLivenessSettings, type Grantor, grantorStep } from './control/liveness.ts'
 import { placeNext, placeTopic } from './control/placement.ts'
 import type { Order } from './control/round.ts'
-import type { Topic } from './metadata.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
+import type { Topic } from './state/topics.ts'
 import { id, node, TestCluster } from './testing/cluster.ts'
 import { unassignedChecksum, unassignedState } from './testing/one-node.ts'
 

@@ -6,8 +6,8 @@
 import type { NodeId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
 import type { CommandOf } from './commands.ts'
-import type { Metadata } from './metadata.ts'
 import { done, type Outcome, refused } from './outcome.ts'
+import type { TopicCatalog } from './state/topics.ts'
 
 type Configs = ReadonlyMap<string, string>
 
@@ -25,10 +25,14 @@ export interface StoredBrokerConfigs {
   readonly scopes: ReadonlyMap<number, Configs>
 }
 
+export interface HasBrokerConfigs {
+  brokerConfigs: StoredBrokerConfigs
+}
+
 export const noBrokerConfigs: StoredBrokerConfigs = { version: 0, scopes: new Map() }
 
 export function configureBrokers(
-  metadata: Pick<Metadata, 'brokerConfigs'>,
+  metadata: HasBrokerConfigs,
   { scope, version, configs }: CommandOf<'configureBrokers'>,
 ): Outcome {
   const before = metadata.brokerConfigs
@@ -72,7 +76,7 @@ export function throttleRate({ scopes }: StoredBrokerConfigs, side: ThrottleSide
  * infinite.
  */
 export function replicaThrottle(
-  { brokerConfigs, topics }: Pick<Metadata, 'brokerConfigs' | 'topics'>,
+  { brokerConfigs, topics }: HasBrokerConfigs & Pick<TopicCatalog, 'topics'>,
   side: ThrottleSide,
   nodeId: NodeId,
   { topicId, index }: PartitionId,

@@ -14,7 +14,7 @@
  * nothing.
  */
 
-import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
+import type { LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
 import { withCutDecided } from '../chain/cuts.ts'
 import type { ChainCommand } from '../chain/events.ts'
@@ -41,16 +41,8 @@ import {
 import { withReassignmentFinished } from './assignment.ts'
 import { whyNotPlaced, whyNotSameIncarnation } from './eligibility.ts'
 import { type Refused, refused } from './outcome.ts'
-import type { NodeRole } from './record-tables.ts'
+import type { RegisteredNode } from './state/nodes.ts'
 import { withoutReplicas, withoutUploadedRanges, withUploadedRanges } from './uploaded-segments.ts'
-
-/** A node's current registration. */
-export interface RegisteredNode {
-  readonly diskId: DiskId
-  readonly incarnation: number
-  /** Absent if the node has both roles. */
-  readonly role?: NodeRole
-}
 
 /** The inputs of a partition change, other than the partition's own metadata. */
 export interface ChangeContext {

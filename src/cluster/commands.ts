@@ -66,6 +66,7 @@ import {
   withDefault,
 } from '../wire/messages/schema.ts'
 import { decodeRecord, encodeRecord, onDisk } from '../wire/on-disk.ts'
+import { registryCommands } from './schemas/tables.ts'
 import {
   acl,
   assignments,
@@ -85,8 +86,7 @@ import {
   tenantLimits,
   topicConfigs,
   uploadedRange,
-} from './record-tables.ts'
-import { registryCommands } from './schemas/tables.ts'
+} from './state/record-tables.ts'
 
 /** The config that a topic has if it is or was linked (`config/topic-link.ts`). */
 export const linkStateConfig = 'tidelog.link.state'

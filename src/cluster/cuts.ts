@@ -10,12 +10,12 @@ import { withCut } from '../chain/cuts.ts'
 import { leaderEpochsPerGeneration, type Partition, unsealed } from '../chain/segment.ts'
 import { type Command, offsetsTopicName } from './commands.ts'
 import { type SoleRange, soleRanges } from './holdings.ts'
-import type { Metadata } from './metadata.ts'
+import type { MetadataState } from './metadata-state.ts'
 import { noDisk } from './peer-records.ts'
 
 /** Adds a cut to `after` if the change may have taken the partition's tail. */
 export function withCutIfDue(
-  metadata: Pick<Metadata, 'featureLevel'>,
+  metadata: Pick<MetadataState, 'featureLevel'>,
   command: Command | null,
   before: Partition,
   after: Partition,
@@ -48,7 +48,7 @@ function mayLoseTail(command: Command | null, before: Partition, after: Partitio
 }
 
 /** The feature level to finalize before the command is proposed, or null. `recoverCluster` raises the level itself. */
-export function levelForCuts(metadata: Metadata, command: Command): number | null {
+export function levelForCuts(metadata: MetadataState, command: Command): number | null {
   const reachable = (level: number, nodeIds?: NodeId[]) => (needsLevelForCuts(metadata, nodeIds, level) ? level : null)
   switch (command.do) {
     case 'beginLife':
@@ -68,7 +68,7 @@ export function levelForCuts(metadata: Metadata, command: Command): number | nul
 }
 
 /** Whether the cluster has groups, but a feature level at which a loss moves none of their offsets. */
-export const lacksCuts = ({ featureLevel, byName }: Metadata, level = recordedCuts): boolean =>
+export const lacksCuts = ({ featureLevel, byName }: MetadataState, level = recordedCuts): boolean =>
   featureLevel < level && byName.has(offsetsTopicName)
 
 /**
@@ -76,7 +76,7 @@ export const lacksCuts = ({ featureLevel, byName }: Metadata, level = recordedCu
  * stays possible. A recovery never waits for an upgrade: if one of `nodeIds` runs an earlier release, the level stays.
  */
 export function needsLevelForCuts(
-  metadata: Metadata,
+  metadata: MetadataState,
   nodeIds: Iterable<NodeId> = metadata.nodes.keys(),
   level = recordedCuts,
 ): boolean {
@@ -91,7 +91,7 @@ export function needsLevelForCuts(
  * The offsets that a failover or the removal of a dead node may give up, if the command is applied next. Restores,
  * takeovers and an operator's recoveries log their own losses, because they know more about them.
  */
-export function lossesBy(metadata: Metadata, command: Command): SoleRange[] {
+export function lossesBy(metadata: MetadataState, command: Command): SoleRange[] {
   if (command.do === 'setNodeState') return command.state === 'lost' ? soleRanges(metadata, command.nodeId) : []
   if (command.do !== 'completeRecovery' || command.isCut !== true) return []
   const topic = metadata.topics.get(command.topicId)?.name ?? ''

@@ -24,16 +24,17 @@ import { type CommandOf, internalTopicNames } from './commands.ts'
 import { mayStore, mayVote, mayWrite } from './eligibility.ts'
 import { dependsOn, holdingsOf, neededCount, type SoleRange, soleRanges } from './holdings.ts'
 import { recoverPartition } from './losses.ts'
-import type { Metadata, Node } from './metadata.ts'
+import type { MetadataState } from './metadata-state.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 import { noDisk } from './peer-records.ts'
+import type { Node } from './state/nodes.ts'
 
 type Change = CommandOf<'setNodeState'>
 
 /** How many items an error message lists. */
 const namedMax = 5
 
-export function setNodeState(metadata: Metadata, change: Change): Outcome {
+export function setNodeState(metadata: MetadataState, change: Change): Outcome {
   const refusal = whyNotState(metadata, change)
   if (refusal !== null) return refusal
   const { nodeId, state, nowMs = 0 } = change
@@ -50,7 +51,7 @@ export function setNodeState(metadata: Metadata, change: Change): Outcome {
  * raise the feature level to `level` for a command that is then refused.
  */
 export function whyNotState(
-  metadata: Metadata,
+  metadata: MetadataState,
   { nodeId, state, acceptsDataLoss }: Change,
   level = metadata.featureLevel,
 ): Refused | null {
@@ -84,17 +85,18 @@ export function whyNotState(
  * Whether an operator has removed the node. `removedNodes` alone does not show that, because it also lists the nodes
  * that are expected back after a restore.
  */
-export const hasLeft = ({ departedNodes }: Metadata, nodeId: NodeId): boolean => departedNodes.has(nodeId)
+export const hasLeft = ({ departedNodes }: MetadataState, nodeId: NodeId): boolean => departedNodes.has(nodeId)
 
 /**
  * The number of disks that `cluster recover` has declared lost. Disks of nodes that an operator has removed do not
  * count.
  */
-export const disksLostInRecoveries = ({ lostDisks, retiredDisks }: Metadata): number => lostDisks.size - retiredDisks
+export const disksLostInRecoveries = ({ lostDisks, retiredDisks }: MetadataState): number =>
+  lostDisks.size - retiredDisks
 
 export const lowerFactorAdvice = 'add a node, or lower the replication factor'
 
-function whyTooFew({ nodes, topics }: Metadata, nodeId: NodeId, level: number): Refused | null {
+function whyTooFew({ nodes, topics }: MetadataState, nodeId: NodeId, level: number): Refused | null {
   const others = [...nodes].filter(([other]) => other !== nodeId).map(([, node]) => node)
   const leaving = [...nodes].filter(([, { state }]) => state === 'draining').map(([other]) => other)
   const without = `without node ${nodeId}${leaving.map(other => ` and draining node ${other}`).join('')}`
@@ -123,7 +125,7 @@ function nodesNeeded({ config, chain }: Partition): number {
   return config.flush !== 'store' || chain.some(isReplicated) ? config.replicas : 1
 }
 
-function whyNotExpendable(metadata: Metadata, nodeId: NodeId): Refused | null {
+function whyNotExpendable(metadata: MetadataState, nodeId: NodeId): Refused | null {
   const ranges = soleRanges(metadata, nodeId)
   if (ranges.length === 0) return null
   const text = ({ topic, partition, base, end }: SoleRange) =>
@@ -135,7 +137,7 @@ export const someOf = (items: readonly string[]) =>
   `${items.slice(0, namedMax).join(', ')}${items.length > namedMax ? ` and ${items.length - namedMax} more` : ''}`
 
 /** Bars the node's disk from ever joining the cluster again, whatever it holds. */
-function retireDisk(metadata: Metadata, { diskId }: Node): void {
+function retireDisk(metadata: MetadataState, { diskId }: Node): void {
   if (diskId === noDisk || metadata.lostDisks.has(diskId)) return
   metadata.lostDisks.add(diskId)
   metadata.retiredDisks++
@@ -146,7 +148,7 @@ function retireDisk(metadata: Metadata, { diskId }: Node): void {
  * replica on another node may turn out to be complete, so such segments are left to `cluster give-up` and `cluster
  * recover --topic`.
  */
-function lose(metadata: Metadata, nodeId: NodeId, node: Node, nowMs: number): void {
+function lose(metadata: MetadataState, nodeId: NodeId, node: Node, nowMs: number): void {
   const { nodes } = metadata
   const isOnlyHere = (segment: Segment) =>
     dependsOn(nodes, segment, nodeId) &&
@@ -164,7 +166,7 @@ function lose(metadata: Metadata, nodeId: NodeId, node: Node, nowMs: number): vo
 }
 
 function withoutOpenSegment(
-  metadata: Metadata,
+  metadata: MetadataState,
   { topicId, index }: PartitionId,
   partition: Partition,
   open: Segment,
@@ -180,7 +182,7 @@ function withoutOpenSegment(
  * Removes a drained node's remaining replicas from the metadata. They are surplus, being deleted, or belong to uploaded
  * segments.
  */
-export function dropReplicas(metadata: Metadata, nodeId: NodeId): void {
+export function dropReplicas(metadata: MetadataState, nodeId: NodeId): void {
   const isNamed = ({ replicas }: Segment) => replicas.some(replica => replica.nodeId === nodeId)
   const without = (segment: Segment): Segment => ({
     ...segment,
@@ -196,7 +198,7 @@ export function dropReplicas(metadata: Metadata, nodeId: NodeId): void {
   })
 }
 
-function remove(metadata: Metadata, nodeId: NodeId, node: Node): void {
+function remove(metadata: MetadataState, nodeId: NodeId, node: Node): void {
   dropReplicas(metadata, nodeId)
   retireDisk(metadata, node)
   metadata.nodes.delete(nodeId)
@@ -209,7 +211,7 @@ function remove(metadata: Metadata, nodeId: NodeId, node: Node): void {
  * lacks, and has the fewest assigned replicas. If there is no substitute, the assignment stays until the node is
  * removed, and is then dropped.
  */
-function replaceInAssignments(metadata: Metadata, nodeId: NodeId): void {
+function replaceInAssignments(metadata: MetadataState, nodeId: NodeId): void {
   const { nodes, topics } = metadata
   const all = [...topics.values()].flatMap(({ isDeleting, partitions }) => (isDeleting ? [] : partitions))
   const isNamed = ({ assignment, movedFrom }: Partition) => assignment.includes(nodeId) || movedFrom.includes(nodeId)

@@ -13,9 +13,8 @@ import {
   wantedOfOpen,
   writesToCache,
 } from '../chain/segment.ts'
-import type { ChangeContext } from './chain-changes.ts'
-import type { Node } from './metadata.ts'
 import { type Refused, refused } from './outcome.ts'
+import type { Node, RegisteredNode } from './state/nodes.ts'
 
 type Known = Pick<Node, 'state' | 'role'> | undefined
 
@@ -50,14 +49,15 @@ export const mayVote = (node: Known): boolean => isActive(node)
 
 // ── checks of the nodes that a command names
 
+interface Registrations {
+  readonly nodes: ReadonlyMap<NodeId, RegisteredNode>
+}
+
 /**
  * Refuses a command if the node of one of these replicas has restarted or changed its disk since it reported the
  * replica, because the node may have lost that data.
  */
-export function whyNotSameIncarnation(
-  replicas: readonly Replica[],
-  { nodes }: Pick<ChangeContext, 'nodes'>,
-): Refused | null {
+export function whyNotSameIncarnation(replicas: readonly Replica[], { nodes }: Registrations): Refused | null {
   for (const { nodeId, diskId, incarnation } of replicas) {
     const node = nodes.get(nodeId)
     if (node?.diskId !== diskId) return refused('STALE', `node ${nodeId} is on another disk`)
@@ -67,7 +67,7 @@ export function whyNotSameIncarnation(
   return null
 }
 
-export function whyNotPlaced(wanted: ReplicationConfig, next: Placement, { nodes }: ChangeContext): Refused | null {
+export function whyNotPlaced(wanted: ReplicationConfig, next: Placement, { nodes }: Registrations): Refused | null {
   const config = wantedOfOpen(wanted)
   const { replicas, writer } = next
   const replicaCount = replicas.length
@@ -89,7 +89,7 @@ export function whyNotPlaced(wanted: ReplicationConfig, next: Placement, { nodes
  * Checks the roles of a new segment's writer and replicas. The writer may lack a replica only if it is a broker-only
  * node or a replica is on a storage-only node. Below feature level 10 there are no such nodes.
  */
-function whyNotRoles(next: Placement, nodes: ChangeContext['nodes']): Refused | null {
+function whyNotRoles(next: Placement, nodes: Registrations['nodes']): Refused | null {
   const writer = nodes.get(next.writer)?.role
   const replicas = next.replicas.map(({ nodeId }) => nodes.get(nodeId)?.role)
   if (writer === 'storage' || replicas.includes('broker')) return refused('STALE', 'a node has another role')
@@ -97,7 +97,7 @@ function whyNotRoles(next: Placement, nodes: ChangeContext['nodes']): Refused | 
   return writesToCache(next) && !mayCache ? refused('INVALID', 'the writer has a copy') : null
 }
 
-function whyNotStored(next: Placement, nodes: ChangeContext['nodes']): Refused | null {
+function whyNotStored(next: Placement, nodes: Registrations['nodes']): Refused | null {
   if (nodes.get(next.writer)?.role === 'storage') return refused('STALE', 'a node has another role')
   return writesToCache(next) ? refused('INVALID', 'the writer is the only replica of a stored segment') : null
 }

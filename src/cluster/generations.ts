@@ -17,7 +17,7 @@
 import type { LeaderEpoch, TopicId } from '../base/ids.ts'
 import { leaderEpochsPerGeneration } from '../chain/segment.ts'
 import type { CommandOf } from './commands.ts'
-import type { Metadata } from './metadata.ts'
+import type { MetadataState } from './metadata-state.ts'
 import { done, type Outcome, refused } from './outcome.ts'
 import { forgetPeerAddresses } from './peer-records.ts'
 
@@ -41,7 +41,7 @@ export const skippedBetween = (from: number, era: number): number => skippedIds 
  * the ids that far. Half of `skippedIds` suffices, because the generation may have begun from another node's somewhat
  * older backup.
  */
-export const hasBegunSince = (segmentId: number, { nextSegmentId }: Pick<Metadata, 'nextSegmentId'>): boolean =>
+export const hasBegunSince = (segmentId: number, { nextSegmentId }: Pick<MetadataState, 'nextSegmentId'>): boolean =>
   nextSegmentId >= segmentId + skippedIds / 2
 
 /**
@@ -51,7 +51,7 @@ export const hasBegunSince = (segmentId: number, { nextSegmentId }: Pick<Metadat
  */
 export function generationRequestId(
   { era }: CommandOf<'beginLife'>,
-  { nextSegmentId }: Pick<Metadata, 'nextSegmentId'>,
+  { nextSegmentId }: Pick<MetadataState, 'nextSegmentId'>,
 ): TopicId {
   const [of, generation] = [era, Math.floor(nextSegmentId / skippedIds)].map(part =>
     part.toString(16).padStart(14, '0'),
@@ -87,7 +87,7 @@ export const leaderEpochInGeneration = (newest: number, from: number, era: numbe
 
 /** Builds the command that begins a generation in existing metadata. `era` may equal the metadata's current era. */
 export function beginGenerationCommand(
-  { era: from }: Pick<Metadata, 'era'>,
+  { era: from }: Pick<MetadataState, 'era'>,
   era: number,
   nowMs: number,
 ): CommandOf<'beginLife'> {
@@ -100,7 +100,7 @@ export function beginGenerationCommand(
   }
 }
 
-export function setStore(metadata: Metadata, { url, era, skippedIds = 0 }: CommandOf<'setStore'>): Outcome {
+export function setStore(metadata: MetadataState, { url, era, skippedIds = 0 }: CommandOf<'setStore'>): Outcome {
   if (era < metadata.era) return refused('STALE', `the cluster is in era ${metadata.era}`)
   if (skippedIds < 0) return refused('INVALID', 'ids do not go back')
   metadata.storeUrl = url
@@ -116,7 +116,7 @@ export function setStore(metadata: Metadata, { url, era, skippedIds = 0 }: Comma
  * segments opened.
  */
 export function beginGeneration(
-  metadata: Metadata,
+  metadata: MetadataState,
   { from, era, skippedIds, leaderEpoch: least }: CommandOf<'beginLife'>,
 ): Outcome {
   if (from !== metadata.era) return refused('STALE', `the cluster is in era ${metadata.era}`)

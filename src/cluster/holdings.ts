@@ -14,9 +14,9 @@ import {
 } from '../chain/segment.ts'
 import { mayStore } from './eligibility.ts'
 import type { JournalSegment } from './journals.ts'
-import type { Metadata } from './metadata.ts'
+import type { MetadataState } from './metadata-state.ts'
 
-type Nodes = Metadata['nodes']
+type Nodes = MetadataState['nodes']
 
 /** A sealed segment that needs more replicas on other nodes. */
 export interface Pending {
@@ -57,7 +57,7 @@ export function otherHolders(nodes: Nodes, { replicas, complete }: Segment, with
  * Scans all segments for those that still depend on the node. Its incomplete replicas count too, because one may be all
  * that is left of a segment.
  */
-export function holdingsOf({ topics, nodes }: Metadata, nodeId: NodeId): Holdings {
+export function holdingsOf({ topics, nodes }: MetadataState, nodeId: NodeId): Holdings {
   const open: Holdings['open'][number][] = []
   const pending: Pending[] = []
   let [writes, inJournal, bytesToCopy, bytesInStore] = [0, 0, 0, 0]
@@ -104,7 +104,7 @@ export function dependsOn(nodes: Nodes, segment: Segment, nodeId: NodeId): boole
 }
 
 /** The offset ranges that may exist only on this node. Adjacent segments are merged into one range. */
-export function soleRanges({ topics, nodes }: Metadata, nodeId: NodeId): SoleRange[] {
+export function soleRanges({ topics, nodes }: MetadataState, nodeId: NodeId): SoleRange[] {
   const rangesOf = (topic: string, partition: number, { chain }: Partition) => {
     const ranges: SoleRange[] = []
     for (const segment of chain) {
@@ -124,7 +124,7 @@ export function soleRanges({ topics, nodes }: Metadata, nodeId: NodeId): SoleRan
  * The segments whose records are only in a journal, so that a takeover must recover them. Excludes topics that are being
  * deleted, because the writer may have discarded their records.
  */
-export const pendingSegments = (metadata: Metadata, id: number): JournalSegment[] =>
+export const pendingSegments = (metadata: MetadataState, id: number): JournalSegment[] =>
   metadata.journals
     .segmentsOf(id)
     .filter(({ partition }) => metadata.partition(partition) !== null)

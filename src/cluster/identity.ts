@@ -12,7 +12,7 @@ import type { Random } from '../io/random.ts'
 import { decodeWhole, encodeWhole, readWholeFile, replaceFile, syncFile } from '../log/disk/whole-file.ts'
 import { type Body, bool, int64, message, tagged, uuid } from '../wire/messages/schema.ts'
 import { onDisk } from '../wire/on-disk.ts'
-import { diskId, nodeId } from './record-tables.ts'
+import { diskId, nodeId } from './state/record-tables.ts'
 
 /** A value of `newLife`: no new cluster generation is pending. */
 export const goesOn = -1

@@ -16,7 +16,7 @@ import {
 import { changePartition, givenUp, withoutGone, withSealed, withSegment } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import { folderOfJournal, type Journal, type JournalSegment } from './journals.ts'
-import type { Metadata } from './metadata.ts'
+import type { MetadataState } from './metadata-state.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 import { changeContext } from './topic-changes.ts'
 import { folderOfShared, withUploadedRanges } from './uploaded-segments.ts'
@@ -32,7 +32,7 @@ export const sharedObjectsMax = 64
  * it over may be reading the objects that the trim would delete.
  */
 export function trimJournal(
-  { journals }: Metadata,
+  { journals }: MetadataState,
   { journal: id, version, from, shared, store }: CommandOf<'trimJournal'>,
 ): Outcome {
   const journal = journals.records.get(id)
@@ -48,7 +48,7 @@ export function trimJournal(
  * Closes a journal. Its writer can no longer seal or roll the journal's open segments, and the writer's local cache of
  * its sealed segments is no longer trusted.
  */
-export function closeJournal(metadata: Metadata, id: number): Outcome {
+export function closeJournal(metadata: MetadataState, id: number): Outcome {
   const journal = metadata.journals.records.get(id)
   if (journal?.state !== 'open') return done()
   metadata.journals.records.set(id, { ...journal, state: 'closed' })
@@ -70,7 +70,7 @@ type Taken = CommandOf<'takeIn'>['segments'][number]
  * already done or deleted are skipped, and the outcome counts the others. If the next segment's placement is missing or
  * stale, the controller opens that segment later.
  */
-export function takeIn(metadata: Metadata, { journal, segments, nowMs }: CommandOf<'takeIn'>): Outcome {
+export function takeIn(metadata: MetadataState, { journal, segments, nowMs }: CommandOf<'takeIn'>): Outcome {
   const state = metadata.journals.records.get(journal)?.state
   if (state === 'open') return refused('INVALID', 'the journal is not closed')
   const changes = new PartitionUpdateBatch(metadata)
@@ -117,7 +117,7 @@ const withoutCache = (segment: Segment): Segment => ({ ...segment, replicas: [],
  * Runs after every successful command. Adds new journals to the metadata, closes those whose writer is gone, and lists
  * objects that are no longer needed for deletion.
  */
-export function followJournals(metadata: Metadata): void {
+export function followJournals(metadata: MetadataState): void {
   const { journals } = metadata
   if (journals.isEmpty) return
   for (const id of journals.unrecorded()) {
@@ -145,17 +145,17 @@ export function followJournals(metadata: Metadata): void {
   }
 }
 
-function hasWriter({ nodes }: Metadata, { nodeId, incarnation }: Journal): boolean {
+function hasWriter({ nodes }: MetadataState, { nodeId, incarnation }: Journal): boolean {
   const node = nodes.get(nodeId)
   return node?.isUp === true && node.incarnation === incarnation
 }
 
 /** Collects changes of many partitions, so that they are applied together or not at all. */
 class PartitionUpdateBatch {
-  readonly #metadata: Metadata
+  readonly #metadata: MetadataState
   readonly #changed = new Map<PartitionKey, { readonly id: PartitionId; readonly partition: Partition }>()
 
-  constructor(metadata: Metadata) {
+  constructor(metadata: MetadataState) {
     this.#metadata = metadata
   }
 

@@ -5,9 +5,9 @@ import type { Offset } from '../base/ids.ts'
 import type { PartitionId, Replica, Segment } from '../chain/segment.ts'
 import { type Command, encodeCommand } from './commands.ts'
 import type { Remnant } from './losses.ts'
-import type { Node } from './metadata.ts'
 import { noDisk } from './peer-records.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
+import type { Node } from './state/nodes.ts'
 import { id, node, TestCluster } from './testing/cluster.ts'
 
 /** Nodes of the release before level 10, and three sealed segments of ten records that only nodes 1 and 2 are known to have whole. */

@@ -27,7 +27,7 @@ import { type ChangeContext, type Changed, givenUp, isLost, withSegment } from '
 import type { CommandOf } from './commands.ts'
 import { whyNotSameIncarnation } from './eligibility.ts'
 import { beginGeneration } from './generations.ts'
-import type { Metadata } from './metadata.ts'
+import type { MetadataState } from './metadata-state.ts'
 import { type Outcome, type Refused, refused } from './outcome.ts'
 import { noDisk } from './peer-records.ts'
 
@@ -52,7 +52,7 @@ const skippedEpochs = 1000
  * Continues the cluster with the surviving nodes after a majority was lost. Also begins a new cluster generation,
  * because the lost part of the metadata log may have issued ids and leader epochs.
  */
-export function recoverCluster(metadata: Metadata, command: CommandOf<'recoverCluster'>): Outcome {
+export function recoverCluster(metadata: MetadataState, command: CommandOf<'recoverCluster'>): Outcome {
   const { skippedIds, leaderEpoch } = command
   const { era } = metadata
   if (command.recordsCuts === true) metadata.featureLevel = Math.max(metadata.featureLevel, recordedCuts)
@@ -65,7 +65,7 @@ export function recoverCluster(metadata: Metadata, command: CommandOf<'recoverCl
  * Marks every node that is not among the survivors as lost, and keeps the surviving parts of segments. A new generation
  * has just begun, so new segment ids cannot collide with ids from the lost metadata.
  */
-function keepSurvivors(metadata: Metadata, command: CommandOf<'recoverCluster'>): void {
+function keepSurvivors(metadata: MetadataState, command: CommandOf<'recoverCluster'>): void {
   for (const [nodeId, node] of metadata.nodes) {
     const survivor = command.survivors.find(one => one.nodeId === nodeId && one.diskId === node.diskId)
     if (survivor !== undefined) {
@@ -94,7 +94,7 @@ function keepSurvivors(metadata: Metadata, command: CommandOf<'recoverCluster'>)
  * may return.
  */
 export function recoverPartition(
-  metadata: Metadata,
+  metadata: MetadataState,
   partition: Partition,
   { version, survivors, remnants, nowMs }: CommandOf<'recoverPartition'>,
 ): Changed | Refused {
@@ -110,7 +110,7 @@ export function recoverPartition(
  * records are given up.
  */
 export function shortenReplica(
-  metadata: Metadata,
+  metadata: MetadataState,
   partition: Partition,
   { segment: id, replica, end, bytes }: CommandOf<'shortenReplica'>,
 ): Changed | Refused {
@@ -133,7 +133,7 @@ export function shortenReplica(
  * The outcome is 1 if records are given up.
  */
 export function keepLongestReplica(
-  metadata: Metadata,
+  metadata: MetadataState,
   partition: Partition,
   { segment: id, sealedEnd, short, replica, end, bytes }: CommandOf<'keepLongestReplica'>,
 ): Changed | Refused {
@@ -152,7 +152,7 @@ export function keepLongestReplica(
  * replaced: this only fills a gap of lost offsets, or ends an open segment that has no replica left.
  */
 export function takeBack(
-  metadata: Metadata,
+  metadata: MetadataState,
   partition: Partition,
   { segment: id, replica, end, bytes }: CommandOf<'takeBack'>,
 ): Changed | Refused {
@@ -214,7 +214,7 @@ const withNewLeaderEpochs = (partition: Partition): Partition => ({
  * From feature level 13 on, the longest surviving part of an open segment may be on a disk that has rejoined under a
  * new id. Makes that disk the segment's only replica.
  */
-function withRejoinedReplica(metadata: Metadata, partition: Partition, remnants: readonly Remnant[]): Partition {
+function withRejoinedReplica(metadata: MetadataState, partition: Partition, remnants: readonly Remnant[]): Partition {
   const open = unsealed(partition)
   const nodeId = remnants.find(({ segment }) => segment === open?.id)?.nodes[0]
   const node = nodeId === undefined || metadata.featureLevel < rejoins ? undefined : metadata.nodes.get(nodeId)
@@ -275,7 +275,7 @@ function endOpenSegment(partition: Partition, open: Segment, remnant: Remnant, n
   return { ...rest, chain: [...before, { ...forced, ...facts, state: 'sealed', replicas: [], complete: [] }] }
 }
 
-const takeSegmentId = (metadata: Metadata) => metadata.nextSegmentId++ as SegmentId
+const takeSegmentId = (metadata: MetadataState) => metadata.nextSegmentId++ as SegmentId
 
 function changed(partition: Partition, value = 0): Changed {
   return { ok: true, partition: { ...partition, version: partition.version + 1 }, value, takesSegmentId: false }

@@ -11,29 +11,17 @@
  *
  * This file holds the state and keeps the derived data (checksum, loads, objects to delete) up to date. The commands
  * are implemented in `node-changes.ts`, `topic-changes.ts`, `chain-changes.ts`, `generations.ts`, `losses.ts`,
- * `broker-configs.ts`, `group-configs.ts`, `security-state.ts` and `schemas/stored-registry.ts`.
+ * `broker-configs.ts`, `group-configs.ts`, `security-state.ts` and `schemas/stored-registry.ts`. They see the state
+ * through `metadata-state.ts`, and never import this file.
  */
 
 import { firstFeatureLevel, tooNew } from '../base/feature-levels.ts'
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
-import {
-  type Partition,
-  type PartitionId,
-  type PartitionKey,
-  partitionKey,
-  type Replica,
-  type ReplicationConfig,
-} from '../chain/segment.ts'
+import { type Partition, type PartitionId, type PartitionKey, partitionKey, type Replica } from '../chain/segment.ts'
 import { wantedOf } from './assignment.ts'
 import { configureBrokers, noBrokerConfigs } from './broker-configs.ts'
-import {
-  type Changed,
-  changePartition,
-  type PartitionChange,
-  type RegisteredNode,
-  resumeAfterRestart,
-} from './chain-changes.ts'
+import { type Changed, changePartition, type PartitionChange, resumeAfterRestart } from './chain-changes.ts'
 import { type Command, decodeCommand, levelOf } from './commands.ts'
 import { withCutIfDue } from './cuts.ts'
 import { setNodeState } from './departures.ts'
@@ -49,6 +37,7 @@ import {
   shortenReplica,
   takeBack,
 } from './losses.ts'
+import type { MetadataState } from './metadata-state.ts'
 import {
   defaultLeaseLength,
   registerNode,
@@ -59,13 +48,14 @@ import {
 } from './node-changes.ts'
 import { countPartition, type LoadByNode } from './node-load.ts'
 import { done, type Outcome, type Refused, refused, tooOld } from './outcome.ts'
-import { type PeerRecord, setPeerAddress, takeNodeId } from './peer-records.ts'
-import type { NodeRole } from './record-tables.ts'
+import { setPeerAddress, takeNodeId } from './peer-records.ts'
 import { rewriteSealed } from './rewrites.ts'
 import { StoredRegistry } from './schemas/stored-registry.ts'
 import type { RegistryCommand } from './schemas/types.ts'
 import { SecurityState } from './security-state.ts'
 import { rollSingleReplica } from './single-replica.ts'
+import type { Node, NodeAddress, PeerRecord } from './state/nodes.ts'
+import type { Topic } from './state/topics.ts'
 import { MetadataChecksum } from './state-checksum.ts'
 import { TableRecords } from './tables/records.ts'
 import {
@@ -77,26 +67,6 @@ import {
   unassignReplicas,
 } from './topic-changes.ts'
 import { folderOfObjects, forgottenObjects, hasObjects } from './uploaded-segments.ts'
-
-export interface Topic {
-  readonly id: TopicId
-  readonly name: string
-  /** Increases with every change of the topic's configs, partition count or replica assignments. */
-  readonly version: number
-  readonly configs: ReadonlyMap<string, string>
-  readonly replication: ReplicationConfig
-  readonly partitions: readonly Partition[]
-  /** The topic was deleted. Its name is free again, and its files are being removed. */
-  readonly isDeleting: boolean
-}
-
-export interface NodeAddress {
-  /** The listener's name. */
-  readonly name: string
-  /** A host name or address, or `sameHost`. */
-  readonly host: string
-  readonly port: number
-}
 
 /**
  * A placeholder for the advertised host of nodes that all run on one machine. A client reaches them at the name or
@@ -153,35 +123,13 @@ export function clientAddressesOf(node: Addressed, nodes: Iterable<Addressed>): 
 /** Resolves `sameHost` to `here`, the host at which the client reached this machine. */
 export const hostSeen = ({ host }: NodeAddress, here: string) => (host === sameHost ? here : host)
 
-/** A draining node hands over its work and gets no new work. A lost node's disk is gone for good. */
-export type NodeState = 'active' | 'draining' | 'lost'
-
-export interface Node extends RegisteredNode {
-  /** Always `active` below feature level 10. */
-  readonly state: NodeState
-  /** Always `both` below feature level 10. It changes only when the node registers. */
-  readonly role?: NodeRole
-  readonly diskId: DiskId
-  readonly incarnation: number
-  /** False once the node's lease is known to have expired. */
-  readonly isUp: boolean
-  /** Empty if no rack is configured. */
-  readonly rack: string
-  readonly addresses: readonly NodeAddress[]
-  /** Whether the node's previous incarnation shut down gracefully. */
-  readonly wasClean: boolean
-  readonly featureLevel: number
-  /** The request that registered this incarnation. */
-  readonly registeredBy: TopicId
-}
-
 /**
  * How many command outcomes are remembered to deduplicate retries. This covers a few seconds, unless thousands of
  * partitions fail over at once. A retry that arrives later is refused, and its proposer must make a new request.
  */
 export const rememberedOutcomesMax = 1024
 
-export class Metadata {
+export class Metadata implements MetadataState {
   readonly nodes = new Map<NodeId, Node>()
   /**
    * Nodes that have left, each with its last incarnation. A node that reuses such an id must register with a higher

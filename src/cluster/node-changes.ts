@@ -9,9 +9,10 @@ import { isDiskless, isReplica, type Partition, type Segment } from '../chain/se
 import type { CommandOf } from './commands.ts'
 import { dropReplicas } from './departures.ts'
 import { holdingsOf, neededCount } from './holdings.ts'
-import type { Metadata, Node } from './metadata.ts'
+import type { MetadataState } from './metadata-state.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 import { noDisk } from './peer-records.ts'
+import type { Node } from './state/nodes.ts'
 
 type Registration = CommandOf<'registerNode' | 'registerWithRole'>
 
@@ -20,7 +21,7 @@ type Registration = CommandOf<'registerNode' | 'registerWithRole'>
  * afterwards. So after any crash, the incarnation in the metadata lies between the two. Any other value means an old
  * copy of the data directory, or a second process.
  */
-export function registerNode(metadata: Metadata, command: Registration, requestId: TopicId): Outcome {
+export function registerNode(metadata: MetadataState, command: Registration, requestId: TopicId): Outcome {
   const { nodeId, diskId, incarnation } = command
   const known = metadata.nodes.get(nodeId)
   if (known?.registeredBy === requestId) return done()
@@ -67,7 +68,7 @@ export function registerNode(metadata: Metadata, command: Registration, requestI
  * Refuses the broker-only role for a node whose replicas are still needed, because a broker-only node's disk may be
  * wiped at any time.
  */
-function whyNotBroker({ topics }: Metadata, node: Registration, isDrained: boolean): Refused | null {
+function whyNotBroker({ topics }: MetadataState, node: Registration, isDrained: boolean): Refused | null {
   const { nodeId } = node
   const counts = (segment: Segment) => segment.state !== 'deleting' && !isDiskless(segment) && isReplica(segment, node)
   const isNeeded = ({ chain, assignment, movedFrom }: Partition) =>
@@ -91,7 +92,7 @@ function whyNotSameDisk({ nodeId, confirmed, attempted }: Registration, recorded
  * The `attempted` incarnation is ignored, because an earlier failed attempt must not lock the disk out.
  */
 function whyNotNewDisk(
-  metadata: Metadata,
+  metadata: MetadataState,
   { nodeId, confirmed }: Registration,
   known: Node | undefined,
 ): Refused | null {
@@ -106,7 +107,7 @@ function whyNotNewDisk(
   return null
 }
 
-export function setNodeUp(metadata: Metadata, { nodeId, incarnation, isUp }: CommandOf<'setNodeUp'>): Outcome {
+export function setNodeUp(metadata: MetadataState, { nodeId, incarnation, isUp }: CommandOf<'setNodeUp'>): Outcome {
   const node = metadata.nodes.get(nodeId)
   if (node === undefined) return refused('UNKNOWN', 'there is no such node')
   if (node.incarnation !== incarnation) return refused('STALE', `node ${nodeId} is at incarnation ${node.incarnation}`)
@@ -117,7 +118,7 @@ export function setNodeUp(metadata: Metadata, { nodeId, incarnation, isUp }: Com
 }
 
 /** Removes a node from the metadata. Refused until all of its replicas have been moved to other nodes or deleted. */
-export function removeNode(metadata: Metadata, { nodeId, incarnation }: CommandOf<'removeNode'>): Outcome {
+export function removeNode(metadata: MetadataState, { nodeId, incarnation }: CommandOf<'removeNode'>): Outcome {
   const node = metadata.nodes.get(nodeId)
   if (node === undefined) return refused('UNKNOWN', 'there is no such node')
   if (node.incarnation !== incarnation) return refused('STALE', `node ${nodeId} is at incarnation ${node.incarnation}`)
@@ -137,7 +138,7 @@ export function removeNode(metadata: Metadata, { nodeId, incarnation }: CommandO
  * Finalizes a feature level. Its commands may follow at once, so every node must support it, except lost nodes and
  * those in `passedOver`.
  */
-export function setFeatureLevel(metadata: Metadata, level: number, passedOver: readonly NodeId[] = []): Outcome {
+export function setFeatureLevel(metadata: MetadataState, level: number, passedOver: readonly NodeId[] = []): Outcome {
   if (level <= metadata.featureLevel) return refused('STALE', `the feature level is ${metadata.featureLevel}`)
   for (const [nodeId, node] of metadata.nodes) {
     if (node.diskId === noDisk || passedOver.includes(nodeId)) continue
@@ -167,7 +168,10 @@ export interface LeaseLength {
 export const defaultLeaseLength: LeaseLength = { version: 0, newMs: 0, longestMs: 0 }
 
 /** Sets the length of new leases. Setting the same `newMs` again declares that all longer leases have ended. */
-export function setLeaseLength(metadata: Metadata, { version, newMs }: CommandOf<'setLeaseLength'>): Outcome {
+export function setLeaseLength(
+  metadata: { leaseLength: LeaseLength },
+  { version, newMs }: CommandOf<'setLeaseLength'>,
+): Outcome {
   const before = metadata.leaseLength
   if (version !== before.version) return refused('STALE', 'the length of leases has changed since')
   const longestMs = newMs === before.newMs ? newMs : Math.max(newMs, before.longestMs)

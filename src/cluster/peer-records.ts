@@ -5,16 +5,8 @@
 import type { DiskId, NodeId } from '../base/ids.ts'
 import { anyNode } from '../wire/peer-join.ts'
 import type { CommandOf } from './commands.ts'
-import type { Metadata } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
-
-export interface PeerRecord {
-  /** The disk that was last assigned this node id, or `noDisk` for a node that founded the cluster. */
-  readonly diskId: DiskId
-  /** Empty if the address is unknown. */
-  readonly host: string
-  readonly port: number
-}
+import type { Membership, PeerRecord } from './state/nodes.ts'
 
 const nodeIdMax = 2 ** 31 - 1
 /**
@@ -29,7 +21,7 @@ const noRecord = (): PeerRecord => ({ diskId: noDisk, host: '', port: 0 })
  * Assigns a node id to a disk, and returns the id as the outcome. A disk that asks again gets the same id. An id is
  * reused for a second disk only if an operator requests it.
  */
-export function takeNodeId(metadata: Metadata, command: CommandOf<'takeNodeId'>): Outcome {
+export function takeNodeId(metadata: Membership, command: CommandOf<'takeNodeId'>): Outcome {
   const { diskId, wanted, known } = command
   const { peers, nodes, removedNodes } = metadata
   const refusal = whyNoId(metadata, diskId, wanted)
@@ -50,7 +42,7 @@ export function takeNodeId(metadata: Metadata, command: CommandOf<'takeNodeId'>)
 }
 
 /** Returns why the disk cannot be assigned the node id `wanted` (or a new id), or null if it can. */
-export function whyNoId({ nodes, lostDisks }: Metadata, diskId: DiskId, wanted: NodeId): Refused | null {
+export function whyNoId({ nodes, lostDisks }: Membership, diskId: DiskId, wanted: NodeId): Refused | null {
   if (diskId === noDisk || wanted < anyNode) return refused('INVALID', 'a disk and a node have ids')
   if (lostDisks.has(diskId))
     return refused('INVALID', 'the cluster has given up this data directory; give the node a new one')
@@ -59,7 +51,7 @@ export function whyNoId({ nodes, lostDisks }: Metadata, diskId: DiskId, wanted: 
 }
 
 /** Only the node's currently registered incarnation may set its address. */
-export function setPeerAddress(metadata: Metadata, command: CommandOf<'setPeerAddress'>): Outcome {
+export function setPeerAddress(metadata: Membership, command: CommandOf<'setPeerAddress'>): Outcome {
   const { nodeId, incarnation, host, port } = command
   const node = metadata.nodes.get(nodeId)
   if (node === undefined) return refused('UNKNOWN', 'there is no such node')
@@ -72,6 +64,6 @@ export function setPeerAddress(metadata: Metadata, command: CommandOf<'setPeerAd
  * Clears all inter-node addresses, because a restored cluster must not connect to the nodes of the original, which may
  * still run. Running nodes store their addresses again.
  */
-export function forgetPeerAddresses({ peers }: Metadata): void {
+export function forgetPeerAddresses({ peers }: Membership): void {
   for (const [nodeId, { diskId }] of peers) peers.set(nodeId, { ...noRecord(), diskId })
 }

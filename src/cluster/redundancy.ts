@@ -18,9 +18,10 @@ import {
   wantedOfOpen,
 } from '../chain/segment.ts'
 import { moveOf } from './assignment.ts'
-import { isLost, type RegisteredNode } from './chain-changes.ts'
+import { isLost } from './chain-changes.ts'
 import { storageNodeIds } from './eligibility.ts'
 import { groupsOf, haveSameReplicas, needsReplicas } from './segment-groups.ts'
+import type { RegisteredNode } from './state/nodes.ts'
 
 export type NodeStates = ReadonlyMap<NodeId, RegisteredNode & { readonly isUp: boolean }>
 

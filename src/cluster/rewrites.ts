@@ -10,13 +10,13 @@ import { withReassignmentFinished } from './assignment.ts'
 import type { Changed } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import { whyNotSameIncarnation } from './eligibility.ts'
-import type { Metadata } from './metadata.ts'
+import type { MetadataState } from './metadata-state.ts'
 import { type Refused, refused } from './outcome.ts'
 import { withUploadedRanges } from './uploaded-segments.ts'
 
 type Rewrite = CommandOf<'rewriteSealed' | 'mergeSealed'>
 
-export function rewriteSealed(metadata: Metadata, partition: Partition, command: Rewrite): Changed | Refused {
+export function rewriteSealed(metadata: MetadataState, partition: Partition, command: Rewrite): Changed | Refused {
   const { version, old, proposer, id, replicas, bytes, maxTimestamp, checksum, cleanedTo } = command
   if (version !== partition.version) return refused('STALE', `the partition is at version ${partition.version}`)
   // Refuse if the proposing node has restarted, because the sweep of orphaned objects may have deleted what it uploaded

@@ -8,8 +8,8 @@ import type { Command } from './commands.ts'
 import { compactingNode } from './compacting-node.ts'
 import { placeTopic } from './control/placement.ts'
 import { Metadata } from './metadata.ts'
-import type { NodeRole } from './record-tables.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
+import type { NodeRole } from './state/record-tables.ts'
 
 const topicId = 'a'.repeat(32) as TopicId
 const id = { topicId, index: 0 }

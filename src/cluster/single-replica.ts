@@ -5,9 +5,10 @@
 import type { DiskId, LeaderEpoch, NodeId, SegmentId } from '../base/ids.ts'
 import { noTopicId } from '../base/ids.ts'
 import type { Partition, Placement } from '../chain/segment.ts'
-import { type Changed, openSegment, type RegisteredNode } from './chain-changes.ts'
+import { type Changed, openSegment } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import { type Refused, refused } from './outcome.ts'
+import type { RegisteredNode } from './state/nodes.ts'
 
 /**
  * Places a segment's only replica on its writer. The writer is unregistered only in tests from before tidelog had

@@ -44,9 +44,13 @@ import { encodeRecord, onDisk } from '../wire/on-disk.ts'
 import { WireReader } from '../wire/reader.ts'
 import { replicationOf, wantedOf } from './assignment.ts'
 import type { JournalState } from './journals.ts'
-import { Metadata, type NodeState, type Topic } from './metadata.ts'
+import { Metadata } from './metadata.ts'
 import { defaultLeaseLength } from './node-changes.ts'
 import type { Outcome, Refusal } from './outcome.ts'
+import { registryTable } from './schemas/tables.ts'
+import { mechanismNumbers, mechanismsByNumber, type SecurityState, type User } from './security-state.ts'
+import { singleReplicaPlacement } from './single-replica.ts'
+import type { NodeState } from './state/nodes.ts'
 import {
   acl,
   diskId,
@@ -64,10 +68,8 @@ import {
   tenantLimits,
   topicConfigs,
   uploadedRange,
-} from './record-tables.ts'
-import { registryTable } from './schemas/tables.ts'
-import { mechanismNumbers, mechanismsByNumber, type SecurityState, type User } from './security-state.ts'
-import { singleReplicaPlacement } from './single-replica.ts'
+} from './state/record-tables.ts'
+import type { Topic } from './state/topics.ts'
 
 const segmentStates: readonly SegmentState[] = ['open', 'sealed', 'deleting', 'sealing']
 

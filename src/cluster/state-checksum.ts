@@ -9,9 +9,16 @@
 
 import type { TopicId } from '../base/ids.ts'
 import { type Partition, type PartitionId, type PartitionKey, partitionKey, type Segment } from '../chain/segment.ts'
+import type { HasBrokerConfigs } from './broker-configs.ts'
 import type { Journal } from './journals.ts'
-import type { Metadata, Topic } from './metadata.ts'
+import type { MetadataState } from './metadata-state.ts'
 import type { Outcome } from './outcome.ts'
+import type { StoredRegistry } from './schemas/stored-registry.ts'
+import type { Topic } from './state/topics.ts'
+
+interface SummedState extends MetadataState, HasBrokerConfigs {
+  readonly registry: StoredRegistry
+}
 
 interface Unsummed {
   readonly id: PartitionId
@@ -90,17 +97,17 @@ export class MetadataChecksum {
    * Returns the checksum, or null while the first computation over a large state is incomplete. Each call advances that
    * computation.
    */
-  ifQuick(metadata: Metadata): number | null {
+  ifQuick(metadata: SummedState): number | null {
     this.#update(metadata, backlogSegmentsMax)
     return this.#backlog.size === 0 ? this.of(metadata) : null
   }
 
-  of(metadata: Metadata): number {
+  of(metadata: SummedState): number {
     this.#update(metadata, Number.POSITIVE_INFINITY)
     return mix(digestOfCounters(metadata), this.#sum) >>> 0
   }
 
-  #update(metadata: Metadata, segmentsMax: number): void {
+  #update(metadata: SummedState, segmentsMax: number): void {
     for (const topic of this.#wasTaken ? [] : metadata.topics.values()) {
       this.#add(digestOfTopic(topic))
       for (const [index, record] of topic.partitions.entries()) {
@@ -141,7 +148,7 @@ export class MetadataChecksum {
  * The digest of the counters, nodes and other small parts of the metadata. Recomputed in full each time, which is cheap
  * because there are few nodes.
  */
-function digestOfCounters(metadata: Metadata): number {
+function digestOfCounters(metadata: SummedState): number {
   const { nextSegmentId, nextProducerId, featureLevel, applied } = metadata
   let digest = mixAll(1, [nextSegmentId, nextProducerId, featureLevel, applied])
   for (const [nodeId, node] of metadata.nodes) {

@@ -4,14 +4,15 @@ import type { Partition, Placement, ReplicationConfig } from '../chain/segment.t
 import { assign, replicationOf, wantedOf, withReassignmentFinished } from './assignment.ts'
 import { type ChangeContext, changePartition, createPartition, openSegment } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
-import type { Metadata, Topic } from './metadata.ts'
+import type { MetadataState } from './metadata-state.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 import { singleReplicaPlacement } from './single-replica.ts'
+import type { Topic } from './state/topics.ts'
 
 /** The limit on partitions per topic: more than any cluster could serve, but few enough to create in one command. */
 const partitionsMax = 100_000
 
-export function createTopic(metadata: Metadata, command: CommandOf<'createTopic'>): Outcome {
+export function createTopic(metadata: MetadataState, command: CommandOf<'createTopic'>): Outcome {
   const { topicId, name } = command
   if (metadata.byName.has(name)) return refused('EXISTS', `topic ${name} exists`)
   if (metadata.topics.has(topicId)) return refused('EXISTS', 'the topic id is taken')
@@ -37,7 +38,7 @@ export function createTopic(metadata: Metadata, command: CommandOf<'createTopic'
 }
 
 /** Adds partitions to a topic. Refused if the topic's version has changed, so a retry does not add them twice. */
-export function createPartitions(metadata: Metadata, command: CommandOf<'createPartitions'>): Outcome {
+export function createPartitions(metadata: MetadataState, command: CommandOf<'createPartitions'>): Outcome {
   const topic = topicAt(metadata, command)
   if ('ok' in topic) return topic
   const { total } = command
@@ -52,19 +53,19 @@ export function createPartitions(metadata: Metadata, command: CommandOf<'createP
   return done()
 }
 
-function whyNotInTenant({ security }: Metadata, topic: string, added: number): Refused | null {
+function whyNotInTenant({ security }: MetadataState, topic: string, added: number): Refused | null {
   const why = security.tenants.whyNoPartitions(topic, added)
   return why === null ? null : refused('LIMIT', why)
 }
 
 /** A stateless cluster's nodes empty their data directories, so no record may depend on a local disk. */
-function whyNotStateless({ isStateless }: Metadata, { flush }: Topic['replication']): Refused | null {
+function whyNotStateless({ isStateless }: MetadataState, { flush }: Topic['replication']): Refused | null {
   return isStateless && flush !== 'store' ? refused('INVALID', 'a stateless cluster has only diskless topics') : null
 }
 
 /** Returns the topic if it is still at the version that the proposer saw. */
 function topicAt(
-  metadata: Metadata,
+  metadata: MetadataState,
   { topicId, version }: { readonly topicId: TopicId; readonly version: number },
 ): Topic | Refused {
   const topic = metadata.topics.get(topicId)
@@ -72,7 +73,7 @@ function topicAt(
   return topic.version === version ? topic : refused('STALE', `the topic is at version ${topic.version}`)
 }
 
-export function configureTopic(metadata: Metadata, command: CommandOf<'configureTopic'>): Outcome {
+export function configureTopic(metadata: MetadataState, command: CommandOf<'configureTopic'>): Outcome {
   const topic = topicAt(metadata, command)
   if ('ok' in topic) return topic
   const { replication } = command
@@ -89,7 +90,7 @@ export function configureTopic(metadata: Metadata, command: CommandOf<'configure
  * Applies all of the assignments or none. If all partitions end up assigned to the same number of nodes, that becomes
  * the topic's replication factor.
  */
-export function assignReplicas(metadata: Metadata, command: CommandOf<'assignReplicas'>): Outcome {
+export function assignReplicas(metadata: MetadataState, command: CommandOf<'assignReplicas'>): Outcome {
   const topic = topicAt(metadata, command)
   if ('ok' in topic) return topic
   const assignments = readAssignments(metadata, command.assignments, { from: 0, to: topic.partitions.length })
@@ -109,7 +110,7 @@ export function assignReplicas(metadata: Metadata, command: CommandOf<'assignRep
  * Removes a topic's explicit replica assignments. A reassignment in progress stops where it is. Each partition then
  * uses the topic's replication factor.
  */
-export function unassignReplicas(metadata: Metadata, command: CommandOf<'unassignReplicas'>): Outcome {
+export function unassignReplicas(metadata: MetadataState, command: CommandOf<'unassignReplicas'>): Outcome {
   const topic = topicAt(metadata, command)
   if ('ok' in topic) return topic
   metadata.setPartitions(topic, one => (one.assignment.length === 0 ? one : unassigned(one)))
@@ -123,7 +124,7 @@ const unassigned = (partition: Partition): Partition => ({ ...partition, assignm
  * its first segment later.
  */
 function openPlaced(
-  metadata: Metadata,
+  metadata: MetadataState,
   command: Pick<CommandOf<'createTopic'>, 'placements' | 'nowMs' | 'assignments'>,
   { from, to }: { readonly from: number; readonly to: number },
   topic: Pick<Topic, 'replication' | 'configs'>,
@@ -156,7 +157,7 @@ function openPlaced(
 }
 
 function openSingleReplicas(
-  metadata: Metadata,
+  metadata: MetadataState,
   command: CommandOf<'createTopic'>,
   replication: ReplicationConfig,
 ): Partition[] {
@@ -172,7 +173,7 @@ function openSingleReplicas(
 
 /** Validates the assignments, and returns the nodes of each listed partition. */
 function readAssignments(
-  metadata: Metadata,
+  metadata: MetadataState,
   assignments: CommandOf<'assignReplicas'>['assignments'],
   { from, to }: { readonly from: number; readonly to: number },
 ): Map<number, readonly NodeId[]> | Refused {
@@ -190,7 +191,7 @@ function readAssignments(
   return found
 }
 
-export function changeContext({ nodes, nextSegmentId, journals }: Metadata, nowMs: number): ChangeContext {
+export function changeContext({ nodes, nextSegmentId, journals }: MetadataState, nowMs: number): ChangeContext {
   // Track the diskless journals that this command begins, because they are added to the metadata only after the
   // command.
   const begun = new Map<NodeId, number>()

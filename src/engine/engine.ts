@@ -23,9 +23,9 @@ import {
   notStateless,
   saveIdentity,
 } from '../cluster/identity.ts'
-import type { NodeAddress } from '../cluster/metadata.ts'
 import { loadRaft, RaftStore } from '../cluster/raft-store.ts'
 import { RefusedDiskError } from '../cluster/refused-disk.ts'
+import type { NodeAddress } from '../cluster/state/nodes.ts'
 import { LogStore } from '../log/log-store.ts'
 import { ClusterClock } from '../node/cluster-clock.ts'
 import { LocalReplicas } from '../node/local-replicas.ts'

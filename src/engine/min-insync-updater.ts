@@ -8,7 +8,7 @@
  */
 
 import type { ReplicationConfig } from '../chain/segment.ts'
-import type { Topic } from '../cluster/metadata.ts'
+import type { Topic } from '../cluster/state/topics.ts'
 import { type ClusterSize, clusterSizeOf, replicationFor } from '../config/min-insync.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import { ServiceLifetime } from '../io/lifetime.ts'

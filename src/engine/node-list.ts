@@ -3,7 +3,7 @@
  * callers can cache values derived from it.
  */
 import type { NodeId } from '../base/ids.ts'
-import type { Node } from '../cluster/metadata.ts'
+import type { Node } from '../cluster/state/nodes.ts'
 import type { ClusterNode } from './api/storage.ts'
 
 export class NodeList {

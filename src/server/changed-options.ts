@@ -2,7 +2,7 @@
  * Warns when a restart changes a node's roles or rack. That is allowed, but also happens when an operator forgets an
  * option.
  */
-import type { NodeRole } from '../cluster/record-tables.ts'
+import type { NodeRole } from '../cluster/state/record-tables.ts'
 
 interface Placement {
   /** Undefined if the node has both roles. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout } from 'node:timers/promises'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
-import type { Topic } from '../../src/cluster/metadata.ts'
+import type { Topic } from '../../src/cluster/state/topics.ts'
 import { newestMetadata } from '../../src/objects/cluster-kinds.ts'
 import { clustersIn } from '../../src/objects/metadata-folder.ts'
 import { openStore } from '../../src/platform/store/open.ts'

@@ -18,8 +18,8 @@ import {
   type Segment,
 } from '../../chain/segment.ts'
 import { mayStore, mayWrite } from '../eligibility.ts'
-import type { Topic } from '../metadata.ts'
 import { addLoad, loadOf } from '../node-load.ts'
+import type { Topic } from '../state/topics.ts'
 import { bytesTolerance, isUneven, meanOf, planWriters, type WrittenPartition } from './balance-plan.ts'
 import { type BalanceStatus, type BusyPartition, type LoadReport, reportMs } from './load-reports.ts'
 import { isCutOffFromLog, placeNext } from './placement.ts'

@@ -4,7 +4,8 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
-import type { Metadata, Topic } from '../metadata.ts'
+import type { Metadata } from '../metadata.ts'
+import type { Topic } from '../state/topics.ts'
 
 export interface Changes {
   /** Excludes the partitions of deleted topics. */

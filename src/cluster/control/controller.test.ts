@@ -5,8 +5,8 @@ import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
 import { offsetsTopicName } from '../commands.ts'
 import { beginGenerationCommand } from '../generations.ts'
-import type { Topic } from '../metadata.ts'
 import { loadOf } from '../node-load.ts'
+import type { Topic } from '../state/topics.ts'
 import { id, node, TestCluster } from '../testing/cluster.ts'
 import {
   type Controller,

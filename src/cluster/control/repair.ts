@@ -25,8 +25,9 @@ import { completeReplicas } from '../chain-changes.ts'
 import type { Command } from '../commands.ts'
 import { compactingNode } from '../compacting-node.ts'
 import { mayStore } from '../eligibility.ts'
-import { machineOf, type Node } from '../metadata.ts'
+import { machineOf } from '../metadata.ts'
 import { loadOf } from '../node-load.ts'
+import type { Node } from '../state/nodes.ts'
 import { type Budget, SegmentAuditQueue } from './audit-queue.ts'
 import {
   type CopyOrders,

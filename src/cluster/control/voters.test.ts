@@ -4,7 +4,7 @@ import { elastic } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import { applyMembershipChange, type Membership, majorityOf } from '../../raft/membership.ts'
-import type { Node } from '../metadata.ts'
+import type { Node } from '../state/nodes.ts'
 import { disk, node, TestCluster } from '../testing/cluster.ts'
 import { isSeated, nextQuorumStep, votersInTheWay } from './voters.ts'
 

@@ -19,8 +19,9 @@ import {
   membershipEntryOf,
 } from '../../raft/membership.ts'
 import { mayStore, mayVote } from '../eligibility.ts'
-import { type Metadata, machineOf, type Node } from '../metadata.ts'
+import { type Metadata, machineOf } from '../metadata.ts'
 import { noDisk } from '../peer-records.ts'
+import type { Node } from '../state/nodes.ts'
 
 type Records = Pick<Metadata, 'nodes' | 'removedNodes' | 'featureLevel'>
 

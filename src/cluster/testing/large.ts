@@ -3,7 +3,7 @@
 import { newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import type { Segment } from '../../chain/segment.ts'
-import type { Topic } from '../metadata.ts'
+import type { Topic } from '../state/topics.ts'
 import { TestCluster } from './cluster.ts'
 
 /** Three nodes and topic 1, whose sealed segments are complete on all of them. */

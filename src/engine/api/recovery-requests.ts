@@ -2,7 +2,7 @@
  * The requests of `tidelog cluster recover`: the one that the command line sends, and the survey with which a node asks
  * the other surviving nodes for their replicas and the end of their metadata log.
  */
-import { diskId, nodeId, offset, segmentId } from '../../cluster/record-tables.ts'
+import { diskId, nodeId, offset, segmentId } from '../../cluster/state/record-tables.ts'
 import {
   array,
   type Body,

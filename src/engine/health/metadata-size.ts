@@ -3,8 +3,9 @@
  * memory and reads all of it at startup.
  */
 
-import type { Metadata, Topic } from '../../cluster/metadata.ts'
+import type { Metadata } from '../../cluster/metadata.ts'
 import { registryLimits } from '../../cluster/schemas/types.ts'
+import type { Topic } from '../../cluster/state/topics.ts'
 import type { ClusterNote } from '../api/cluster-findings.ts'
 
 export const partitionsMax = 20_000

@@ -5,7 +5,7 @@
 
 import { repairs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { segmentId } from '../../cluster/record-tables.ts'
+import { segmentId } from '../../cluster/state/record-tables.ts'
 import type { SharedConfig } from '../../config/shared-configs.ts'
 import type { Node } from '../../node/node.ts'
 import {

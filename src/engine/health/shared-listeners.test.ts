@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
-import type { Node } from '../../cluster/metadata.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
+import type { Node } from '../../cluster/state/nodes.ts'
 import { sharingFindings } from './shared-listeners.ts'
 
 type Given = readonly [nodeId: number, host: string, more?: Partial<Node>]

@@ -3,8 +3,8 @@
 import { forwarding } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { hasBrokerRole } from '../../cluster/eligibility.ts'
-import type { Node } from '../../cluster/metadata.ts'
 import { type SharedListener, sharedBrokerId, sharedListeners } from '../../cluster/shared-address.ts'
+import type { Node } from '../../cluster/state/nodes.ts'
 import { type ClusterNote, type ClusterProblem, type Findings, nodesText } from '../api/cluster-findings.ts'
 
 type Registered = Pick<Node, 'isUp' | 'state' | 'role' | 'addresses' | 'featureLevel'>

@@ -21,7 +21,7 @@ import { isUploaded, type PartitionId } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
 import { disksLostInRecoveries } from '../../cluster/departures.ts'
 import { beginGenerationCommand, hasBegunSince } from '../../cluster/generations.ts'
-import { type Metadata, rememberedOutcomesMax, type Topic as TopicRecord } from '../../cluster/metadata.ts'
+import { type Metadata, rememberedOutcomesMax } from '../../cluster/metadata.ts'
 import {
   decodeMetadata,
   decodeTopicsInSteps,
@@ -29,6 +29,7 @@ import {
   lastRequestIn,
   toFile,
 } from '../../cluster/snapshot.ts'
+import type { Topic as TopicRecord } from '../../cluster/state/topics.ts'
 import { mayHaveObjects } from '../../cluster/uploaded-segments.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import { isDenied, isStoreError, type ObjectStore } from '../../io/object-store.ts'

@@ -4,7 +4,8 @@
  */
 
 import { TidelogError } from '../../base/errors.ts'
-import type { Metadata, Topic } from '../../cluster/metadata.ts'
+import type { Metadata } from '../../cluster/metadata.ts'
+import type { Topic } from '../../cluster/state/topics.ts'
 import { mayHaveObjects } from '../../cluster/uploaded-segments.ts'
 
 const namesMax = 10

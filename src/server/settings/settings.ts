@@ -10,7 +10,7 @@
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
 import { maskedMessage } from '../../base/secrets.ts'
-import type { NodeRole } from '../../cluster/record-tables.ts'
+import type { NodeRole } from '../../cluster/state/record-tables.ts'
 import { type BrokerConfigs, brokerConfigNames, parseBrokerConfigs, unusedConfigs } from '../../config/configs.ts'
 import { nearestName } from '../../config/nearest-name.ts'
 import { type Address, isLoopback, parseAddress } from '../../platform/sockets/address.ts'

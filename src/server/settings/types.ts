@@ -1,7 +1,7 @@
 /** A broker's settings, after its flags and config files have been read and checked. */
 
 import type { NodeId } from '../../base/ids.ts'
-import type { NodeRole } from '../../cluster/record-tables.ts'
+import type { NodeRole } from '../../cluster/state/record-tables.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import type { StoreLocation } from '../../platform/store/location.ts'

@@ -3,7 +3,7 @@
  * so each node records the changes that it observes, and the timeline merges the events of all nodes.
  */
 import type { NodeId } from '../../base/ids.ts'
-import type { NodeState } from '../../cluster/metadata.ts'
+import type { NodeState } from '../../cluster/state/nodes.ts'
 
 export const nodeEventKinds = [
   'joined',

@@ -1,6 +1,6 @@
 /** The requests of `tidelog tenant`. */
 
-import { tenantLimits } from '../../cluster/record-tables.ts'
+import { tenantLimits } from '../../cluster/state/record-tables.ts'
 import { toolApi } from '../../engine/api/peer-api.ts'
 import { array, bool, int16, int32, int64, nullableString, string, struct } from '../../wire/messages/schema.ts'
 

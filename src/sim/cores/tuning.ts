@@ -6,7 +6,7 @@ import type { SegmentLimits } from '../../chain/events.ts'
 import type { ChainSettings } from '../../chain/settings.ts'
 import type { LivenessSettings } from '../../cluster/control/liveness.ts'
 import type { ControllerSettings } from '../../cluster/control/round.ts'
-import type { NodeRole } from '../../cluster/record-tables.ts'
+import type { NodeRole } from '../../cluster/state/record-tables.ts'
 import type { NodeSettings } from '../../node/ports.ts'
 import type { RaftSettings } from '../../raft/events.ts'
 

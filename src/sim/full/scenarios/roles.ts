@@ -3,7 +3,7 @@
  * time.
  */
 import type { Prng } from '../../../base/prng.ts'
-import type { NodeRole } from '../../../cluster/record-tables.ts'
+import type { NodeRole } from '../../../cluster/state/record-tables.ts'
 import { cacheFolder, topicsFolder } from '../../../log/disk/paths.ts'
 import { corruptReplica } from '../corruption.ts'
 import { anyFault } from '../faults.ts'

@@ -2,8 +2,8 @@
  * The schemas that commands and snapshots share. Also gives fields their branded types, so that decoded values have the
  * types that the rest of the program uses.
  */
-import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
-import type { ReplicationConfig, SealReason } from '../chain/segment.ts'
+import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../../base/ids.ts'
+import type { ReplicationConfig, SealReason } from '../../chain/segment.ts'
 import {
   array,
   bool,
@@ -17,7 +17,7 @@ import {
   type Type,
   uint32,
   uuid,
-} from '../wire/messages/schema.ts'
+} from '../../wire/messages/schema.ts'
 
 export const nodeId = int32 as Type<NodeId>
 export const diskId = uuid as unknown as Type<DiskId>
