@@ -12,10 +12,10 @@ import {
 } from '../client/transport.ts'
 import type { Done, Refused } from '../engine/api/refusals.ts'
 import type { QueueCall } from '../server/net/queue-call.ts'
-import { addHeader } from '../services/dedup/marks.ts'
 import type { AddedRecord, AddedRecords } from '../services/gateway/add-records.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
 import { kindOfRefusal, type RefusalKind } from '../services/gateway/refusal-kinds.ts'
+import { addHeader } from '../services/queues/dedup/marks.ts'
 import { queuesOf, runControl } from '../services/queues/service.ts'
 
 /** Runs `work` with the in-process API (`Gateway`) of a broker that is currently serving. */

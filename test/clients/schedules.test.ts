@@ -1,7 +1,7 @@
 /** Schedules over HTTP and on the command line, with a real broker process that is killed. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import type { ScheduleDescription } from '../../src/services/schedules/api.ts'
+import type { ScheduleDescription } from '../../src/services/queues/schedules/api.ts'
 import { Cli } from '../support/cli.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'

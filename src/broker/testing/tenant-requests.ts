@@ -21,8 +21,8 @@ import {
   retryDeadLettersApi,
   showJobApi,
 } from '../../services/queues/messages.ts'
+import { listSchedulesApi, removeScheduleApi } from '../../services/queues/schedules/messages.ts'
 import { registryApi } from '../../services/registry/messages.ts'
-import { listSchedulesApi, removeScheduleApi } from '../../services/schedules/messages.ts'
 import { describeTablesApi, removeTableApi } from '../../services/tables/messages.ts'
 import { changeTenantApi, describeTenantsApi } from '../../services/tenants/messages.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'

@@ -1,7 +1,7 @@
 /** `queue schedules` and `queue unschedule`. */
 import { exitCodes } from '../../base/errors.ts'
-import type { ScheduleDescription } from '../../services/schedules/api.ts'
-import { listSchedulesApi, removeScheduleApi, unpackSchedule } from '../../services/schedules/messages.ts'
+import type { ScheduleDescription } from '../../services/queues/schedules/api.ts'
+import { listSchedulesApi, removeScheduleApi, unpackSchedule } from '../../services/queues/schedules/messages.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
 import { CliError } from '../terminal/failure.ts'

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { GroupDetails } from '../../services/gateway/admin/types.ts'
-import type { Schedule, ScheduleList } from '../../services/schedules/types.ts'
+import type { Schedule, ScheduleList } from '../../services/queues/schedules/types.ts'
 import { apiPath, post } from '../core/api.ts'
 import { duration, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'

@@ -16,9 +16,9 @@ import {
   retryDeadJobApi,
   retryDeadLettersApi,
 } from '../queues/messages.ts'
+import { removeScheduleApi } from '../queues/schedules/messages.ts'
 import { queuesOf } from '../queues/service.ts'
 import { registryApi } from '../registry/messages.ts'
-import { removeScheduleApi } from '../schedules/messages.ts'
 import { changeTenantApi } from '../tenants/messages.ts'
 import { parseCommand } from '../text/commands.ts'
 import { TextService } from '../text/text-service.ts'

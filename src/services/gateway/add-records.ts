@@ -64,7 +64,7 @@ export interface Basis {
   readonly hasTestClock?: boolean
 }
 
-/** Adds records so that none is stored twice (`services/dedup/`). The caller has checked the ACLs. */
+/** Adds records so that none is stored twice (`services/queues/dedup/`). The caller has checked the ACLs. */
 export interface Deduplicating {
   /** Whether the records go through `add`. While a node runs an earlier release, `once` is ignored. */
   isFor(records: readonly AddedRecord[], once: Once | undefined): boolean

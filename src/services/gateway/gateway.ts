@@ -39,8 +39,8 @@ import type { ScanJob, Scanned, ScanRefused } from '../../io/record-scan.ts'
 import type { QuotaKey } from '../../security/quota.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
-import type { Schedules } from '../schedules/api.ts'
-import type { ScheduleSubsystem } from '../schedules/node-schedules.ts'
+import type { Schedules } from '../queues/schedules/api.ts'
+import type { ScheduleSubsystem } from '../queues/schedules/node-schedules.ts'
 import {
   type AddedRecord,
   type AddedRecords,

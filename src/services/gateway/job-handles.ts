@@ -1,4 +1,4 @@
-/** What the queue service needs of `services/handles/`. The caller has checked the ACLs. */
+/** What the queue service needs of `services/queues/handles/`. The caller has checked the ACLs. */
 import type { TopicId } from '../../base/ids.ts'
 import type { Acknowledgement, JobPlace } from '../../broker/queues/api.ts'
 import type { Receipt } from '../../broker/queues/messages.ts'

@@ -8,10 +8,10 @@ import { jobHistory, runningCancellations } from '../../broker/queues/messages.t
 import { type Done, failure, type Refused } from '../../engine/api/refusals.ts'
 import { sleep } from '../../io/clock.ts'
 import type { BodyOf, ResultOf } from '../../wire/queue-operations.ts'
-import { idProblem } from '../dedup/marks.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Found } from '../gateway/job-handles.ts'
-import { handles } from '../handles/messages.ts'
+import { idProblem } from './dedup/marks.ts'
+import { handles } from './handles/messages.ts'
 import { withRecords } from './history.ts'
 
 const lookupsMax = 5

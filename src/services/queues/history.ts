@@ -8,10 +8,10 @@ import { type Done, failure, failureIn, type Refused } from '../../engine/api/re
 import type { Topic } from '../../engine/api/storage.ts'
 import { nameBytesMax } from '../../wire/queue-frames.ts'
 import type { BodyOf, FoundJob, ResultOf } from '../../wire/queue-operations.ts'
-import { contentToJson } from '../dedup/marks.ts'
 import type { Gateway } from '../gateway/gateway.ts'
-import { decodeEnd, foundJobOf, resultsTopicOf } from '../handles/ends.ts'
-import { listEndsApi } from '../handles/messages.ts'
+import { contentToJson } from './dedup/marks.ts'
+import { decodeEnd, foundJobOf, resultsTopicOf } from './handles/ends.ts'
+import { listEndsApi } from './handles/messages.ts'
 
 const recordBytesMax = 4 * pageBytesMax
 const recordsMsMax = 2_000

@@ -27,8 +27,8 @@ import { denied } from '../gateway/outcomes.ts'
 import { kindOfRefusal } from '../gateway/refusal-kinds.ts'
 import { handleHere } from '../gateway/requests.ts'
 import { delayConfig } from '../gateway/topics.ts'
-import { acceptsResultsConfig, resultsTopicName } from '../handles/ends.ts'
-import { handles } from '../handles/messages.ts'
+import { acceptsResultsConfig, resultsTopicName } from './handles/ends.ts'
+import { handles } from './handles/messages.ts'
 import { checkQueueGroup, refuseMissingGroup, refuseWrongGroup } from './missing-queues.ts'
 
 /** Queue settings as supplied by a client, not yet validated. */

@@ -50,7 +50,7 @@ export const yearMutants: readonly NodesMutant[] = [
     '{}',
   ]),
   bug('a leader remembers every add', season, 'Generation.batches', [
-    'services/dedup/add-cache.ts',
+    'services/queues/dedup/add-cache.ts',
     'this.#young = new Generation()',
     '',
   ]),
@@ -86,7 +86,7 @@ export const yearMutants: readonly NodesMutant[] = [
     '',
   ]),
   bug('the indexes of unloaded queues stay', season, 'IdIndexes', [
-    'services/handles/id-index.ts',
+    'services/queues/handles/id-index.ts',
     'else indexes.delete(owner)',
     '',
   ]),

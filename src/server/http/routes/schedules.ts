@@ -12,8 +12,8 @@ import {
   string,
   tuple,
 } from '../../../base/json-schema.ts'
-import type { ScheduleDescription } from '../../../services/schedules/api.ts'
-import { optionalScheduleFields, scheduleFields } from '../../../services/schedules/types.ts'
+import type { ScheduleDescription } from '../../../services/queues/schedules/api.ts'
+import { optionalScheduleFields, scheduleFields } from '../../../services/queues/schedules/types.ts'
 import { bytes } from '../../../wire/queue-operations.ts'
 import type { Operation, WriteRoute } from '../route.ts'
 import { scheduleHandlers } from '../writes/schedule-routes.ts'

@@ -25,7 +25,7 @@ import type {
 import { measuredGroups } from '../../../services/gateway/measured-groups.ts'
 import { done } from '../../../services/gateway/requests.ts'
 import { linkSummaryOf } from '../../../services/links/summary.ts'
-import type { ScheduleList } from '../../../services/schedules/types.ts'
+import type { ScheduleList } from '../../../services/queues/schedules/types.ts'
 import { known, type TableFigures } from '../../../services/tables/figures.ts'
 import { keyOfCaller } from '../../auth/caller.ts'
 import type { Query } from '../paging.ts'

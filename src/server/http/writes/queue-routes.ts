@@ -2,8 +2,8 @@
 
 import type { Schema } from '../../../base/json-schema.ts'
 import type { Acknowledgement, TakenRecord } from '../../../broker/queues/api.ts'
-import { contentToJson } from '../../../services/dedup/marks.ts'
 import type { SharedQuota } from '../../../services/gateway/gateway.ts'
+import { contentToJson } from '../../../services/queues/dedup/marks.ts'
 import { queuesOf, runControl } from '../../../services/queues/service.ts'
 import { type BodyOf, type Control, controls, deliveryOperations } from '../../../wire/queue-operations.ts'
 import { problem, problemStatus } from '../problem.ts'

@@ -1,5 +1,5 @@
 /** The routes of schedules. docs/http.md guarantees their formats. */
-import type { Timing } from '../../../services/schedules/api.ts'
+import type { Timing } from '../../../services/queues/schedules/api.ts'
 import type { Reply, WriteCall, WriteRoute } from '../route.ts'
 import { bytesIn, headersIn, objectIn, textIn, wrongField } from './fields.ts'
 import { refusedReply } from './refusals.ts'

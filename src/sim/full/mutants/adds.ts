@@ -2,7 +2,7 @@
 import type { NodesMutant } from './mutant.ts'
 
 function planted(name: string, file: string, find: string, replace: string): NodesMutant {
-  const edits = [{ file: `src/services/dedup/${file}`, find, replace }]
+  const edits = [{ file: `src/services/queues/dedup/${file}`, find, replace }]
   return { name, scenario: 'adds-faults', seedsMax: 12, kinds: ['added twice'], edits }
 }
 

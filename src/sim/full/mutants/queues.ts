@@ -26,25 +26,29 @@ export const queueMutants = [
     'a job that dies with its worker has no stored end',
     'queues-handles',
     ['result lost'],
-    ['src/services/handles/lost-jobs.ts', 'await results.report', 'void '],
+    ['src/services/queues/handles/lost-jobs.ts', 'await results.report', 'void '],
   ),
   planted(
     'a repeated replacement cancels newer jobs',
     'queues-handles',
     ['newest job lost'],
-    ['src/services/dedup/leader.ts', 'job.offset < own.offset', 'job.offset !== own.offset'],
+    ['src/services/queues/dedup/leader.ts', 'job.offset < own.offset', 'job.offset !== own.offset'],
   ),
   planted(
     'an index of ids begins at the end of the log',
     'queues-handles',
     ['id taken twice', 'job not found', 'stuck queue'],
-    ['src/services/handles/id-index.ts', '{ from: this.#readTo,', '{ from: this.#readTo || partition.highWatermark,'],
+    [
+      'src/services/queues/handles/id-index.ts',
+      '{ from: this.#readTo,',
+      '{ from: this.#readTo || partition.highWatermark,',
+    ],
   ),
   planted(
     'a schedule does not wait for its last job',
     'queues-handles',
     ['id taken twice'],
-    ['src/services/schedules/ticker.ts', 'asked?.isOver === false', 'false'],
+    ['src/services/queues/schedules/ticker.ts', 'asked?.isOver === false', 'false'],
   ),
   planted('a leader confirms an acknowledgement before it is durable', 'queues-faults', cameAgain, [
     'src/broker/queues/queue-writes.ts',

@@ -2,7 +2,13 @@
 import type { NodesMutant } from './mutant.ts'
 
 function planted(name: string, scenario: string, kinds: string[], file: string, find: string, replace: string) {
-  return { name, scenario, seedsMax: 60, kinds, edits: [{ file: `src/services/schedules/${file}`, find, replace }] }
+  return {
+    name,
+    scenario,
+    seedsMax: 60,
+    kinds,
+    edits: [{ file: `src/services/queues/schedules/${file}`, find, replace }],
+  }
 }
 
 export const scheduleMutants: readonly NodesMutant[] = [

@@ -5,9 +5,9 @@
  */
 import type { Offset } from '../../../base/ids.ts'
 import type { Prng } from '../../../base/prng.ts'
-import { aheadMsMax } from '../../../services/dedup/leader.ts'
 import type { AddedRecords, Basis, Once, RecordPlace } from '../../../services/gateway/add-records.ts'
 import { kindOfRefusal } from '../../../services/gateway/refusal-kinds.ts'
+import { aheadMsMax } from '../../../services/queues/dedup/leader.ts'
 import type { Feature } from '../cluster.ts'
 import { KafkaClient, orNull } from '../kafka-client.ts'
 import type { NodesRun } from '../run.ts'

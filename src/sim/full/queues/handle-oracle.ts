@@ -1,6 +1,6 @@
 /** What must hold for jobs with ids, judged only by what clients have sent and received. Times are the simulator's. */
 import { isUnfinished } from '../../../broker/queues/found-job.ts'
-import { storeMsMax } from '../../../services/handles/results.ts'
+import { storeMsMax } from '../../../services/queues/handles/results.ts'
 import type { FoundJob } from '../../../wire/queue-operations.ts'
 
 /**

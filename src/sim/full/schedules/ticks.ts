@@ -5,7 +5,7 @@
 import type { Offset } from '../../../base/ids.ts'
 import type { Prng } from '../../../base/prng.ts'
 import type { Gateway } from '../../../services/gateway/gateway.ts'
-import { scheduleHeader, type Timing, tickHeader } from '../../../services/schedules/api.ts'
+import { scheduleHeader, type Timing, tickHeader } from '../../../services/queues/schedules/api.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import type { Feature } from '../cluster.ts'
 import { KafkaClient, orNull } from '../kafka-client.ts'

@@ -1,0 +1,27 @@
+/** What an add with `ifUnfinished` needs of the group's queue. `services/queues/handles/` supplies it. */
+import type { TopicId } from '../../../base/ids.ts'
+import type { Done } from '../../../engine/api/refusals.ts'
+import type { PartitionStore } from '../../../engine/api/storage.ts'
+import type { JobState } from '../../../queues/types.ts'
+import type { RecordPlace } from '../../gateway/add-records.ts'
+
+export type OlderJob = RecordPlace & { readonly isSuperseded?: boolean }
+
+export interface UnfinishedJobs {
+  /** Searches all partitions. `at` is the position of a job's key in `idKeys`. A partition's newest job comes first. */
+  find(
+    groupId: string,
+    topicId: TopicId,
+    idKeys: readonly string[],
+  ): Promise<Done<{ readonly jobs: readonly (RecordPlace & { readonly at: number })[] }>>
+  /** Durably cancels those jobs that are waiting. Resolves to the previous states of all the jobs, in any order. */
+  cancel(
+    groupId: string,
+    topicId: TopicId,
+    jobs: readonly OlderJob[],
+  ): Promise<Done<{ readonly states: readonly JobState[] }>>
+  readonly indexes: {
+    hasCapacityFor(ids: number): boolean
+    noteAppend(partition: PartitionStore, base: number, count: number, idKeys: readonly (string | null)[]): void
+  }
+}
