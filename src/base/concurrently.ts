@@ -25,6 +25,11 @@ export class Slots {
     this.#free = count
   }
 
+  /** How many callers wait for a slot. */
+  get waiting(): number {
+    return this.#arrived.length + this.#leaving.length
+  }
+
   /** Runs `task` in a slot. If one is free, the task starts before this call returns. */
   async use<T>(task: () => Promise<T>): Promise<T> {
     const waiting = this.take()

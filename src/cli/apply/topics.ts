@@ -1,8 +1,9 @@
 /** Plans the topics of `tidelog apply`. The broker validates each request before any is sent for real. */
 import { exitCodes } from '../../base/errors.ts'
 import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
+import { changeOf } from '../client/resource-configs.ts'
 import { CliError, kafkaErrorName } from '../terminal/failure.ts'
-import { changeOf, type ShownConfig } from '../topic/config.ts'
+import type { ShownConfig } from '../topic/config.ts'
 import type { Setting, WantedTopic } from './file.ts'
 import { type Change, classified, Plan } from './plan.ts'
 import { type Risk, riskOfConfig } from './risks.ts'
@@ -112,9 +113,8 @@ class TopicPlanner {
       return this.#changeOf(config, `${value || '""'}${source === 'topic' ? '' : ' (default)'}`, risk)
     })
     const resource = changeOf(
-      this.#wanted.name,
-      differing.map(({ name, value }) => [name, value]),
-      [],
+      { kind: 'topic', name: this.#wanted.name },
+      { addConfig: differing.map(({ name, value }) => [name, value]) },
     )
     await this.#add(changes, 'IncrementalAlterConfigs', resource)
   }

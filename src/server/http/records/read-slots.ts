@@ -2,33 +2,25 @@
  * Limits how many requests read records at once, and queues the others in order. That bounds their memory and their
  * share of the disk.
  */
+import { Slots } from '../../../base/concurrently.ts'
 import { HttpProblem } from '../problem.ts'
 
 export class ConcurrentReadLimiter {
+  readonly #slots: Slots
   readonly #waitingMax: number
-  readonly #waiting: (() => void)[] = []
-  #free: number
 
+  /** `waitingMax` is at least 1. */
   constructor(atOnce: number, waitingMax: number) {
-    this.#free = atOnce
+    this.#slots = new Slots(atOnce)
     this.#waitingMax = waitingMax
   }
 
   /**
-   * Throws `HttpProblem` if the queue is full. Work that was already admitted, such as the next step of an export, is
-   * never refused.
+   * Rejects with `HttpProblem` if the queue is full. Work that was already admitted, such as the next step of an export,
+   * is never refused.
    */
-  async run<T>(work: () => Promise<T>, isAdmitted = false): Promise<T> {
-    if (this.#free > 0) this.#free--
-    else if (isAdmitted || this.#waiting.length < this.#waitingMax)
-      await new Promise<void>(go => this.#waiting.push(go))
-    else throw new HttpProblem('BUSY', 'too many requests are reading records', 'try again in a moment')
-    try {
-      return await work()
-    } finally {
-      const next = this.#waiting.shift()
-      if (next === undefined) this.#free++
-      else next()
-    }
+  run<T>(work: () => Promise<T>, isAdmitted = false): Promise<T> {
+    if (isAdmitted || this.#slots.waiting < this.#waitingMax) return this.#slots.use(work)
+    return Promise.reject(new HttpProblem('BUSY', 'too many requests are reading records', 'try again in a moment'))
   }
 }
