@@ -68,6 +68,13 @@ it('test-server serves the calls of the embedded API, survives a bad line, and e
   await assert.rejects(call('read', 't'), { code: 'NOT_FOUND' })
 })
 
+it('test-server adds the configs of newBroker to those of its options', async () => {
+  await using server = await serve({ configs: { 'num.partitions': 3 } })
+  await server.call('newBroker', { configs: { 'auto.create.topics.enable': false } })
+  await server.call('createTopic', 't')
+  assert.equal((await server.call('produce', 't', { value: 'x' }, { partition: 2 }))[0].partition, 2)
+})
+
 it('test-server runs a cluster, and sends its calls to any running broker', async () => {
   await using server = await serve({ brokers: 3 })
   assert.equal(server.addresses.brokers.length, 3)

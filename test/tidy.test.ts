@@ -82,7 +82,7 @@ const supportNames = /[./](?:test-\w+|fakes|mocks|fixtures)[./]/
 const linesMax = 700
 
 /** In these folders classes refer to each other, so no move of a type ends their cycles. Only there may an import of a type close a cycle. */
-const typeCycleFolders: ReadonlySet<string> = new Set(['src/cluster', 'src/sim/cores', 'src/sim/full'])
+const typeCycleFolders: ReadonlySet<string> = new Set(['src/sim/cores', 'src/sim/full'])
 
 const filesMax = 35
 /** One file for each Kafka API, twice. */

@@ -75,3 +75,43 @@ def test_wrong_reruns_fail_only_their_test(tidelog: Broker) -> None:
 @pytest.mark.tidelog(nothing=1)
 def test_wrong_options_fail_only_their_test(tidelog: Broker) -> None:
     pass
+
+
+@pytest.mark.tidelog({"num.partitions": 3})
+def test_wrong_marker_with_a_positional_argument(tidelog: Broker) -> None:
+    pass
+
+
+@pytest.mark.tidelog_under_faults
+def test_wrong_reruns_without_the_fixture() -> None:
+    pass
+
+
+@pytest.mark.timeout(8)
+@pytest.mark.tidelog_under_faults(faults_max=1)
+def test_wrong_hang_after_a_fault(tidelog: Broker) -> None:
+    tidelog.create_topic("out")
+    producer = Producer({"bootstrap.servers": tidelog.bootstrap, "log_level": 0})
+    producer.produce("out", b"once")
+    producer.flush()
+    if len(tidelog.read("out")) > 1:
+        time.sleep(30)
+
+
+@pytest.mark.tidelog(configs={"num.partitions": 3})
+class TestOptions:
+    @pytest.mark.tidelog(configs={"auto.create.topics.enable": False})
+    def test_the_configs_of_a_class_and_its_method_are_merged(self, tidelog: Broker) -> None:
+        tidelog.create_topic("three")
+        assert tidelog.produce("three", "x", partition=2) == (2, 0)
+
+
+def test_a_record_that_was_read_can_be_written_to_a_new_broker(tidelog: Broker) -> None:
+    tidelog.create_topic("t")
+    tidelog.produce("t", None, headers={"a": b"1"})
+    [record], former = tidelog.read("t"), tidelog.bootstrap
+    tidelog.call("newBroker")
+    tidelog.create_topic("t")
+    tidelog.produce("t", record.value, headers=record.headers)
+    assert tidelog.bootstrap != former
+    assert [one.headers for one in tidelog.read("t")] == [record.headers]

@@ -72,8 +72,15 @@ describe('the wheel', () => {
   })
 
   it('has a fixture that gives each test a new broker, also under pytest-xdist', async () => {
+    const failures: Record<string, RegExp> = {
+      test_wrong_reruns_fail_only_their_test: /TidelogError.*nothing/s,
+      test_wrong_options_fail_only_their_test: /TidelogError.*nothing/s,
+      test_wrong_marker_with_a_positional_argument: /only keyword arguments/,
+      test_wrong_reruns_without_the_fixture: /needs the fixture tidelog/,
+      test_wrong_hang_after_a_fault: /then timed out.*set replay to/s,
+    }
     for (const [name, failure] of Object.entries(await pytest('-n', '2', 'fixture.py', 'test_totals.py')))
-      assert.match(failure, name.startsWith('test_wrong_') ? /TidelogError.*nothing/s : /^$/, `${name}: ${failure}`)
+      assert.match(failure, failures[name] ?? /^$/, `${name}: ${failure}`)
   })
 
   it('finds each planted bug of librdkafka within four reruns, and raises no alarm for its correct twin', async () => {

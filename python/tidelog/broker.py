@@ -41,7 +41,10 @@ class Broker:
 
     def call(self, name: str, *args: Any, broker: int | None = None) -> Any:
         """Any call of `tidelog test-server`, as in `call("faults.once", "Produce", {"drop": True})`."""
-        return self._server.call(name, *args, broker=broker)
+        result = self._server.call(name, *args, broker=broker)
+        if name == "newBroker":
+            self.addresses, self.bootstrap = result, result["bootstrap"]
+        return result
 
     def create_topic(
         self, name: str, *, partitions: int | None = None, configs: Mapping[str, str | int | bool] | None = None
@@ -57,12 +60,13 @@ class Broker:
         value: str | bytes | None,
         *,
         key: str | bytes | None = None,
-        headers: Mapping[str, str | bytes | None] | None = None,
+        headers: Mapping[str, str | bytes | None] | Sequence[tuple[str, str | bytes | None]] = (),
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> tuple[int, int]:
         """Writes one record to a topic that exists, and returns its partition and offset."""
-        listed = [{"key": name, **_field("value", content)} for name, content in (headers or {}).items()]
+        pairs = headers.items() if isinstance(headers, Mapping) else headers
+        listed = [{"key": name, **_field("value", content)} for name, content in pairs]
         record = {**_field("key", key), **_field("value", value), **_given(headers=listed, timestampMs=timestamp_ms)}
         [place] = self.call("produce", topic, record, _given(partition=partition))
         return place["partition"], place["offset"]

@@ -24,6 +24,7 @@ class _Run:
 
 _SERVER = pytest.StashKey[Server]()
 _RUN = pytest.StashKey[_Run]()
+_TIMEOUT = pytest.StashKey[Any]()
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -52,7 +53,9 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
         return None
     item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
     try:
-        options = {"faultsMax" if name == "faults_max" else name: value for name, value in marker.kwargs.items()}
+        if "tidelog" not in getattr(item, "fixturenames", ()):
+            raise TypeError("tidelog_under_faults needs the fixture tidelog, because only its broker has the faults.")
+        options = {"faultsMax" if name == "faults_max" else name: value for name, value in _keywords(marker).items()}
         reports = _rerun(item, nextitem, {name: value for name, value in options.items() if value is not None})
     except (TidelogError, TypeError) as error:
         # An exception from this hook would end the whole session, so the test's setup raises it.
@@ -78,6 +81,13 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         run.error = call.excinfo.value
 
 
+@pytest.hookimpl(tryfirst=True, optionalhook=True)
+def pytest_timeout_set_timer(item: pytest.Item, settings: Any) -> None:
+    """pytest-timeout fires only once for a test, so each run needs a timer of its own."""
+    if not settings.func_only:
+        item.stash[_TIMEOUT] = settings
+
+
 def _rerun(item: pytest.Item, nextitem: pytest.Item | None, options: Mapping[str, Any]) -> list[pytest.TestReport]:
     """Returns the reports of the run that shows the failure, or else of the first."""
     server = _server(item.config)
@@ -86,8 +96,12 @@ def _rerun(item: pytest.Item, nextitem: pytest.Item | None, options: Mapping[str
     while "run" in step:
         run = item.stash[_RUN] = _Run(step["run"])
         item._report_sections.clear()
+        if _TIMEOUT in item.stash:
+            item.ihook.pytest_timeout_cancel_timer(item=item)
+            item.ihook.pytest_timeout_set_timer(item=item, settings=item.stash[_TIMEOUT])
         runs.append(runtestprotocol(item, log=False, nextitem=nextitem))
         timed_out = isinstance(run.error, TimeoutError) or getattr(run.error, "code", None) == "TIMED_OUT"
+        timed_out |= isinstance(run.error, pytest.fail.Exception) and str(run.error).startswith("Timeout")
         step = server.call("endRun", None if run.error is None else {"timedOut": timed_out})
     failure = step["failure"]
     reports = runs[failure["run"] - 1 if failure else 0]
@@ -110,5 +124,12 @@ def _server(config: pytest.Config) -> Server:
 
 
 def _options(item: pytest.Item) -> dict[str, Any]:
-    markers = reversed(list(item.iter_markers("tidelog")))
-    return {name: value for marker in markers for name, value in marker.kwargs.items()}
+    given = [_keywords(marker) for marker in reversed(list(item.iter_markers("tidelog")))]
+    configs = {name: value for one in given for name, value in dict(one.get("configs", {})).items()}
+    return {**{name: value for one in given for name, value in one.items()}, "configs": configs}
+
+
+def _keywords(marker: pytest.Mark) -> Mapping[str, Any]:
+    if marker.args:
+        raise TypeError(f"The marker {marker.name} takes only keyword arguments.")
+    return marker.kwargs

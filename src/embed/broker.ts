@@ -346,7 +346,10 @@ export class EmbeddedBroker implements AsyncDisposable {
       if (typeof behind === 'number' && behind <= lag) return
       if (nodeClock.monotonicMs() >= untilMs) {
         const state = typeof behind === 'string' ? behind : `is ${behind} records behind`
-        throw new TidelogError('TIMED_OUT', `After ${timeoutMs} ms the group ${group} ${state}; ${lag} were asked for.`)
+        throw new TidelogError(
+          'TIMED_OUT',
+          `After ${timeoutMs} ms the group ${group} ${state}; the test waits for a lag of ${lag}.`,
+        )
       }
       await sleep(nodeClock, lagPollMs)
     }

@@ -148,8 +148,8 @@ test('the replication factor is compared correctly while a node is down', async 
     `topics: [{ name: safe, replicationFactor: ${factor}, configs: { ${configs} } }]`
   await all.third.process.stop()
   await cli.text(['produce', 'safe'], 'more\n')
-  await eventually(waitMs, 'two replicas', async () =>
-    (await all.cluster.partitions(1)).some(({ topic, replicas }) => topic === 'safe' && replicas.length === 2),
+  await eventually(waitMs, 'two in-sync replicas', async () =>
+    (await all.cluster.partitions(1)).some(({ topic, inSync }) => topic === 'safe' && inSync.length === 2),
   )
   assert.equal(await apply(cli, file(3), '--wait', '1m'), '')
   assert.match(await refusal(cli, file(2)), /replicationFactor 3 -> 2; this needs --allow less-durability/)

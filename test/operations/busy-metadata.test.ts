@@ -33,7 +33,7 @@ it('topics are created and deleted while a node with 3,000 partitions fails', as
   await cluster.node(3).kill()
   const hasMoved = async () => {
     const wide = (await cluster.partitions(1)).filter(({ topic }) => topic === 'wide')
-    return wide.every(({ leader, replicas }) => leader > 0 && !replicas.includes(3))
+    return wide.every(({ leader, inSync }) => leader > 0 && !inSync.includes(3))
   }
   await eventually(120_000, 'the failover', hasMoved, 500).finally(() => {
     isOver = true

@@ -91,7 +91,7 @@ export class TestSession implements AsyncDisposable {
       newBroker: async (given: Options = {}) => {
         await this.#reruns?.abandon()
         // A failed start must leave a broker that works, unless the new one needs its ports or its directory.
-        const options = { ...this.#options, ...given }
+        const options = merged(this.#options, given)
         const isExclusive =
           options['port'] || typeof options['storage'] === 'object' || typeof options['http'] === 'number'
         if (isExclusive) await this.#own.close()
@@ -100,9 +100,9 @@ export class TestSession implements AsyncDisposable {
         await former.close()
         return this.addresses
       },
-      underFaults: async ({ broker, ...options }: Options = {}) => {
+      underFaults: async ({ broker = {}, ...options }: Options = {}) => {
         await this.#reruns?.abandon()
-        this.#reruns = new RemoteReruns({ ...options, broker: { ...this.#options, ...(broker as Options) } })
+        this.#reruns = new RemoteReruns({ ...options, broker: merged(this.#options, broker as Options) })
         return step(this.#reruns.next())
       },
       endRun: (failure: object | null = null) => {
@@ -148,6 +148,13 @@ export class TestSession implements AsyncDisposable {
     if (!(target instanceof TestCluster)) return target
     return number === undefined ? target.anyBroker() : target.broker(number as number)
   }
+}
+
+/** A value of `configs` that is no object stays, so that the broker refuses it. */
+function merged(first: Options, second: Options): Options {
+  const [some, more] = [first['configs'], second['configs']]
+  const hasBoth = typeof some === 'object' && typeof more === 'object'
+  return { ...first, ...second, ...(hasBoth && { configs: { ...some, ...more } }) }
 }
 
 const start = (options: Options): Promise<Target> =>

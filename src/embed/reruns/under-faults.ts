@@ -75,7 +75,7 @@ export async function underFaults(test: Test, options: UnderFaultsOptions = {}):
 export function warningsOf({ passed, notMet, notRepeated }: FaultReport): string[] {
   return [
     passed.length + notMet.length + notRepeated.length === 0 &&
-      'No fault was possible: no client of the test wrote or read a record.',
+      'No fault was possible: no client wrote or read a record at the broker that the run was given.',
     notMet.length > 0 && `These faults were not tried, because their runs never met them: ${notMet.join(', ')}.`,
     notRepeated.length > 0 && `The test failed once, and not again, under these faults: ${notRepeated.join(', ')}.`,
   ].filter(warning => warning !== false)
@@ -174,6 +174,7 @@ function explained({ error, fault, explanation }: RerunFailure): unknown {
 function checked(options: UnderFaultsOptions) {
   checkNames(options, optionNames, 'underFaults')
   const { broker = {}, faultsMax = 20, kinds = faultKinds, replay, timeoutMs = 60_000 } = options
+  if ('brokers' in broker) throw wrongOption('Reruns need a single broker, so they do not take the option brokers.')
   if ((broker.storage ?? 'memory') !== 'memory')
     throw wrongOption("Each run needs a new broker, so storage must be 'memory'.")
   if (!Array.isArray(kinds) || kinds.some(kind => !faultKinds.includes(kind)))

@@ -1,6 +1,7 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.gson.Gson;
+import com.google.gson.GsonBuilder;
 import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
 import java.io.IOException;
@@ -18,7 +19,7 @@ import org.junit.jupiter.api.function.Executable;
  * a JVM, which must run one at a time. It ends with the JVM.
  */
 public final class Tidelog implements BeforeEachCallback {
-  private static final Gson GSON = new Gson();
+  private static final Gson GSON = new GsonBuilder().serializeNulls().create();
   private static Process server;
 
   private final Map<String, ?> options;
@@ -52,7 +53,7 @@ public final class Tidelog implements BeforeEachCallback {
   /** Runs the test once, and again for each fault that it could have met. Each run has a new broker. */
   public void underFaults(Map<String, ?> reruns, Executable test) throws Throwable {
     JsonObject own = addresses, settings = GSON.toJsonTree(reruns).getAsJsonObject();
-    settings.add("broker", GSON.toJsonTree(options));
+    if (!settings.has("broker")) settings.add("broker", GSON.toJsonTree(options));
     List<Throwable> errors = new ArrayList<>();
     JsonObject step = call("underFaults", settings).getAsJsonObject();
     while (step.has("run")) {
