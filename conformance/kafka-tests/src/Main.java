@@ -5,6 +5,7 @@ import java.util.Arrays;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
+import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ConditionEvaluationResult;
@@ -25,7 +26,7 @@ import org.opentest4j.AssertionFailedError;
  * Reads lines "CLASS PATTERN", and runs the test methods of the class whose names match. For each test it prints a line with
  * its name, its seconds and why it failed, separated by tabs. An empty line follows each class.
  */
-public final class Main implements ExecutionCondition, BeforeEachCallback, AfterTestExecutionCallback {
+public final class Main implements ExecutionCondition, BeforeEachCallback, AfterTestExecutionCallback, AfterEachCallback {
   /** After a test, the nodes are killed, because a graceful stop would only cost time. */
   static volatile boolean isTestOver;
   private static final Set<String> SEEN = new HashSet<>();
@@ -70,6 +71,14 @@ public final class Main implements ExecutionCondition, BeforeEachCallback, After
   @Override
   public void afterTestExecution(ExtensionContext context) {
     isTestOver = true;
+  }
+
+  /** Kafka's harness has shut these threads down, but its check for leaks, which comes next, does not wait for their end. */
+  @Override
+  public void afterEach(ExtensionContext context) throws InterruptedException {
+    for (Thread thread : Thread.getAllStackTraces().keySet()) {
+      if (thread.getName().startsWith("kafka-cluster-test-kit-")) thread.join(5000);
+    }
   }
 
   private static final class Reporter implements TestExecutionListener {
