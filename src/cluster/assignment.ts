@@ -8,6 +8,8 @@
  */
 import type { DiskId, NodeId } from '../base/ids.ts'
 import { isDiskless, needsNoReplica, type Partition, type ReplicationConfig, type Segment } from '../chain/segment.ts'
+import { mayStore } from './eligibility.ts'
+import type { Node } from './state/nodes.ts'
 
 /** A reassignment in progress, with Kafka's adding and removing replicas. */
 export interface Move {
@@ -16,7 +18,7 @@ export interface Move {
 }
 
 interface Registered {
-  readonly nodes: ReadonlyMap<NodeId, { readonly diskId: DiskId; readonly state?: string; readonly role?: string }>
+  readonly nodes: ReadonlyMap<NodeId, { readonly diskId: DiskId }>
 }
 
 /**
@@ -75,7 +77,10 @@ export function moveOf({ assignment, movedFrom }: Pick<Partition, 'assignment' |
  * from, and substitutes for nodes that are down. Without an assignment, the replicas of the last segment. Kafka's tools
  * take the list's length for the replication factor, so the nodes that this segment lacks follow.
  */
-export function replicasOf(partition: Partition, { nodes }: Registered): readonly NodeId[] {
+export function replicasOf(
+  partition: Partition,
+  { nodes }: { readonly nodes: ReadonlyMap<NodeId, Node> },
+): readonly NodeId[] {
   const { assignment, movedFrom, chain, config } = partition
   const last = chain.at(-1)
   if (last !== undefined && isDiskless(last)) return [last.writer]
@@ -84,8 +89,7 @@ export function replicasOf(partition: Partition, { nodes }: Registered): readonl
   if (movedFrom.length === 0 && written.every(nodeId => assignment.includes(nodeId))) return assignment
   if (assignment.length > 0) return [...new Set([...assignment, ...movedFrom, ...written])]
   if (written.length >= config.replicas) return written
-  const mayStore = (nodeId: NodeId) => nodes.get(nodeId)?.state === 'active' && nodes.get(nodeId)?.role !== 'broker'
-  const others = [...holdersOf(chain), ...nodes.keys()].filter(mayStore)
+  const others = [...holdersOf(chain), ...nodes.keys()].filter(nodeId => mayStore(nodes.get(nodeId)))
   return [...new Set([...written, ...others])].slice(0, config.replicas)
 }
 
