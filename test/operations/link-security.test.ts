@@ -104,7 +104,7 @@ it('`tidelog link` from an Apache Kafka with OAUTHBEARER and ACLs', {
     assertEnd(
       await link('acls --yes').ended(),
       1,
-      /1 ACL of Group:interns would have no effect here, and without their denies/,
+      /1 ACL of Group:interns would have no effect here, .* and without their denies/,
     )
     assertEnd(await link('acls --principals billing').ended(), 5, /such as User:alice/)
     assertEnd(await link('acls --principals User:billing').ended(), 0, /add --yes to copy 4 ACLs/)

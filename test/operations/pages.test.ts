@@ -78,6 +78,9 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'Import another registry': 'test/clients/cli-schemas.test.ts',
   'The disk is full': 'test/clients/disk-full.test.ts',
   'The disk hangs': 'test/clients/hung-disk.test.ts',
+  'A backlog keeps growing': 'src/engine/health/backlogs.test.ts',
+  'Encode with a schema': 'test/clients/cli-produce.test.ts',
+  'The test server': 'test/test-server.test.ts',
 }
 
 /** What runs here without further words. */
@@ -230,10 +233,17 @@ describe('the documented commands', () => {
     await typeAll(reader, typedOf('docs/table-columns.md'))
   })
 
-  it('in docs/compaction.md, running.md, object-storage.md, cli.md and deploy/ work', async () => {
+  it('copy records and make certificates (docs/cli.md)', async () => {
+    await using reader = await Reader.at()
+    await reader.type('echo ebb | tidelog produce orders --create')
+    await typeAll(reader, typedOf('docs/cli.md'))
+    assert.match(await reader.type('tidelog consume orders-copy'), /^ebb$/m)
+  })
+
+  it('in docs/compaction.md, running.md, object-storage.md and deploy/ work', async () => {
     await using reader = await Reader.at()
     const files = ['compose.yaml', 'compose-cluster.yaml', 'kubernetes/tidelog.yaml'].map(name => `deploy/${name}`)
-    const pages = ['compaction', 'running', 'object-storage', 'cli'].map(name => `docs/${name}.md`)
+    const pages = ['compaction', 'running', 'object-storage'].map(name => `docs/${name}.md`)
     for (const page of [...pages, ...files]) await typeAll(reader, typedOf(page))
   })
 })

@@ -122,7 +122,7 @@ export class BackgroundWriteThrottle {
 const busyMs = 100
 
 /**
- * Serializes the disk I/O of compaction, backups and replica copying for other nodes. These jobs run one read or write
+ * Serializes the disk I/O of compaction, backups, repair, erasure and other background jobs. They run one read or write
  * at a time, in order of arrival, with a pause after each while clients are producing. Together they use no more of the
  * disk than one job would. A job that is behind shortens only its own pauses, so none is starved.
  */
