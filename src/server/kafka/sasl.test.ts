@@ -106,6 +106,20 @@ describe('a connection that requires SASL', () => {
     assert.equal(await listener.who(), 'User:alice')
   })
 
+  it('is authenticating from each handshake to the end of its exchange', async () => {
+    const listener = new Door()
+    const isAuthenticating = () => listener.logins.isAuthenticating(listener.connection)
+    for (const user of ['alice', 'alice', 'nobody']) {
+      assert.ok(!isAuthenticating())
+      await listener.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
+      for (const message of ['hello', user]) {
+        assert.ok(isAuthenticating())
+        await listener.ask(apis.saslAuthenticate, 1, { authBytes: Buffer.from(message) })
+      }
+    }
+    assert.ok(!isAuthenticating())
+  })
+
   it('may use SaslHandshake v0, after which SASL messages come without a Kafka request header', async () => {
     const listener = new Door()
     await listener.ask(apis.saslHandshake, 0, { mechanism: 'PLAIN' })

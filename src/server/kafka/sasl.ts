@@ -89,6 +89,10 @@ export class KafkaSaslService implements Service {
     return connection.principal === anonymous && this.#options.authenticator.mechanisms !== null
   }
 
+  isAuthenticating(connection: ConnectionContext): boolean {
+    return (this.#visits.get(connection)?.exchange ?? null) !== null
+  }
+
   whyOver(connection: ConnectionContext): string | null {
     const login = this.#visits.get(connection)?.login ?? null
     const isGone = login !== null && !this.#options.authenticator.isStillValid(login)

@@ -35,6 +35,8 @@ export interface Service<F extends Frame = Rope> {
   answerSize(frame: F, connection: ConnectionContext): ResponseSize
   /** Whether the client still has to authenticate. Until then its requests must be small, and it has a deadline. */
   isUnauthenticated?(connection: ConnectionContext): boolean
+  /** Whether a SASL exchange has begun and not ended, also for a re-authentication. */
+  isAuthenticating?(connection: ConnectionContext): boolean
   /** Called about once a second. Returns a reason to close the connection, or null to keep it. */
   whyOver?(connection: ConnectionContext): string | null
   /**
@@ -310,6 +312,10 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   /** Whether the client still has to authenticate. */
   get isUnauthenticated(): boolean {
     return this.#host.service.isUnauthenticated?.(this) ?? false
+  }
+
+  get isAuthenticating(): boolean {
+    return this.isOpen && (this.#host.service.isAuthenticating?.(this) ?? false)
   }
 
   // Receiving requests.

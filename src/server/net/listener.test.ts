@@ -5,6 +5,7 @@ import { networkInterfaces } from 'node:os'
 import { afterEach, describe, it } from 'node:test'
 import { pino } from 'pino'
 import { nodeClock } from '../../platform/clock.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
 import { FakeService, frameOf } from '../testing/fake-service.ts'
 import { defaultLimits } from './connection-limits.ts'
 import { kafkaFraming } from './framing.ts'
@@ -94,6 +95,45 @@ describe('a listener', () => {
     await Promise.all([listener.part(() => true), once(client, 'end')])
     assert.equal(service.asked.length, 1)
   })
+
+  for (const [step, stop] of [
+    ['closes', (listener: Listener) => listener.close(60_000)],
+    ['disconnects a client', (listener: Listener) => listener.part(() => true)],
+  ] as const) {
+    async function stopDuringAuthentication() {
+      const clock = new ManualClock()
+      const exchange = { isOpen: true }
+      const service = Object.assign(new FakeService(), { isAuthenticating: () => exchange.isOpen })
+      const listener = await open({ service, clock })
+      const client = net.connect(listener.port, '127.0.0.1')
+      client.write(frameOf('handshake'))
+      await service.untilBegun(1)
+      service.reply('handshake')
+      await once(client, 'data')
+      const stopped = Promise.all([stop(listener), closed(client)])
+      return { listener, service, exchange, client, stopped, clock }
+    }
+
+    it(`that ${step} lets the client finish its SASL exchange first`, async () => {
+      const { service, exchange, client, stopped, clock } = await stopDuringAuthentication()
+      await clock.run(500)
+      assert.equal(client.readableEnded, false)
+      client.write(frameOf('client-proof'))
+      await service.untilBegun(2)
+      exchange.isOpen = false
+      service.reply('client-proof')
+      assert.deepEqual((await once(client, 'data'))[0], frameOf('CLIENT-PROOF'))
+      await clock.run(2000)
+      await stopped
+    })
+
+    it(`that ${step} waits only seconds for a SASL exchange that does not end`, async () => {
+      const { listener, stopped, clock } = await stopDuringAuthentication()
+      await clock.run(2100)
+      await Promise.all([listener.close(60_000), stopped, clock.run(2100)])
+      assert.equal(listener.connectionCount, 0)
+    })
+  }
 
   it('on localhost has the same port for IPv4 and IPv6', async () => {
     const listener = await open({})

@@ -23,7 +23,7 @@ import { ConnectionCounts } from './connection-counts.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
 import { ConnectionRate, unbounded } from './connection-rate.ts'
 import type { Frame, Framing } from './framing.ts'
-import { disconnectGracefully } from './parting.ts'
+import { disconnectGracefully, drainAll } from './parting.ts'
 import { RequestBudget } from './request-budget.ts'
 import { RequestPacer } from './request-pacer.ts'
 import { ResponseBudget } from './response-budget.ts'
@@ -261,7 +261,7 @@ export class Listener<F extends Frame = Rope> {
       for (const connection of this.#connections.keys()) connection.destroy()
     })
     for (const socket of this.#greeting) socket.destroy()
-    for (const connection of this.#connections.keys()) connection.drain()
+    await drainAll([...this.#connections.keys()], this.#options.clock)
     if (this.#connections.size > 0) await emptied
     timer.cancel()
     this.#sweeper.stop()

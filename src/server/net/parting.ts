@@ -1,16 +1,17 @@
 /**
- * Before a node stops, gracefully disconnects the clients that would drop the records of a failed request (decision
- * 73). A client may send a request just as the node closes the connection. So the node only half-closes it, and still
- * executes arriving requests until the client has closed its side too.
+ * When and how a stopping node closes its clients' connections (decision 73). A SASL exchange may end first, because
+ * kafkajs takes a connection that closes during one for a wrong password, and does not retry.
  */
 import { type Clock, sleep } from '../../io/clock.ts'
 
-export interface HalfClosable {
+export interface Closable {
   readonly isOpen: boolean
+  readonly isAuthenticating: boolean
   /** Milliseconds without a request. 0 while one is arriving, in flight or being responded to. */
   readonly idleMs: number
   readonly hasRequestInFlight: boolean
   endOutput(): void
+  drain(): void
 }
 
 const checkMs = 5
@@ -23,15 +24,32 @@ const idleMsMin = 20
 const pauseMsMax = 1000
 const partingMsMax = 2000
 
-export async function disconnectGracefully(connections: readonly HalfClosable[], clock: Clock): Promise<void> {
+/**
+ * For the clients that would drop the records of a failed request. One may send a request just as the node closes the
+ * connection. So the node only half-closes it, and still executes arriving requests until the client has closed its
+ * side too.
+ */
+export async function disconnectGracefully(connections: readonly Closable[], clock: Clock): Promise<void> {
   const beganMs = clock.monotonicMs()
   const sending = new Set(connections)
   for (let ms = 0; ms < partingMsMax && connections.some(one => one.isOpen); ms = clock.monotonicMs() - beganMs) {
     for (const one of sending) {
+      if (one.isAuthenticating) continue
       if (one.idleMs < idleMsMin && !(ms >= pauseMsMax && one.hasRequestInFlight)) continue
       sending.delete(one)
       one.endOutput()
     }
     await sleep(clock, checkMs)
+  }
+}
+
+/** Drains each connection as soon as it is in no SASL exchange. */
+export async function drainAll(connections: readonly Closable[], clock: Clock): Promise<void> {
+  const untilMs = clock.monotonicMs() + partingMsMax
+  for (let waiting = connections; ; await sleep(clock, checkMs)) {
+    const isLate = clock.monotonicMs() >= untilMs
+    for (const one of waiting) if (isLate || !one.isAuthenticating) one.drain()
+    waiting = waiting.filter(one => one.isOpen)
+    if (waiting.length === 0) return
   }
 }
