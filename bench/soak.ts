@@ -9,7 +9,7 @@
  * the audit topic is incomplete, or a node misses its erasure deadline. Linux.
  *
  * Run it on a quiet machine: a node that takes over another's work, such as the table, loads more code. Even then the heaps rise by
- * a few MiB, because V8 goes on optimizing functions that are rarely called, and some small caches take longer to fill.
+ * a few MiB; docs/internals/memory.md names the causes and their bounds.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
