@@ -63,7 +63,7 @@ export class NodesCluster {
   readonly #arrivalsMs = new Map<string, number>()
   readonly clusterId: TopicId
   #newest: Metadata | null = null
-  readonly #reuse = new OffsetReuseChecker(this)
+  readonly offsetReuse = new OffsetReuseChecker(this)
 
   constructor(seed: number, wishes: ScenarioOptions) {
     this.seed = seed
@@ -155,7 +155,7 @@ export class NodesCluster {
   async until(isTrue: () => boolean, limitMs: number): Promise<boolean> {
     await this.scheduler.run(limitMs, () => this.isBroken || isTrue())
     // Scenarios inject their faults between two waits.
-    for (const engine of this.engines) this.#reuse.check(engine, engine.node.metadata)
+    for (const engine of this.engines) this.offsetReuse.check(engine, engine.node.metadata)
     return isTrue()
   }
 

@@ -56,6 +56,11 @@ export class OffsetReuseChecker {
     }
   }
 
+  /** For a stateless cluster whose store is replaced by a backup. It cannot notice that, and its groups go back too. */
+  forget(): void {
+    this.#committed.clear()
+  }
+
   #compare(name: string, before: Committed, { chain, cuts = [] }: Partition): void {
     // A rewritten segment may have the leader epoch of later records.
     const next = chain.find(segment => segment.leaderEpoch > before.leaderEpoch && !isRewritten(segment))

@@ -33,7 +33,6 @@ const journalBytes = 2 << 20
 const bounds: Readonly<Record<string, number>> = {
   'ClientQuotas.#meters': 10_000,
   'RateMeter.#samples': 10_000,
-  'IndexPageCache.#pages': 1024,
   'JobControls.#limits': 1000,
   'RateLimit.#granted': 1000,
   'MetadataProposals.#ofChain': 1000,
@@ -44,6 +43,9 @@ const bounds: Readonly<Record<string, number>> = {
   'QueueLongPolls.#sources': 1000,
   'RecordTimestampCache.#entries': 20_000,
   'StoredRegistry.#deleted': 20_000,
+  // The budgets in `segment-memory.ts`, with this log cache: index pages and summaries, and the rows of summaries.
+  'SealCache.#entries': 1024 + 128,
+  'SegmentReplica.#sealBody': 1365,
   // An earlier version of the metadata, which shares ever less with the current one.
   'MetadataLogUploader.#storedTopics': 1000,
   'MetadataSnapshots.#stored': 1000,

@@ -88,6 +88,7 @@ export async function startFromCopy(
   bucket.objects.clear()
   for (const [key, object] of objects) bucket.objects.set(key, object)
   run.forgetMetadata()
+  run.offsetReuse.forget()
   for (const nodeId of run.nodeIds) run.start(nodeId)
 }
 
