@@ -9,8 +9,8 @@ import type { ResponseFrame } from '../broker/broker.ts'
 import type { ConnectionContext } from '../broker/request/context.ts'
 import type { Clock } from '../io/clock.ts'
 import { kafkaService } from '../server/kafka/dispatch.ts'
-import type { Service } from '../server/net/connection.ts'
 import type { ResponseSize } from '../server/net/connection-limits.ts'
+import type { Service } from '../server/net/service.ts'
 
 /** How long requests in progress may take to finish after the gate is shut. */
 const emptyMsMax = 5000

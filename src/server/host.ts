@@ -11,8 +11,8 @@ import { CpuShortage } from '../platform/cpu-shortage.ts'
 import { openFilesLimit } from '../platform/open-files.ts'
 import { type EnterCluster, enterCluster } from './cluster.ts'
 import { kafkaService } from './kafka/dispatch.ts'
-import type { Service } from './net/connection.ts'
 import type { Pass } from './net/queue-call.ts'
+import type { Service } from './net/service.ts'
 import type { Settings } from './settings/types.ts'
 
 export interface Host {

@@ -8,8 +8,8 @@ import { recoverClusterApi } from '../../engine/api/recovery-requests.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { peekRequest } from '../../wire/headers.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
-import type { Service } from '../net/connection.ts'
 import type { ResponseSize } from '../net/connection-limits.ts'
+import type { Service } from '../net/service.ts'
 
 /**
  * The response size class of each API. A fetch returns up to `fetch.max.bytes`, so a connection runs one at a time. A

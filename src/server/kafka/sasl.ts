@@ -27,8 +27,8 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { clientContextFrom } from '../auth/caller.ts'
 import type { AuthenticationLog } from '../logging/authentication-log.ts'
-import type { SentResponse, Service } from '../net/connection.ts'
 import { unauthenticatedFrameBytesMax } from '../net/connection-limits.ts'
+import type { SentResponse, Service } from '../net/service.ts'
 
 export interface KafkaSaslServiceOptions {
   readonly service: Service

@@ -11,10 +11,10 @@ import { nodeClock } from '../../platform/clock.ts'
 import { writeFrame } from '../../wire/frame.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
 import { FakeService, frameOf } from '../testing/fake-service.ts'
-import type { SentResponse } from './connection.ts'
 import { type ConnectionLimits, defaultLimits } from './connection-limits.ts'
 import { kafkaFraming } from './framing.ts'
 import { Listener } from './listener.ts'
+import type { SentResponse } from './service.ts'
 
 const isWindows = process.platform === 'win32'
 const mib = 1 << 20

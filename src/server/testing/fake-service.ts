@@ -5,8 +5,8 @@
 import type { Rope } from '../../base/rope.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
-import type { SentResponse, Service } from '../net/connection.ts'
 import type { ResponseSize } from '../net/connection-limits.ts'
+import type { SentResponse, Service } from '../net/service.ts'
 
 interface Asked {
   readonly text: string

@@ -5,7 +5,7 @@ import { monotonicMs } from '../../platform/real-time.ts'
 import type { TextReply } from '../../services/text/text-service.ts'
 import { encodeTextReply, type TextContent, type TextFrame, type TextMode } from '../../wire/text.ts'
 import { CommandSequencer } from '../net/command-order.ts'
-import type { SentResponse, Service } from '../net/connection.ts'
+import type { SentResponse, Service } from '../net/service.ts'
 
 /** Calls `onGone` if the client disconnects while a command waits. Returns the function that ends the watch. */
 export type WatchClient = (onGone: () => void) => () => void
