@@ -2,11 +2,21 @@
 import { exitCodes } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type Api, commonVersionOf } from '../../wire/api-keys.ts'
-import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { CliError, refusalOf } from '../terminal/failure.ts'
 import { withBroker } from './broker-connection.ts'
+import { pollUntil } from './poll-until.ts'
 import { loginRefusal } from './unreachable.ts'
+
+/** How long to retry while a coordinator is unavailable, which happens briefly on a busy machine. */
+const unavailableMsMax = 5_000
+
+interface Outcome {
+  readonly errorCode: number
+  readonly errorMessage?: string | null
+  readonly message?: string
+}
 
 export interface DirectRequest<A extends Api> {
   /** The action, for error messages. Example: `describe group senders`. */
@@ -39,11 +49,27 @@ export async function sendDirectRequest<A extends Api>(
   )
 }
 
+/**
+ * Sends a request that changes nothing, and sends it again while a coordinator is unavailable. Throws the first error
+ * among the parts of the last response.
+ */
+export async function sendDirectQuery<A extends Api>(
+  addresses: readonly Address[],
+  request: DirectRequest<A>,
+  partsOf: (response: Body<A['response']>) => readonly Outcome[],
+): Promise<Body<A['response']>> {
+  const send = () => sendDirectRequest(addresses, request)
+  const isAvailable = (response: Body<A['response']>) =>
+    partsOf(response).every(({ errorCode }) => errorCode !== kafkaErrors.COORDINATOR_NOT_AVAILABLE)
+  // The first attempt is made outside `pollUntil`, which would also wait for a broker that lacks the API.
+  const first = await send()
+  const response = isAvailable(first) ? first : await pollUntil(unavailableMsMax, send, isAvailable)
+  requireSuccess(request.doing, partsOf(response))
+  return response
+}
+
 /** Throws the first error among these parts of a response. */
-export function requireSuccess(
-  doing: string,
-  parts: readonly { readonly errorCode: number; readonly errorMessage?: string | null; readonly message?: string }[],
-): void {
+export function requireSuccess(doing: string, parts: readonly Outcome[]): void {
   const failed = parts.find(({ errorCode }) => errorCode !== 0)
   if (failed === undefined) return
   throw refusalOf(doing, kafkaErrorName(failed.errorCode), failed.errorMessage || failed.message || 'refused')

@@ -1,7 +1,7 @@
 /** The members of share groups and streams groups. The client library has no codecs for these requests. */
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
+import { sendDirectQuery } from '../client/direct-request.ts'
 import type { Assignment } from './assignment.ts'
 
 export interface MemberFacts {
@@ -22,13 +22,8 @@ export interface Membership {
 }
 
 export async function shareMembership(coordinator: Address, id: string): Promise<Membership> {
-  const doing = `describe group ${id}`
-  const { groups } = await sendDirectRequest([coordinator], {
-    doing,
-    api: apis.shareGroupDescribe,
-    body: { groupIds: [id] },
-  })
-  requireSuccess(doing, groups)
+  const request = { doing: `describe group ${id}`, api: apis.shareGroupDescribe, body: { groupIds: [id] } }
+  const { groups } = await sendDirectQuery([coordinator], request, response => response.groups)
   const { groupState, assignorName, members } = groups[0]!
   return {
     state: groupState,
@@ -45,10 +40,8 @@ export async function shareMembership(coordinator: Address, id: string): Promise
 
 /** A member's assignment is the input partitions of its active tasks. */
 export async function streamsMembership(coordinator: Address, id: string): Promise<Membership> {
-  const doing = `describe group ${id}`
-  const api = apis.streamsGroupDescribe
-  const { groups } = await sendDirectRequest([coordinator], { doing, api, body: { groupIds: [id] } })
-  requireSuccess(doing, groups)
+  const request = { doing: `describe group ${id}`, api: apis.streamsGroupDescribe, body: { groupIds: [id] } }
+  const { groups } = await sendDirectQuery([coordinator], request, response => response.groups)
   const { groupState, topology, members } = groups[0]!
   const inputs = new Map(
     topology?.subtopologies?.map(({ subtopologyId, sourceTopics, repartitionSourceTopics }) => [

@@ -1,12 +1,7 @@
 /** The start offsets of a share group, which take the place of committed offsets. */
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
-import { pollUntil } from '../client/poll-until.ts'
-
-/** How long to retry while the coordinator is unavailable, which happens briefly on a busy machine. */
-const unavailableMsMax = 5_000
+import { requireSuccess, sendDirectQuery, sendDirectRequest } from '../client/direct-request.ts'
 
 export interface StartOffset {
   readonly topic: string
@@ -20,15 +15,12 @@ export interface StartOffset {
 export async function startOffsetsOf(coordinator: Address, groupId: string): Promise<StartOffset[]> {
   const doing = `read the offsets of group ${groupId}`
   const body = { groups: [{ groupId, topics: null }] }
-  const ask = async () => {
-    const { groups } = await sendDirectRequest([coordinator], { doing, api: apis.describeShareGroupOffsets, body })
-    const topics = groups.flatMap(group => group.topics)
-    return { topics, parts: [...groups, ...topics.flatMap(({ partitions }) => partitions)] }
-  }
-  const { topics, parts } = await pollUntil(unavailableMsMax, ask, response =>
-    response.parts.every(({ errorCode }) => errorCode !== kafkaErrors.COORDINATOR_NOT_AVAILABLE),
-  )
-  requireSuccess(doing, parts)
+  const request = { doing, api: apis.describeShareGroupOffsets, body }
+  const { groups } = await sendDirectQuery([coordinator], request, response => [
+    ...response.groups,
+    ...response.groups.flatMap(({ topics }) => topics.flatMap(({ partitions }) => partitions)),
+  ])
+  const topics = groups.flatMap(group => group.topics)
   return topics.flatMap(({ topicName: topic, partitions }) =>
     partitions
       .filter(({ startOffset }) => startOffset >= 0)

@@ -11,7 +11,7 @@ import {
 } from '../../services/queues/messages.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { withCluster } from '../client/connection.ts'
-import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
+import { requireSuccess, sendDirectQuery, sendDirectRequest } from '../client/direct-request.ts'
 import { requireQueue } from '../group/describe.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
@@ -48,12 +48,11 @@ export async function listJobs(
     let after: string | null = null
     do {
       const body = { groupId, topic, state, limit: Math.min(limit - jobs.length, 500), after }
-      const page: Body<typeof listQueueJobsApi.response> = await sendDirectRequest(cluster.addresses, {
-        doing,
-        api: listQueueJobsApi,
-        body,
-      })
-      requireSuccess(doing, [page])
+      const page: Body<typeof listQueueJobsApi.response> = await sendDirectQuery(
+        cluster.addresses,
+        { doing, api: listQueueJobsApi, body },
+        whole => [whole],
+      )
       jobs.push(...page.jobs)
       after = page.next
     } while (after !== null && jobs.length < limit)
@@ -82,13 +81,8 @@ export async function showJob(groupId: string, handle: JobHandle, flags: Flags):
   await withCluster(flags.brokers, async cluster => {
     await requireQueue(cluster, groupId)
     const what = printable(`job ${jobText(handle)} of queue ${groupId}`)
-    const doing = `show ${what}`
-    const response = await sendDirectRequest(cluster.addresses, {
-      doing,
-      api: showJobApi,
-      body: { groupId, ...handle },
-    })
-    requireSuccess(doing, [response])
+    const request = { doing: `show ${what}`, api: showJobApi, body: { groupId, ...handle } }
+    const response = await sendDirectQuery(cluster.addresses, request, whole => [whole])
     if (response.job === null) throw new CliError(exitCodes.notFound, `there is no unfinished ${what}, and no result`)
     const job = {
       topic: handle.topic,

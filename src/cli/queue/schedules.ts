@@ -3,7 +3,7 @@ import { exitCodes } from '../../base/errors.ts'
 import type { ScheduleDescription } from '../../services/queues/schedules/api.ts'
 import { listSchedulesApi, removeScheduleApi, unpackSchedule } from '../../services/queues/schedules/messages.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
-import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
+import { requireSuccess, sendDirectQuery, sendDirectRequest } from '../client/direct-request.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { type Column, type Json, note, printable, show, tableOf } from '../terminal/output.ts'
@@ -32,9 +32,8 @@ export async function removeSchedule(
 }
 
 async function read({ addresses }: ClusterConnection, topic: string | null): Promise<ScheduleDescription[]> {
-  const doing = 'list schedules'
-  const response = await sendDirectRequest(addresses, { doing, api: listSchedulesApi, body: { topic } })
-  requireSuccess(doing, [response])
+  const request = { doing: 'list schedules', api: listSchedulesApi, body: { topic } }
+  const response = await sendDirectQuery(addresses, request, whole => [whole])
   return response.schedules.map(unpackSchedule)
 }
 

@@ -4,8 +4,8 @@ import { type LastError, lastErrorOf } from '../../broker/queues/api.ts'
 import { type ShownCounts, type ShownQueue, shownQueues } from '../../broker/queues/counts.ts'
 import { countQueuesApi, groupsPerRequestMax, unpackDescription } from '../../services/queues/messages.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { type ClusterConnection, withCluster } from '../client/connection.ts'
-import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
+import { withCluster } from '../client/connection.ts'
+import { sendDirectQuery, sendDirectRequest } from '../client/direct-request.ts'
 import { knownGroups, requireQueue } from '../group/describe.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { type Column, counted, type Json, note, paint, printable, show, tableOf } from '../terminal/output.ts'
@@ -25,7 +25,9 @@ export async function listQueues(flags: BrokerFlags & OutputFlags): Promise<void
     if (missing !== null && ids.length === 0) throw missing
     const groups: Listed[] = []
     for (let at = 0; at < ids.length; at += groupsPerRequestMax) {
-      for (const group of await count(cluster, 'list queues', ids.slice(at, at + groupsPerRequestMax))) {
+      const body = { groupIds: ids.slice(at, at + groupsPerRequestMax) }
+      const response = await sendDirectRequest(cluster.addresses, { doing: 'list queues', api: countQueuesApi, body })
+      for (const group of response.groups) {
         if (group.errorCode === kafkaErrors.GROUP_ID_NOT_FOUND) continue
         const queues = shownQueues(group.partitions.map(unpackDescription))
         groups.push({ id: group.groupId, problem: group.errorCode === 0 ? null : group.message, queues })
@@ -53,9 +55,8 @@ export async function listQueues(flags: BrokerFlags & OutputFlags): Promise<void
 export async function describeQueue(id: string, flags: BrokerFlags & OutputFlags): Promise<void> {
   await withCluster(flags.brokers, async cluster => {
     const { state, members } = await requireQueue(cluster, id)
-    const doing = `describe queue ${id}`
-    const groups = await count(cluster, doing, [id])
-    requireSuccess(doing, groups)
+    const request = { doing: `describe queue ${id}`, api: countQueuesApi, body: { groupIds: [id] } }
+    const { groups } = await sendDirectQuery(cluster.addresses, request, response => response.groups)
     const described = groups.flatMap(({ partitions }) => partitions.map(unpackDescription))
     const queues = shownQueues(described).map(queue => ({
       ...queue,
@@ -88,10 +89,6 @@ function lastErrorText({ topic, lastError }: { readonly topic: string; readonly 
   const { partition, offset, atMs, text } = lastError
   const lines = text.split('\n').map(line => `  ${printable(line)}\n`)
   return `\nlast error, of ${topic}/${partition} at offset ${offset}, ${new Date(atMs).toISOString()}:\n${lines.join('')}`
-}
-
-async function count({ addresses }: ClusterConnection, doing: string, groupIds: readonly string[]) {
-  return (await sendDirectRequest(addresses, { doing, api: countQueuesApi, body: { groupIds } })).groups
 }
 
 type Row = Partial<ShownCounts> & {
