@@ -1,14 +1,18 @@
-/** Node's `spec` reporter, with the slowest files before the totals. With `TEST_REPORT=brief`, it only counts passed tests. */
+/**
+ * Node's `spec` reporter, with the reason of each failure at once, and the slowest files before the totals. With
+ * `TEST_REPORT=brief`, it only counts passed tests.
+ */
 import { relative } from 'node:path'
 import { Readable } from 'node:stream'
 import { spec, type TestEvent } from 'node:test/reporters'
 
 const filesShown = 10
 const testsPerLine = 250
+const reasonCharsMax = 500
 
 export default async function* report(events: AsyncIterable<TestEvent>): AsyncGenerator<unknown> {
   const { TEST_REPORT } = process.env
-  const all = withSlowest(events)
+  const all = withSlowest(withReasons(events))
   yield* Readable.from(TEST_REPORT === 'brief' ? withoutPassed(all) : all).compose(new spec())
 }
 
@@ -28,6 +32,15 @@ async function* withoutPassed(events: AsyncIterable<TestEvent>): AsyncGenerator<
       yield { type: 'test:start', data }
       yield { ...event, data } as TestEvent
     } else if (event.type !== 'test:diagnostic' || event.data.file === undefined) yield event
+  }
+}
+
+/** `spec` gives the reasons only at the end, which a suite that runs out of time does not reach. */
+async function* withReasons(events: AsyncIterable<TestEvent>): AsyncGenerator<TestEvent> {
+  for await (const event of events) {
+    yield event
+    if (event.type !== 'test:fail' || event.data.details.type === 'suite' || event.data.todo) continue
+    yield printed(`    because: ${event.data.details.error.message.slice(0, reasonCharsMax)}\n`)
   }
 }
 
