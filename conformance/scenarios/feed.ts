@@ -11,7 +11,7 @@ export class Feed {
   readonly #stage: Stage
   #written = 0
 
-  private constructor(stage: Stage, topic: string, partitions: number) {
+  constructor(stage: Stage, topic: string, partitions: number) {
     this.#stage = stage
     this.topic = topic
     this.partitions = partitions

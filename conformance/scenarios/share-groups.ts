@@ -1,4 +1,7 @@
 /** Share groups (KIP-932): who gets a record, what each kind of acknowledgement does, and how locks end. */
+import { apis } from '../../src/wire/api-keys.ts'
+import { kafkaErrorName } from '../../src/wire/kafka-errors.ts'
+import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { eventually } from '../../test/support/waiting.ts'
 import { holds, same } from '../harness/expect.ts'
 import type { SharedRecord } from '../harness/protocol.ts'
@@ -34,7 +37,7 @@ export const shareLocks: Scenario = {
     await stage.step('a member that is killed', () => killedMember(stage))
     const place = {
       group: await newShareGroup(stage.broker, { 'share.record.lock.duration.ms': lockMs }),
-      topic: await stage.topic('share-locks'),
+      topic: await fixedTopic(stage, 'share-locks'),
       // With a limit, no library fetches ahead of its polls.
       recordsMax: 1,
     }
@@ -67,6 +70,23 @@ export const shareLocks: Scenario = {
 
 const shown = (records: readonly SharedRecord[]) => records.map(each => `${each.value} ${each.deliveryCount}`)
 
+/**
+ * Creates a topic whose leaders stay. As in Kafka, a share consumer loses its locks when a leader moves, and a cluster
+ * balances the partitions that have no assignment.
+ */
+async function fixedTopic(stage: Stage, name: string, partitions = 1): Promise<string> {
+  if (!stage.broker.isCluster) return await stage.topic(name, partitions)
+  const assignments = Array.from({ length: partitions }, (_, partitionIndex) => ({
+    partitionIndex,
+    brokerIds: [0, 1, 2].map(at => ((partitionIndex + at) % 3) + 1),
+  }))
+  const topic = { name: unique(name), numPartitions: -1, replicationFactor: -1, assignments, configs: [] }
+  await using client = await KafkaClient.connect(stage.broker.port, stage.broker.host)
+  const { topics } = await client.call(apis.createTopics, 7, { topics: [topic], timeoutMs: deliveryMsMax })
+  same('the result of creating a topic', kafkaErrorName(topics[0]!.errorCode), 'NONE')
+  return topic.name
+}
+
 async function produce(stage: Stage, topic: string, ...values: readonly string[]): Promise<void> {
   const records = values.map(value => ({ partition: 0, value }))
   await (await stage.helper()).ask('produce', { topic, codec: 'none', acks: -1, idempotent: false, records })
@@ -74,7 +94,7 @@ async function produce(stage: Stage, topic: string, ...values: readonly string[]
 
 /** There are more members than partitions, so two of them share one. */
 async function severalMembers(stage: Stage): Promise<void> {
-  const feed = await Feed.open(stage, 'share', 2)
+  const feed = new Feed(stage, await fixedTopic(stage, 'share', 2), 2)
   const place = { group: await newShareGroup(stage.broker), topic: feed.topic }
   const members: ShareMember[] = []
   for (let i = 0; i < 3; i++) members.push(await ShareMember.join(await stage.agent(), place))
@@ -99,7 +119,7 @@ async function severalMembers(stage: Stage): Promise<void> {
 }
 
 async function verdicts(stage: Stage): Promise<void> {
-  const topic = await stage.topic('share-verdicts')
+  const topic = await fixedTopic(stage, 'share-verdicts')
   const group = await newShareGroup(stage.broker, { 'share.delivery.count.limit': 3 })
   await produce(stage, topic, 'accepted', 'released', 'rejected', 'failing')
   const verdict: Verdict = ({ value, deliveryCount }) => {
@@ -117,7 +137,7 @@ async function verdicts(stage: Stage): Promise<void> {
 }
 
 async function readCommitted(stage: Stage): Promise<void> {
-  const topic = await stage.topic('share-transactions')
+  const topic = await fixedTopic(stage, 'share-transactions')
   const group = await newShareGroup(stage.broker, { 'share.isolation.level': 'read_committed' })
   const helper = await stage.helper()
   const write = (value: string) => helper.ask('writeInTransaction', { topic, records: [{ partition: 0, value }] })
@@ -139,7 +159,7 @@ async function readCommitted(stage: Stage): Promise<void> {
 
 /** The locks end with the member's connection, long before they would expire. */
 async function killedMember(stage: Stage): Promise<void> {
-  const place = { group: await newShareGroup(stage.broker), topic: await stage.topic('share-killed') }
+  const place = { group: await newShareGroup(stage.broker), topic: await fixedTopic(stage, 'share-killed') }
   await produce(stage, place.topic, 'held')
   const dies = await ShareMember.join(await stage.another(), place)
   const held = await dies.take()
