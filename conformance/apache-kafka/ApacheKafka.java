@@ -2,6 +2,8 @@ import java.io.FileReader;
 import java.io.IOException;
 import java.io.PrintStream;
 import java.io.Reader;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.Proxy;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Comparator;
@@ -10,8 +12,6 @@ import java.util.stream.Stream;
 import kafka.server.KafkaConfig;
 import kafka.server.KafkaRaftServer;
 import kafka.tools.StorageTool;
-import org.apache.kafka.common.utils.internals.AppInfoParser;
-import org.apache.kafka.common.utils.internals.Exit;
 import org.apache.kafka.common.utils.Time;
 
 /**
@@ -42,7 +42,7 @@ public final class ApacheKafka {
 
     KafkaRaftServer server = new KafkaRaftServer(new KafkaConfig(properties), Time.SYSTEM);
     server.startup();
-    out.println("ready " + AppInfoParser.getVersion());
+    out.println("ready " + utility("AppInfoParser").getMethod("getVersion").invoke(null));
     out.flush();
 
     boolean isAwaited = System.in.read() >= 0;
@@ -57,16 +57,31 @@ public final class ApacheKafka {
   private static final class Succeeded extends RuntimeException {}
 
   /** Kafka 3.6 offers only the tool's main method, which ends the process. */
-  private static void runStorageTool(String[] args) {
-    Exit.setExitProcedure(
-        (code, message) -> {
+  private static void runStorageTool(String[] args) throws ReflectiveOperationException {
+    InvocationHandler onExit =
+        (self, method, codeAndMessage) -> {
+          int code = (int) codeAndMessage[0];
           if (code == 0) throw new Succeeded();
           System.exit(code);
-        });
+          return null;
+        };
+    Class<?> exit = utility("Exit");
+    Class<?>[] procedure = {utility("Exit$Procedure")};
+    exit.getMethod("setExitProcedure", procedure)
+        .invoke(null, Proxy.newProxyInstance(exit.getClassLoader(), procedure, onExit));
     try {
       StorageTool.main(args);
     } catch (Succeeded expected) {
-      Exit.resetExitProcedure();
+      exit.getMethod("resetExitProcedure").invoke(null);
+    }
+  }
+
+  /** This file is compiled for Kafka 4.4 and for 3.6, which keep these classes in different packages. */
+  private static Class<?> utility(String name) throws ClassNotFoundException {
+    try {
+      return Class.forName("org.apache.kafka.common.utils.internals." + name);
+    } catch (ClassNotFoundException inOlderRelease) {
+      return Class.forName("org.apache.kafka.common.utils." + name);
     }
   }
 
