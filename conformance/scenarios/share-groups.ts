@@ -71,20 +71,42 @@ export const shareLocks: Scenario = {
 const shown = (records: readonly SharedRecord[]) => records.map(each => `${each.value} ${each.deliveryCount}`)
 
 /**
- * Creates a topic whose leaders stay. As in Kafka, a share consumer loses its locks when a leader moves, and a cluster
- * balances the partitions that have no assignment.
+ * Creates a topic whose leaders stay. As in Kafka, a share consumer loses its locks when a leader moves. A cluster
+ * balances the partitions that have no assignment, and returns the others to their preferred leaders. A node that earlier
+ * scenarios have killed may lead nothing for a while, so it must not be a preferred leader.
  */
 async function fixedTopic(stage: Stage, name: string, partitions = 1): Promise<string> {
   if (!stage.broker.isCluster) return await stage.topic(name, partitions)
-  const assignments = Array.from({ length: partitions }, (_, partitionIndex) => ({
-    partitionIndex,
-    brokerIds: [0, 1, 2].map(at => ((partitionIndex + at) % 3) + 1),
-  }))
-  const topic = { name: unique(name), numPartitions: -1, replicationFactor: -1, assignments, configs: [] }
   await using client = await KafkaClient.connect(stage.broker.port, stage.broker.host)
+  let preferred = Array.from({ length: partitions }, (_, partition) => (partition % 3) + 1)
+  return await eventually(deliveryMsMax, 'a topic that its preferred leaders lead', async () => {
+    const topic = unique(name)
+    const leaders = await createWithPreferredLeaders(client, topic, preferred)
+    const isFixed = leaders.every((leader, partition) => leader === preferred[partition])
+    preferred = leaders
+    return isFixed && topic
+  })
+}
+
+/** Returns the actual leader of each partition. */
+async function createWithPreferredLeaders(
+  client: KafkaClient,
+  name: string,
+  preferred: readonly number[],
+): Promise<number[]> {
+  const assignments = preferred.map((leader, partitionIndex) => ({
+    partitionIndex,
+    brokerIds: [leader, ...[1, 2, 3].filter(nodeId => nodeId !== leader)],
+  }))
+  const topic = { name, numPartitions: -1, replicationFactor: -1, assignments, configs: [] }
   const { topics } = await client.call(apis.createTopics, 7, { topics: [topic], timeoutMs: deliveryMsMax })
   same('the result of creating a topic', kafkaErrorName(topics[0]!.errorCode), 'NONE')
-  return topic.name
+  return await eventually(deliveryMsMax, `the leaders of ${name}`, async () => {
+    const metadata = await client.call(apis.metadata, 9, { topics: [{ name }], allowAutoTopicCreation: false })
+    const described = metadata.topics[0]!.partitions
+    const leaders = preferred.map((_, at) => described.find(each => each.partitionIndex === at)?.leaderId ?? -1)
+    return !leaders.includes(-1) && leaders
+  })
 }
 
 async function produce(stage: Stage, topic: string, ...values: readonly string[]): Promise<void> {
