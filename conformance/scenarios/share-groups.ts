@@ -3,12 +3,14 @@ import { apis } from '../../src/wire/api-keys.ts'
 import { kafkaErrorName } from '../../src/wire/kafka-errors.ts'
 import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { eventually } from '../../test/support/waiting.ts'
+import type { Broker } from '../harness/broker.ts'
 import { holds, same } from '../harness/expect.ts'
 import type { SharedRecord } from '../harness/protocol.ts'
 import { type Scenario, type Stage, unique } from '../harness/stage.ts'
 import { Feed } from './feed.ts'
 import { expectType } from './new-groups.ts'
 import { deliveryMsMax, newShareGroup, ShareMember, type Verdict } from './share-member.ts'
+import { leaderOf } from './stored.ts'
 
 const lockMs = 4_000
 
@@ -77,11 +79,10 @@ const shown = (records: readonly SharedRecord[]) => records.map(each => `${each.
  */
 async function fixedTopic(stage: Stage, name: string, partitions = 1): Promise<string> {
   if (!stage.broker.isCluster) return await stage.topic(name, partitions)
-  await using client = await KafkaClient.connect(stage.broker.port, stage.broker.host)
   let preferred = Array.from({ length: partitions }, (_, partition) => (partition % 3) + 1)
   return await eventually(deliveryMsMax, 'a topic that its preferred leaders lead', async () => {
     const topic = unique(name)
-    const leaders = await createWithPreferredLeaders(client, topic, preferred)
+    const leaders = await createWithPreferredLeaders(stage.broker, topic, preferred)
     const isFixed = leaders.every((leader, partition) => leader === preferred[partition])
     preferred = leaders
     return isFixed && topic
@@ -90,7 +91,7 @@ async function fixedTopic(stage: Stage, name: string, partitions = 1): Promise<s
 
 /** Returns the actual leader of each partition. */
 async function createWithPreferredLeaders(
-  client: KafkaClient,
+  { host, port }: Broker,
   name: string,
   preferred: readonly number[],
 ): Promise<number[]> {
@@ -99,14 +100,10 @@ async function createWithPreferredLeaders(
     brokerIds: [leader, ...[1, 2, 3].filter(nodeId => nodeId !== leader)],
   }))
   const topic = { name, numPartitions: -1, replicationFactor: -1, assignments, configs: [] }
+  await using client = await KafkaClient.connect(port, host)
   const { topics } = await client.call(apis.createTopics, 7, { topics: [topic], timeoutMs: deliveryMsMax })
   same('the result of creating a topic', kafkaErrorName(topics[0]!.errorCode), 'NONE')
-  return await eventually(deliveryMsMax, `the leaders of ${name}`, async () => {
-    const metadata = await client.call(apis.metadata, 9, { topics: [{ name }], allowAutoTopicCreation: false })
-    const described = metadata.topics[0]!.partitions
-    const leaders = preferred.map((_, at) => described.find(each => each.partitionIndex === at)?.leaderId ?? -1)
-    return !leaders.includes(-1) && leaders
-  })
+  return await Promise.all(preferred.map(async (_, partition) => (await leaderOf(host, port, name, partition)).nodeId))
 }
 
 async function produce(stage: Stage, topic: string, ...values: readonly string[]): Promise<void> {
