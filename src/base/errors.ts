@@ -40,6 +40,8 @@ const table = {
   OVERLOADED: exitCodes.runtime,
   /** Compressed data decompresses to more than the reader's limit. */
   TOO_LARGE: exitCodes.runtime,
+  /** Compressed data decompresses to more than this node's memory limit allows. A larger node may read it. */
+  NO_MEMORY: exitCodes.runtime,
   /** The state machine rejected a metadata command, or the broker rejected a program's request. */
   REFUSED: exitCodes.runtime,
   /** An argument is invalid. */

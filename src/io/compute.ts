@@ -14,8 +14,8 @@ export interface Compute {
   /** One message for each worker thread that has died and not yet restarted. Absent if there are no threads. */
   readonly failures?: readonly string[]
   /**
-   * Decompresses the records of a batch; rejects with `CORRUPT`, with `TOO_LARGE` past `bytesMax`, and with `REFUSED` where the
-   * codec is not installed.
+   * Decompresses the records of a batch; rejects with `CORRUPT`, with `TOO_LARGE` past `bytesMax`, with `NO_MEMORY` past
+   * the budget of a memory limit, and with `REFUSED` where the codec is not installed.
    */
   decompress(codec: Codec, bytes: Rope, bytesMax: number): Promise<Buffer>
   /**
@@ -51,6 +51,14 @@ export const decompressedBytesMax = 64 << 20
 /** Whether a decompression error is permanent: the records are corrupt or too large, or the codec is not installed. */
 export function isPermanentDecompressionError(error: unknown): error is TidelogError {
   return error instanceof TidelogError && ['CORRUPT', 'TOO_LARGE', 'REFUSED'].includes(error.code)
+}
+
+/**
+ * Whether this node cannot decompress the records, permanently or for lack of memory. Only for callers whose fallback
+ * loses nothing: one that would skip a job or drop a tombstone must wait for a node with more memory.
+ */
+export function isUnreadableHere(error: unknown): error is TidelogError {
+  return isPermanentDecompressionError(error) || (error instanceof TidelogError && error.code === 'NO_MEMORY')
 }
 
 /** What a batch's header declares about its records. */

@@ -121,6 +121,11 @@ export async function openBackend(startup: Startup, deps: EngineDeps): Promise<O
     ...(intercept === undefined ? {} : { intercept }),
     ...(cluster === null ? {} : { cluster, role: settings.role }),
   })
+  backend.engine.health.addNotes(() => {
+    if (compute.shortage === null) return []
+    const message = `node ${backend.engine.nodeId} cannot read a batch, at which erasure, compaction and queues wait (${compute.shortage})`
+    return [{ code: 'BATCH_EXCEEDS_MEMORY', message }]
+  })
   if (cluster === null) backend.recordActivity()
   opened.defer(() => backend.close())
   const swap = async (change: () => Promise<Disk>) => {

@@ -210,3 +210,54 @@ it('a broker with 256 MiB of memory lists a full schema registry for eight clien
   assert.equal(group.kills, 0, 'kills for lack of memory')
   assert.deepEqual(counts, Array(8).fill({ status: 'fulfilled', value: 129 }))
 })
+
+it('a broker with 256 MiB of memory outlives a batch that decompresses to 60 MB, and more memory erases it', async t => {
+  await using group = MemoryGroup.make(256 * mib)
+  if (group === null) return t.skip('needs the right to make a memory cgroup')
+  await using dir = await tempDir()
+  await using built = await builtPackage()
+  const program = join(built.path, 'bin', 'tidelog.cjs')
+  const options = { program, dataDir: dir.path, httpPort: 0, set: { ...set, 'tidelog.erase.within.ms': 4000 } }
+  const erasedMs = async (tidelog: Tidelog) =>
+    1000 * (await metric(tidelog, 'tidelog_erased_through_timestamp_seconds{place="disk"}'))
+  await using small = await Tidelog.start({ ...options, under: [...group.under, process.execPath] })
+  const cli = new Cli(small.address)
+  const write = (topic: string, megabytes: number) => {
+    const input = `k:${'row '.repeat(1000)}\n`.repeat(megabytes * 250)
+    const oneBatch = ['batch.size=99000000', 'message.max.bytes=99000000', 'linger.ms=5000']
+    const flags = [...oneBatch, `batch.num.messages=${megabytes * 250}`].flatMap(one => ['-X', one])
+    return kcat(small.address, ['-P', '-t', topic, '-K', ':', '-z', 'gzip', ...flags], { input, waitMs })
+  }
+  const trim = async (topic: string) => {
+    await cli.text(['topic', 'trim', topic, '--before', '7', '--yes'])
+    return Date.now()
+  }
+  const work = async () => {
+    for (const name of ['fits', 'trimmed', 'table']) await cli.text(['topic', 'create', name, '--partitions', '1'])
+    await succeed(write('fits', 16))
+    const fittingMs = await trim('fits')
+    await eventually(waitMs, 'erasure', async () => (await erasedMs(small)) > fittingMs, 200)
+
+    for (const name of ['trimmed', 'table']) await succeed(write(name, 60))
+    const trimmedMs = await trim('trimmed')
+    const configs = Object.entries(topics.table).flatMap(([name, value]) => ['--add-config', `${name}=${value}`])
+    await cli.text(['topic', 'config', 'table', ...configs])
+    assert.match((await write('table', 60)).stderr, /too large/)
+    assert.match(await succeed(kcat(small.address, ['-Q', '-t', 'table:0:1'])), /offset 0/)
+    assert.match((await ask(small.httpPort, '/api/v1/topics/table/records')).text, /"unreadable":\[\{.*memory limit/)
+    for (const name of ['trimmed', 'table'])
+      await eventually(waitMs, `the log names ${name}`, () => RegExp(`${name}.*memory limit`).test(small.stderr), 200)
+    for (const note of ['BATCH_EXCEEDS_MEMORY', 'ERASURE_LATE'])
+      await eventually(waitMs, note, async () => (await ask(small.httpPort, '/api/v1/health')).text.includes(note), 200)
+    return trimmedMs
+  }
+  const killed = small.exited.then(() => assert.fail(`${group.kills} kills for lack of memory`))
+  const trimmedMs = await Promise.race([work(), killed])
+  await small.kill()
+
+  await using more = MemoryGroup.make(1024 * mib)
+  await using large = await Tidelog.start({ ...options, under: [...more!.under, process.execPath] })
+  await eventually(waitMs, 'erasure', async () => (await erasedMs(large)) > trimmedMs, 200)
+  const isCompacted = async () => (await metric(large, 'tidelog_compaction_removed_records_total')) === 14_999
+  await eventually(waitMs, 'compaction', isCompacted, 200)
+})

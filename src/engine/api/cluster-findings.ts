@@ -85,6 +85,7 @@ export interface ClusterNote {
     | 'OBJECT_UNREADABLE'
     | 'ERASURE_LATE'
     | 'BACKLOG_GROWING'
+    | 'BATCH_EXCEEDS_MEMORY'
     | 'METADATA_LARGE'
     | 'ONE_ADDRESS'
     | 'FOREIGN_CLUSTER'

@@ -14,11 +14,11 @@ export function isFatal(error: unknown): boolean {
 }
 
 /**
- * Whether the error is a transient failure of the disk or a worker thread. Clients then get the retriable
- * KAFKA_STORAGE_ERROR.
+ * Whether the error is a transient failure of the disk or a worker thread, or a lack of memory. Clients then get the
+ * retriable KAFKA_STORAGE_ERROR.
  */
 export function isWorthARetry(error: unknown): boolean {
-  return (error instanceof TidelogError && error.code === 'OVERLOADED') || isTransient(error)
+  return (error instanceof TidelogError && ['OVERLOADED', 'NO_MEMORY'].includes(error.code)) || isTransient(error)
 }
 
 /** Whether a metadata change was not accepted or has an unknown outcome, because the quorum is unavailable or slow. */

@@ -7,7 +7,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { type Rope, sliceRope } from '../../base/rope.ts'
-import { type Compute, decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
+import { type Compute, decompressedBytesMax, isUnreadableHere } from '../../io/compute.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { batchesFrom } from '../../log/reading/batch-lookup.ts'
 import { endOf } from '../../log/segments/scan.ts'
@@ -129,7 +129,7 @@ export class LegacySegmentTimestamps {
       const records = sliceRope(bytes, batchHeaderBytes, bytes.length)
       return (await this.#compute.timesOf(codec, records, header, decompressedBytesMax))?.max ?? null
     } catch (error) {
-      if (isPermanentDecompressionError(error)) return null
+      if (isUnreadableHere(error)) return null
       throw error
     }
   }

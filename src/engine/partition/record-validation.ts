@@ -11,7 +11,7 @@ import { TidelogError } from '../../base/errors.ts'
 import { crc32cOfRope, peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import { recordBytesMax } from '../../config/topic-config-table.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
-import { type Codec, type Compute, codecs, decompressedBytesMax } from '../../io/compute.ts'
+import { type Codec, type Compute, codecs, decompressedBytesMax, isUnreadableHere } from '../../io/compute.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import {
   type BatchHeader,
@@ -161,8 +161,7 @@ async function timeBatch(
     if (times.min !== Number.POSITIVE_INFINITY && !isTimestampInRange(times.min, rules)) return null
     return withMaxTimestamp(batch, settings, nowMs, times.max)
   } catch (error) {
-    const cannotValidate = error instanceof TidelogError && (error.code === 'TOO_LARGE' || error.code === 'REFUSED')
-    if (cannotValidate) return asWrittenNow(batch, nowMs)
+    if (isUnreadableHere(error) && error.code !== 'CORRUPT') return asWrittenNow(batch, nowMs)
     throw error
   }
 }
@@ -290,6 +289,7 @@ function refusalFor(error: unknown): Refused {
     case 'CORRUPT':
       return { error: 'INVALID_RECORD', message: error.message }
     case 'TOO_LARGE':
+    case 'NO_MEMORY':
       return { error: 'MESSAGE_TOO_LARGE', message: error.message }
     case 'REFUSED':
       return { error: 'UNSUPPORTED_COMPRESSION_TYPE', message: error.message }

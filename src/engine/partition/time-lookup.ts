@@ -8,7 +8,7 @@
  */
 import type { LeaderEpoch, Offset } from '../../base/ids.ts'
 import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
-import { type Compute, decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
+import { type Compute, decompressedBytesMax, isUnreadableHere } from '../../io/compute.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { batchesFrom, batchesSince } from '../../log/reading/batch-lookup.ts'
 import { pointNearTime } from '../../log/reading/near-time.ts'
@@ -339,7 +339,7 @@ async function decompressRecords(compute: Compute, { header, bytes }: Omit<Batch
   try {
     return ropeOf(await compute.decompress(codec, records, decompressedBytesMax))
   } catch (error) {
-    if (isPermanentDecompressionError(error)) return null
+    if (isUnreadableHere(error)) return null
     throw error
   }
 }

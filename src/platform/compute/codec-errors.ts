@@ -10,3 +10,8 @@ export function corrupt(codec: Codec, cause: unknown): TidelogError {
 export function tooLarge(codec: Codec, bytesMax: number): TidelogError {
   return new TidelogError('TOO_LARGE', `records: their ${codec} data decompresses to more than ${bytesMax} bytes`)
 }
+
+export function noMemory(codec: Codec, bytesMax: number): TidelogError {
+  const why = `decompresses to more than ${bytesMax / 2 ** 20} MiB, the most that this node's memory limit allows`
+  return new TidelogError('NO_MEMORY', `records: their ${codec} data ${why}; give the node 1 GiB or more`)
+}

@@ -40,6 +40,11 @@ export class CpuWorkerThreads implements Compute {
     return [this.#prompt, this.#patient, this.#search].flatMap(({ failure }) => failure ?? [])
   }
 
+  /** Why a batch was recently not decompressed, if the memory limit was the cause. */
+  get shortage(): string | null {
+    return this.#prompt.shortage ?? this.#patient.shortage
+  }
+
   async decompress(codec: Codec, bytes: Rope, bytesMax: number): Promise<Buffer> {
     return bufferOf(await this.#do({ do: 'decompress', codec, bytesMax, bytes: joined(bytes) }))
   }

@@ -4,6 +4,7 @@ import { constants, gzipSync, zstdCompressSync } from 'node:zlib'
 import { compressFrameSync } from 'lz4-napi'
 import snappy from 'snappy'
 import { TidelogError } from '../../base/errors.ts'
+import { setMemoryLimit } from '../../base/memory-budget.ts'
 import fc from '../../base/testing/fast-check.ts'
 import { type Codec, codecs } from '../../io/compute.ts'
 import { compress } from './compress.ts'
@@ -154,3 +155,23 @@ function assertAnswered(codec: Codec, input: Buffer): void {
     assert.ok(error.code === 'CORRUPT' || error.code === 'TOO_LARGE', error.code)
   }
 }
+
+describe('decompression under a memory limit of 256 MiB', () => {
+  for (const [name, { codec, compress }] of Object.entries(compressors).slice(1))
+    it(`takes 16 MiB of ${name}, and blames the limit for more`, t => {
+      setMemoryLimit(256 * mebibyte)
+      t.after(() => setMemoryLimit(0))
+      assert.equal(decompress(codec, compress(Buffer.alloc(16 * mebibyte)), 64 * mebibyte).length, 16 * mebibyte)
+      const larger = compress(Buffer.alloc(16 * mebibyte + 1))
+      assert.throws(() => decompress(codec, larger, 64 * mebibyte), { code: 'NO_MEMORY', message: /16 MiB/ })
+      assert.throws(() => decompress(codec, larger, mebibyte), { code: 'TOO_LARGE' })
+    })
+
+  it('accepts the same zstd windows as without a limit', t => {
+    setMemoryLimit(256 * mebibyte)
+    t.after(() => setMemoryLimit(0))
+    // A frame with a window of 128 MiB, and one raw block of one byte.
+    const frame = Buffer.from('28b52ffd008809000078', 'hex')
+    assert.equal(decompress('zstd', frame, 64 * mebibyte).toString(), 'x')
+  })
+})

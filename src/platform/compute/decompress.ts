@@ -4,15 +4,31 @@
  * codec, input that no encoder could have written is refused as corrupt.
  */
 import { constants, gunzipSync, type ZlibOptions, type ZstdOptions, zstdDecompressSync } from 'node:zlib'
+import { TidelogError } from '../../base/errors.ts'
 import { unreachable } from '../../base/invariant.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
 import type { Codec } from '../../io/compute.ts'
-import { corrupt, tooLarge } from './codec-errors.ts'
+import { corrupt, noMemory, tooLarge } from './codec-errors.ts'
 import { xerialHeader } from './compress.ts'
 import { nativeCodec } from './native-codecs.ts'
 import { zstdFrameAt } from './zstd-frame.ts'
 
-/** Throws `CORRUPT` for malformed input, and `TOO_LARGE` if the output would exceed `bytesMax`. */
+/**
+ * Throws `CORRUPT` for malformed input, `TOO_LARGE` if the output would exceed `bytesMax`, and `NO_MEMORY` if it would
+ * exceed the budget of a memory limit first. A batch that killed the broker would do so again after each start.
+ */
 export function decompress(codec: Codec, bytes: Buffer, bytesMax: number): Buffer {
+  const affordableBytes = codec === 'none' ? bytesMax : withinBudget('ceiling', bytesMax)
+  try {
+    // The window does not follow the memory limit, or a small node would take a valid frame for a corrupt one.
+    return decode(codec, bytes, affordableBytes, zstdWindowLogFor(bytesMax))
+  } catch (error) {
+    const isTooLarge = error instanceof TidelogError && error.code === 'TOO_LARGE'
+    throw isTooLarge && affordableBytes < bytesMax ? noMemory(codec, affordableBytes) : error
+  }
+}
+
+function decode(codec: Codec, bytes: Buffer, bytesMax: number, zstdWindowLog: number): Buffer {
   switch (codec) {
     case 'none':
       if (bytes.length > bytesMax) throw tooLarge(codec, bytesMax)
@@ -20,7 +36,7 @@ export function decompress(codec: Codec, bytes: Buffer, bytesMax: number): Buffe
     case 'gzip':
       return inflate(codec, bytesMax, () => gunzipSync(bytes, gzipOptions(bytesMax)))
     case 'zstd':
-      return unzstdFrames(bytes, bytesMax)
+      return unzstdFrames(bytes, bytesMax, zstdWindowLog)
     case 'snappy':
       return hasXerialHeader(bytes) ? unsnapXerial(bytes, bytesMax) : unsnapBlock(bytes, bytesMax)
     case 'lz4':
@@ -39,7 +55,7 @@ function gzipOptions(bytesMax: number): ZlibOptions {
  * Decodes frame by frame, because Node decodes only the first frame and silently ignores the rest. Programs that flush,
  * or concatenate compressed data, write several frames.
  */
-function unzstdFrames(bytes: Buffer, bytesMax: number): Buffer {
+function unzstdFrames(bytes: Buffer, bytesMax: number, windowLog: number): Buffer {
   const outputs: Buffer[] = []
   let outputBytes = 0
   for (let at = 0; at < bytes.length || at === 0; ) {
@@ -47,7 +63,7 @@ function unzstdFrames(bytes: Buffer, bytesMax: number): Buffer {
     at = frame.end
     if (frame.isSkippable) continue
     const left = bytesMax - outputBytes
-    const output = inflate('zstd', left, () => zstdDecompressSync(frame.bytes, zstdOptions(left)))
+    const output = inflate('zstd', left, () => zstdDecompressSync(frame.bytes, zstdOptions(left, windowLog)))
     outputs.push(output)
     outputBytes += output.length
   }
@@ -61,8 +77,10 @@ function unzstdFrames(bytes: Buffer, bytesMax: number): Buffer {
 const zstdWindowLogMin = 23
 const zstdWindowLogMax = 27
 
-function zstdOptions(bytesMax: number): ZstdOptions {
-  const windowLog = Math.min(Math.max(Math.ceil(Math.log2(bytesMax + 1)), zstdWindowLogMin), zstdWindowLogMax)
+const zstdWindowLogFor = (bytesMax: number) =>
+  Math.min(Math.max(Math.ceil(Math.log2(bytesMax + 1)), zstdWindowLogMin), zstdWindowLogMax)
+
+function zstdOptions(bytesMax: number, windowLog: number): ZstdOptions {
   return { maxOutputLength: Math.max(bytesMax, 1), params: { [constants.ZSTD_d_windowLogMax]: windowLog } }
 }
 

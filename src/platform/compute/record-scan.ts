@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer'
 import { createContext, Script } from 'node:vm'
 import { ropeOf } from '../../base/rope.ts'
-import { decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
+import { decompressedBytesMax, isUnreadableHere } from '../../io/compute.ts'
 import type {
   BytesPreview,
   FieldPaths,
@@ -151,7 +151,7 @@ class RecordScan {
       if (codec !== 'none') this.#decompressedBytes += plain.length
       starts = this.#select(header, plain)
     } catch (error) {
-      if (!(error instanceof ProtocolError || isPermanentDecompressionError(error))) throw error
+      if (!(error instanceof ProtocolError || isUnreadableHere(error))) throw error
       const range = { offset: Math.max(header.baseOffset, from), end: Math.min(endOf(header), to) }
       this.#addUnreadable({ ...range, timestampMs: header.maxTimestamp, problem: error.message })
       return true

@@ -2,6 +2,7 @@
 import { isMarkedAsUntransferable, parentPort, workerData } from 'node:worker_threads'
 import { TidelogError } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
+import { setMemoryLimit } from '../../base/memory-budget.ts'
 import { garbageCheck } from '../garbage.ts'
 import { setImmediate } from '../real-time.ts'
 
@@ -16,11 +17,11 @@ export type JobResponse =
   | { readonly id: number; readonly code: JobErrorCode | null; readonly message: string }
 
 /**
- * The expected errors: bad input bytes (`CORRUPT`, `TOO_LARGE`), a codec that is not installed (`REFUSED`), or state
- * that was lost with a dead thread (`OVERLOADED`). Any other error is a bug.
+ * The expected errors: bad input bytes (`CORRUPT`, `TOO_LARGE`), a codec that is not installed (`REFUSED`), a small
+ * memory limit (`NO_MEMORY`), or state that was lost with a dead thread (`OVERLOADED`). Any other error is a bug.
  */
 type JobErrorCode = (typeof answerCodes)[number]
-const answerCodes = ['CORRUPT', 'TOO_LARGE', 'REFUSED', 'OVERLOADED'] as const
+const answerCodes = ['CORRUPT', 'TOO_LARGE', 'REFUSED', 'NO_MEMORY', 'OVERLOADED'] as const
 
 /**
  * `memoryOf` returns the large buffers of a result. This thread does not use them again, so they may be transferred.
@@ -31,6 +32,7 @@ export function serveJobs<Job, Result>(
 ): void {
   const port = parentPort
   invariant(port !== null, 'a worker runs in a thread of its own')
+  setMemoryLimit(workerData as number)
   const checkGarbage = garbageCheck(workerData as number)
   const serve = ({ id, job }: Numbered<Job>) => {
     if (job === null) return port.postMessage({ id, result: null } satisfies JobResponse)

@@ -14,6 +14,8 @@ const idleMsMax = 30_000
  * This long after a thread has died, it is restarted with an empty job, so that health checks learn whether it can run.
  */
 const probeMs = 10_000
+/** Outlasts the pause after a failed round of compaction. */
+const shortageMs = 300_000
 /** In the repository the TypeScript sources run directly; in the package they are compiled. */
 const ending = import.meta.filename.endsWith('.ts') ? 'ts' : 'js'
 
@@ -27,6 +29,7 @@ interface Waiting {
 export class WorkerThread {
   /** Why the thread died. Cleared when a new thread has responded. */
   failure: string | null = null
+  #shortage: { readonly message: string; readonly untilMs: number } | null = null
   readonly #clock: Clock
   readonly #name: ThreadName
   readonly #waiting = new Map<number, Waiting>()
@@ -40,6 +43,11 @@ export class WorkerThread {
   constructor(clock: Clock, name: ThreadName) {
     this.#clock = clock
     this.#name = name
+  }
+
+  /** The message of a recent job that failed with `NO_MEMORY`. */
+  get shortage(): string | null {
+    return this.#shortage !== null && this.#clock.monotonicMs() < this.#shortage.untilMs ? this.#shortage.message : null
   }
 
   /** `transfer` lists buffers of the job that are transferred instead of copied. */
@@ -105,6 +113,8 @@ export class WorkerThread {
     this.failure = null
     this.#waiting.delete(answer.id)
     this.letGo()
+    if ('code' in answer && answer.code === 'NO_MEMORY')
+      this.#shortage = { message: answer.message, untilMs: this.#clock.monotonicMs() + shortageMs }
     if (!('code' in answer)) waiting.resolve(answer.result)
     else if (answer.code !== null) waiting.reject(new TidelogError(answer.code, answer.message))
     else waiting.reject(new InvariantViolation(`the ${this.#name} worker failed: ${answer.message}`))
