@@ -11,8 +11,8 @@ import { isHistoryMissing, programOf } from './support/released-program.ts'
 import { tempDir } from './support/temp-dir.ts'
 import { Tidelog, type TidelogOptions } from './support/tidelog.ts'
 
-/** Release 0.1.0, one with clusters and the levels 2 to 4, and the releases with the levels up to 9, 12, 13, 14, 15 and 16. */
-const earlier = ['cc061a2', '8642ae6', 'c701309', '001570d', '198ae79', 'bfb291b', '1db316c', 'f258459']
+/** Release 0.1.0, one with clusters and the levels 2 to 4, and the releases with the levels up to 9, 12, 13, 14, 15, 16 and 17. */
+const earlier = ['cc061a2', '8642ae6', 'c701309', '001570d', '198ae79', 'bfb291b', '1db316c', 'f258459', '715c0d3']
 /** The last one that knew no users, which came with level 7. */
 const withoutUsers = 'f1ea62d'
 

@@ -14,6 +14,7 @@ import { assertLevel13, continueLevel13, hasLevel13 } from './released/level-13.
 import { continueLevel14, hasLevel14 } from './released/level-14.ts'
 import { continueLevel15, hasLevel15 } from './released/level-15.ts'
 import { assertAuditTopic, assertLevel16, hasLevel16, validatedTopic } from './released/level-16.ts'
+import { continueLevel17, hasLevel17 } from './released/level-17.ts'
 import { assertDelayedJobs, delayMs, finishJobs } from './released/queues.ts'
 import { folderOf, releases, soonAfter } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
@@ -101,6 +102,7 @@ for (const release of releases)
             if (hasLevel14(contents)) await continueLevel14(tidelog.httpPort)
             if (hasLevel15(contents)) await continueLevel15(tidelog.httpPort)
             if (hasLevel16(contents)) await Promise.all([assertLevel16(tidelog.httpPort), assertAuditTopic(tidelog)])
+            if (hasLevel17(contents)) await continueLevel17(tidelog.httpPort)
           }
           await using tidelog = await startAfter(leftAtMs + delayMs)
           await assertDelayedJobs(tidelog.httpPort, lock)

@@ -16,6 +16,8 @@ import { program as sixthProgram } from './released/1db316c/program.ts'
 import type * as sixth from './released/1db316c/types.ts'
 import { program as fourthProgram } from './released/198ae79/program.ts'
 import type * as fourth from './released/198ae79/types.ts'
+import { program as eighthProgram } from './released/715c0d3/program.ts'
+import type * as eighth from './released/715c0d3/types.ts'
 import { program as thirdProgram } from './released/001570d/program.ts'
 import type * as third from './released/001570d/types.ts'
 import { program as fifthProgram } from './released/bfb291b/program.ts'
@@ -164,4 +166,10 @@ it('a program written for release f258459 compiles and runs', async () => {
   const modules: [seventh.Module, seventh.TestingModule, seventh.QueueModule] = [today, testing, queue]
   assert.equal(typeof modules[2].connect, 'function')
   await seventhProgram()
+})
+
+it('a program written for release 715c0d3 compiles and runs', async () => {
+  const modules: [eighth.Module, eighth.TestingModule, eighth.QueueModule] = [today, testing, queue]
+  assert.equal(typeof modules[1].underFaults, 'function')
+  await eighthProgram()
 })

@@ -11,6 +11,7 @@ import {
 } from '../released/level-14.ts'
 import { assertLevel15, continueLevel15, leaveLevel15 } from '../released/level-15.ts'
 import { addRow, assertLevel16, leaveLevel16, leaveTable } from '../released/level-16.ts'
+import { assertSubnetAcl, continueLevel17, leaveLevel17, subnetCommand } from '../released/level-17.ts'
 import { assertJobs, leaveJobs } from '../released/queues.ts'
 import { Cli } from '../support/cli.ts'
 import { programOf, whyNoUpgradeFrom } from '../support/released-program.ts'
@@ -35,12 +36,14 @@ export function describeUpgradeWithFeatures(commit: string, level: number): void
         if (level >= 14) await leaveLevel14(cluster.node(1).httpPort)
         if (level >= 15) await leaveLevel15(cluster.node(1).httpPort)
         if (level >= 16) await leaveLevel16(cluster.node(1), { hasTable: true }).then(() => leaveTable(cluster))
+        if (level >= 17) await leaveLevel17(cluster.node(1), { hasTable: true })
         if (sample === 'cluster') await leaveMergedSegments(cluster)
         const admin = level >= 13 ? administrator : undefined
         if (level >= 13) {
           await leaveLevel13(cluster.node(1), earlier)
           for (const words of ['user add admin', ...tenantCommands]) await cli.text(words.split(' '), admin?.password)
         }
+        if (level >= 17) await cli.text(subnetCommand.split(' '))
         await cli.text(['topic', 'create', 'orders', '--partitions', '4'])
         const config = { brokers: cluster.address.split(',') }
         await using service = await Program.start({ config, topic: 'orders', group: 'billing', processed: new Set() })
@@ -53,11 +56,13 @@ export function describeUpgradeWithFeatures(commit: string, level: number): void
             if (level >= 14) await assertLevel14(node.httpPort, admin)
             if (level >= 15) await assertLevel15(node.httpPort, admin)
             if (level >= 16) await addRow(cluster, ++rows, admin)
+            if (level >= 17) await assertSubnetAcl(node)
             if (sample === 'cluster') await assertMergedSegments(cluster)
           }
         if (level >= 14) await continueLevel14(cluster.node(1).httpPort, admin)
         if (level >= 15) await continueLevel15(cluster.node(1).httpPort, admin)
         if (level >= 16) await assertLevel16(cluster.node(1).httpPort, admin)
+        if (level >= 17) await continueLevel17(cluster.node(1).httpPort, admin)
         await assertJobs(cluster.node(1).httpPort, admin, level >= 13 ? 'either' : 'lost')
         test.diagnostic(`${await service.stop()} records written and read`)
       })

@@ -20,7 +20,7 @@ const withoutUsers = 'f1ea62d'
 const { UPGRADE_FROM } = process.env
 const commits =
   UPGRADE_FROM === undefined
-    ? [withoutUsers, 'c701309', '001570d', '198ae79', 'bfb291b', '1db316c', 'f258459']
+    ? [withoutUsers, 'c701309', '001570d', '198ae79', 'bfb291b', '1db316c', 'f258459', '715c0d3']
     : [UPGRADE_FROM]
 
 for (const commit of commits)

@@ -12,6 +12,7 @@ import { assertLevel13, hasLevel13 } from './level-13.ts'
 import { continueLevel14, hasLevel14 } from './level-14.ts'
 import { continueLevel15, hasLevel15 } from './level-15.ts'
 import { addRow, assertLevel16, hasLevel16 } from './level-16.ts'
+import { assertSubnetAcl, continueLevel17, hasLevel17 } from './level-17.ts'
 import { assertJobs } from './queues.ts'
 import { folderOf, soonAfter } from './releases.ts'
 
@@ -59,6 +60,8 @@ export async function goOn(cluster: Machines, contents: ClusterContents): Promis
   if (hasLevel15(contents)) await continueLevel15(cluster.node(1).httpPort, admin)
   if (hasLevel16(contents))
     await Promise.all([assertLevel16(cluster.node(1).httpPort, admin), addRow(cluster, 3, admin)])
+  if (hasLevel17(contents))
+    await Promise.all([continueLevel17(cluster.node(1).httpPort, admin), assertSubnetAcl(cluster.node(1))])
 }
 
 export function recorded(release: string, sample: Sample) {

@@ -63,6 +63,7 @@ const paths = [
   '/api/v1/health',
   '/api/v1/listeners',
   '/api/v1/session',
+  '/api/v1/sessions',
   '/api/v1/users',
   '/api/v1/acls',
   '/api/v1/summaries/topics',

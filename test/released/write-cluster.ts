@@ -12,6 +12,7 @@
  * From release 198ae79 on, each also has the contents of `level-13.ts`, and so that feature level.
  * From release bfb291b on, the same holds for `level-14.ts`. Only `cluster` has its merged segments.
  * From release 1db316c on, it holds for `level-15.ts`, and from release f258459 on for `level-16.ts`, with its table.
+ * From release 715c0d3 on, it holds for `level-17.ts`.
  *
  * `SAMPLE.tar.gz` has the files, and `SAMPLE.json` what the release itself read last. Both are made once, by the release, and never again.
  */
@@ -30,6 +31,7 @@ import { leaveLevel13, tenantCommands } from './level-13.ts'
 import { leaveLevel14, leaveMergedSegments } from './level-14.ts'
 import { leaveLevel15 } from './level-15.ts'
 import { leaveLevel16, leaveTable } from './level-16.ts'
+import { leaveLevel17, subnetCommand } from './level-17.ts'
 import { leaveJobs } from './queues.ts'
 
 const [checkout, target] = process.argv.slice(2, 4).map(path => resolve(path))
@@ -74,6 +76,7 @@ async function fillCluster(): Promise<void> {
   await leaveLevel14(first.httpPort)
   await leaveLevel15(first.httpPort)
   await leaveLevel16(first, { hasTable: true })
+  await leaveLevel17(first, { hasTable: true })
   await leaveTable(cluster)
   await leaveMergedSegments(cluster)
   await secure()
@@ -113,6 +116,7 @@ async function useLevelsFrom12(): Promise<void> {
   await leaveLevel14(first.httpPort)
   await leaveLevel15(first.httpPort)
   await leaveLevel16(first, { hasTable: true })
+  await leaveLevel17(first, { hasTable: true })
   await leaveTable(cluster)
   await leaveMember(client)
   run('cluster health --wait 1m')
@@ -232,10 +236,10 @@ async function leaveTransactionOpen(): Promise<void> {
   await producer.send(0, 'never committed')
 }
 
-/** Feature level 7, and a tenant. */
+/** Feature level 7, a tenant and a subnet. */
 async function secure(): Promise<void> {
   for (const user of ['admin', 'billing']) run(`user add ${user}`, 'low water')
-  for (const words of [...tenantCommands, 'user add acme/alice']) run(words, 'low water')
+  for (const words of [...tenantCommands, 'user add acme/alice', subnetCommand]) run(words, 'low water')
   run('acl add billing read,write --topic plain')
   await using client = await KafkaClient.connect(first.port)
   const entity = [{ entityType: 'user', entityName: 'billing' }]

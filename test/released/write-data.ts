@@ -4,7 +4,7 @@
  *     node test/released/write-data.ts CHECKOUT test/released/NAME
  *
  * `stopped` was left in order, `killed` by SIGKILL, twice, with a damaged record between; `log` was written by `openLog`. The
- * first two have the contents of `queues.ts` and of `level-13.ts` to `level-16.ts`. Beside each archive stands what the release itself read from it last.
+ * first two have the contents of `queues.ts` and of `level-13.ts` to `level-17.ts`. Beside each archive stands what the release itself read from it last.
  * They are made once, by the release, and never again.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -26,6 +26,7 @@ import { leaveLevel13 } from './level-13.ts'
 import { leaveLevel14 } from './level-14.ts'
 import { leaveLevel15 } from './level-15.ts'
 import { leaveLevel16 } from './level-16.ts'
+import { leaveLevel17 } from './level-17.ts'
 import { leaveJobs } from './queues.ts'
 
 /** The smallest there are: journal files are mostly zeros. */
@@ -77,6 +78,7 @@ async function writeBroker(name: string, leave: (dir: string, tidelog: Tidelog) 
   await leaveLevel14(tidelog.httpPort)
   await leaveLevel15(tidelog.httpPort)
   await leaveLevel16(tidelog, { hasTable: false })
+  await leaveLevel17(tidelog, { hasTable: false })
   // Last, so that it is still in the journal alone.
   await client.createTopic('damaged', 1, { ...keepForEver, 'tidelog.segment.records': 4 })
   await produce(client, 'damaged', [{ value: 'before the damage' }])
