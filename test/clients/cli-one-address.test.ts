@@ -137,6 +137,14 @@ describe('the CLI, with all brokers behind one address', () => {
     assert.equal((await json<{ node: number }>(`backup ${folder} -b localhost:${cluster.node(2).kafka}`)).node, 2)
   })
 
+  it('backs up all nodes through the shared address', async () => {
+    const { parts } = await json<{ parts: { node: number }[] }>(`backup ${join(dir, 'sets')} --all-nodes`)
+    assert.deepEqual(
+      parts.map(({ node }) => node),
+      [1, 2, 3],
+    )
+  })
+
   it('refuses `cluster recover` in a healthy cluster, and still works after a node is killed', async () => {
     await run('cluster give-up')
     assert.match(await refusal('cluster recover'), /^1 .*controller/)

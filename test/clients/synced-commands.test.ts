@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import { backupsIn, findBackup } from '../../src/cli/backup/folder.ts'
+import { backupsIn, findBackup } from '../../src/cli/backup-folder/folder.ts'
 import { append, create, offline, small, untilFlushed } from '../support/advice.ts'
 import { Command } from '../support/cli.ts'
 import { site } from '../support/stateless-site.ts'
@@ -47,6 +47,15 @@ describe('on a volume without hard links', { skip: withoutStrace }, () => {
   }
 
   it('a backup is synced before the older one is deleted', () => assertReplaced(backUp('replaced')))
+
+  it('a set is synced before the older one is deleted', async () => {
+    const words = [...backUp('sets'), '--all-nodes']
+    await offline.text(words)
+    const calls = await traced(words)
+    const deletion = calls.findIndex(line => /rename.*removed-set/.test(line))
+    assert.ok(deletion > 0)
+    assert.deepEqual(unsynced(calls.slice(0, deletion)), [])
+  })
 
   it('a backup of the object store is synced before the older backup is deleted', async () => {
     const stateless = await at.start('stateless', ...at.stateless())

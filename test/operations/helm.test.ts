@@ -31,6 +31,7 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
   const everything = [
     'tls.issuerRef.name=ca,zones.enabled=true,oneAddress.host=kafka.example,podMonitor.enabled=true,link.enabled=true',
     'serviceAccountName=s3,imagePullSecrets[0].name=login,nodeSelector.disk=ssd,tolerations[0].operator=Exists',
+    'backup.schedule=@hourly,backup.claim=sets',
     'podLabels.team=data,podAnnotations.a=b,env[0].name=TIDELOG_LOG_LEVEL,env[0].value=debug',
   ].join()
 
@@ -67,6 +68,8 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
       'store=azure://tide/logs?credentials=workload-identity': /needs serviceAccountName/,
       'store=s3://logs--euw1-az1--x-s3/tide': /S3 Express/,
       'stateless=true,store=s3://b,volume.storageClass=fast': /no persistent volume/,
+      'backup.schedule=@hourly': /needs backup.claim/,
+      'stateless=true,store=s3://b,backup.schedule=@hourly,backup.claim=sets': /no data to back up/,
       'tls.secret=a,tls.issuerRef.name=b': /either/,
       'tls.issuerRef.kind=Issuer': /issuer's name/,
       'oneAddress.host=kafka.example:9092': /without a port/,
@@ -155,7 +158,10 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
   it('uses the `name` value in every resource, even if it is long or looks like a boolean', async () => {
     for (const name of ['n'.repeat(52), 'no']) {
       const { text, manifest, objectOf } = await render(...set(`${everything},image=i,name=${name}`))
-      const rest = text.replaceAll(/^ *#.*|\/(etc|lib)\/tidelog|(exec|name:|replacement:) tidelog\b(?!-)/gm, '')
+      const rest = text.replaceAll(
+        /^ *#.*|\/(etc|lib)\/tidelog|(exec|name:|replacement:) tidelog\b(?!-)|command: \["tidelog"/gm,
+        '',
+      )
       assert.doesNotMatch(rest, /tidelog/)
       assert.deepEqual([manifest.statefulSet.metadata.name, objectOf('Certificate').spec.commonName], [name, name])
       for (const { metadata, spec } of manifest.services)

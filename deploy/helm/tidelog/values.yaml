@@ -136,6 +136,15 @@ podMonitor:
   # What your Prometheus selects monitors by, as in { release: kube-prometheus-stack }.
   labels: {}
 
+# A CronJob that backs up all nodes into one set (docs/kubernetes.md).
+backup:
+  # As in "0 * * * *". Without it, there is no CronJob.
+  schedule: ""
+  # Your PersistentVolumeClaim for the sets, which appears in /backups.
+  claim: ""
+  # How many complete sets are kept.
+  keep: 24
+
 # Copies topics from another cluster (docs/links.md). The command ends when all its topics are promoted; disable it then.
 link:
   enabled: false
@@ -175,7 +184,7 @@ initContainers: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# The pods of `apply`, `helm test` and the checks before an upgrade. A sidecar that never exits keeps them from finishing.
+# The pods of `apply`, `backup`, `helm test` and the checks before an upgrade. A sidecar that never exits keeps them from finishing.
 jobs:
   # Makes Helm print what the Jobs log. Leave it off under Flux, whose helm-controller crashes on it (1.6.3).
   printLogs: false

@@ -9,9 +9,9 @@ import { flattenRope } from '../../base/rope.ts'
 import { readBackupApi } from '../../broker/internal/messages.ts'
 import { pieceBytes } from '../../log/disk/background-throttle.ts'
 import { open } from '../../platform/disk/held-files.ts'
+import type { StoredFile } from '../backup-folder/folder.ts'
 import type { BrokerConnection } from '../client/broker-connection.ts'
 import { CliError } from '../terminal/failure.ts'
-import type { StoredFile } from './folder.ts'
 
 /**
  * The broker no longer has the files for this backup's point in time. The command can start again at a later point in

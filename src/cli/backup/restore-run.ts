@@ -12,19 +12,19 @@ import { nodeDisk } from '../../platform/disk/disk.ts'
 import { open, rm } from '../../platform/disk/held-files.ts'
 import { makeDataDir } from '../../server/data-dir/data-dir.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
-import { CliError } from '../terminal/failure.ts'
-import type { OutputFlags } from '../terminal/options.ts'
-import { bytesText, counted, note, show, tableOf } from '../terminal/output.ts'
-import { ProgressLine } from '../terminal/progress.ts'
 import {
   disklessNote,
-  findBackup,
   isBackupPath,
   isIntact,
   type Stored,
   type StoredFile,
   syncFolders,
-} from './folder.ts'
+} from '../backup-folder/folder.ts'
+import { CliError } from '../terminal/failure.ts'
+import type { OutputFlags } from '../terminal/options.ts'
+import { bytesText, counted, note, show, tableOf } from '../terminal/output.ts'
+import { ProgressLine } from '../terminal/progress.ts'
+import { chooseBackup } from './choose.ts'
 import { restoreStore, tablesNote, volumesNote } from './store-backup.ts'
 
 const pieceBytes = 4 << 20
@@ -35,13 +35,14 @@ interface RestoreFlags extends OutputFlags {
   readonly dataDir?: string
   readonly store?: string
   readonly allNodes?: boolean
+  readonly nodeId?: number
 }
 
 export async function restore(folder: string, flags: RestoreFlags): Promise<void> {
   const { dataDir, store } = flags
   if ((dataDir === undefined) === (store === undefined))
     throw new CliError(exitCodes.usage, 'give either --data-dir DIR or --store URL')
-  const { path, manifest } = await findBackup(folder)
+  const { path, manifest } = await chooseBackup(folder, flags.nodeId)
   if ((manifest.store === undefined) !== (store === undefined)) {
     const wanted = store === undefined ? 'an object store: give --store URL' : 'a data directory: give --data-dir DIR'
     throw new CliError(exitCodes.usage, `${path} is the backup of ${wanted}`)

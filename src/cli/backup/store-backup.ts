@@ -7,18 +7,11 @@ import { exitCodes, TidelogError } from '../../base/errors.ts'
 import { emptyRope, ropeOf } from '../../base/rope.ts'
 import { noDisk } from '../../cluster/peer-records.ts'
 import { findCluster } from '../../engine/stateless/store.ts'
-import { sleep } from '../../io/clock.ts'
 import { type ObjectEntry, type ObjectStore, pagesOf } from '../../io/object-store.ts'
 import { claimKey, isClusterKey, isRecordsKey, parseMetadataKey } from '../../objects/keys.ts'
 import { copyPointInTime } from '../../objects/point-in-time.ts'
-import { needsOperator, retryingStore } from '../../objects/retry.ts'
-import { nodeClock, whileAlive } from '../../platform/clock.ts'
+import { nodeClock } from '../../platform/clock.ts'
 import { open } from '../../platform/disk/held-files.ts'
-import { openStore } from '../../platform/store/open.ts'
-import { CliError } from '../terminal/failure.ts'
-import { bytesText, counted, note } from '../terminal/output.ts'
-import { ProgressLine } from '../terminal/progress.ts'
-import { version } from '../terminal/version.ts'
 import {
   BackupInProgress,
   backupsIn,
@@ -27,7 +20,12 @@ import {
   type Manifest,
   type Stored,
   type StoredFile,
-} from './folder.ts'
+} from '../backup-folder/folder.ts'
+import { withStore } from '../client/object-store.ts'
+import { CliError } from '../terminal/failure.ts'
+import { bytesText, counted } from '../terminal/output.ts'
+import { ProgressLine } from '../terminal/progress.ts'
+import { version } from '../terminal/version.ts'
 
 /**
  * Objects go in a subfolder, so that the backup's own folder is not mistaken for a store and written to by a cluster.
@@ -36,8 +34,6 @@ const objectsFolder = 'objects/'
 const pieceBytes = 8 << 20
 /** Maximum number of concurrent uploads. Each object is held in memory. */
 const putsMax = 4
-/** Longest backoff between retries. All retries together take about half a minute. */
-const retryMsMax = 15_000
 
 export const volumesNote =
   'this backup lacks the records that were only on --journal-store volumes, usually up to a minute of them, and may have a part of a transaction; after a restore, start the cluster once with --accept-data-loss and without the old volumes'
@@ -162,23 +158,3 @@ export function restoreStore({ path, manifest }: Stored, url: string): Promise<v
 }
 
 const isOfTable = (key: string) => /^tables\/[0-9a-f]{32}\/.+\.metadata\.json$/.test(key)
-
-async function withStore<T>(
-  url: string,
-  isKnown: boolean,
-  signal: AbortSignal,
-  work: (store: ObjectStore) => Promise<T>,
-): Promise<T> {
-  const store = await openStore(url, process.env, { isKnown, warn: note })
-  if (store === null) throw new CliError(exitCodes.usage, '--store needs a bucket or a folder')
-  const retrying = retryingStore(store, async (waitMs, error) => {
-    if (needsOperator(error) || waitMs > retryMsMax) throw error
-    await sleep(nodeClock, waitMs)
-    signal.throwIfAborted()
-  })
-  try {
-    return await whileAlive(() => work(retrying))
-  } finally {
-    await store.close()
-  }
-}

@@ -1,20 +1,23 @@
 /** `tidelog inspect`: reads each file from start to end, and either prints or only verifies it. */
 import { readdirSync, statSync } from 'node:fs'
-import { basename, join } from 'node:path'
+import { basename, join, sep } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
+import { isSetFolder, isSetName } from '../backup-folder/set-folder.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { OutputFlags } from '../terminal/options.ts'
 import { counted, note, show, tableOf } from '../terminal/output.ts'
 import { say } from '../terminal/say.ts'
+import { setFormat, verdictsOfSet } from './backup-set.ts'
 import { detect, isKnownName } from './detect.ts'
-import type { Finding } from './finding.ts'
 import { report } from './report.ts'
 import { InspectedFile } from './source.ts'
+import { type Verdict, verdictOf } from './verdict.ts'
 
 interface InspectFlags extends OutputFlags {
   readonly check?: boolean
   readonly records?: boolean
   readonly count?: number
+  readonly store?: string
 }
 
 export async function inspect(paths: readonly string[], flags: InspectFlags): Promise<void> {
@@ -38,18 +41,9 @@ async function showAll(paths: readonly string[], { records = false, output, coun
   return damaged
 }
 
-/** The result of checking one file. `inspect --check -o json` prints a list of these. */
-interface Verdict {
-  readonly file: string
-  readonly format: string
-  readonly sound: boolean
-  readonly entries: number
-  readonly problems: readonly { readonly position: number; readonly message: string }[]
-  readonly notes: readonly string[]
-}
-
-async function check(paths: readonly string[], { output }: InspectFlags): Promise<string[]> {
-  const verdicts = paths.flatMap(verdictsAt)
+async function check(paths: readonly string[], { output, store }: InspectFlags): Promise<string[]> {
+  const verdicts: Verdict[] = []
+  for (const path of paths) for (const verdict of await verdictsAt(path, store)) verdicts.push(verdict)
   await show(output, {
     data: verdicts.map(verdict => ({ ...verdict, problems: verdict.problems.map(problem => ({ ...problem })) })),
     names: () => verdicts.filter(({ sound }) => sound).map(({ file }) => file),
@@ -59,23 +53,37 @@ async function check(paths: readonly string[], { output }: InspectFlags): Promis
           { title: 'file', of: verdict => verdict.file },
           { title: 'format', of: verdict => verdict.format },
           { title: 'entries', of: verdict => verdict.entries, right: true },
-          { title: 'verdict', of: ({ sound, problems }) => (sound ? 'sound' : counted(problems.length, 'problem')) },
+          { title: 'verdict', of: verdictText },
         ],
         verdicts,
       ),
   })
   for (const { file, problems, notes } of verdicts) {
-    for (const { position, message } of problems) say(`${file}, position ${position}: ${message}`)
+    for (const { position, message } of problems)
+      say(`${file}${position === null ? '' : `, position ${position}`}: ${message}`)
     if (output === 'table' && notes.length > 0) note(`${file}: ${notes.join('; ')}`)
   }
+  const sets = verdicts.filter(({ sound, format }) => !sound && format === setFormat).map(({ file }) => file)
+  if (sets.length > 0)
+    throw new CliError(exitCodes.runtime, `${sets.join(', ')}: incomplete; the reasons are listed above`)
   return verdicts.filter(({ sound }) => !sound).map(({ file }) => file)
 }
 
-/** Checks a file, or all files with known names in a directory. Other files in the directory are ignored. */
-function verdictsAt(path: string): readonly Verdict[] {
+function verdictText({ format, sound, problems }: Verdict): string {
+  if (format === setFormat) return sound ? 'complete' : 'incomplete'
+  return sound ? 'sound' : counted(problems.length, 'problem')
+}
+
+/** Checks a file, a backup set, or a directory's sets and all files with known names in it. Other files are ignored. */
+async function verdictsAt(path: string, store: string | undefined): Promise<readonly Verdict[]> {
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return [verdictOf(path)]
-  const files = readdirSync(path, { recursive: true, encoding: 'utf8' }).filter(each => isKnownName(basename(each)))
-  if (files.length > 0) return files.sort().flatMap(each => verdictIfThere(join(path, each)) ?? [])
+  if (isSetFolder(path)) return verdictsOfSet(path, store)
+  const entries = readdirSync(path, { recursive: true, encoding: 'utf8' }).sort()
+  const sets = entries.filter(each => isSetName(basename(each)))
+  const files = entries.filter(each => isKnownName(basename(each)) && !sets.some(set => each.startsWith(set + sep)))
+  const verdicts = files.flatMap(each => verdictIfThere(join(path, each)) ?? [])
+  for (const set of sets) verdicts.push(...(await verdictsOfSet(join(path, set), store)))
+  if (files.length + sets.length > 0) return verdicts
   throw new CliError(exitCodes.runtime, `${path} has no file that can be checked; name a data directory, or a file`)
 }
 
@@ -87,20 +95,4 @@ function verdictIfThere(path: string): Verdict | null {
     if (error instanceof CliError && error.exitCode === exitCodes.notFound) return null
     throw error
   }
-}
-
-/** Reads and verifies a whole file. */
-export function verdictOf(path: string): Verdict {
-  using source = InspectedFile.open(path)
-  const { format, read } = detect(source, { records: true, showRecords: false })
-  const problems: { position: number; message: string }[] = []
-  const notes: string[] = []
-  let entries = 0
-  const take = (finding: Finding) => {
-    if (finding.is === 'entry') entries++
-    else if (finding.is === 'note') notes.push(finding.message)
-    else if (finding.is === 'problem') problems.push({ position: finding.position, message: finding.message })
-  }
-  for (const finding of read(source)) take(finding)
-  return { file: path, format: format.name, sound: problems.length === 0, entries, problems, notes }
 }

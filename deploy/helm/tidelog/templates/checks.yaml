@@ -26,6 +26,12 @@
 {{- if and .stateless .volume.storageClass }}
 {{- fail "stateless nodes have no persistent volume: remove volume.storageClass" }}
 {{- end }}
+{{- if and (.backup).schedule (not .backup.claim) }}
+{{- fail "backup.schedule needs backup.claim: a PersistentVolumeClaim for the sets" }}
+{{- end }}
+{{- if and (.backup).schedule .stateless }}
+{{- fail "stateless nodes have no data to back up: remove backup.schedule, and run tidelog backup --store" }}
+{{- end }}
 {{- if and .tls.issuerRef .tls.secret }}
 {{- fail "set either tls.issuerRef or tls.secret" }}
 {{- end }}

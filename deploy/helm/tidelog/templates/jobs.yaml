@@ -22,10 +22,14 @@ Before an upgrade, and before Argo CD's first sync, the Secrets and the service 
       affinity: { nodeAffinity: {{ toJson . }} }
       {{- end }}
       restartPolicy: Never
-      activeDeadlineSeconds: 900
+      activeDeadlineSeconds: {{ $job.seconds | default 900 }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       {{- include "tidelog.podSecurity" . | nindent 6 }}
+        {{- if and $job.claim (include "tidelog.hasFixedUser" .) }}
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        {{- end }}
       containers:
         - name: tidelog
           image: {{ quote .Values.image }}
@@ -40,7 +44,13 @@ Before an upgrade, and before Argo CD's first sync, the Secrets and the service 
             {{- range concat (list "secrets" "tls") (keys $volumes | sortAlpha) }}
             - { name: {{ . }}, mountPath: /etc/tidelog/{{ . }}, readOnly: true }
             {{- end }}
+            {{- if $job.claim }}
+            - { name: backups, mountPath: /backups }
+            {{- end }}
       volumes:
+        {{- with $job.claim }}
+        - { name: backups, persistentVolumeClaim: { claimName: {{ quote . }} } }
+        {{- end }}
         - name: secrets
           secret:
             secretName: {{ include "tidelog.secret" . | quote }}
@@ -119,6 +129,25 @@ data:
 {{- end }}
 {{- include "tidelog.job" (set (set . "root" $) "volumes" $volumes) }}
 {{- end }}
+{{- end }}
+
+{{- if (.Values.backup).schedule }}
+{{- $command := list "tidelog" "backup" "/backups" "--all-nodes" (printf "--keep=%d" (.Values.backup.keep | default 24 | int)) }}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  {{- /* The name of a CronJob may have 52 characters. */}}
+  name: {{ trunc 45 $name | trimSuffix "-" }}-backup
+spec:
+  schedule: {{ quote .Values.backup.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      # Each retry without a node would add an incomplete set. The next run resumes one that has passed its deadline.
+      backoffLimit: 0
+      template:
+        {{- include "tidelog.commandPod" (dict "root" . "name" "backup" "command" $command "claim" .Values.backup.claim "seconds" 86400) | indent 4 }}
 {{- end }}
 
 {{- if not $isBlind }}

@@ -71,12 +71,16 @@ export function isBackupPath(path: string): boolean {
   )
 }
 
-/** Returns the names of the finished backups, oldest first. */
-export async function backupsIn(folder: string): Promise<string[]> {
-  const names = await fs.readdir(folder).catch(error => {
+/** A folder that does not exist has no entries. */
+export const namesIn = (folder: string): Promise<string[]> =>
+  fs.readdir(folder).catch(error => {
     if (systemCode(error) === 'ENOENT') return []
     throw error
   })
+
+/** Returns the names of the finished backups, oldest first. */
+export async function backupsIn(folder: string): Promise<string[]> {
+  const names = await namesIn(folder)
   const order = (name: string) => name.replace(/Z\.(\d+)$/, (_, number) => `Z.${number.padStart(6, '0')}`)
   return names.filter(name => nameOfMoment.test(name)).sort((a, b) => (order(a) < order(b) ? -1 : 1))
 }
@@ -92,7 +96,7 @@ export async function findBackup(folder: string): Promise<Stored> {
   return { path: join(folder, newest), manifest }
 }
 
-async function readManifest(folder: string): Promise<Manifest | null> {
+export async function readManifest(folder: string): Promise<Manifest | null> {
   const text = await fs.readFile(join(folder, manifestName), 'utf8').catch(error => {
     if (['ENOENT', 'ENOTDIR'].includes(systemCode(error) ?? '')) return null
     throw error
@@ -108,18 +112,16 @@ async function readManifest(folder: string): Promise<Manifest | null> {
 
 /** The backup in progress. */
 export class BackupInProgress {
-  readonly #folder: string
   readonly path: string
   /** The immutable files that this or an earlier attempt has completed, by path. */
   readonly has = new Map<string, StoredFile>()
 
-  private constructor(folder: string) {
-    this.#folder = folder
-    this.path = join(folder, unfinishedName)
+  private constructor(path: string) {
+    this.path = path
   }
 
-  static async open(folder: string): Promise<BackupInProgress> {
-    const unfinished = new BackupInProgress(folder)
+  static async open(folder: string, name = unfinishedName): Promise<BackupInProgress> {
+    const unfinished = new BackupInProgress(join(folder, name))
     await fs.mkdir(unfinished.path, { recursive: true })
     const lines = await fs.readFile(join(unfinished.path, progressName), 'utf8').catch(() => '')
     for (const line of lines.split('\n')) {
@@ -164,11 +166,14 @@ export class BackupInProgress {
     await fs.appendFile(join(this.path, progressName), `${JSON.stringify(file)}\n`)
   }
 
-  /**
-   * Completes the backup: removes leftover files that the manifest does not list, writes the manifest and gives the
-   * directory its final name.
-   */
+  /** Completes the backup, and gives the directory its final name. */
   async finish(manifest: Manifest): Promise<string> {
+    await this.complete(manifest)
+    return renameToFree(this.path, nameOfTime(manifest.takenAtMs))
+  }
+
+  /** Removes leftover files that the manifest does not list, and writes the manifest. */
+  async complete(manifest: Manifest): Promise<void> {
     await rm(join(this.path, progressName), { force: true })
     const wanted = new Set([manifestName, ...manifest.files.map(({ path }) => path)])
     const folders = new Set<string>([this.path])
@@ -179,23 +184,24 @@ export class BackupInProgress {
     }
     await writeSynced(join(this.path, manifestName), `${JSON.stringify(manifest)}\n`)
     await syncFolders(folders)
-    const name = await this.#freeName(manifest.takenAtMs)
-    await rename(this.path, join(this.#folder, name))
-    await syncFolder(this.#folder)
-    return join(this.#folder, name)
   }
+}
 
-  async #freeName(takenAtMs: number): Promise<string> {
-    const name = new Date(takenAtMs)
-      .toISOString()
-      .replace(/\.\d+Z$/, 'Z')
-      .replaceAll(':', '-')
-    const taken = new Set(await fs.readdir(this.#folder))
-    for (let number = 1; ; number++) {
-      const free = number === 1 ? name : `${name}.${number}`
-      if (!taken.has(free)) return free
-    }
-  }
+export const nameOfTime = (atMs: number): string =>
+  new Date(atMs)
+    .toISOString()
+    .replace(/\.\d+Z$/, 'Z')
+    .replaceAll(':', '-')
+
+/** Durably renames a directory within its folder, and returns its new path. A name that is taken gets a number. */
+export async function renameToFree(path: string, name: string): Promise<string> {
+  const folder = dirname(path)
+  const taken = new Set(await fs.readdir(folder))
+  let free = name
+  for (let number = 2; taken.has(free); number++) free = `${name}.${number}`
+  await rename(path, join(folder, free))
+  await syncFolder(folder)
+  return join(folder, free)
 }
 
 /** Syncs the directories, innermost first. */
@@ -250,7 +256,7 @@ export async function writeSynced(path: string, content: string | Uint8Array): P
   }
 }
 
-function parsed(text: string): unknown {
+export function parsed(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch {
