@@ -273,7 +273,7 @@ describe('a set of a standalone broker', () => {
     await using client = await KafkaClient.connect(broker.port)
     const cli = new Cli(broker.address)
     const configs = { 'remote.storage.enable': 'true', 'local.retention.ms': 1, 'tidelog.segment.records': 1 }
-    await client.createTopic('clicks', 1, configs)
+    await client.createTopic('clicks', 1, { ...configs, 'file.delete.delay.ms': 0 })
     for (const value of ['one', 'two', 'three']) await cli.text(words(`produce clicks -v ${value}`))
     await eventually(waitMs, 'local retention', async () => (await client.earliestLocal('clicks', 0)) >= 1)
     const hasFirst = () => filesIn(options.dataDir, '.log').some(path => path.includes('0'.repeat(20)))

@@ -7,9 +7,9 @@ import { image, linesUnder, Operator, page, rolledOut, skip, tidelog, upgrade } 
 const yamlUnder = (title: string) =>
   blocksOf(page).find(({ heading, language }) => heading === title && language === 'yaml')?.text ?? ''
 const create = (yaml: string) => `kubectl create -f - <<<'${yaml}'`
+const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '100Gi' } } }
 const claim = (name: string) =>
-  create(`{ apiVersion: v1, kind: PersistentVolumeClaim, metadata: { name: ${name} },
-    spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 100Gi } } } }`)
+  create(JSON.stringify({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name }, spec }))
 
 describe('a Helm release with backups, and with more pods than founders', { skip }, () => {
   const operator = new Operator()
