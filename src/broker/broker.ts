@@ -293,6 +293,8 @@ export class Broker implements AsyncDisposable {
       releases: [],
       releaseRequest,
       laterWork: this.#quotas.isOn ? { ms: 0 } : undefined,
+      lastExchange: isOfClient(connection) ? this.relay?.late.lastExchangeOf(connection) : undefined,
+      sentAfter: connection.sentAfter,
       deps: this.#depsFor(connection, clientId),
     }
   }

@@ -91,6 +91,11 @@ export abstract class NodeStorage {
     return this.node.isSick(this.node.peer.nodeId)
   }
 
+  get leaselessMs(): number {
+    const { chain, ports } = this.node
+    return chain === null || chain.leaseUntilMs <= 0 ? 0 : Math.max(ports.clock.monotonicMs() - chain.leaseUntilMs, 0)
+  }
+
   get isCutOff(): boolean {
     return this.node.isCutOff
   }

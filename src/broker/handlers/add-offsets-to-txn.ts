@@ -22,7 +22,8 @@ export const addOffsetsToTxn = handler({
   failed: (_request: AddOffsetsToTxnRequest, error) => ({ errorCode: kafkaErrors[ofFailure(error)] }),
 })
 
-async function add(request: AddOffsetsToTxnRequest, { deps, principal }: RequestContext): Promise<KafkaErrorName> {
+async function add(request: AddOffsetsToTxnRequest, context: RequestContext): Promise<KafkaErrorName> {
+  const { deps, principal } = context
   const { transactionalId, producerId, producerEpoch, groupId } = request
   const rule = accessRules.endTxn
   if (!deps.access.check(principal, rule, transactionalId)) return rule.refusal
@@ -32,6 +33,6 @@ async function add(request: AddOffsetsToTxnRequest, { deps, principal }: Request
   if (partition === null) return 'COORDINATOR_NOT_AVAILABLE'
   const partitions = [{ topic: offsetsTopicName, partition }]
   const asked = { transactionalId, producerId, producerEpoch, partitions, verifyOnly: false, version: 0 }
-  const { errors } = await deps.transactions.addPartitions(asked)
+  const { errors } = await deps.transactions.addPartitions(asked, context)
   return errors[0] as KafkaErrorName
 }

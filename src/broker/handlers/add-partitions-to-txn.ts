@@ -84,7 +84,7 @@ async function add(
     if (refusal !== null) refusals.set(keyOf(place), refusal)
   }
   if (refusals.size > 0) return place => refusals.get(keyOf(place)) ?? 'OPERATION_NOT_ATTEMPTED'
-  const { errors } = await deps.transactions.addPartitions({ ...asked, partitions })
+  const { errors } = await deps.transactions.addPartitions({ ...asked, partitions }, context)
   const outcomes = new Map(partitions.map((place, i) => [keyOf(place), errors[i] as KafkaErrorName]))
   return place => forVersion(outcomes.get(keyOf(place)) as KafkaErrorName, version >= 2)
 }

@@ -16,14 +16,15 @@ import { handler } from '../request/handler.ts'
 export const endTxn = handler({
   api: transactionApis.endTxn,
 
-  async handle(request: EndTxnRequest, { deps, principal, version }): Promise<EndTxnResponse> {
+  async handle(request: EndTxnRequest, context): Promise<EndTxnResponse> {
+    const { deps, principal, version } = context
     const { transactionalId, producerId, producerEpoch, committed } = request
     const rule = accessRules.endTxn
     if (!deps.access.check(principal, rule, transactionalId)) return failure(rule.refusal)
     if (transactionalId === '') return failure('INVALID_REQUEST')
     const identity = { producerId, producerEpoch }
     const asked = { transactionalId, ...identity, isCommit: committed, raisesEpoch: version >= 5 }
-    const { error, ...next } = await deps.transactions.end(asked)
+    const { error, ...next } = await deps.transactions.end(asked, context)
     return { errorCode: kafkaErrors[forVersion(error, version >= 2)], ...next }
   },
 

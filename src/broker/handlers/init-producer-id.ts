@@ -44,12 +44,13 @@ export const initProducerId = handler({
 async function initTransactional(
   transactionalId: string,
   { transactionTimeoutMs: timeoutMs, producerId, producerEpoch }: InitProducerIdRequest,
-  { principal, deps, version }: RequestContext,
+  context: RequestContext,
 ): Promise<InitProducerIdResponse> {
+  const { principal, deps, version } = context
   const rule = accessRules.endTxn
   if (!deps.access.check(principal, rule, transactionalId)) return failure(rule.refusal)
   const present = producerId === -1 ? null : { producerId, producerEpoch }
-  const { error, ...identity } = await deps.transactions.init({ transactionalId, timeoutMs, present })
+  const { error, ...identity } = await deps.transactions.init({ transactionalId, timeoutMs, present }, context)
   return { errorCode: kafkaErrors[forVersion(error, version >= 4)], ...identity }
 }
 

@@ -8,17 +8,18 @@ import { BoundedMap } from '../../base/bounded-map.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { emptyRope, type Rope, sliceRope } from '../../base/rope.ts'
 import { newVersions } from '../../engine/api/features.ts'
-import { sleep } from '../../io/clock.ts'
+import { machineClock, sleep } from '../../io/clock.ts'
 import { areSameGroups, type Identity } from '../../security/principal.ts'
-import { type Api, commonVersionOf } from '../../wire/api-keys.ts'
+import { type Api, apis, commonVersionOf } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { UnsupportedRequest } from '../../wire/protocol-error.ts'
 import { type ConnectionContext, peerConnection, type RequestContext } from '../request/context.ts'
 import { type Handler, type HandlerResponse, internalHandler } from '../request/handler.ts'
-import { takesForwarded } from '../request/nodes.ts'
+import { sharedListenerOf, takesForwarded } from '../request/nodes.ts'
 import { type ForwardedCallTransport, type Serve, unsent } from './calls.ts'
+import type { LateRequests } from './late-requests.ts'
 import { envelopeApi } from './messages.ts'
 import type { Enveloped } from './routes.ts'
 
@@ -27,7 +28,7 @@ type Response = { readonly errorCode?: number } & Record<string, unknown>
 
 /** Maximum number of cached client connections. An evicted one loses only its cached ACL decisions. */
 const connectionsMax = 10_000
-/** A request follows its coordinator only briefly, because a late EndTxn could end the producer's next transaction. */
+/** A request follows its coordinator only briefly, so that its client rarely gives up on it meanwhile. */
 const followMsMax = 3000
 /** The pause grows between these bounds, because an overloaded coordinator gives the same errors as one that moves. */
 const retryMsMin = 20
@@ -48,6 +49,9 @@ export interface EnvelopeDeps {
   readonly nextId: () => number
   /** False if clients should try another node instead of waiting here. */
   readonly mayWait: () => boolean
+  readonly late: LateRequests
+  /** Whether the client may be kafkajs with an address for each broker. */
+  readonly cannotRetry: (context: RequestContext) => boolean
 }
 
 /** Sends envelopes. Runs on the node that the client is connected to. */
@@ -61,11 +65,34 @@ export class EnvelopeSender {
     this.#deps = deps
   }
 
+  /** Serves a request here or elsewhere. One within a transaction carries what the connection proves about its age. */
+  async handle(
+    plain: Handler,
+    route: Enveloped,
+    request: Request,
+    given: RequestContext,
+  ): Promise<HandlerResponse<Api>> {
+    const { transaction } = route
+    if (transaction === undefined) return this.#split(plain, route, request, given)
+    const { late } = this.#deps
+    const { storage, configs } = given.deps
+    const id = transaction.idOf(request)
+    const cannotRetry = this.#deps.cannotRetry(given)
+    const context = late.bounded(given, id, cannotRetry)
+    const isOn = configs.settings.forwardsProduce || sharedListenerOf(given) !== null
+    // The client may have heard before this node that it is the next coordinator.
+    if (isOn && cannotRetry && !late.isStillNamed(id)) await storage.catchUp()
+    const response = await (isOn ? this.#split(plain, route, request, context) : plain.handle(request, context))
+    const hasAdded = plain.api !== apis.endTxn && transaction.errorOf(response as Response) === kafkaErrors.NONE
+    late.noteResponse(given.connection, hasAdded ? id : null)
+    return response
+  }
+
   /**
    * Splits the request by target node and merges the responses. All parts are sent before the first `await`, so a
    * connection's requests start in order at each node.
    */
-  async handle(
+  async #split(
     plain: Handler,
     route: Enveloped,
     request: Request,
@@ -96,18 +123,26 @@ export class EnvelopeSender {
     const { plain, route, context, beganMs, isOvertaken } = forwarding
     const { storage, clock } = context.deps
     const { follows, unreachable = 'NOT_COORDINATOR' } = route
+    const { late } = this.#deps
+    if (sharedListenerOf(context) !== null) late.closeAfterOutage(context)
+    // Without a lease this node may not know of its outage yet.
+    const mayLeave = storage.isLeased || isRead(route, request)
     const responding = route.partsOf(request, context).map(async ([to, part]) => {
       const isHere = to === storage.nodeId
+      // A client with an address for each broker can reach a coordinator for which this node forwards nothing.
+      const isOwnAddress = route.transaction !== undefined && sharedListenerOf(context) === null
+      if (!isHere && isOwnAddress && late.wasReplaced(route.transaction.idOf(part)))
+        return [plain.failed(part, 'NOT_COORDINATOR', context) as Response]
       const isReachable = isHere || takesForwarded(storage, to)
       const outcome = await (isHere
         ? plain.handle(part, context)
-        : isReachable
+        : isReachable && mayLeave
           ? this.#send(to, plain.api, route, part, context)
           : unsent)
       const told = outcome === unsent ? null : outcome
       const response = (route.shown?.(told, to) ?? told ?? plain.failed(part, unreachable, context)) as Response
       // A client with an address for each broker can reach a coordinator that takes no envelopes.
-      if (follows === undefined || (!isReachable && route.isOnEveryListener)) return [response]
+      if (follows === undefined || (!isReachable && route.transaction !== undefined)) return [response]
       const rest = follows.rest(part, response)
       const mayRepeat = outcome === unsent || follows.repeats(part) !== 'ifUnsent'
       if (rest === null || !mayRepeat || !this.#deps.mayWait()) return [response]
@@ -139,31 +174,47 @@ export class EnvelopeSender {
     const how = {
       timeoutMs: Math.max(deadlineMs - deps.clock.monotonicMs(), 0),
       kind: 'direct',
-      delaysStop: route.isOnEveryListener === true,
+      delaysStop: route.transaction !== undefined,
     } as const
-    const told = await this.#deps
-      .calls()
-      .call(to, envelopeApi, { connection: id, principal, alias, groups, clientHost, request }, how)
+    const { clusterMs: sentAfterMs = -1, isInTransaction = false } = context.sentAfter?.() ?? {}
+    const envelope = { connection: id, principal, alias, groups, clientHost, request, sentAfterMs, isInTransaction }
+    const told = await this.#deps.calls().call(to, envelopeApi, envelope, how)
     if (told === null || told === unsent) return told
+    this.#deps.late.noteTime(connection, told.clusterMs)
     return told.response === null ? null : decodeResponse(api, version, told.response).body
   }
 }
 
+type RemoteConnection = ConnectionContext & { groups?: Identity['groups']; sentAfter?: RequestContext['sentAfter'] }
+
 /** Unwraps and executes envelopes. Runs on the node that serves the request. */
 export function envelopeHandler(serve: Serve): Handler {
-  const connections = new BoundedMap<string, ConnectionContext & { groups?: Identity['groups'] }>(connectionsMax)
+  const connections = new BoundedMap<string, RemoteConnection>(connectionsMax)
   return internalHandler(
     envelopeApi,
-    async ({ connection: id, principal, alias, groups, clientHost, request }, context) => {
+    async (
+      { connection: id, principal, alias, groups, clientHost, request, sentAfterMs, isInTransaction },
+      context,
+    ) => {
       const key = `${id} ${principal}`
-      const connection = connections.get(key) ?? { ...peerConnection, principal, alias: alias ?? undefined, clientHost }
+      const connection: RemoteConnection = connections.get(key) ?? {
+        ...peerConnection,
+        principal,
+        alias: alias ?? undefined,
+        clientHost,
+      }
       if (!areSameGroups(connection.groups ?? [], groups)) connection.groups = groups
+      connection.sentAfter = sentAfterMs < 0 ? undefined : () => ({ clusterMs: sentAfterMs, isInTransaction })
       connections.set(key, connection)
       const response = await serve(request ?? emptyRope, connection)
       if (response?.release !== undefined) context.releases.push(response.release)
-      return { response }
+      return { response, clusterMs: sentAfterMs < 0 ? -1 : machineClock(context.deps.clock).nowMs() }
     },
   )
 }
+
+/** Whether a request stores nothing. Those that never follow a coordinator, and go to several nodes, only list things. */
+const isRead = ({ follows, list, transaction }: Enveloped, request: Request) =>
+  follows === undefined ? list !== undefined : transaction === undefined && follows.repeats(request) === 'always'
 
 const withoutLength = (frame: Rope) => sliceRope(frame, frameLengthBytes, frame.length)

@@ -142,8 +142,15 @@ export const envelopeApi = nodeApi(
     clientHost: string,
     request: records,
     groups: tagged(0, 0, array(string), []),
+    /** For a request of a transaction: the fields of `SentAfter`. Releases up to 0.8.0 omit and ignore them. */
+    sentAfterMs: tagged(1, 0, int64, -1),
+    isInTransaction: tagged(2, 0, bool, false),
   },
-  { response: records },
+  {
+    response: records,
+    /** The serving node's time, if the request had `sentAfterMs`. */
+    clusterMs: tagged(0, 0, int64, -1),
+  },
 )
 
 export const clientRackApi = nodeApi(20_057, 'ClientRack', { client: string, rack: string }, {})

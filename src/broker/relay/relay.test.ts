@@ -15,7 +15,7 @@ import { type BatchHeader, readBatchHeaderOfRope } from '../../wire/record-batch
 import { handlers } from '../handlers/index.ts'
 import { machineClock } from '../testing/engine-broker.ts'
 import { EngineCluster, type EngineClusterOptions } from '../testing/engine-cluster.ts'
-import { type Asker, batchOf, errorIn, testConnection } from '../testing/test-broker.ts'
+import { type Asker, batchOf, clientOf, errorIn, testConnection } from '../testing/test-broker.ts'
 import { ForwardedCallTransport } from './calls.ts'
 import { envelopeApi } from './messages.ts'
 import { routes } from './routes.ts'
@@ -330,5 +330,66 @@ describe('a cluster behind one shared address', () => {
     await cluster.until('its lease is long over', () => cluster.node(1).engine.isCutOff)
     await assert.rejects(produce(cluster, 1, 'x', admin), /cut off/)
     assert.equal((await ask(apis.metadata, 12, { topics: [] })).brokers.length, 1)
+  })
+})
+
+describe('late requests behind one address', () => {
+  let cluster: EngineCluster
+  before(async () => {
+    cluster = await withTopic({ hostOf: () => 'balancer' })
+  })
+  after(() => cluster[Symbol.asyncDispose]())
+
+  /** A producer whose coordinator is another node than `relay`. */
+  async function producerOf(transactionalId: string) {
+    const init = () =>
+      cluster.node(1).ask(apis.initProducerId, 4, { transactionalId, transactionTimeoutMs: 60_000 }, {})
+    let response = await init()
+    while (response.errorCode !== 0) response = await init()
+    const of = { transactionalId, producerId: response.producerId, producerEpoch: response.producerEpoch }
+    const relay = cluster.node((cluster.node(1).broker.transactions.coordinatorOf(transactionalId) % 3) + 1)
+    const connect = (ageMs = 0) => {
+      const { ask } = clientOf(relay.broker, { openedMs: machineClock.monotonicMs() - ageMs })
+      const begin = async () => errorIn(await ask(apis.addOffsetsToTxn, 3, { ...of, groupId: 'g' }))
+      return { begin, end: async () => errorIn(await ask(apis.endTxn, 3, { ...of, committed: true })) }
+    }
+    return { relay, connect }
+  }
+
+  it("a producer ends its transaction although the relay's clock is behind the coordinator's", async t => {
+    const { relay, connect } = await producerOf('behind')
+    t.mock.method(relay.engine.clusterClock!, 'nowMs', () => Date.now() - 5000)
+    const first = connect()
+    assert.deepEqual([await first.begin(), await first.end(), await first.begin()], ['NONE', 'NONE', 'NONE'])
+    const second = connect()
+    assert.deepEqual([await second.end(), await second.end()], ['CONCURRENT_TRANSACTIONS', 'NONE'])
+  })
+
+  it('an envelope of release 0.8.0, which does not tell the age of its request, is served', async t => {
+    const { connect } = await producerOf('old')
+    assert.equal(await connect().begin(), 'NONE')
+    assert.equal(await connect(60_000).end(), 'CONCURRENT_TRANSACTIONS')
+    const { call } = ForwardedCallTransport.prototype
+    function withoutAge(this: ForwardedCallTransport, ...[to, api, body, how]: Parameters<typeof call>) {
+      return call.call(this, to, api, { ...(body as object), sentAfterMs: undefined, isInTransaction: undefined }, how)
+    }
+    t.mock.method(ForwardedCallTransport.prototype, 'call', withoutAge)
+    assert.equal(await connect(60_000).end(), 'NONE')
+  })
+
+  it('after an outage of its node, an older connection still has its batches written, but deletes no records', async () => {
+    const { engine, ask } = cluster.node(1)
+    const old = { openedMs: machineClock.monotonicMs() }
+    cluster.silent.add(1)
+    await cluster.until('another leader', () => cluster.node(2).engine.topicByName('t')!.partitions[0]!.leader > 1)
+    await cluster.until('a long outage', () => engine.leaselessMs > 2000)
+    cluster.silent.delete(1)
+    await cluster.until('a lease', () => engine.isLeased)
+    const closed = { ...old, signal: AbortSignal.abort() }
+    assert.deepEqual((await produce(cluster, 1, 'x', closed)).errors, ['NONE', 'NONE', 'NONE'])
+    const request = { topics: [{ name: 't', partitions: [{ partitionIndex: 1, offset: -1 }] }], timeoutMs: 30_000 }
+    await assert.rejects(ask(apis.deleteRecords, 2, request, old), /was cut off/)
+    assert.equal(cluster.node(2).engine.topicByName('t')?.partitions[1]?.logStartOffset, 0)
+    assert.equal((await ask(apis.deleteRecords, 2, request, {})).topics[0]?.partitions[0]?.lowWatermark, 1)
   })
 })

@@ -25,6 +25,7 @@ import { sharedListenerOf } from '../request/nodes.ts'
 import { ForwardedCallTransport, type Serve } from './calls.ts'
 import { EnvelopeSender, envelopeHandler } from './envelopes.ts'
 import { ForwardedAppends } from './forwarded-appends.ts'
+import { LateRequests } from './late-requests.ts'
 import { clientRackApi, deliverApi } from './messages.ts'
 import { relayedAppendHandler } from './relayed-appends.ts'
 import { relayedLookup } from './relayed-lookups.ts'
@@ -62,6 +63,7 @@ export class ClientRequestRelay implements Relaying {
   /** Bytes of calls and responses sent to other zones, by destination zone. */
   readonly sentBytes = new Map<string, { network: number; store: number }>()
   readonly handlers: readonly Handler[]
+  readonly late: LateRequests
   readonly #deps: ClientRequestRelayDeps
   readonly #appends: ForwardedAppends
   readonly #envelopes: EnvelopeSender
@@ -81,7 +83,9 @@ export class ClientRequestRelay implements Relaying {
     const nextId = () => this.#nextId()
     const mayWait = () => !this.#isClosed && !storage.isCutOff
     this.#appends = new ForwardedAppends({ storage, clock, calls, nextRoundId: nextId, mayWait })
-    this.#envelopes = new EnvelopeSender({ calls, nextId, mayWait })
+    this.late = new LateRequests(storage, clock)
+    const cannotRetry = (context: RequestContext) => this.mayDropRecords(context)
+    this.#envelopes = new EnvelopeSender({ calls, nextId, mayWait, late: this.late, cannotRetry })
     const receive = handler({
       api: deliverApi,
       handle: delivery => {
@@ -116,14 +120,13 @@ export class ClientRequestRelay implements Relaying {
    */
   withRelay(given: Handler): Handler {
     const route = routes.get(given.api) as Route
-    const plain = lookupApis.includes(given.api) ? relayedLookup(given, this.#deps.forwarder) : given
-    const moving = typeof route === 'object' && route.isOnEveryListener === true ? route : null
+    const plain = lookupApis.includes(given.api) ? relayedLookup(given, this.#deps.forwarder, this.late) : given
+    const moving = typeof route === 'object' && route.transaction !== undefined ? route : null
     return {
       ...plain,
       handle: (request, context) => {
         if (sharedListenerOf(context) === null) {
-          const follows =
-            moving !== null && isOfClient(context.connection) && context.deps.configs.settings.forwardsProduce
+          const follows = moving !== null && isOfClient(context.connection)
           return follows ? this.#envelopes.handle(plain, moving, request, context) : plain.handle(request, context)
         }
         this.#closeIfCutOff(route, context)
@@ -195,6 +198,7 @@ export class ClientRequestRelay implements Relaying {
   async close(): Promise<void> {
     await this.#madeCalls?.finish(closingMsMax)
     this.#isClosed = true
+    this.late.close()
     this.#reads?.close()
     this.#madeCalls?.close()
   }

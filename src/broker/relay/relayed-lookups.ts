@@ -15,6 +15,7 @@ import type { RequestContext } from '../request/context.ts'
 import type { Handler, HandlerResponse } from '../request/handler.ts'
 import { hasRemoteLeader, sharedListenerOf } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
+import type { LateRequests } from './late-requests.ts'
 
 /** A partition in a forwarded request or response. The four forwarded APIs differ only in the names of these fields. */
 interface PartitionItem {
@@ -46,7 +47,11 @@ const nameOf = ({ name, topic }: TopicItem) => name ?? topic ?? ''
 const indexOf = ({ partitionIndex, partition }: PartitionItem) => partitionIndex ?? partition ?? -1
 const keyOf = (topic: TopicItem, index: number) => `${index} ${nameOf(topic)}`
 
-export function relayedLookup(plain: Handler, forwarder: Pick<RequestForwarder, 'askNode'>): Handler {
+export function relayedLookup(
+  plain: Handler,
+  forwarder: Pick<RequestForwarder, 'askNode'>,
+  late: LateRequests,
+): Handler {
   async function relay(
     request: Lookup,
     own: Lookup,
@@ -61,6 +66,11 @@ export function relayedLookup(plain: Handler, forwarder: Pick<RequestForwarder, 
         if (partition === undefined || !notLeader.has(item.errorCode) || !isRelayed(partition)) continue
         writers.set(keyOf(topic, partition.index), partition.leader)
       }
+    }
+    // A late DeleteRecords up to the end of the log would delete records that were written since.
+    if (plain.api === apis.deleteRecords && writers.size > 0) {
+      late.closeAfterOutage(context)
+      if (!context.deps.storage.isLeased) return own
     }
     const told = new Map<string, PartitionItem>()
     const ask = async (writer: NodeId) => {

@@ -31,8 +31,11 @@ export interface Enveloped<A extends Api = Api> {
   readonly unreachable?: KafkaErrorName
   /** How the request follows a coordinator that moves. If omitted, the client gets the error. */
   readonly follows?: Following<A>
-  /** Whether the request is also forwarded on listeners that are not shared. */
-  readonly isOnEveryListener?: boolean
+  /** Set for the requests within a transaction, which are also forwarded on listeners that are not shared. */
+  readonly transaction?: {
+    idOf(request: Request<A>): string
+    errorOf(response: Response<A>): number | undefined
+  }
   /** Adapts a node's response for the client. `response` is null if the node did not respond. */
   shown?(response: Draft<A['response']> | null, nodeId: NodeId): Draft<A['response']>
 }
@@ -103,7 +106,7 @@ const inTransaction = <A extends Api>(
       repeats: () => 'always',
       rest: (request, response) => (isMoved(errorOf(response)) ? { request } : null),
     },
-    isOnEveryListener: true,
+    transaction: { idOf, errorOf },
   })
 
 /** An item of a request for several groups or transactions, or of its response. */

@@ -7,6 +7,7 @@ import type { BrokerConfigs } from '../../config/configs.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
 import type { TransactionCoordinator } from '../../coordinator/transactions/coordinator.ts'
+import type { Requester } from '../../coordinator/transactions/late-requests.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
@@ -51,6 +52,20 @@ export interface ConnectionContext extends QueuedInput, Identity {
   readonly takesFiles?: boolean
   /** The memory budget for responses. Undefined means unlimited. */
   readonly answerMemory?: ResponseMemory | undefined
+  /** When the server accepted the connection, in monotonic time. By default, when its first request arrived. */
+  readonly openedMs?: number
+  /** Set from each envelope, for the request in it. */
+  readonly sentAfter?: RequestContext['sentAfter']
+}
+
+/** A connection's latest response to a request of a transaction, or else its opening. */
+export interface LastExchange {
+  /** The monotonic times of the connection's opening, and of this exchange. */
+  readonly openedMs: number
+  readonly atMs: number
+  readonly clusterMs: number
+  /** The transactional id, if the exchange added to a transaction. */
+  readonly openId: string | null
 }
 
 export interface RequestContext {
@@ -71,6 +86,9 @@ export interface RequestContext {
   readonly endOfWait?: AbortSignal
   /** The time that the handler worked after it first yielded. Only set while quotas are enforced. */
   readonly laterWork?: { ms: number } | undefined
+  /** As it was when the request arrived. Only for a client of a cluster (`relay/late-requests.ts`). */
+  readonly lastExchange?: LastExchange | undefined
+  readonly sentAfter?: Requester['sentAfter']
   readonly deps: BrokerDeps
 }
 

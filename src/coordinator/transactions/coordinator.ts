@@ -24,6 +24,7 @@ import { CoordinatorStateLog } from '../state/state-log.ts'
 import { rewriteBytesWithinBudget, StateMemory } from '../state/state-memory.ts'
 import { type Refusal, StateTopicManager } from '../state/topic-manager.ts'
 import type { TransactionResult } from './events.ts'
+import { type IsLate, lateAdd, lateEnd, type Requester } from './late-requests.ts'
 import { MarkerSender } from './marker-sender.ts'
 import type { MarkerWriter } from './marker-writer.ts'
 import {
@@ -84,6 +85,12 @@ export interface TransactionBounds {
   /** The maximum number of waiting requests. Further requests are refused. */
   readonly waitingMax: number
   readonly expiryCheckMs: number
+}
+
+interface TellOptions {
+  readonly makesTopic?: boolean
+  readonly requester: Requester | null
+  readonly isLate?: IsLate | undefined
 }
 
 const boundsDefault: TransactionBounds = {
@@ -173,9 +180,9 @@ export class TransactionCoordinator implements AsyncDisposable {
    * Handles InitProducerId: assigns a producer id and epoch, and fences earlier producers with the same transactional
    * id.
    */
-  async init(init: InitRequest): Promise<InitResult> {
+  async init(init: InitRequest, requester: Requester | null = null): Promise<InitResult> {
     const { transactionalId } = init
-    const answer = await this.#tell(transactionalId, true, (request, freshId) => ({
+    const answer = await this.#tell(transactionalId, { makesTopic: true, requester }, (request, freshId) => ({
       do: 'init',
       request,
       init,
@@ -188,15 +195,21 @@ export class TransactionCoordinator implements AsyncDisposable {
    * Adds partitions to a transaction, which starts with its first partition. With `verifyOnly`, only checks that they
    * belong to it.
    */
-  async addPartitions(add: AddPartitionsRequest): Promise<AddPartitionsResult> {
-    const answer = await this.#tell(add.transactionalId, false, request => ({ do: 'add', request, add }))
+  async addPartitions(add: AddPartitionsRequest, requester: Requester | null = null): Promise<AddPartitionsResult> {
+    const isLate = add.verifyOnly || add.version === 2 ? undefined : lateAdd(add, requester)
+    const answer = await this.#tell(add.transactionalId, { requester, isLate }, request => ({
+      do: 'add',
+      request,
+      add,
+    }))
     return typeof answer === 'string' ? { errors: add.partitions.map(() => answer) } : (answer as AddPartitionsResult)
   }
 
   /** Handles EndTxn. Resolves when the decision is durable, without waiting for the markers. */
-  async end(end: EndRequest): Promise<EndResult> {
+  async end(end: EndRequest, requester: Requester | null = null): Promise<EndResult> {
     const { transactionalId } = end
-    const answer = await this.#tell(transactionalId, false, (request, freshId) => ({
+    const isLate = end.raisesEpoch ? undefined : lateEnd(end, requester)
+    const answer = await this.#tell(transactionalId, { requester, isLate }, (request, freshId) => ({
       do: 'end',
       request,
       end,
@@ -302,11 +315,11 @@ export class TransactionCoordinator implements AsyncDisposable {
 
   /**
    * Delivers a request to the transaction's core and returns the response. On CONCURRENT_TRANSACTIONS, waits and
-   * retries for up to `waitMsMax`.
+   * retries for up to `waitMsMax`, unless the client has gone. A request that may be late gets that error at once.
    */
   async #tell(
     transactionalId: string,
-    makesTopic: boolean,
+    { makesTopic = false, requester, isLate }: TellOptions,
     happening: (request: number, freshId: number | null) => UntimedTransactionEvent,
   ): Promise<TransactionResult | Refusal> {
     const { clock, producerIds } = this.#deps
@@ -319,10 +332,13 @@ export class TransactionCoordinator implements AsyncDisposable {
       const freshId = wantsFreshId(found.peek(transactionalId)) ? await producerIds.next() : null
       const shard = this.#topicManager.current(found)
       if (shard === null || typeof shard === 'string') return shard ?? 'COORDINATOR_NOT_AVAILABLE'
+      const { stored } = shard.peek(transactionalId)
+      if (stored !== null && isLate?.(stored, clock.nowMs()) === true) return 'CONCURRENT_TRANSACTIONS'
       const answer = await this.#requests.ask(request => shard.tell(transactionalId, happening(request, freshId)))
       const leftMs = endMs - clock.monotonicMs()
       if (!isConcurrent(answer) || leftMs <= 0) return answer
       await shard.untilAtRest(transactionalId, leftMs)
+      if (requester?.connection.signal.aborted === true) return answer
     }
   }
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
 import { answerTo } from '../../broker/testing/group-client.ts'
-import { errorIn, settle } from '../../broker/testing/test-broker.ts'
+import { type Asker, errorIn, settle } from '../../broker/testing/test-broker.ts'
 import { TestCluster, type TestNode } from '../../broker/testing/test-cluster.ts'
 import { TransactionClient } from '../../broker/testing/transaction-client.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
@@ -79,6 +79,37 @@ describe('the transaction coordinator', () => {
     all.clock.setTimer(5, () => data[0]!.release())
     assert.deepEqual(await first.end(next, false, 5), { ...next, producerEpoch: next.producerEpoch + 1 })
     assert.deepEqual(markers(), everywhere(true))
+  })
+
+  test('does not let a request that has waited act on the next transaction', async () => {
+    const { all, firstId, first, identity, data } = await scene()
+    const { ask } = all.node(firstId)
+    const of = { transactionalId: 'tx', ...identity }
+    const add = (from: Asker) => ask(apis.addOffsetsToTxn, 3, { ...of, groupId: 'g' }, from)
+    assert.equal(errorIn(await answerTo(all.node(firstId), add({}))), 'NONE')
+    await first.end(identity, true)
+    await all.clock.run(100)
+    // The abort arrives while the first add of the next transaction is being written.
+    const log = all.cluster.partition(transactionTopicName, partition)
+    log.hold()
+    const adding = add({})
+    await settle()
+    const aborting = ask(apis.endTxn, 3, { ...of, committed: false }, {})
+    await settle()
+    log.release()
+    assert.deepEqual([errorIn(await adding), errorIn(await aborting)], ['NONE', 'CONCURRENT_TRANSACTIONS'])
+    // An add waits for the markers, and its client goes away.
+    await first.add(identity, { t: [0] })
+    data[0]!.hold()
+    assert.equal((await first.end(identity, true)).error, 'NONE')
+    const closing = new AbortController()
+    const abandoned = add({ signal: closing.signal })
+    await settle()
+    closing.abort()
+    data[0]!.release()
+    assert.equal(errorIn(await answerTo(all.node(firstId), abandoned)), 'CONCURRENT_TRANSACTIONS')
+    assert.equal((await first.describe()).transactionState, 'CompleteCommit')
+    await all.close()
   })
 
   test('is found through every node, and the other nodes return NOT_COORDINATOR', async () => {

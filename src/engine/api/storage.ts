@@ -53,6 +53,8 @@ export interface Storage {
    * on a standalone broker.
    */
   readonly isLeased: boolean
+  /** The time since this node's lease expired. 0 while it has one, and before its first. */
+  readonly leaselessMs: number
   /**
    * Whether this node seems partitioned from the cluster: its lease expired longer ago than an election or a short
    * overload explains.

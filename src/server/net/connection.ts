@@ -104,6 +104,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   readonly advertised: Address
   readonly remote: Address
   readonly clientHost: string
+  readonly openedMs: number
   readonly #socket: Socket
   readonly #host: ConnectionHost<F>
   #state: 'open' | 'draining' | 'closing' | 'closed' = 'open'
@@ -146,7 +147,6 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
 
   #hasEnded = false
   #hadRequest = false
-  readonly #beganMs: number
   readonly #untaken: UnsentBytes
   /** When bytes were last sent or received. */
   #lastActivityMs: number
@@ -171,10 +171,10 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#untaken = new UnsentBytes(socket)
     this.#frames = host.framing(new AuthDependentFrameLimits(this, host.limits, host.budget))
     this.#outbox = new ResponseOutbox(socket, giveBack)
-    this.#beganMs = clock.monotonicMs()
-    this.#lastActivityMs = this.#beganMs
-    this.#lastArrivalMs = this.#beganMs
-    this.#frameBeganMs = this.#beganMs
+    this.openedMs = clock.monotonicMs()
+    this.#lastActivityMs = this.openedMs
+    this.#lastArrivalMs = this.openedMs
+    this.#frameBeganMs = this.openedMs
     socket.on('data', chunk => this.#onData(chunk))
     socket.on('drain', () => this.#onDrain())
     socket.on('end', () => this.#onEnd())
@@ -217,7 +217,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     // Defer the check, so that bytes that arrived while this process was stalled are read first.
     if (this.#standsStill(nowMs)) setImmediate(() => this.#endStalled())
     const { idleMsMax, loginMsMax } = this.#host.limits
-    const isLate = this.isUnauthenticated && nowMs - this.#beganMs >= loginMsMax
+    const isLate = this.isUnauthenticated && nowMs - this.openedMs >= loginMsMax
     const why = isLate ? 'it did not authenticate in time' : this.isFrameArriving ? this.#frameLate(nowMs) : null
     const over = this.#host.service.whyOver?.(this) ?? null
     if (why !== null) this.#refuse({ kind: 'too slow', why })

@@ -4,6 +4,6 @@ import { runUntil } from './testing/seeds.ts'
 
 for (const scenario of forwardingScenarios) {
   test(`${scenario.name}: ${scenario.title}`, async () => {
-    await runUntil(scenario, ['batches forwarded'])
+    await runUntil(scenario, [scenario.name.includes('late') ? 'requests delivered late' : 'batches forwarded'])
   })
 }

@@ -6,6 +6,7 @@
 import type { AssembledBroker } from '../../assembly/broker.ts'
 import type { Prng } from '../../base/prng.ts'
 import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
+import type { ConnectionContext } from '../../broker/request/context.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { copyIn } from '../../node/links.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
@@ -71,11 +72,22 @@ export class KafkaClient {
     // Occasionally makes the next request rediscover the coordinator, as it would after an error.
     if (this.#latency.chance(0.2)) this.#known.delete(name)
     try {
-      return await this.call(known, api, version, body)
+      return await this.callCoordinator(name, known, api, version, body)
     } catch (error) {
       this.#known.delete(name)
       throw error
     }
+  }
+
+  /** `_owner` names the group or transactional id. */
+  protected callCoordinator<A extends Api>(
+    _owner: string,
+    node: number,
+    api: A,
+    version: number,
+    body: Draft<A['request']>,
+  ) {
+    return this.call(node, api, version, body)
   }
 
   async #findCoordinator(keyType: number, key: string): Promise<number> {
@@ -113,15 +125,25 @@ export class KafkaClient {
   }
 
   call<A extends Api>(node: number, api: A, version: number, body: Draft<A['request']>): Promise<Body<A['response']>> {
-    return this.visit(node, api.name, async (broker, incarnation) => {
-      const whole = encodeRequest(api, version, { correlationId: ++this.#correlation, clientId: 'simulated' }, body)
-      const frame = copyIn(this.cluster.memory, sliceRope(whole, frameLengthBytes, whole.length))
-      const answer = await broker.handle(frame, connectionFor(incarnation.connection, api))
-      if (answer === null) return new Promise<never>(() => {})
-      const decoded = decodeResponse(api, version, copyOf(answer)).body
-      answer.release?.()
-      return decoded
-    })
+    return this.visit(node, api.name, (broker, { connection }) =>
+      this.exchange(broker, connectionFor(connection, api), api, version, body),
+    )
+  }
+
+  protected async exchange<A extends Api>(
+    broker: AssembledBroker,
+    connection: ConnectionContext,
+    api: A,
+    version: number,
+    body: Draft<A['request']>,
+  ): Promise<Body<A['response']>> {
+    const whole = encodeRequest(api, version, { correlationId: ++this.#correlation, clientId: 'simulated' }, body)
+    const frame = copyIn(this.cluster.memory, sliceRope(whole, frameLengthBytes, whole.length))
+    const answer = await broker.handle(frame, connection)
+    if (answer === null) return new Promise<never>(() => {})
+    const decoded = decodeResponse(api, version, copyOf(answer)).body
+    answer.release?.()
+    return decoded
   }
 
   /**
@@ -148,7 +170,7 @@ export class KafkaClient {
           error => {
             // A node that is shutting down gracefully closes the connection, so only errors of a serving node are
             // anomalies.
-            if (isCutOff(error)) reject(noAnswer)
+            if (error === noAnswer || isCutOff(error)) reject(noAnswer)
             else if (incarnation.isServing)
               this.cluster.broken('request failed', `${what} at node ${node}: ${formatError(error)}`)
           },

@@ -12,6 +12,7 @@ import { startClients } from '../transactions/clients.ts'
 import type { ProducerIdentity, ProducerIdResponse, Server, TransactionEnv } from '../transactions/env.ts'
 import { inputTopic, outputTopic, TransactionWorkload } from '../transactions/workload.ts'
 import type { Feature, NodesCluster } from './cluster.ts'
+import { ConnectedClient } from './connected-client.ts'
 import { answerMs, groupKeys, KafkaClient, noAnswer, transactionKeys } from './kafka-client.ts'
 import { drawTopicConfigs } from './topics.ts'
 
@@ -28,7 +29,9 @@ export class Transactions implements Feature {
     this.#cluster = cluster
     const { prng } = cluster
     const { hasEverything = false, transactionTimeoutMs } = cluster.plan.wishes
-    const ground = groundAt(cluster, () => this.#isStopping || cluster.isBroken)
+    // kafkajs must get no error in planned moves, although its connections are older than the moves.
+    const client = cluster.plan.wishes.isCalm === true ? new ConnectedClient(cluster, null) : new KafkaClient(cluster)
+    const ground = groundAt(cluster, client, () => this.#isStopping || cluster.isBroken)
     const clientMix = hasEverything
       ? { producers: 2, loops: prng.between(0, 2), teams: 0, readers: 2, transactionsMax: 100, pauseMs: 250 }
       : {
@@ -83,9 +86,9 @@ export class Transactions implements Feature {
   }
 }
 
-function groundAt(cluster: NodesCluster, isStopping: () => boolean): TransactionEnv {
+export function groundAt(cluster: NodesCluster, client: KafkaClient, isStopping: () => boolean): TransactionEnv {
   const { scheduler } = cluster
-  const server = new KafkaServer(new KafkaClient(cluster))
+  const server = new KafkaServer(client)
   return {
     get isStopping() {
       return isStopping()

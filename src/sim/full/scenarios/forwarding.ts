@@ -6,6 +6,7 @@ import type { NodeId } from '../../../base/ids.ts'
 import { anyFault } from '../faults.ts'
 import { disklessTopic, type Load, replicatedTopic } from '../relay/traffic.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
+import { lateRequests } from './late-requests.ts'
 import { breakConnection, rotatingTopic, withRelayTraffic } from './zones.ts'
 
 const movesPerRun = 100
@@ -101,6 +102,7 @@ function troubles(run: NodesRun): Promise<void> {
 }
 
 const common = { isUnhurried: true, storeShare: 0.3, fiveShare: 0.3 }
+const late = { isUnhurried: true, hasOwnClients: true, rollsOften: true, fiveShare: 0.2, run: lateRequests }
 
 export const forwardingScenarios: readonly NodesScenario[] = [
   {
@@ -127,5 +129,16 @@ export const forwardingScenarios: readonly NodesScenario[] = [
     hasOneAddress: true,
     transactionTimeoutMs: 4000,
     run: troubles,
+  },
+  {
+    ...late,
+    name: 'nodes-late-requests',
+    title: 'requests on abandoned connections reach former coordinators up to minutes late, and change nothing',
+  },
+  {
+    ...late,
+    name: 'nodes-late-one-address',
+    title: 'requests on abandoned connections arrive up to minutes late behind one address, and change nothing',
+    hasOneAddress: true,
   },
 ]
