@@ -278,6 +278,24 @@ it('a link continues after the source has erased deleted records from the last c
   assert.deepEqual([w.reports, (await w.node.read()).slice(-2)], [[], ['b=b', 'c=c']])
 })
 
+it('a link continues after the target has erased trimmed records from the last copied batch', async () => {
+  await using w = await world({}, { erasure: { withinMs: 8000, isAskedFor: true }, retentionCheckMs: 250 })
+  const logs = w.source.create('t', 2) as [SourceLog, SourceLog]
+  for (const log of logs) log.write(['a', 'b'])
+  await w.copy(logs[0])
+  for (const partition of w.topic().partitions) await partition.deleteRecords(1 as Offset)
+  await w.node.wait(8000)
+  assert.equal(w.node.chain()[0]?.sealReason, 'compaction')
+  // The second partition's source has other records at the same offsets.
+  Object.assign(logs[1], { batches: [], end: 0 }).write(['x', 'y'])
+  for (const log of logs) log.write(['c'])
+  void w.copier().run()
+  await w.until('a report', () => w.reports.length > 0)
+  await w.node.wait(1000)
+  assert.deepEqual(await w.node.read(), ['b=b', 'c=c'], w.reports.join())
+  assert.match(w.reports.join('\n'), /^t-1 has stopped: diverged.*$/)
+})
+
 it('a link continues after the target has compacted its copy', async () => {
   await using w = await world({ 'log.cleaner.backoff.ms': '100' })
   const configs = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01', 'max.compaction.lag.ms': '1000' }

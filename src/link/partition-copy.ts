@@ -204,8 +204,8 @@ const bytesOf = (batches: readonly { readonly header: BatchHeader }[]) =>
 
 /**
  * Whether the source's first batch at the last offset of `copied` fits that batch. Compaction may remove a batch, or
- * some of its records, or set its delete horizon. Erasure may remove its records below `sourceStart`. Both keep the
- * batch's offsets and producer.
+ * some of its records, or set its delete horizon. Erasure may remove its trimmed records, in the source below
+ * `sourceStart`, or in the copy. Both keep the batch's offsets and producer, and erasure also its highest timestamp.
  */
 function isSameBatch(copied: BatchHeader, ofSource: BatchHeader, isCompacted: boolean, sourceStart: number): boolean {
   const hasSame = (...fields: readonly (keyof BatchHeader)[]) => fields.every(one => copied[one] === ofSource[one])
@@ -215,8 +215,10 @@ function isSameBatch(copied: BatchHeader, ofSource: BatchHeader, isCompacted: bo
   if (ofSource.leaderEpoch < 0 && (ofSource.attributes & codecMask) !== 0 && endOf(copied) === endOf(ofSource)) {
     if (hasSame('baseOffset') ? hasSame('recordCount', 'maxTimestamp') : isCompacted) return true
   }
+  const hasSamePlace = hasSame('baseOffset', 'lastOffsetDelta', 'producerId', 'producerEpoch', 'baseSequence')
+  if (hasSamePlace && hasSame('maxTimestamp') && copied.recordCount < ofSource.recordCount) return true
   if (!isCompacted && copied.baseOffset >= sourceStart) return false
   if (isCompacted && (ofSource.baseOffset >= endOf(copied) || isFiller(ofSource))) return true
   const isRewritten = !hasSame('recordCount') || ((copied.attributes | ofSource.attributes) & deleteHorizonBit) !== 0
-  return isRewritten && hasSame('baseOffset', 'lastOffsetDelta', 'producerId', 'producerEpoch', 'baseSequence')
+  return isRewritten && hasSamePlace
 }

@@ -1,6 +1,7 @@
 /** What the tests of links share. */
 import assert from 'node:assert/strict'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
+import type { EngineClusterOptions } from '../../broker/testing/engine-cluster.ts'
 import { errorIn } from '../../broker/testing/test-broker.ts'
 import { timedCluster } from '../../broker/testing/timed-cluster.ts'
 import { endOf } from '../../log/segments/scan.ts'
@@ -16,8 +17,12 @@ import { type Connection, RemoteCluster } from '../remote-cluster.ts'
 import { describeLinks } from '../target-links.ts'
 
 /** A source, and a node in virtual time that is to copy it. */
-export async function world(set: Record<string, string> = {}) {
-  const node = await timedCluster(1, { set: { 'offsets.topic.num.partitions': '1', ...set }, hostOf: () => 'target' })
+export async function world(set: Record<string, string> = {}, more: EngineClusterOptions = {}) {
+  const node = await timedCluster(1, {
+    set: { 'offsets.topic.num.partitions': '1', ...set },
+    hostOf: () => 'target',
+    ...more,
+  })
   const { time: clock, until } = node
   const member = () => node.cluster.node(1)
   const source = new ModelSource(clock)
