@@ -86,6 +86,11 @@ export interface ObjectStore {
    * recreated.
    */
   found?(): Promise<void>
+  /**
+   * Deletes what unfinished puts have written, if it has not changed for `ageMs`. A put that is still running then fails
+   * with `STORE_BUSY`. Absent if the store keeps nothing of an unfinished put.
+   */
+  removeDrafts?(ageMs: number): Promise<void>
   /** Why the credentials will stop working unless an operator acts, or null. */
   credentialsWarning?(): string | null
   /** Closes the connections to the store. */

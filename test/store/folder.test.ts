@@ -137,6 +137,35 @@ describe('a folder as an object store', () => {
     }
   })
 
+  it('fails a put whose draft is removed, so that its writer can retry', async () => {
+    await using folder = await tempDir()
+    const store = await open(folder.path)
+    const left = join(folder.path, '.unfinished')
+    let outcome: unknown = null
+    // A put may win the race against the removal.
+    for (let n = 0; outcome === null; n++) {
+      let isOver = false
+      const putting = put(store, 'a/b', String(n).repeat(1 << 20), false)
+        .then(
+          () => null,
+          error => error.code,
+        )
+        .finally(() => {
+          isOver = true
+        })
+      while (!isOver) await store.removeDrafts?.(-1)
+      outcome = await putting
+    }
+    assert.equal(outcome, 'STORE_BUSY')
+    assert.equal(await put(store, 'a/b', 'whole', false), 'stored')
+    assert.equal((await store.get('a/b', { last: 9 })).size, 5)
+    for (const name of ['old', 'young', 'from-the-future']) await writeFile(join(left, name), 'half')
+    await utimes(join(left, 'old'), 1, 1)
+    await utimes(join(left, 'from-the-future'), 2 ** 31 - 1, 2 ** 31 - 1)
+    await store.removeDrafts?.(3_600_000)
+    assert.deepEqual(await readdir(left), ['young'])
+  })
+
   it('lists no unfinished uploads, and deletes old ones that a killed process left', async () => {
     await using folder = await tempDir()
     await open(folder.path)

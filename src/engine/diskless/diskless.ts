@@ -298,6 +298,7 @@ export class DisklessService implements CacheWatcher {
     if (volume === null || !this.#isCaughtUp) return
     this.#run('the volume', () => volume.check())
     this.#run('the sweep of the volume', () => volume.sweep())
+    this.#run('the removal of drafts', () => volume.drafts.check())
   }
 
   #checkOwnJournal(): void {

@@ -10,6 +10,8 @@ import { isStoreError, type ObjectStore, pagesOf } from '../../io/object-store.t
 import type { MountedVolume, Volume } from '../../io/volume.ts'
 import { isSeal, parseJournalKey } from '../../objects/keys.ts'
 import { holdingBody } from '../../objects/upload-memory.ts'
+import type { TieringTask } from '../tiering/deps.ts'
+import { draftRemoval } from '../tiering/drafts.ts'
 import { type DisklessDeps, whenStored } from './deps.ts'
 
 /** A put that takes longer counts as failed. */
@@ -25,6 +27,7 @@ const trialBytes = 1 << 20
 export class JournalVolume {
   /** Why the journal cannot be on the volume; null while it can. */
   problem: string | null = null
+  readonly drafts: TieringTask
   readonly #deps: DisklessDeps
   readonly #volume: Volume
   readonly #onChange: () => void
@@ -41,6 +44,7 @@ export class JournalVolume {
     this.#deps = deps
     this.#volume = volume
     this.#onChange = onChange
+    this.drafts = draftRemoval(deps, () => this.#mounted?.store)
   }
 
   /** The mounted volume, or null unless it accepts writes. */
@@ -123,6 +127,7 @@ export class JournalVolume {
       get: (...request) => lifetime.within(() => store.get(...request)),
       list: (...request) => lifetime.within(() => store.list(...request)),
       remove: keys => lifetime.within(() => store.remove(keys)),
+      removeDrafts: async ageMs => store.removeDrafts?.(ageMs),
       close: () => Promise.resolve(),
     }
   }

@@ -29,6 +29,7 @@ import type { TableStore } from '../api/table-store.ts'
 import { ObjectCleaner } from './cleaner.ts'
 import type { TieringDeps, TieringTask } from './deps.ts'
 import { TieringDisablement } from './disablement.ts'
+import { draftRemoval } from './drafts.ts'
 import { LocalRetention } from './local-retention.ts'
 import { MetadataSnapshots, type MetadataSnapshotsDeps } from './metadata-snapshots.ts'
 import { MissingObjectDetector } from './missing-objects.ts'
@@ -144,6 +145,7 @@ export class Tiering {
       this.relayObjects,
       scrubber,
     ]
+    if (store.removeDrafts !== undefined) this.addTask(draftRemoval(this.deps, () => store))
   }
 
   /** Must be called before `start`. */

@@ -24,7 +24,7 @@ import { checkKey, listedMax, removedMax } from './keys.ts'
 import { type TimeLimits, withinTime } from './time-limit.ts'
 
 const unfinished = '.unfinished'
-/** Temporary files older than this were left by a killed process. No put takes so long. */
+/** Temporary files of this age are deleted when the store is opened. A broker deletes them sooner. */
 const leftoverMsMin = 24 * 3_600_000
 const folderIsGone = 'the folder is gone'
 
@@ -45,7 +45,7 @@ export class FolderStore implements ObjectStore {
   static async open(path: string, clock: Clock, limits: TimeLimits): Promise<FolderStore> {
     const store = new FolderStore(resolve(path), clock, limits)
     await store.#try(0, 'opening it', async () => {
-      if (await store.#isThere()) await store.#removeLeftovers()
+      if (await store.#isThere()) await store.#removeDrafts(leftoverMsMin).catch(() => undefined)
     })
     return store
   }
@@ -239,13 +239,25 @@ export class FolderStore implements ObjectStore {
 
   async close(): Promise<void> {}
 
-  async #removeLeftovers(): Promise<void> {
+  removeDrafts(ageMs: number): Promise<void> {
+    return this.#try(0, 'removing unfinished objects', () => this.#removeDrafts(ageMs))
+  }
+
+  /** Tries every draft before it reports a failure. The folder itself stays, because it shows that the store is there. */
+  async #removeDrafts(ageMs: number): Promise<void> {
     const folder = join(this.#root, unfinished)
+    let failure: unknown
     for (const name of await readdir(folder)) {
       const path = join(folder, name)
-      const { mtimeMs } = await stat(path).catch(() => ({ mtimeMs: Number.POSITIVE_INFINITY }))
-      if (this.#clock.nowMs() - mtimeMs > leftoverMsMin) await unlink(path).catch(() => undefined)
+      try {
+        const found = await stat(path)
+        // A time in the future comes from a wrong clock, and must not keep the file.
+        if (found.isFile() && Math.abs(this.#clock.nowMs() - found.mtimeMs) > ageMs) await unlink(path)
+      } catch (error) {
+        if (!isMissing(error)) failure = error
+      }
     }
+    if (failure !== undefined) throw failure
   }
 
   /**
@@ -274,7 +286,7 @@ export class FolderStore implements ObjectStore {
       if (!(await this.#isThere().catch(() => false))) return { code: 'STORE_UNFIT', why: folderIsGone }
       if (ifMissing === 'STORE_MISSING') return { code: ifMissing, why: 'no such object' }
       if (system === 'ENOTDIR') return { code: 'STORE_UNFIT', why }
-      return { code: ifMissing, why: 'a folder was created or removed meanwhile' }
+      return { code: ifMissing, why: 'a folder or an unfinished object was created or removed meanwhile' }
     }
     if (system === 'EACCES' || system === 'EPERM' || system === 'EROFS') return { code: 'STORE_DENIED', why }
     const isUnfit = system === 'EEXIST' || system === 'EISDIR' || system === 'ENAMETOOLONG' || system === 'ENOTSUP'
