@@ -48,6 +48,10 @@ test('wipe() is refused on a broker that is not stateless, because it would lose
 test('a stateless cluster with the option `journalStore` keeps its records when all disks are wiped', async () => {
   await using dir = await tempDir()
   await assert.rejects(startCluster({ journalStore: dir.path }), { code: 'CONFIG', message: /needs stateless/ })
+  await assert.rejects(
+    startBroker({ stateless: true, journalStore: 's3://bucket' }).then(one => one.close()),
+    { code: 'CONFIG', message: /an address/ },
+  )
   await using cluster = await startCluster({ stateless: true, journalStore: dir.path })
   await cluster.createTopic('orders')
   await cluster.broker(1).produce('orders', { value: 'one' })

@@ -14,7 +14,7 @@ import { liesIn, storeText } from '../platform/store/location.ts'
 import { openStore } from '../platform/store/open.ts'
 import { NativeAddOns } from './add-ons.ts'
 import { labelDisk } from './data-dir/disks.ts'
-import { checkJournalStore } from './data-dir/journal-store.ts'
+import { checkJournalStore, checkJournalStoreName } from './data-dir/journal-store.ts'
 import { settleNodeId } from './data-dir/own-identity.ts'
 import { settleStore } from './data-dir/restore.ts'
 import { takeDataDir } from './data-dir/take-data-dir.ts'
@@ -27,9 +27,9 @@ import type { Startup } from './startup.ts'
  * if this server uses none.
  */
 export async function lockDataDir({ settings, host, log, opened }: Startup): Promise<NativeAddOns | null> {
-  if (host.disk !== null) return null
-  const misplaced = checkJournalStore(settings)
+  const misplaced = host.disk === null ? checkJournalStore(settings) : checkJournalStoreName(settings.journalStore)
   if (misplaced !== null) log.warn({ component: 'store' }, misplaced)
+  if (host.disk !== null) return null
   const { dataDir, acceptDataLoss, restore, shards, disks, journalDir } = settings
   const disk = disks === undefined ? null : { index: disks.indexOf(dataDir), count: disks.length }
   const warn = (message: string) => log.warn({ component: 'storage' }, message)

@@ -1,7 +1,7 @@
 /** Real processes with `--journal-store`, and folders as their volume and their store. */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, rename, rm } from 'node:fs/promises'
+import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Cli } from '../support/cli.ts'
@@ -64,10 +64,28 @@ describe('--journal-store', () => {
     assert.equal(await third.cli.text(['consume', 'orders', '-n', '2']), 'one\ntwo\n')
   })
 
+  it('loses the half-written objects that a kill left, as the store does, by the deadline of erasure', async () => {
+    await using at = await site()
+    const set = ['tidelog.erase.within.ms=4000', 'remote.log.manager.task.interval.ms=200'].flatMap(one => [
+      '--set',
+      one,
+    ])
+    const { node, cli } = await at.start('--journal-store', at.pathOf('volume'), ...set)
+    await node.logs(/is the new volume/, waitMs)
+    const [id] = await readdir(at.pathOf('volume/journals'))
+    const folders = ['store', `volume/journals/${id}`].map(name => at.pathOf(`${name}/.unfinished`))
+    for (const folder of folders) await writeFile(join(folder, 'left'), 'half')
+    for (const folder of folders)
+      await eventually(15_000, `${folder} has no draft`, async () => !(await readdir(folder)).includes('left'))
+    await cli.text(['topic', 'create', 'orders'])
+    await cli.text(['produce', 'orders'], 'one\n')
+  })
+
   it('is refused if it is inside the data directory, or if `--store` is missing', async () => {
     await using at = await site()
     for (const [flags, sentence] of [
       [['--store', at.pathOf('store'), '--journal-store', at.pathOf('data/volume')], /is inside the data directory/],
+      [['--store', at.pathOf('store'), '--journal-store', 'nfs.example.test:/export'], /looks like an address/],
       [['--journal-store', at.pathOf('volume')], /journal-store needs the store/],
     ] as const) {
       const node = at.spawn(...flags)

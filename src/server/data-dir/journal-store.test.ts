@@ -3,6 +3,8 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { tempDir } from '../../../test/support/temp-dir.ts'
+import { nodeClock } from '../../platform/clock.ts'
+import { FolderJournalVolume } from '../../platform/store/volume.ts'
 import { checkJournalStore } from './journal-store.ts'
 
 test('the folder of the journal store may not overlap a data directory or the object store, even through symlinks', async () => {
@@ -27,4 +29,29 @@ test('the folder of the journal store may not overlap a data directory or the ob
   assert.throws(() => check('file/a'), /is not a folder/)
   assert.throws(() => check('circle'), /leads to itself/)
   assert.match(check('data-2') ?? '', /is on the file system of the data directory/)
+})
+
+test('an address is refused as the journal store, unless a folder of that name already has a journal', async () => {
+  await using dir = await tempDir()
+  await using back = new AsyncDisposableStack()
+  back.adopt(process.cwd(), process.chdir)
+  process.chdir(dir.path)
+  const check = (journalStore: string) => checkJournalStore({ journalStore, dataDir: 'data', store: null })
+  const addresses = [
+    's3://key:secret@bucket',
+    'nfs://host/a',
+    'host:/a',
+    '10.0.0.5:/a',
+    '[::1]:/a',
+    '"/mnt/a"',
+    '$VOLUME',
+  ]
+  for (const text of [...addresses, ' host:/a', 'AccountKey=secret', 'arn:aws:s3:::bucket'])
+    assert.throws(() => check(text), { code: 'CONFIG', message: /^(?!.*secret).*looks like an address/ }, text)
+  for (const text of ['volume', 'volumes/a:b', './host:/a']) assert.doesNotMatch(check(text) ?? '', /an address/)
+  if (process.platform === 'win32') return
+  mkdirSync('host:/a/journals', { recursive: true })
+  assert.throws(() => check('host:/a'), /looks like an address/)
+  await new FolderJournalVolume('host:/a', nodeClock).open('1'.repeat(32))
+  assert.match(check('host:/a') ?? '', /is a folder on this machine.*It has a journal/)
 })

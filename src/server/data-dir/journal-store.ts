@@ -5,6 +5,7 @@
 import { accessSync, constants, existsSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join, parse, resolve, sep } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
+import { holdsStore, whyNotFolder } from '../../platform/store/mistaken-folder.ts'
 import type { Settings } from '../settings/types.ts'
 
 type Folders = Pick<Settings, 'dataDir' | 'journalStore' | 'journalDir' | 'disks' | 'store'>
@@ -17,6 +18,7 @@ const linksMax = 40
  */
 export function checkJournalStore({ journalStore, dataDir, disks = [], journalDir, store }: Folders): string | null {
   if (journalStore === undefined) return null
+  const mistaken = checkJournalStoreName(journalStore)
   const refusal = (why: string) => new TidelogError('CONFIG', `--journal-store ${resolve(journalStore)} ${why}`)
   const folder = realPath(journalStore)
   const others = [
@@ -39,9 +41,22 @@ export function checkJournalStore({ journalStore, dataDir, disks = [], journalDi
   } catch (error) {
     throw refusal(`cannot be used: ${(error as Error).message}`)
   }
+  if (mistaken !== null) return mistaken
   const local = [nearestExisting(realPath(dataDir)), parse(folder).root]
   if (local.every(path => statSync(path).dev !== statSync(existing).dev)) return null
   return `--journal-store ${resolve(journalStore)} is on the file system of the data directory or of the root folder; if it does not outlive this machine, acknowledged records are lost with it`
+}
+
+/**
+ * Throws `CONFIG` for a URL, an NFS address or the like, which would become a local folder. Returns a warning if an
+ * earlier release has put a journal there. The text may hold a secret, so no message quotes it.
+ */
+export function checkJournalStoreName(journalStore: string | undefined): string | null {
+  if (journalStore === undefined || whyNotFolder(journalStore.trim()) === null) return null
+  const advice = 'mount the volume and give its mount point, or begin a folder with ./'
+  if (!holdsStore(join(journalStore, 'journals')))
+    throw new TidelogError('CONFIG', `--journal-store must be a folder, and looks like an address: ${advice}`)
+  return `--journal-store is a folder on this machine, although it looks like an address, so acknowledged records are lost with the machine. It has a journal: first stop the node gracefully, which uploads that. Then ${advice}`
 }
 
 const isWithin = (path: string, folder: string) => join(path, sep).startsWith(join(folder, sep))

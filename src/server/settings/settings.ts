@@ -240,7 +240,7 @@ function interpret(
     restore: read('restore', parseRestore) ?? false,
     takeOver: read('take-over', parseSwitch),
     ...(find('rolled-back') && { rolledBack: read('rolled-back', parseRollbackName) }),
-    ...(find('journal-store') && { journalStore: read('journal-store', parseVolume) }),
+    ...(find('journal-store') && { journalStore: read('journal-store', parsePath) }),
     ...(read('stateless', parseSwitch) === true && { isStateless: true }),
     logLevel: read('log-level', oneOf(logLevels)),
   }
@@ -393,9 +393,6 @@ class InvalidSetting {
 }
 
 const parsePath = (text: string) => (text.trim() === '' ? new InvalidSetting('is not a folder') : text)
-
-const parseVolume = (text: string) =>
-  /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? new InvalidSetting('must be a folder') : parsePath(text)
 
 function parseHost(text: string): string | InvalidSetting {
   const host = text.startsWith('[') && text.endsWith(']') ? text.slice(1, -1) : text
