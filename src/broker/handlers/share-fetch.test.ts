@@ -6,7 +6,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import type { ShareFetchRequest, shareFetchResponse } from '../../wire/messages/share-fetch.ts'
-import { groupId, numbered, QueueWorld, type WorldOptions, watched } from '../queues/testing/queue-world.ts'
+import { groupId, numbered, QueueWorld, topic, type WorldOptions, watched } from '../queues/testing/queue-world.ts'
 import { type Asker, clientOf, errorIn } from '../testing/test-broker.ts'
 
 type Range = [first: number, last: number, ...types: number[]]
@@ -413,6 +413,51 @@ describe('a partition that is added to a topic', () => {
       assert.equal(await new Consumer(world, 'bob').fetch({ 1: [], 2: [] }), '1:, 2: 0-3#1')
     })
   }
+
+  /** A member joins while the topic has two partitions, and does not fetch. Then the topic gets a third. */
+  async function grownAfterJoin() {
+    const world = await QueueWorld.start({ partitions: 2 })
+    await heartbeat(world, 0)
+    await world.until(world.cluster.node(1).createPartitions(world.partition().topicId, 3))
+    for (const index of [1, 2]) await world.add(numbered(7), index)
+    return world
+  }
+
+  async function heartbeat(world: QueueWorld, memberEpoch: number) {
+    const client = clientOf(world.broker())
+    await world.until(client.ask(apis.findCoordinator, 3, { key: groupId, keyType: 0 }))
+    const request = { groupId, memberId: 'ada', memberEpoch, subscribedTopicNames: [topic] }
+    assert.equal(errorIn(await world.until(client.ask(apis.shareGroupHeartbeat, 1, request))), 'NONE')
+  }
+
+  for (const [when, meanwhile] of [
+    ['at once', async () => {}],
+    [
+      'after the member got it and the node restarted',
+      (world: QueueWorld) => heartbeat(world, 0).then(() => world.restart()),
+    ],
+    ['after the member has left', (world: QueueWorld) => heartbeat(world, -1).then(() => heartbeat(world, 0))],
+  ] as const) {
+    test(`between a join and the first fetch is read from its beginning ${when}`, async () => {
+      await using world = await grownAfterJoin()
+      await meanwhile(world)
+      assert.equal(await new Consumer(world, 'ada').fetch({ 1: [], 2: [] }), '1:, 2: 0-6#1')
+    })
+  }
+
+  test("follows the config again once the group's offsets are deleted", async () => {
+    await using world = await grownAfterJoin()
+    assert.equal(await new Consumer(world, 'ada').fetch({ 0: [] }), '0:')
+    await heartbeat(world, -1)
+    const request = { groupId, topics: [{ topicName: topic }] }
+    assert.equal(
+      errorIn(await world.until(clientOf(world.broker()).ask(apis.deleteShareGroupOffsets, 0, request))),
+      'NONE',
+    )
+    await world.restart()
+    await heartbeat(world, 0)
+    assert.equal(await new Consumer(world, 'bob').fetch({ 2: [] }), '2:')
+  })
 
   test('follows share.auto.offset.reset in a share group that is created later', async () => {
     await using world = await grown(async () => {})

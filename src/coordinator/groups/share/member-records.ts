@@ -41,7 +41,11 @@ export const shareTables = {
     clientHost: string,
     subscribedTopicNames: array(string),
   }),
-  epoch: recordTable(11, 'ShareGroupMetadata', groupKey, { epoch: int32, metadataHash: int64Saturating }),
+  epoch: recordTable(11, 'ShareGroupMetadata', groupKey, {
+    epoch: int32,
+    metadataHash: int64Saturating,
+    unreadTopics: tagged(20_000, 0, array(struct({ topicId: uuid, partitions: int32 })), []),
+  }),
   targetEpoch: recordTable(12, 'ShareGroupTargetAssignmentMetadata', groupKey, {
     assignmentEpoch: int32,
     assignmentTimestamp: tagged(0, 0, int64, 0),
@@ -61,12 +65,25 @@ export const shareTables = {
  */
 const stable = 0
 
-export function encodeMemberRecord(groupId: string, record: CoreRecord<ShareDetails>): KindRecord {
+/** How many partitions each topic had when the group first subscribed to it. */
+export type PartitionCounts = ReadonlyMap<TopicId, number>
+
+/** The group's epoch record also stores `unread`. */
+export function encodeMemberRecord(
+  groupId: string,
+  record: CoreRecord<ShareDetails>,
+  unread?: PartitionCounts,
+): KindRecord {
   const { member, epoch, targetEpoch, target, current } = shareTables
   switch (record.of) {
     case 'epoch': {
       const { value } = record
-      return encodeRecord(epoch, { groupId }, value && { epoch: value.epoch, metadataHash: value.inputHash })
+      const unreadTopics = Array.from(unread ?? [], ([topicId, partitions]) => ({ topicId, partitions }))
+      return encodeRecord(
+        epoch,
+        { groupId },
+        value && { epoch: value.epoch, metadataHash: value.inputHash, unreadTopics },
+      )
     }
     case 'targetEpoch': {
       const { value } = record
@@ -132,6 +149,12 @@ export function decodeMemberRecord(record: KindRecord & { readonly value: Buffer
     default:
       throw new ProtocolError(`a record of type ${type} is not a share group's`)
   }
+}
+
+/** Decodes the partition counts in the value of a group's epoch record. */
+export function unreadTopicsIn(value: Buffer): Map<TopicId, number> {
+  const { unreadTopics } = decodeValue(shareTables.epoch, value)
+  return new Map(unreadTopics.map(({ topicId, partitions }) => [topicId as TopicId, partitions]))
 }
 
 /** Converts an assignment to the list form that records and responses use. */

@@ -13,13 +13,24 @@ import type { Assignment, HeldAssignment } from '../heartbeat/assignment.ts'
 import type { CoreRecord, GroupView, Heartbeat, HeartbeatSettings, Protocol } from '../heartbeat/protocol.ts'
 import { encodeConsumerAssignment } from '../model/assignment.ts'
 import type { KindRecord } from '../model/group-record.ts'
-import { decodeMemberRecord, encodeMemberRecord, listOf, type ShareDetails } from './member-records.ts'
+import {
+  decodeMemberRecord,
+  encodeMemberRecord,
+  listOf,
+  type ShareDetails,
+  shareTables,
+  unreadTopicsIn,
+} from './member-records.ts'
 
 export type Topics = Pick<Storage, 'topics' | 'topicByName' | 'topicById'>
 export type DescribedMember = NonNullable<ShareGroupDescribeResponse['groups'][number]['members']>[number]
 
 /** Kafka's name of the only assignor. */
 export const assignorName = 'simple'
+
+/** Keeps the epoch record below 100 KB. The partitions of further topics are counted at their first fetch. */
+const unreadTopicsMax = 4096
+const unreadTopicBytes = 100
 
 export class ShareProtocol implements Protocol<ShareDetails> {
   readonly type = 'share'
@@ -31,8 +42,20 @@ export class ShareProtocol implements Protocol<ShareDetails> {
   readonly #subscribers = new Map<string, number>()
   #hashed: { readonly list: readonly Topic[]; readonly hash: number } | null = null
   #hasNewMember = false
+  readonly #hasQueue: (topicId: TopicId) => boolean
+  /**
+   * The partition counts of topics at the group's first subscription, until a stored queue has taken the count over. As
+   * in Kafka, it is the join that decides which partitions are new, and not the first fetch.
+   */
+  #unread = new Map<TopicId, number>()
 
-  constructor(groupId: string, topics: Topics, settings: () => HeartbeatSettings) {
+  constructor(
+    groupId: string,
+    topics: Topics,
+    settings: () => HeartbeatSettings,
+    hasQueue: (topicId: TopicId) => boolean,
+  ) {
+    this.#hasQueue = hasQueue
     this.#groupId = groupId
     this.#topics = topics
     this.#settings = settings
@@ -44,6 +67,14 @@ export class ShareProtocol implements Protocol<ShareDetails> {
    */
   settings(): HeartbeatSettings {
     return this.#hasNewMember ? { ...this.#settings(), assignmentIntervalMs: 0 } : this.#settings()
+  }
+
+  get keptBytes(): number {
+    return this.#unread.size * unreadTopicBytes
+  }
+
+  partitionsAtJoin(topicId: TopicId): number | undefined {
+    return this.#unread.get(topicId)
   }
 
   subscribedTopics(): Iterable<string> {
@@ -95,10 +126,13 @@ export class ShareProtocol implements Protocol<ShareDetails> {
   }
 
   encode(record: CoreRecord<ShareDetails>): KindRecord {
-    return encodeMemberRecord(this.#groupId, record)
+    // The epoch record is written whenever a subscription or a subscribed topic changes, and when a member leaves.
+    if (record.of === 'epoch') this.#countUnread()
+    return encodeMemberRecord(this.#groupId, record, this.#unread)
   }
 
   decode(record: KindRecord & { readonly value: Buffer }): CoreRecord<ShareDetails> {
+    if (record.type === shareTables.epoch.type) this.#unread = unreadTopicsIn(record.value)
     return decodeMemberRecord(record)
   }
 
@@ -129,6 +163,17 @@ export class ShareProtocol implements Protocol<ShareDetails> {
       return { memberId, instanceId: null, clientId, clientHost, metadata: Buffer.alloc(0), assignment }
     })
     return { protocol: assignorName, members }
+  }
+
+  #countUnread(): void {
+    const unread = this.#unread
+    for (const id of unread.keys())
+      if (this.#hasQueue(id) || this.#topics.topicById(id) === undefined) unread.delete(id)
+    for (const name of this.#subscribers.keys()) {
+      const topic = this.#topics.topicByName(name)
+      if (topic === undefined || unread.has(topic.id) || this.#hasQueue(topic.id)) continue
+      if (unread.size < unreadTopicsMax) unread.set(topic.id, topic.partitions.length)
+    }
   }
 
   #existing(): Topic[] {

@@ -41,8 +41,12 @@ export class ShareGroup implements Membership {
 
   constructor(groupId: string, deps: KindDeps) {
     const settings = () => groupConfigOf(deps, groupId).share
-    this.queues = new ShareQueueStates(groupId, queueDeps(groupId, deps.storage))
-    this.members = new HeartbeatGroup(groupId, new ShareProtocol(groupId, deps.storage, settings))
+    const protocol = new ShareProtocol(groupId, deps.storage, settings, topicId => this.queues.hasQueueOf(topicId))
+    this.queues = new ShareQueueStates(groupId, {
+      ...queueDeps(groupId, deps.storage),
+      partitionsAtJoin: topicId => protocol.partitionsAtJoin(topicId),
+    })
+    this.members = new HeartbeatGroup(groupId, protocol)
   }
 
   get state(): GroupState {

@@ -50,6 +50,8 @@ export interface ShareQueueStatesDeps {
   readonly pieceBytesMax: () => number
   /** 0 if the topic was deleted. */
   readonly partitionCount: (topicId: TopicId) => number
+  /** How many partitions the topic had when a member first subscribed to it, if the group has not read it since. */
+  readonly partitionsAtJoin?: (topicId: TopicId) => number | undefined
   /** Whether the feature level allows `partitions` entries. Without them, the count is taken again at each load. */
   readonly storesCounts: () => boolean
   /** The partition's current leader epoch; -1 if the partition was deleted. */
@@ -95,9 +97,11 @@ interface Durable {
 
 /** A topic of which the group has queues. */
 interface ReadTopic {
-  /** How many partitions it had when the group began to read it. As in Kafka 4.4, later ones start at offset 0. */
+  /** How many partitions it had at the group's first join or fetch. As in Kafka 4.4, later ones start at offset 0. */
   partitions: number
   queues: number
+  /** Whether one of the queues has become durable. */
+  isStored: boolean
 }
 
 interface Slot extends QueueId {
@@ -156,6 +160,10 @@ export class ShareQueueStates {
 
   get isUnused(): boolean {
     return this.#starter === 'nobody'
+  }
+
+  hasQueueOf(topicId: TopicId): boolean {
+    return this.#topics.get(topicId)?.isStored === true
   }
 
   /** Whether `records` has all that is known, and is quick to encode and to load. */
@@ -341,6 +349,7 @@ export class ShareQueueStates {
         round: 0,
       }
       slot.restoredEnd = restoredEnd ?? null
+      slot.topic.isStored = true
     }
     const entry = assemble(slot.pieces, piece)
     if (entry?.type === 'partitions') slot.topic.partitions = decodeCount(entry.payload) ?? slot.topic.partitions
@@ -414,7 +423,8 @@ export class ShareQueueStates {
     // Once all the group's queues were deleted, forget which kind of client fetched first. The next client decides the
     // default isolation level again.
     if (this.#slots.size === 0) this.#starter = 'nobody'
-    const topic = this.#topics.get(id.topicId) ?? { partitions: this.#deps.partitionCount(id.topicId), queues: 0 }
+    const partitions = this.#deps.partitionsAtJoin?.(id.topicId) ?? this.#deps.partitionCount(id.topicId)
+    const topic = this.#topics.get(id.topicId) ?? { partitions, queues: 0, isStored: false }
     this.#topics.set(id.topicId, topic)
     topic.queues++
     const slot: Slot = {
