@@ -116,7 +116,10 @@ export class PartitionRetention {
   }
 
   #retainedFrom(rules: RetentionRules, nowMs: number): Offset {
-    return retainedFrom(this.#sealed(), this.#state.open?.bytes ?? 0, this.#state.logStartOffset, rules, nowMs)
+    const { open, highWatermark, logStartOffset } = this.#state
+    // Bytes that can still be lost must not make older segments expire. A sealed replica counts among the others.
+    const openBytes = open?.end === null ? open.lastingBytes(highWatermark) : 0
+    return retainedFrom(this.#sealed(), openBytes, logStartOffset, rules, nowMs)
   }
 
   /**

@@ -258,6 +258,12 @@ export class SegmentReplica {
     return Math.max(0, this.durableBytes - this.progress.flushedBytes)
   }
 
+  /** The size of the batches that neither a crash nor a failover can take back: those that are durable and committed. */
+  lastingBytes(highWatermark: Offset): number {
+    const [uncommitted] = highWatermark < this.durableEnd ? this.batches.from(highWatermark) : []
+    return Math.min(this.durableBytes, uncommitted?.position ?? this.bytes)
+  }
+
   /** How far the file is synced. The part beyond `progress` may still be truncated. */
   get held(): { readonly end: Offset; readonly bytes: Position } {
     const last = this.batches.lastHeld

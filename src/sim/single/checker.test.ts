@@ -266,6 +266,16 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     { retentionMs: 1000, retentionBytes: 10_000 },
   ],
   [
+    'early deletion',
+    'retention.bytes has counted a batch that was never stored',
+    story => {
+      const [a, b, c] = [story.batch(), story.batch(), story.batch()]
+      story.ok(a, 0).ok(b, 1).send(c)
+      story.drained([at(1, b)], { highWatermark: 2, logStartOffset: 1 })
+    },
+    { retentionBytes: 100 },
+  ],
+  [
     'false corruption',
     'a read of an intact log reports corruption',
     story => story.ok(story.batch(), 0).read(0, [], upTo(1), { error: 'CORRUPT_MESSAGE' }),

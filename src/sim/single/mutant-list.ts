@@ -234,6 +234,12 @@ export const mutants: readonly Mutant[] = [
     bug: edit('log/retention.ts', 'bytes - segment.bytes >= rules.retentionBytes', 'bytes >= rules.retentionBytes'),
   },
   {
+    name: 'counts bytes that a crash can still lose towards retention.bytes',
+    scenario: 'retention',
+    seedsMax: 60,
+    bug: edit('engine/partition/retention.ts', 'open.lastingBytes(highWatermark)', 'open.bytes'),
+  },
+  {
     name: 'lets a batch overtake one that is being validated',
     scenario: 'mixed',
     seedsMax: 600,

@@ -336,6 +336,20 @@ export class PartitionOracle {
     this.#checkAcknowledged(drained)
     this.#checkProducers(drained)
     this.#checkCopies(drained)
+    this.#checkRetained(drained)
+  }
+
+  /** Checks that a log which only `retention.bytes` has shortened still has that size, whatever a crash has lost. */
+  #checkRetained({ marks: { logStartOffset }, batches }: Drained): void {
+    const { retentionMs, retentionBytes } = this.#rules
+    const isDamaged = this.#around.isCorrupted || this.#around.damageReported || this.#missing !== null
+    if (retentionMs >= 0 || logStartOffset <= this.#trimmedBelow || isDamaged) return
+    const bytes = batches.reduce((sum, batch) => sum + batch.bytes, 0)
+    if (bytes < retentionBytes)
+      this.#report(
+        'early deletion',
+        `${bytes} bytes are left from ${logStartOffset} on; retention.bytes is ${retentionBytes}`,
+      )
   }
 
   #checkDense({ marks, batches, damaged }: Drained): void {

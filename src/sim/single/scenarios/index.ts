@@ -15,6 +15,7 @@ import { lostMarkers } from './lost-markers.ts'
 import { mixed } from './mixed.ts'
 import { oldNode } from './old-node.ts'
 import { readAhead } from './read-ahead.ts'
+import { retention } from './retention.ts'
 import { shortJournal } from './short-journal.ts'
 import { stored, storedGroups } from './stored.ts'
 import { text } from './text.ts'
@@ -46,4 +47,5 @@ export const scenarios: readonly Scenario[] = [
   storedGroups,
   readAhead,
   erasure,
+  retention,
 ]
