@@ -46,6 +46,8 @@ export class KafkaClient {
   readonly #latency: Prng
   /** Cached coordinators (by key type and key) and leaders (by partition). */
   readonly #known = new Map<string, number>()
+  /** Replaces the connection that all clients share, once its node has closed it. */
+  readonly #reconnected = new WeakMap<NodeIncarnation, ConnectionContext>()
   #correlation = 0
 
   constructor(cluster: NodesCluster) {
@@ -125,9 +127,13 @@ export class KafkaClient {
   }
 
   call<A extends Api>(node: number, api: A, version: number, body: Draft<A['request']>): Promise<Body<A['response']>> {
-    return this.visit(node, api.name, (broker, { connection }) =>
-      this.exchange(broker, connectionFor(connection, api), api, version, body),
-    )
+    return this.visit(node, api.name, (broker, incarnation) => {
+      const connection = connectionFor(this.#reconnected.get(incarnation) ?? incarnation.connection, api)
+      return this.exchange(broker, connection, api, version, body).catch(error => {
+        if (isCutOff(error)) this.#reconnected.set(incarnation, { ...incarnation.connection })
+        throw error
+      })
+    })
   }
 
   protected async exchange<A extends Api>(
