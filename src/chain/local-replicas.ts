@@ -6,8 +6,8 @@
 import type { Offset } from '../base/ids.ts'
 import { noteBatch, type ProducerState, putProducer } from '../log/producers/producers.ts'
 import type { Batch, MessageOf, Peer } from './messages.ts'
-import { isSealedInEarlierGeneration, noteCommit, tableOf } from './replica.ts'
-import { hasChecksum, type Segment } from './segment.ts'
+import { isSealedInEarlierGeneration, noteCommit, stateOf, tableOf } from './replica.ts'
+import { hasChecksum, mayLackCommitted, type Segment } from './segment.ts'
 import { type LocalSegment, postpone, type StepContext, send, write } from './state.ts'
 import { type Later, later } from './store.ts'
 
@@ -27,6 +27,7 @@ export function verifyAndSeal(
     local.standing = 'damaged'
     return 'damaged'
   }
+  noteDiscarded(context, local, segment)
   if (local.end > end) truncate(context, local, end)
   local.standing = 'clean'
   local.isClosed = true
@@ -40,6 +41,19 @@ export function verifyAndSeal(
 function checksumAt({ store }: StepContext, { id, base, proposed }: LocalSegment, end: Offset) {
   if (end === base) return { checksum: 0 }
   return proposed?.end === end ? proposed : store.summary(id, end)
+}
+
+/**
+ * Call before a replica is truncated to its segment's end, or dropped. Records beyond that end were never acknowledged,
+ * unless the replica knows that they were committed, or the end was set without it.
+ */
+export function noteDiscarded({ chain, store }: StepContext, local: LocalSegment, segment: Segment): void {
+  const end = segment.end as Offset
+  if (local.end <= end) return
+  const { record } = stateOf(chain, local.partition)
+  const isUnsure = record !== null && mayLackCommitted(record, segment)
+  const to = isUnsure ? local.end : (local.sealedEnd ?? (Math.min(local.commit, local.end) as Offset))
+  if (to > end) store.noteDiscarded?.(local.partition, end, to)
 }
 
 export function truncate(context: StepContext, local: LocalSegment, end: Offset): void {

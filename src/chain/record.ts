@@ -6,7 +6,7 @@
 
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers/producers.ts'
-import { producersAtEnd, verifyAndSeal } from './local-replicas.ts'
+import { noteDiscarded, producersAtEnd, verifyAndSeal } from './local-replicas.ts'
 import { noteRecovered } from './recoverer.ts'
 import { dropReplica, dropSurplus, evictCaches, noteRemovals } from './removal.ts'
 import { fitRepair } from './repair.ts'
@@ -282,6 +282,7 @@ function sealLocal(context: StepContext, local: LocalSegment, segment: Segment):
     // This replica knows of committed records beyond the segment's end, and cannot truncate those. Drop it, so that it
     // is copied again from a replica that ends where the metadata says.
     if (local.sealedEnd !== null || local.end > end) {
+      noteDiscarded(context, local, segment)
       dropReplica(context, local)
       return
     }
@@ -297,6 +298,7 @@ function sealLocal(context: StepContext, local: LocalSegment, segment: Segment):
   }
   // The segment's only replica lost records that it had acknowledged, so this cache copy no longer matches it.
   if (local.isCache && local.commit > end) {
+    noteDiscarded(context, local, segment)
     dropReplica(context, local)
     return
   }

@@ -13,7 +13,7 @@
 import type { Offset, SegmentId } from '../base/ids.ts'
 import { slackOf } from '../log/disk/background-throttle.ts'
 import type { ChainEvent, ProposalOutcome } from './events.ts'
-import { truncate, verifyAndSeal } from './local-replicas.ts'
+import { noteDiscarded, truncate, verifyAndSeal } from './local-replicas.ts'
 import type { MessageOf } from './messages.ts'
 import { dropReplica } from './removal.ts'
 import { learnProducers, openLocal, raiseFence, segmentRecord, stateOf, takeBatches } from './replica.ts'
@@ -171,7 +171,10 @@ function usableReplica(context: StepContext, segment: Segment): LocalSegment | n
   const local = context.chain.segments.get(segment.id)
   if (local === undefined || local.standing === 'damaged') return null
   local.isClosed = true
-  if (local.sealedEnd === null && local.end > segment.end!) truncate(context, local, segment.end!)
+  if (local.sealedEnd === null && local.end > segment.end!) {
+    noteDiscarded(context, local, segment)
+    truncate(context, local, segment.end!)
+  }
   return local
 }
 
@@ -183,7 +186,10 @@ function newReplica(
   producers: LocalSegment['producersAtBase'],
 ): LocalSegment {
   const damaged = context.chain.segments.get(segment.id)
-  if (damaged !== undefined) dropReplica(context, damaged)
+  if (damaged !== undefined) {
+    noteDiscarded(context, damaged, segment)
+    dropReplica(context, damaged)
+  }
   const local = openLocal(context, partition, segment.id, segment.base, segment.writeEpoch, producers)
   local.isClosed = true
   // An earlier replica of the segment on this node may have been fenced, so fence the new one too. After a crash it

@@ -69,6 +69,8 @@ export interface SegmentStore {
   readonly isFlusherBehind?: boolean
   /** Ends the flusher's pauses for a while, if the partition has much to flush. */
   hurryFlush?(partition: PartitionId): void
+  /** Tells the operator that a replica gives up records that were acknowledged, or may have been. */
+  noteDiscarded?(partition: PartitionId, from: Offset, to: Offset): void
   /** Returns the producer state at the base of a sealed replica, which is not kept in memory. Null if it is unknown. */
   producersAtBase(segment: SegmentId): readonly ProducerState[] | null | Later
   /**

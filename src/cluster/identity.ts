@@ -29,6 +29,9 @@ export const notStateless = 0
 /** A value of `statelessEra`: the directory is being emptied. */
 export const discardedEra = -1
 
+/** How far `termLimit` is set ahead of the term, so that few elections wait for a save of the identity. */
+export const spareTerms = 1000
+
 export const identityTable = message({
   name: 'Identity',
   ...onDisk,
@@ -87,6 +90,14 @@ export const identityTable = message({
      * has a later era.
      */
     statelessEra: tagged(14, 0, int64, notStateless),
+    /**
+     * No term in the journal is higher, so this bounds what corruption of the journal can make the node forget. -1 for
+     * a standalone broker, and after a run of release 0.8.0 or earlier.
+     */
+    termLimit: tagged(20, 0, int64, -1),
+    /** After corruption of the journal, the terms up to which votes and entries may be lost (`raft/damage.ts`). */
+    lostVotesThrough: tagged(21, 0, int64, -1),
+    lostEntriesThrough: tagged(22, 0, int64, -1),
   },
 })
 
@@ -148,6 +159,9 @@ export function newIdentity(random: Random, nodeId: NodeId): NodeIdentity {
     journalDiskId: sameDisk,
     takesBack: -1,
     statelessEra: notStateless,
+    termLimit: -1,
+    lostVotesThrough: -1,
+    lostEntriesThrough: -1,
     ...inGeneration,
   }
 }

@@ -1,6 +1,7 @@
 /** The state of a Raft group as one member sees it, for display to operators. */
 import type { LogIndex, NodeId, Term } from '../base/ids.ts'
 import { appliedOf, commitOf, leaderOf, membershipOf, type Raft, termOf } from '../raft/core.ts'
+import { isDamaged } from '../raft/damage.ts'
 import type { Role } from '../raft/events.ts'
 import { lastIndex, lastTerm, termAt } from '../raft/log.ts'
 import type { Membership } from '../raft/membership.ts'
@@ -16,6 +17,11 @@ export interface RaftStatus {
   readonly membership: Membership
   readonly role: Role
   readonly votedFor: NodeId | null
+  /**
+   * The members that may lack entries that they have acknowledged (`raft/damage.ts`). Others than this one are known only
+   * while there is no leader.
+   */
+  readonly damaged: readonly NodeId[]
   readonly applied: LogIndex
   /** The last entry that the latest snapshot covers. Null if there is no snapshot yet. */
   readonly snapshot: EntryPlace | null
@@ -34,7 +40,7 @@ export interface EntryPlace {
   readonly term: Term
 }
 
-export function statusOf(raft: Raft): RaftStatus {
+export function statusOf(raft: Raft, damagedPeers: Iterable<NodeId> = []): RaftStatus {
   return {
     term: termOf(raft),
     leader: leaderOf(raft)?.nodeId ?? null,
@@ -44,6 +50,7 @@ export function statusOf(raft: Raft): RaftStatus {
     membership: membershipOf(raft),
     role: raft.role,
     votedFor: raft.votedFor,
+    damaged: isDamaged(raft) ? [raft.self.nodeId, ...damagedPeers] : [...damagedPeers],
     applied: appliedOf(raft),
     snapshot: raft.snapshot === null ? null : { index: raft.snapshot.index, term: raft.snapshot.term },
     purged: raft.log.beforeIndex === 0 ? null : { index: raft.log.beforeIndex, term: raft.log.beforeTerm },

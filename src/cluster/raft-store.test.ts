@@ -132,6 +132,11 @@ describe('the Raft state that a node loads at its start', () => {
     await assert.rejects(load([entry(2, 1, 'b')]), /metadata entries 1 to 1 are missing/)
   })
 
+  it('is rejected as corrupt if a replaced entry stands in for a lost one', async () => {
+    const found = [entry(1, 1, 'a'), entry(2, 1, 'replaced by a lost entry of term 2'), entry(3, 2, 'c')]
+    await assert.rejects(loadRaft(new MemoryDisk(), found, alone, true), /metadata entry 2 is missing/)
+  })
+
   it('recovers a lost term from the newest entry, and assumes that the node has voted in that term', async () => {
     const { hardState } = await load([state(1, 1), entry(1, 1, 'a'), entry(2, 6, 'b')])
     assert.deepEqual(hardState, { term: 6, votedFor: 1 })

@@ -16,12 +16,14 @@ import { entryKinds } from '../log/journal/journal-format.ts'
 import { withoutJournalAdvice } from '../log/journal/journal-replay.ts'
 import type { FoundRaft } from '../log/recovery/found-segment.ts'
 import type { Effect, RaftOptions, Snapshot, Write } from '../raft/events.ts'
+import { generationOf } from '../raft/generations.ts'
 import type { Membership } from '../raft/membership.ts'
 import {
   decodeHardState,
   decodeRaftEntry,
   encodeHardState,
   encodeRaftEntry,
+  entryTypes,
   type HardState,
   type RaftEntry,
 } from '../raft/storage.ts'
@@ -219,6 +221,7 @@ export async function loadRaft(
   disk: Disk,
   found: readonly FoundRaft[],
   initialMembership: Membership,
+  hasCorruption = false,
 ): Promise<LoadedRaft> {
   const snapshot = await loadSnapshot(disk, initialMembership)
   const before = snapshot?.index ?? (0 as LogIndex)
@@ -242,15 +245,22 @@ export async function loadRaft(
     if (entry.index > before) entries.push(entry)
   }
   refuseGap(before, entries)
+  if (hasCorruption) refuseMix(entries)
   hardState = atLeast(hardState, entries, initialMembership)
   return { restored: { hardState, snapshot, entries }, kept: { hardState, pins, replacesThrough } }
 }
+
+/** The journal has only the entries after the snapshot, so it is useless without it. */
+const corruptAdvice =
+  'restore a standalone broker from a backup into another directory, as it would lose all topics without this file; in a cluster, move this file and those in journal/ elsewhere and start with --accept-data-loss, which takes the metadata from the other nodes and gives up the records that only this journal has'
+
+export const loadSnapshotFile = (disk: Disk) => loadWhole(disk, snapshotPath, metadataFile, corruptAdvice)
 
 async function loadSnapshot(
   disk: Disk,
   initialMembership: Membership,
 ): Promise<(Snapshot & { readonly hardState: HardState; readonly replacesThrough: number }) | null> {
-  const file = await loadWhole(disk, snapshotPath, metadataFile)
+  const file = await loadSnapshotFile(disk)
   if (file === null) return null
   const { lastIndex: index, lastTerm: term, hardState, membership, state: data } = fromFile(file)
   const { replacesThrough } = file
@@ -280,6 +290,21 @@ function refuseGap(before: LogIndex, entries: readonly RaftEntry[]): void {
     }
     last = index
   }
+}
+
+/**
+ * Throws if corruption has destroyed entries that replaced others, whose reappearance hides the gap. Every term begins
+ * with a no-op, except that of a disaster recovery.
+ */
+function refuseMix(entries: readonly RaftEntry[]): void {
+  entries.forEach(({ term, type, index }, at) => {
+    const before = entries[at - 1]?.term ?? term
+    if (term === before || type === entryTypes.noop || generationOf(term) > generationOf(before)) return
+    throw new TidelogError(
+      'CORRUPT',
+      `the metadata entry ${index - 1} is missing from the journal; ${withoutJournalAdvice}`,
+    )
+  })
 }
 
 /**

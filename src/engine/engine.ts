@@ -49,6 +49,7 @@ import { OpenTopicRegistry, reportUnknown, whenTakenOver } from './open-topics.t
 import { DecompressionLimit } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
 import { whenAllVote } from './quorum.ts'
+import { damagedLogText, noteDamage, termLimitOf, withDamage } from './recovery/damaged-log.ts'
 import { logLosses } from './recovery/log-losses.ts'
 import { knownAtStart, needsSnapshotAtStop } from './recovery/metadata-at-start.ts'
 import { afterLostJournal, afterLostSeal, beginGenerationIfNeeded, noteSegmentId } from './recovery/new-generation.ts'
@@ -128,6 +129,8 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   /** Rejects when the engine fails, so that a start in progress does not wait forever. */
   readonly #failure = Promise.withResolvers<never>()
   #failed = false
+  /** Whether the node started with a Raft log that may lack acknowledged entries. */
+  #wasDamaged = false
 
   private constructor(
     io: EngineIo & { readonly disk: SnapshotDisk },
@@ -151,6 +154,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
       settingsOf: id => this.openTopics.logSettings(id),
       node: () => this.node,
       fail: error => this.#fail(error),
+      warn: this.#lossDeps.warn,
       requestBytesMax: settings.requestBytesMax,
       rebuildProducers: ({ topicId, index }, segment) => {
         const deps = { clock: io.clock, node: this.node, tiering: this.tiering }
@@ -220,6 +224,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     cluster: ClusterConfig,
   ): Promise<Engine> {
     let engine: Engine | null = null
+    let { identity } = cluster
     const kept = { ...io, disk: new SnapshotDisk(io.disk) }
     const [{ clusterId }, diskId] = [cluster.identity, journalDiskOf(cluster.identity)]
     const ids = { clusterId: Buffer.from(clusterId, 'hex'), diskId: Buffer.from(diskId, 'hex') }
@@ -229,11 +234,15 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
         hooks.report(event)
       },
       fail: error => (engine === null ? hooks.fail(error) : engine.#fail(error)),
+      onReplayed: async (findings, whenRoom) => {
+        if (settings.log.journal.recordsReplicas)
+          identity = await whenRoom(() => noteDamage(kept.disk, identity, findings))
+      },
       saveMetadata: async () => engine?.saveMetadata(),
       boot: () => (engine?.node.isRegistered === true ? engine.incarnation : 0),
     })
     try {
-      engine = new Engine(kept, settings, hooks, store, cluster)
+      engine = new Engine(kept, settings, hooks, store, { ...cluster, identity })
       await engine.#start(cluster)
       return engine
     } catch (error) {
@@ -303,7 +312,8 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     const { clock, random, disk } = this.io
     const self = { nodeId: this.nodeId, diskId: this.identity.diskId }
     const initialMembership = this.identity.isGuest ? [] : [{ ...self, role: 'voter' as const }]
-    const { restored, kept } = await loadRaft(disk, this.#store.findings.raft.splice(0), initialMembership)
+    const { findings } = this.#store
+    const { restored, kept } = await loadRaft(disk, findings.raft.splice(0), initialMembership, findings.damage > 0)
     const raft = new RaftStore(this.#store.io.disk, this.#store.journal, kept, {
       untilSaved: task => this.#store.whenRoom(task),
       onFailure: error => this.#fail(error),
@@ -318,10 +328,13 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
       raft,
       identity,
       wasClean: boot.wasClean,
+      termLimit: this.#store.recordsReplicas ? termLimitOf(identity, restored.hardState.term) : -1,
       node: () => this.node,
       fail: error => this.#fail(error),
     })
     this.#raft = raft
+    // A restore has already given up the newest entries, and skips all earlier terms.
+    const found = boot.isRestored ? restored : withDamage(restored, identity)
     const isJoining = identity.isGuest && identity.confirmed === 0
     const share = isJoining ? new JoinBalanceReporter(event => this.#hooks.onEvent?.(event)) : null
     this.#node = new Node(
@@ -361,8 +374,10 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
           onHalt: (sentence, cause) => this.#halt(sentence, cause),
         },
       },
-      { ...boot, settings, raft: restored, initialMembership, nodeIds, addresses: this.#addresses, rack, role },
+      { ...boot, settings, raft: found, initialMembership, nodeIds, addresses: this.#addresses, rack, role },
     )
+    this.#wasDamaged = this.node.raft.damaged.length > 0
+    if (this.#wasDamaged) this.#hooks.report({ event: 'damage', what: damagedLogText })
     const known = knownAtStart(restored, this.node.raft.membership)
     await recoverReplicas(this.#replicas, { store: this.#store, self, ...known })
     const propose = (command: Command) => this.metadata.propose(command)
@@ -495,7 +510,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     }
     const begun = beginGenerationIfNeeded({
       identity,
-      mayHaveLost: this.#store.findings.raftMayBeDamaged,
+      mayHaveLost: this.#store.findings.raftMayBeDamaged || this.#wasDamaged,
       report: event => this.#hooks.report(event),
       warn: this.#lossDeps.warn,
       clock: this.io.clock,

@@ -246,17 +246,23 @@ export function reportUnknown(
   replicas: Pick<LocalReplicas, 'logOf'>,
   onEvent: ((event: BrokerEvent) => void) | undefined,
 ): void {
-  const topics = new Map<TopicId, { partitions: number; records: number; bytes: number }>()
+  const topics = new Map<TopicId, { partitions: number; records: number; bytes: number; ranges: string[] }>()
   for (const partition of partitions) {
-    const topic = topics.get(partition.topicId) ?? { partitions: 0, records: 0, bytes: 0 }
+    const topic = topics.get(partition.topicId) ?? { partitions: 0, records: 0, bytes: 0, ranges: [] }
     topics.set(partition.topicId, topic)
     topic.partitions += 1
+    const held: { readonly from: number; to: number }[] = []
     for (const { base, nextOffset, bytes } of replicas.logOf(partition).replicas) {
       topic.records += nextOffset - base
       topic.bytes += bytes
+      const last = held.at(-1)
+      if (last?.to === base) last.to = nextOffset
+      else if (nextOffset > base) held.push({ from: base, to: nextOffset })
     }
+    for (const { from, to } of held) topic.ranges.push(`${from} to ${to - 1} of partition ${partition.index}`)
   }
-  for (const [topicId, amount] of topics) onEvent?.({ event: 'topic unknown', topicId, ...amount })
+  for (const [topicId, { ranges, ...amount }] of topics)
+    onEvent?.({ event: 'topic unknown', topicId, ...amount, offsets: ranges.join(', ') })
 }
 
 const takeoverMsMax = 5000

@@ -16,7 +16,14 @@ it('a node reports how much local data it had of each topic that is not in the c
   const partitions = [0, 1, 2].map(i => ({ topicId: topics[i >> 1]!, index: i & 1 }))
   reportUnknown(partitions, replicas, event => events.push(event))
   assert.deepEqual(events, [
-    { event: 'topic unknown', topicId: 'a', partitions: 2, records: 8, bytes: 800 },
-    { event: 'topic unknown', topicId: 'b', partitions: 1, records: 4, bytes: 400 },
+    {
+      event: 'topic unknown',
+      topicId: 'a',
+      partitions: 2,
+      records: 8,
+      bytes: 800,
+      offsets: '5 to 8 of partition 0, 5 to 8 of partition 1',
+    },
+    { event: 'topic unknown', topicId: 'b', partitions: 1, records: 4, bytes: 400, offsets: '5 to 8 of partition 0' },
   ])
 })

@@ -1,6 +1,7 @@
 /** The callbacks and events through which the log store reaches its owner. */
 import type { TidelogError } from '../base/errors.ts'
 import type { MonitoredDisk } from './disk/disk-space-monitor.ts'
+import type { JournalFindings } from './recovery/journal-findings.ts'
 
 /** Events of the log store that are reported to the operator. */
 export type LogEvent =
@@ -23,6 +24,11 @@ export interface LogStoreHooks {
   readonly report: (event: LogEvent) => void
   /** Stops the process, because the disk can no longer be trusted. */
   readonly fail: (error: TidelogError) => void
+  /** Called once the journal is replayed. Nothing is written to it before this resolves. */
+  readonly onReplayed?: (
+    findings: JournalFindings,
+    whenRoom: <T>(task: () => Promise<T>) => Promise<T>,
+  ) => Promise<void>
   /** Saves the metadata so that the journal no longer needs the entries of its Raft log. */
   readonly saveMetadata: () => Promise<void>
   /**

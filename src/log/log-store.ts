@@ -382,6 +382,7 @@ export class LogStore {
         onDamage: damage => this.hooks.report({ event: 'damage', what: describeDamage(damage) }),
         onReplayed: summary => this.hooks.report({ event: 'recovered', ...summary }),
       })
+      await this.hooks.onReplayed?.(this.findings, task => this.whenRoom(task))
       await settleLastGroup(end, full => this.#untilRoom(full))
       this.room.give('start')
     } finally {

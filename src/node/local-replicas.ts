@@ -69,6 +69,7 @@ export interface LocalReplicasDeps {
   /** Returns the node, which is created after this object but before its first use. */
   readonly node: () => Pick<Node, 'metadata' | 'partitions' | 'written' | 'writtenEarly' | 'loaded'>
   readonly fail: (error: unknown) => void
+  readonly warn?: (message: string) => void
   /** The memory budget of requests that are waiting for their response. Absent if there is no limit. */
   readonly requestBytesMax?: number | undefined
   /**
@@ -486,6 +487,13 @@ export class LocalReplicas implements SegmentStore {
   get isFlusherBehind(): boolean {
     const { flusher, isDiskFull } = this.#deps.store
     return isDiskFull || flusher.isBehind
+  }
+
+  noteDiscarded({ topicId, index }: PartitionId, from: Offset, to: Offset): void {
+    const name = `${this.#deps.node().metadata.topics.get(topicId)?.name ?? topicId}-${index}`
+    this.#deps.warn?.(
+      `this node discards records that may have been acknowledged, as their partition has continued without them: offsets ${from} to ${to - 1} of ${name}`,
+    )
   }
 
   hurryFlush(partition: PartitionId): void {

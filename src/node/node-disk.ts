@@ -6,7 +6,7 @@ import { isTransient, systemCode } from '../base/errors.ts'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import type { ChainRecord, RestoredSegment } from '../chain/events.ts'
 import type { Partition, PartitionId } from '../chain/segment.ts'
-import { inGeneration, type NodeIdentity, saveIdentity } from '../cluster/identity.ts'
+import { inGeneration, type NodeIdentity, saveIdentity, spareTerms } from '../cluster/identity.ts'
 import type { RaftStore } from '../cluster/raft-store.ts'
 import type { RefusedDiskError } from '../cluster/refused-disk.ts'
 import { sleep } from '../io/clock.ts'
@@ -21,6 +21,8 @@ export interface DiskBackedNodeStoreDeps {
   readonly raft: RaftStore
   readonly identity: NodeIdentity
   readonly wasClean: boolean
+  /** The highest term that Raft may write without raising the identity's `termLimit`. -1 if no limit is kept. */
+  readonly termLimit: number
   /** Returns the node, which is created after this object but before anything is saved. */
   readonly node: () => Node
   readonly fail: (error: unknown) => void
@@ -33,10 +35,17 @@ export class DiskBackedNodeStore implements NodeStore {
   readonly #deps: DiskBackedNodeStoreDeps
   /** The identity as last saved, or as it is about to be saved. */
   #identity: Promise<NodeIdentity>
+  #termLimit: number
+  /** Raft's writes that wait until the identity has a higher `termLimit`. */
+  readonly #heldSaves: RaftSave[] = []
 
   constructor(deps: DiskBackedNodeStoreDeps) {
     this.#deps = deps
-    this.#identity = Promise.resolve(deps.identity)
+    this.#termLimit = deps.termLimit
+    // The registration saves the identity, and with it a limit that it did not have yet.
+    this.#identity = Promise.resolve(
+      deps.termLimit < 0 ? deps.identity : { ...deps.identity, termLimit: deps.termLimit },
+    )
   }
 
   /** Resolves when no save of the identity is in flight. */
@@ -83,7 +92,21 @@ export class DiskBackedNodeStore implements NodeStore {
   }
 
   saveRaft(save: RaftSave): void {
-    this.#deps.raft.save(save, write => this.#deps.node().raftSaved(write))
+    const term = save.hardState?.term ?? 0
+    if (this.#heldSaves.length > 0) this.#heldSaves.push(save)
+    else if (this.#termLimit >= 0 && term > this.#termLimit) this.#raiseTermLimit(term + spareTerms, save)
+    else this.#deps.raft.save(save, write => this.#deps.node().raftSaved(write))
+  }
+
+  #raiseTermLimit(termLimit: number, first: RaftSave): void {
+    this.#heldSaves.push(first)
+    this.#note({ termLimit })
+    const release = () => {
+      this.#termLimit = termLimit
+      for (const save of this.#heldSaves.splice(0)) this.saveRaft(save)
+    }
+    // `#note` reports a failure.
+    this.#identity.then(release, () => {})
   }
 
   saveIdentity(boot: IncarnationIdentity): void {
@@ -185,6 +208,10 @@ export class DiskBackedNodeStore implements NodeStore {
 
   get isFlusherBehind() {
     return this.#deps.replicas.isFlusherBehind
+  }
+
+  noteDiscarded(partition: PartitionId, from: Offset, to: Offset) {
+    this.#deps.replicas.noteDiscarded(partition, from, to)
   }
 
   hurryFlush(partition: PartitionId) {

@@ -99,6 +99,8 @@ export class RaftDriver {
   #batch = { proposals: [] as Proposal[], bytes: 0 }
   readonly #reads = new Map<Token, OnRead>()
   readonly #confirmed: ConfirmedLeadership
+  /** The members that have said since the last leader that they are damaged. */
+  readonly #damagedPeers = new Set<NodeId>()
   #applied: LogIndex
   /** Committed entries that wait for `applyMore`. */
   #unapplied: readonly RaftEntry[] = []
@@ -112,7 +114,7 @@ export class RaftDriver {
   }
 
   get status(): RaftStatus {
-    return statusOf(this.#raft)
+    return statusOf(this.#raft, this.#damagedPeers)
   }
 
   get isLeader(): boolean {
@@ -190,7 +192,15 @@ export class RaftDriver {
       this.#unapplied = []
       this.feed({ type: 'forget', data: this.#options.machine.encodeEmpty() })
     }
+    this.#noteDamage(message)
     this.feed({ type: 'message', message })
+  }
+
+  #noteDamage(message: Message): void {
+    if (message.type !== 'preVote' && message.type !== 'preVoteReply') return
+    const isDamaged = message.type === 'preVote' ? message.isDamaged : message.isConditional
+    if (isDamaged && this.leader === null) this.#damagedPeers.add(message.from.nodeId)
+    else if (message.type === 'preVote') this.#damagedPeers.delete(message.from.nodeId)
   }
 
   /** Called when Raft's disk writes up to this number are durable. Sends the messages that waited for them. */
@@ -303,6 +313,7 @@ export class RaftDriver {
         machine.afterApply()
         break
       case 'role':
+        if (effect.leader !== null) this.#damagedPeers.clear()
         machine.onRole(effect.role, effect.term)
         break
       case 'accepted':

@@ -23,6 +23,7 @@ import { folderOfPartition, isSegmentFile, segmentIdOfPath, segmentPath, topicsF
 import { removeCacheFiles, removePartitionFolder } from '../log/flushing/partition-files.ts'
 import type { LogStore } from '../log/log-store.ts'
 import type { FoundReplica } from '../log/recovery/found-segment.ts'
+import type { RecordAtStart } from '../log/recovery/recovery.ts'
 import { dropFoundReplica } from '../log/replicas.ts'
 import { SealFile } from '../log/segments/seal-file.ts'
 import type { ReplicaRecord } from '../log/segments/segment-replica.ts'
@@ -112,8 +113,12 @@ async function recoverOne(
     return
   }
   const segments = new Map(record?.chain.map(segment => [segment.id, segment]))
-  const records = new Map<SegmentId, ReplicaRecord>()
-  for (const replica of known) records.set(replica.id, recordOfReplica(replica, segments.get(replica.id)))
+  const records = new Map<SegmentId, RecordAtStart>()
+  const newestChain = () => found.newest().partition(id)?.chain ?? []
+  for (const replica of known) {
+    const isSole = () => newestChain().some(one => one.id === replica.id && isOfOneNode(one, found.self))
+    records.set(replica.id, { ...recordOfReplica(replica, segments.get(replica.id)), isSole })
+  }
   const { disk } = found.store.io
   const folder = folderOfPartition(id.topicId, id.index)
   const remove = async (path: string) => {

@@ -4,16 +4,18 @@
  *
  * See also `election.ts` (elections), `replication.ts` and `follower.ts` (log replication at the leader and the
  * follower), `progress.ts` (the leader's view of a follower), `reads.ts`, `membership.ts`, `snapshot-sender.ts` and
- * `snapshot-receiver.ts`, `step-context.ts` (ordering of writes and messages), and `generations.ts` (recovery after losing the
- * majority).
+ * `snapshot-receiver.ts`, `step-context.ts` (ordering of writes and messages), `damage.ts` (members with a
+ * corrupt disk) and `generations.ts` (recovery after losing the majority).
  */
 import type { LogIndex, NodeId, Term } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
+import { skipForgottenTerms } from './damage.ts'
 import { onApplied } from './divergence.ts'
 import {
   campaign,
   countOwnVote,
   mayCampaign,
+  onElectionTimeout,
   onPreVote,
   onPreVoteReply,
   onVote,
@@ -50,13 +52,13 @@ export { membershipOf, type Raft } from './state.ts'
 
 /** Creates a member's state at startup from its durable state. It starts as a follower with no known leader. */
 export function createRaft({ self, settings, electionTicks, restored, initialMembership }: RaftOptions): Raft {
-  const { hardState, snapshot, entries } = restored
+  const { hardState, snapshot, entries, damage } = restored
   const snapshotIndex = snapshot?.index ?? (0 as LogIndex)
   const raft: Raft = {
     self,
     settings,
-    term: hardState.term,
-    votedFor: hardState.votedFor,
+    // If this differs from `writes.hardState`, the first step writes it.
+    ...skipForgottenTerms(hardState, damage),
     votedDisk: null,
     log: restoredLog(snapshotIndex, snapshot?.term ?? (0 as Term), entries),
     snapshot,
@@ -74,6 +76,8 @@ export function createRaft({ self, settings, electionTicks, restored, initialMem
     electionTicksMin: settings.electionTicks,
     unanimousTicks: 0,
     votes: new Map(),
+    damagedThrough: damage?.entriesThrough ?? -1,
+    learnerWaits: 0,
     leading: {
       followers: new Map(),
       heartbeatElapsed: 0,
@@ -156,7 +160,7 @@ function onTick(context: StepContext, electionTicks: number, least = context.raf
   raft.electionElapsed++
   if (raft.unanimousTicks > 0) raft.unanimousTicks = raft.leader === null ? raft.unanimousTicks - 1 : 0
   if (raft.role === 'leader') tickLeader(context)
-  else if (raft.electionElapsed >= raft.electionTimeout) preCampaign(context)
+  else if (raft.electionElapsed >= raft.electionTimeout) onElectionTimeout(context)
 }
 
 function tickLeader(context: StepContext) {
@@ -254,7 +258,8 @@ function onReply(context: StepContext, message: Reply) {
   const { raft } = context
   const membership: Membership = membershipOf(raft)
   if (!membership.some(seat => isSameMember(seat, message.from))) return
-  if (message.type === 'preVoteReply' && message.isGranted) return onPreVoteReply(context, message)
+  if (message.type === 'preVoteReply' && (message.isGranted || message.term < raft.term))
+    return onPreVoteReply(context, message)
   if (message.term > raft.term) becomeFollower(context, message.term, null)
   if (message.term < raft.term) return
   switch (message.type) {

@@ -5,11 +5,15 @@
  * A member that cannot win causes no disruption. A pre-vote changes no state at the receiver, and members in contact
  * with a leader do not even respond. So a partitioned or removed member cannot depose a leader that the others can
  * reach.
+ *
+ * An election that needs damaged voters (`damage.ts`) may lose committed entries, so learners have a say in it. One
+ * with a more complete log refuses the pre-vote and campaigns itself. It steps down once its log is committed.
  */
 import type { Term } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
+import { agrees, answerOf, isDamaged, isUnanimousOnly, ownVote } from './damage.ts'
 import { entriesBetween, entryBytes, isUpToDate, lastIndex, lastTerm } from './log.ts'
-import { isSameMember, isVoter, type Member, tally } from './membership.ts'
+import { isSameMember, isVoter, type Member, type MemberWithRole, tally } from './membership.ts'
 import { reconcileFollowers } from './membership-history.ts'
 import type { PreVote, PreVoteReply, Vote, VoteReply } from './messages.ts'
 import { appendAsLeader, broadcastAppends } from './replication.ts'
@@ -19,6 +23,9 @@ import { type StepContext, send, sendAfterTerm } from './step-context.ts'
 import { entryTypes } from './storage.ts'
 
 const nothing = Buffer.alloc(0)
+
+/** For how many election timeouts an election that needs damaged voters waits for a silent learner. */
+const learnerWaitsMax = 10
 
 /**
  * Only voters campaign. A new node, a learner and a removed member wait for a leader to contact them.
@@ -33,45 +40,75 @@ export function mayCampaign(raft: Raft): boolean {
   return index > raft.commit && before !== undefined && isVoter(before.membership, raft.self)
 }
 
+export function onElectionTimeout(context: StepContext): void {
+  const { raft } = context
+  const isRefused = [...raft.votes.values()].includes(false)
+  const lacksOnlyLearners = raft.role === 'preCandidate' && isUnanimousOnly(raft) && !isRefused
+  raft.learnerWaits = lacksOnlyLearners ? raft.learnerWaits + 1 : 0
+  if (raft.learnerWaits >= learnerWaitsMax) campaign(context, false)
+  else if (lacksOnlyLearners) startPreVote(context)
+  else preCampaign(context)
+}
+
 /** Starts a pre-vote, which tests whether this member could win an election. */
 export function preCampaign(context: StepContext): void {
   const { raft } = context
   resetElectionTimer(raft)
   // Forget the leader after the election timeout, even on a member that may not campaign.
-  raft.leader = null
-  if (!mayCampaign(raft)) return
+  becomeFollower(context, raft.term, null)
+  if (mayCampaign(raft)) startPreVote(context)
+}
+
+function startPreVote(context: StepContext): void {
+  const { raft } = context
+  resetElectionTimer(raft)
+  becomeFollower(context, raft.term, null)
   raft.role = 'preCandidate'
-  raft.votes.clear()
-  raft.votes.set(raft.self.nodeId, true)
+  raft.votes.set(raft.self.nodeId, ownVote(raft))
+  askForPreVotes(context, 'voter')
+  if (isDamaged(raft)) askForPreVotes(context, 'learner')
+  countPreVotes(context)
+}
+
+function askForPreVotes(context: StepContext, role: MemberWithRole['role']): void {
+  const { raft } = context
   const term = (raft.term + 1) as Term
   const position = { lastIndex: lastIndex(raft.log), lastTerm: lastTerm(raft.log) }
-  for (const to of otherVoters(raft)) send(context, { type: 'preVote', from: raft.self, to, term, ...position })
-  countPreVotes(context)
+  const request = { from: raft.self, term, ...position, ...(isDamaged(raft) && { isDamaged: true as const }) }
+  for (const to of othersOf(raft, role)) send(context, { type: 'preVote', to, ...request })
 }
 
 export function onPreVote(context: StepContext, message: PreVote): void {
   const { raft } = context
   if (hearsLeader(raft)) return
-  const isGranted = message.term > raft.term && isUpToDate(raft.log, message.lastIndex, message.lastTerm)
-  const term = isGranted ? message.term : raft.term
-  sendAfterTerm(context, { type: 'preVoteReply', from: raft.self, to: message.from, term, isGranted })
+  const isBehind = !isUpToDate(raft.log, message.lastIndex, message.lastTerm)
+  const answer = answerOf(raft, message.term > raft.term && !isBehind)
+  const term = answer.isGranted ? message.term : raft.term
+  sendAfterTerm(context, { type: 'preVoteReply', from: raft.self, to: message.from, term, ...answer })
+  if (message.isDamaged && isBehind && raft.role === 'follower' && !mayCampaign(raft)) startPreVote(context)
 }
 
-export function onPreVoteReply(context: StepContext, { from, term, isGranted }: PreVoteReply): void {
+export function onPreVoteReply(context: StepContext, { from, term, isGranted, isConditional }: PreVoteReply): void {
   const { raft } = context
-  if (raft.role !== 'preCandidate' || term !== raft.term + (isGranted ? 1 : 0)) return
-  raft.votes.set(from.nodeId, isGranted)
+  const isOfVoter = isVoter(membershipOf(raft), from)
+  // Only a granted pre-vote names the request's term. A damaged member or a learner may be in any earlier one.
+  const isCurrent = isGranted ? term === raft.term + 1 : term === raft.term || isConditional || !isOfVoter
+  if (raft.role !== 'preCandidate' || !isCurrent) return
+  raft.votes.set(from.nodeId, isConditional ? 'conditional' : isGranted)
+  if (isOfVoter && isUnanimousOnly(raft) && !isDamaged(raft)) askForPreVotes(context, 'learner')
   countPreVotes(context)
 }
 
 function countPreVotes(context: StepContext): void {
-  const outcome = tally(membershipOf(context.raft), context.raft.votes)
-  if (outcome === 'won' && !waitsForAll(context.raft)) campaign(context, false)
-  if (outcome === 'lost') becomeFollower(context, context.raft.term, null)
+  const { raft } = context
+  const outcome = tally(membershipOf(raft), raft.votes)
+  if (outcome === 'won' && mayCampaign(raft) && !waitsForAll(raft)) campaign(context, false)
+  else if (isUnanimousOnly(raft) && membershipOf(raft).every(seat => agrees(raft, seat))) campaign(context, false)
+  else if (outcome === 'lost') becomeFollower(context, raft.term, null)
 }
 
 function waitsForAll(raft: Raft): boolean {
-  return raft.unanimousTicks > 0 && otherVoters(raft).some(({ nodeId }) => raft.votes.get(nodeId) !== true)
+  return raft.unanimousTicks > 0 && othersOf(raft, 'voter').some(({ nodeId }) => raft.votes.get(nodeId) !== true)
 }
 
 /**
@@ -80,14 +117,15 @@ function waitsForAll(raft: Raft): boolean {
  */
 export function campaign(context: StepContext, isTransfer: boolean): void {
   const { raft } = context
-  invariant(mayCampaign(raft), 'only a voter campaigns')
+  invariant(mayCampaign(raft) || isUnanimousOnly(raft), 'only a voter campaigns, unless the voters are damaged')
+  raft.learnerWaits = 0
   becomeFollower(context, (raft.term + 1) as Term, null)
   resetElectionTimer(raft)
   raft.role = 'candidate'
   voteFor(raft, raft.self)
   const { self, term } = raft
   const position = { lastIndex: lastIndex(raft.log), lastTerm: lastTerm(raft.log) }
-  for (const to of otherVoters(raft))
+  for (const to of othersOf(raft, 'voter'))
     sendAfterTerm(context, { type: 'vote', from: self, to, term, ...position, isTransfer })
 }
 
@@ -105,7 +143,8 @@ export function onVote(context: StepContext, message: Vote): void {
     voteFor(raft, message.from)
     resetElectionTimer(raft)
   }
-  sendAfterTerm(context, { type: 'voteReply', from: raft.self, to: message.from, term: raft.term, isGranted })
+  const answer = answerOf(raft, isGranted)
+  sendAfterTerm(context, { type: 'voteReply', from: raft.self, to: message.from, term: raft.term, ...answer })
 }
 
 /**
@@ -122,9 +161,9 @@ function voteFor(raft: Raft, { nodeId, diskId }: Member): void {
   raft.votedDisk = diskId
 }
 
-export function onVoteReply(context: StepContext, { from, isGranted }: VoteReply): void {
+export function onVoteReply(context: StepContext, { from, isGranted, isConditional }: VoteReply): void {
   if (context.raft.role !== 'candidate') return
-  context.raft.votes.set(from.nodeId, isGranted)
+  context.raft.votes.set(from.nodeId, isConditional ? 'conditional' : isGranted)
   countVotes(context)
 }
 
@@ -132,13 +171,13 @@ export function onVoteReply(context: StepContext, { from, isGranted }: VoteReply
 export function countOwnVote(context: StepContext): void {
   const { raft } = context
   if (raft.role !== 'candidate' || raft.writes.durable < raft.writes.hardStateWrite) return
-  raft.votes.set(raft.self.nodeId, true)
+  raft.votes.set(raft.self.nodeId, ownVote(raft))
   countVotes(context)
 }
 
 function countVotes(context: StepContext): void {
   const outcome = tally(membershipOf(context.raft), context.raft.votes)
-  if (outcome === 'won') becomeLeader(context)
+  if (outcome === 'won' || isUnanimousOnly(context.raft)) becomeLeader(context)
   if (outcome === 'lost') becomeFollower(context, context.raft.term, null)
 }
 
@@ -163,7 +202,7 @@ function becomeLeader(context: StepContext): void {
   broadcastAppends(context)
 }
 
-function otherVoters(raft: Raft): Member[] {
-  const voters = membershipOf(raft).filter(seat => seat.role === 'voter' && !isSameMember(seat, raft.self))
-  return voters.map(({ nodeId, diskId }) => ({ nodeId, diskId }))
+function othersOf(raft: Raft, role: MemberWithRole['role']): Member[] {
+  const others = membershipOf(raft).filter(seat => seat.role === role && !isSameMember(seat, raft.self))
+  return others.map(({ nodeId, diskId }) => ({ nodeId, diskId }))
 }

@@ -68,6 +68,14 @@ export interface RaftSettings {
   readonly waitingReadsMax: number
 }
 
+/** What corruption may have taken from a member's disk (`damage.ts`). The driver keeps this across restarts. */
+export interface Damage {
+  /** The member may have forgotten that it was in any term up to this one, and how it voted there. */
+  readonly votesThrough: number
+  /** It may have forgotten entries of any term up to this one. -1 if its log is whole. */
+  readonly entriesThrough: number
+}
+
 export interface RaftOptions {
   readonly self: Member
   readonly settings: RaftSettings
@@ -78,6 +86,7 @@ export interface RaftOptions {
     readonly hardState: HardState
     readonly snapshot: Snapshot | null
     readonly entries: readonly RaftEntry[]
+    readonly damage?: Damage
   }
   /**
    * The membership to use if neither the snapshot nor the log has one. All founding voters of a new cluster start with

@@ -65,8 +65,11 @@ export function reachedByMajority(membership: Membership, reachedBy: (voter: Mem
   return reached[majorityOf(membership) - 1]!
 }
 
-/** The outcome of an election, given the votes so far. */
-export function tally(membership: Membership, votes: ReadonlyMap<NodeId, boolean>): 'won' | 'lost' | 'open' {
+/** The outcome of an election, given the votes so far. A conditional vote (`damage.ts`) counts for neither side. */
+export function tally(
+  membership: Membership,
+  votes: ReadonlyMap<NodeId, boolean | 'conditional'>,
+): 'won' | 'lost' | 'open' {
   let [granted, refused, voters] = [0, 0, 0]
   for (const { role, nodeId } of membership) {
     if (role !== 'voter') continue

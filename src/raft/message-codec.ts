@@ -15,6 +15,7 @@ import {
   nullableSince,
   struct,
   type Type,
+  tagged,
   uint32,
   uuid,
 } from '../wire/messages/schema.ts'
@@ -47,14 +48,29 @@ const snapshotChunk = message({
   },
 })
 
+const flag = tagged(0, 0, bool, false)
+
+const answer = (code: number, name: string): Kinds<Message>['voteReply'] =>
+  kind(
+    code,
+    message({ ...named(name), body: { ...envelope, isGranted: bool, isConditional: flag } }),
+    fields => fields,
+    ({ isConditional, ...rest }) => (isConditional ? { ...rest, isConditional } : rest),
+  )
+
 const kinds: Kinds<Message> = {
-  preVote: kind(16, message({ ...named('PreVote'), body: { ...envelope, lastIndex: index, lastTerm: term } })),
-  preVoteReply: kind(17, message({ ...named('PreVoteReply'), body: { ...envelope, isGranted: bool } })),
+  preVote: kind(
+    16,
+    message({ ...named('PreVote'), body: { ...envelope, lastIndex: index, lastTerm: term, isDamaged: flag } }),
+    fields => fields,
+    ({ isDamaged, ...rest }) => (isDamaged ? { ...rest, isDamaged } : rest),
+  ),
+  preVoteReply: answer(17, 'PreVoteReply'),
   vote: kind(
     18,
     message({ ...named('Vote'), body: { ...envelope, lastIndex: index, lastTerm: term, isTransfer: bool } }),
   ),
-  voteReply: kind(19, message({ ...named('VoteReply'), body: { ...envelope, isGranted: bool } })),
+  voteReply: answer(19, 'VoteReply'),
   append: kind(
     20,
     message({

@@ -27,11 +27,18 @@ export interface PreVote extends Envelope {
   readonly type: 'preVote'
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
+  /** The sender may lack entries that it has acknowledged (`damage.ts`). */
+  readonly isDamaged?: true
 }
 
-export interface PreVoteReply extends Envelope {
-  readonly type: 'preVoteReply'
+interface Answer extends Envelope {
   readonly isGranted: boolean
+  /** Set instead of `isGranted` by a damaged member. Its vote counts only if every voter grants one. */
+  readonly isConditional?: true
+}
+
+export interface PreVoteReply extends Answer {
+  readonly type: 'preVoteReply'
 }
 
 export interface Vote extends Envelope {
@@ -45,9 +52,8 @@ export interface Vote extends Envelope {
   readonly isTransfer: boolean
 }
 
-export interface VoteReply extends Envelope {
+export interface VoteReply extends Answer {
   readonly type: 'voteReply'
-  readonly isGranted: boolean
 }
 
 export interface Append extends Envelope {

@@ -66,7 +66,11 @@ export interface Raft {
    */
   unanimousTicks: number
   /** For a pre-candidate or a candidate: the votes received so far. */
-  readonly votes: Map<NodeId, boolean>
+  readonly votes: Map<NodeId, boolean | 'conditional'>
+  /** The member is damaged while its log has no entry of a later term than this (`damage.ts`). -1 if it never was. */
+  readonly damagedThrough: number
+  /** The pre-votes in a row that damaged voters would have decided, but in which a learner was silent. */
+  learnerWaits: number
   readonly leading: LeaderState
 
   /** Proposals accepted by this member whose entries have not been passed to the state machine yet. */

@@ -1,9 +1,10 @@
 /** A standalone broker with a damaged or missing journal follows the advice that it gets, and ends healthy with all records or the announced loss. */
 import assert from 'node:assert/strict'
-import { cp, rename, rm, truncate, writeFile } from 'node:fs/promises'
+import { cp, readdir, rename, rm, truncate, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { accept, append, create, healthyValues, lastWords, offline, untilFlushed } from '../support/advice.ts'
-import { destroyGroup, findInJournal, moveFiles, zeroSector } from '../support/damaged-journal.ts'
+import { destroyGroup, findInJournal, flipLastBit, moveFiles, zeroSector } from '../support/damaged-journal.ts'
 import { at, copyOf, restoreInPlaceOf } from './standalone-copies.ts'
 
 const newestFile = async (dir: string) => (await findInJournal(dir, 'newest')).path
@@ -127,5 +128,37 @@ describe('a journal file from another disk', () => {
     await rename(path, `${dir}-aside`)
     await rename(`${dir}-own`, path)
     await endsWith(['one', 'two', 'newest'])
+  })
+})
+
+describe('a standalone broker with a wrong checksum', () => {
+  /** The broker writes its metadata and a checkpoint when its journal needs room. */
+  async function withCorrupt(file: RegExp) {
+    const copy = await copyOf('killed')
+    const node = await at.start(copy.name)
+    const names = async () => (await readdir(copy.dir)).filter(name => file.test(name))
+    await create(node, 'bulk')
+    while ((await names()).length === 0) await append(node, 'bulk', 'x'.repeat(1 << 19))
+    await node.stop()
+    for (const name of await names()) await flipLastBit(join(copy.dir, name))
+    return { ...copy, names: await names() }
+  }
+
+  it('of its metadata is healthy after its backup is restored, as advised', async () => {
+    const { dir, refusal, endsWith } = await withCorrupt(/^metadata$/)
+    assert.match(await refusal(), /metadata does not match its checksum; restore a standalone broker from a backup/)
+    await restoreInPlaceOf(dir)
+    await endsWith(['one', 'two'])
+  })
+
+  it('of its checkpoint keeps its records when the files are moved aside, as advised', async () => {
+    const { dir, journal, names, refusal, endsWith } = await withCorrupt(/^checkpoint\.\d+$/)
+    assert.match(
+      await refusal(),
+      /move the files checkpoint\.\* and those in journal\/ elsewhere and start with --accept/,
+    )
+    await moveFiles(journal, `${dir}-aside`)
+    for (const name of names) await rename(join(dir, name), join(`${dir}-aside`, name))
+    await endsWith(['one', 'two', 'newest'], accept)
   })
 })

@@ -19,8 +19,14 @@ export type BrokerEvent =
     }
   /**
    * This node had data of a topic that the cluster metadata does not have. `topicId` is the id in its directory names.
+   * `offsets` names the ranges that it had of each partition.
    */
-  | ({ readonly event: 'topic unknown'; readonly topicId: string; readonly partitions: number } & Amount)
+  | ({
+      readonly event: 'topic unknown'
+      readonly topicId: string
+      readonly partitions: number
+      readonly offsets: string
+    } & Amount)
   /**
    * A user got a password for one mechanism, and `mechanism` kept its own. With `isForAll`, HTTP and PLAIN still take
    * the kept one, because some nodes run an earlier release.

@@ -89,7 +89,8 @@ export class QuorumLossDetector {
 const statelessAdvice =
   'If no controller is elected, the cluster restarts from the object store when a majority of --peers runs'
 
-function adviceOf({ raft: { membership }, peer, connectedPeers }: Watched, isStateless: boolean): string | null {
+function adviceOf({ raft, peer, connectedPeers }: Watched, isStateless: boolean): string | null {
+  const { membership } = raft
   if (membershipEntryOf(membership, peer) === null) {
     if (isStateless) return `this node has a new data directory and waits to be admitted. ${statelessAdvice}`
     return 'this node has a new data directory and can join only while there is a controller. If a majority of the disks is lost for good, run `tidelog cluster recover` against a node that still has its data'
@@ -98,16 +99,27 @@ function adviceOf({ raft: { membership }, peer, connectedPeers }: Watched, isSta
   const running = [peer, ...connectedPeers].filter(({ nodeId }) => voters.includes(nodeId))
   const replaced = running.filter(one => !isVoter(membership, one)).map(({ nodeId }) => nodeId)
   const needed = majorityOf(membership)
-  if (running.length - replaced.length >= needed) return null
+  const damaged = running.filter(one => isVoter(membership, one) && raft.damaged.includes(one.nodeId))
+  if (running.length - replaced.length - damaged.length >= needed) return null
   const absent = voters.filter(nodeId => !running.some(one => one.nodeId === nodeId))
   const facts = [
     ...(absent.length > 0 ? [`${nodesText(absent)} cannot be reached`] : []),
     ...(replaced.length > 0 ? [`${nodesText(replaced)} cannot vote with a new data directory`] : []),
+    ...(damaged.length > 0 ? [damagedText(damaged.map(({ nodeId }) => nodeId))] : []),
   ]
   const lack = `it needs ${needed} of ${nodesText(voters)}, but ${facts.join(', and ')}`
   if (isStateless) return `${lack}. ${statelessAdvice}`
+  if (absent.length + replaced.length === 0) return `${lack}. ${allPresentAdvice}`
+  if (damaged.length > 0)
+    return `${lack}. Start ${nodesText([...absent, ...replaced])} with the data from before. If that is lost for good, \`tidelog cluster recover\` shows what the cluster loses without it, and accepts that with --accept-data-loss`
   return `${lack}. Start the missing nodes with the data directories that they had. If those are lost for good, \`tidelog cluster recover\` shows how the cluster can continue without them`
 }
+
+const damagedText = (nodeIds: readonly NodeId[]) =>
+  `${nodesText(nodeIds)} may have lost the newest metadata to a corrupt journal, and can vote only together with all other voters`
+
+const allPresentAdvice =
+  'All voters run, so the node with the most complete metadata should be elected soon. If it runs release 0.8.0 or earlier, upgrade it'
 
 export function nodesText(nodeIds: readonly NodeId[]): string {
   const sorted = nodeIds.toSorted((a, b) => a - b)

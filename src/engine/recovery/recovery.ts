@@ -144,9 +144,11 @@ export class DisasterRecovery implements RecoveryService {
     }
     // There is no `await` from here until the recovery command is in the Raft log, so the checks below stay valid.
     const survivors = surveys.filter(isKnown)
-    const { membership, leader } = node.raft
-    const voting = survivors.filter(one => isVoter(membership, one)).length
-    if (leader !== null || voting >= majorityOf(membership) || logEnd !== this.#logEnd) {
+    const { membership, leader, damaged } = node.raft
+    const voting = survivors.filter(one => isVoter(membership, one))
+    const hasAll = voting.length === membership.filter(({ role }) => role === 'voter').length
+    const canElect = hasAll || voting.filter(({ nodeId }) => !damaged.includes(nodeId)).length >= majorityOf(membership)
+    if (leader !== null || canElect || logEnd !== this.#logEnd) {
       return refusalOf('a majority of the nodes is running, and elects a controller without help')
     }
     if (!isKnown(node.peer)) return refusalOf(`the newest metadata does not know the disk of node ${source}`)

@@ -51,10 +51,20 @@ export function encodeWhole<M extends Message>(table: M, value: Draft<M>): Buffe
   return [header, ...body.chunks]
 }
 
-/** Null when there is no such file. */
-export async function loadWhole<M extends Message>(disk: Disk, path: string, table: M): Promise<Body<M> | null> {
+/** Null when there is no such file. `advice` is added to the error if the file is corrupt. */
+export async function loadWhole<M extends Message>(
+  disk: Disk,
+  path: string,
+  table: M,
+  advice?: string,
+): Promise<Body<M> | null> {
   const bytes = await readWholeFile(disk, path)
-  return bytes === null ? null : decodeWhole(bytes, path, table)
+  try {
+    return bytes === null ? null : decodeWhole(bytes, path, table)
+  } catch (error) {
+    if (advice === undefined || !(error instanceof TidelogError) || error.code !== 'CORRUPT') throw error
+    throw new TidelogError('CORRUPT', `${error.message}; ${advice}`)
+  }
 }
 
 /** Decodes the output of `encodeWhole`. `path` is used only in error messages. */

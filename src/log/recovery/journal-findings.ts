@@ -40,6 +40,8 @@ export class JournalFindings {
    * gap.
    */
   raftMayBeDamaged = false
+  /** Whether corruption follows the last intact Raft log entry, and whether it follows the last intact term and vote. */
+  readonly raftMayLack = { entries: false, vote: false }
   readonly #found = new Map<SegmentId, FoundSegment>()
   readonly #replayCache: JournalRecoveryBatchCache
 
@@ -131,6 +133,7 @@ export class JournalFindings {
         else if (header.kind === entryKinds.drop) this.#foundDrop(header, body, place.file)
         else {
           this.raftMayBeDamaged = false
+          this.raftMayLack[header.kind === entryKinds.raftState ? 'vote' : 'entries'] = false
           place.file.pins++
           this.raft.push({ kind: header.kind, body: Buffer.from(body), file: place.file, sequence: header.sequence })
         }
@@ -138,7 +141,7 @@ export class JournalFindings {
       damage: damage => {
         if (!damage.isComplete) {
           this.damage++
-          this.raftMayBeDamaged = true
+          this.raftMayBeDamaged = this.raftMayLack.entries = this.raftMayLack.vote = true
         }
         for (const { segmentId, base, end } of damage.lost) {
           this.#foundOf(segmentId as SegmentId, found => {

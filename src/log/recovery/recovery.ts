@@ -64,6 +64,11 @@ const emptyFile = {
   records: 0,
 }
 
+export interface RecordAtStart extends ReplicaRecord {
+  /** On a cluster node: whether the segment has no other replica. Expensive. */
+  readonly isSole?: () => boolean
+}
+
 /** What recovery needs of the log store, which has replayed the journal. `log/log-store.ts` describes the members. */
 export interface RecoveryStore {
   readonly io: LogIo
@@ -116,7 +121,7 @@ function producersOfReplica({ facts, producersInTable }: FoundSegment): Producer
 
 class PartitionRecovery {
   readonly #options: RecoveryOptions
-  readonly #records: readonly ReplicaRecord[]
+  readonly #records: readonly RecordAtStart[]
   readonly #logStartOffset: Offset
   readonly #folder: string
   readonly #store: RecoveryStore
@@ -438,9 +443,11 @@ class PartitionRecovery {
     this.#partProducers(log)
     for (const replica of log.replicas) if (!replica.isFlushed) replica.trackTransactions()
     const open = log.replicas.at(-1)
-    if (open === undefined || open.end !== null || open.facts.isOnDisk) return
-    if (open.nextOffset < this.#logStartOffset) this.#hole(open, this.#logStartOffset)
-    await this.#judge(log, open)
+    if (open === undefined || open.end !== null) return
+    if (!open.facts.isOnDisk && open.nextOffset < this.#logStartOffset) this.#hole(open, this.#logStartOffset)
+    // A replica that is not the only one is repaired from the others, and must not count before that.
+    const isSole = () => !open.facts.isOnDisk || this.#records.find(({ id }) => id === open.id)?.isSole?.() === true
+    if (open.progress.suspect && isSole()) await this.#judge(log, open)
   }
 
   /**
@@ -562,7 +569,6 @@ class PartitionRecovery {
    * so the next start does not need `--accept-data-loss` again.
    */
   async #judge(log: RecoveringLog, active: SegmentReplica): Promise<void> {
-    if (!active.progress.suspect) return
     const accepted = this.#store.settings.acceptDataLoss
     if (accepted) {
       active.suspect(false)

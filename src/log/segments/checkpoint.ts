@@ -197,13 +197,20 @@ export const fromAborted = (ranges: readonly AbortedRange[]): CheckpointRow['abo
 
 const prefix = 'checkpoint.'
 
+/** Only the table says where the journal begins, so the journal is useless without it. */
+const corruptAdvice =
+  'restore a standalone broker from a backup into another directory; without one, and in a cluster, move the files checkpoint.* and those in journal/ elsewhere and start with --accept-data-loss, which gives up the topics that only this journal has, and the records of unsealed segments that only this node has'
+
 /**
  * Loads the newest checkpoint table and its number. A crash may leave an older table beside it, which the next save
  * removes.
  */
 export async function loadCheckpointTable(disk: Disk): Promise<{ number: number; table: CheckpointTable | null }> {
   const number = Math.max(0, ...(await tableNumbers(disk)))
-  return { number, table: number === 0 ? null : await loadWhole(disk, `${prefix}${number}`, checkpointTable) }
+  return {
+    number,
+    table: number === 0 ? null : await loadWhole(disk, `${prefix}${number}`, checkpointTable, corruptAdvice),
+  }
 }
 
 /** Saves a checkpoint table. Once it is durable, removes older tables and their leftover temporary files. */

@@ -34,11 +34,16 @@ const index = as<LogIndex>(count)
 
 const member = fc.record({ nodeId, diskId })
 const envelope = { from: member, to: member, term }
+const preVote = { ...envelope, lastIndex: index, lastTerm: term }
+const answer = fc.oneof(
+  fc.record({ ...envelope, isGranted: fc.boolean() }),
+  fc.record({ ...envelope, isGranted: fc.constant(false), isConditional: fc.constant(true as const) }),
+)
 const raftMessages: Fields<RaftMessage> = {
-  preVote: fc.record({ ...envelope, lastIndex: index, lastTerm: term }),
-  preVoteReply: fc.record({ ...envelope, isGranted: fc.boolean() }),
+  preVote: fc.oneof(fc.record(preVote), fc.record({ ...preVote, isDamaged: fc.constant(true as const) })),
+  preVoteReply: answer,
   vote: fc.record({ ...envelope, lastIndex: index, lastTerm: term, isTransfer: fc.boolean() }),
-  voteReply: fc.record({ ...envelope, isGranted: fc.boolean() }),
+  voteReply: answer,
   append: fc.record({
     ...envelope,
     previousIndex: index,

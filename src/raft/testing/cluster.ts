@@ -5,7 +5,7 @@
 import { crc32c } from '../../base/crc32c.ts'
 import type { DiskId, LogIndex, NodeId, Term } from '../../base/ids.ts'
 import { createRaft, type Raft, step } from '../core.ts'
-import type { Effect, RaftEvent, RaftSettings, Snapshot, Write } from '../events.ts'
+import type { Damage, Effect, RaftEvent, RaftSettings, Snapshot, Write } from '../events.ts'
 import type { Member, Membership } from '../membership.ts'
 import type { Message } from '../messages.ts'
 import type { HardState, RaftEntry } from '../storage.ts'
@@ -31,6 +31,7 @@ interface Disk {
   hardState: HardState
   snapshot: Snapshot | null
   entries: RaftEntry[]
+  damage?: Damage
 }
 
 export const defaultSettings: RaftSettings = {

@@ -4,7 +4,7 @@
  * `1->2` names messages from 1 to 2, `->2` all to 2, `1->` all from 1, `*` all; a kind of message behind it narrows
  * that down.
  */
-import type { DiskId, NodeId } from '../../base/ids.ts'
+import type { DiskId, NodeId, Term } from '../../base/ids.ts'
 import { membershipOf } from '../core.ts'
 import type { RaftSettings } from '../events.ts'
 import { lastIndex } from '../log.ts'
@@ -171,6 +171,16 @@ export const commands: Readonly<Record<string, Command>> = {
   wipe(cluster, [nodeId, disk]) {
     cluster.crash(Number(nodeId))
     cluster.add(memberOf(Number(nodeId), disk), [])
+  },
+
+  /** damage NODE COUNT: it comes back without its newest entries and its vote, and knows that it may have lost them. */
+  damage(cluster, [nodeId, count]) {
+    const { disk } = cluster.node(Number(nodeId))
+    cluster.crash(Number(nodeId))
+    disk.damage = { votesThrough: disk.hardState.term, entriesThrough: disk.hardState.term }
+    disk.entries.length -= Number(count)
+    disk.hardState = { term: (disk.entries.at(-1)?.term ?? disk.snapshot?.term ?? 0) as Term, votedFor: null }
+    cluster.start(Number(nodeId))
   },
 
   /** corrupt NODE: its state machine's memory is not what it was. */

@@ -55,12 +55,12 @@ export function printMessage(message: Message): string {
 function printFields(message: Message): string {
   switch (message.type) {
     case 'preVote':
-      return ` last=${message.lastIndex}/${message.lastTerm}`
+      return ` last=${message.lastIndex}/${message.lastTerm}${message.isDamaged ? ' damaged' : ''}`
     case 'vote':
       return ` last=${message.lastIndex}/${message.lastTerm}${message.isTransfer ? ' transfer' : ''}`
     case 'preVoteReply':
     case 'voteReply':
-      return message.isGranted ? ' granted' : ' refused'
+      return message.isGranted ? ' granted' : message.isConditional ? ' conditional' : ' refused'
     case 'append': {
       const { previousIndex, previousTerm, entries, commit } = message
       return ` prev=${previousIndex}/${previousTerm} ${printEntries(entries)} commit=${commit}`

@@ -8,10 +8,10 @@ import { join } from 'node:path'
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { hasRun, journalDiskOf, loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
-import { fromFile, incarnationIn, metadataFile } from '../../cluster/snapshot.ts'
+import { loadSnapshotFile } from '../../cluster/raft-store.ts'
+import { fromFile, incarnationIn } from '../../cluster/snapshot.ts'
 import type { Disk } from '../../io/disk.ts'
 import { journalFolder, topicsFolder } from '../../log/disk/paths.ts'
-import { loadWhole } from '../../log/disk/whole-file.ts'
 import { decodeFileHeader, sectorBytes, unusedFileSeq } from '../../log/journal/journal-format.ts'
 import { loadCheckpointTable } from '../../log/segments/checkpoint.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
@@ -212,7 +212,7 @@ function areFarApart(tables: readonly string[]): boolean {
 
 /** The number of starts of this node that the metadata snapshot records. */
 async function startsInMetadata(disk: Disk, { nodeId }: NodeIdentity): Promise<number> {
-  const file = await loadWhole(disk, 'metadata', metadataFile)
+  const file = await loadSnapshotFile(disk)
   return file === null ? 0 : incarnationIn(fromFile(file).state, nodeId as NodeId)
 }
 

@@ -307,6 +307,19 @@ const wiped: RaftConfiguration = {
   loses: ['stale', 'refusals', 'known'],
 }
 
+const damaged: RaftConfiguration = {
+  name: 'raft-damaged-disk',
+  title: 'a leader of term 1 is asked to write; a member loses its newest entries and its vote; two more terms follow',
+  limits: [promptWrites, preVotesGranted, lostForSize, 'one command; the second and third member campaign'],
+  begin: () => initial(ledCluster(1, 2, 3)),
+  budgets: { damage: 1, propose: 1 },
+  termMax: 3,
+  campaigners: [2, 3],
+  lateWriters: [],
+  preVote: 'granted',
+  loses: ['stale', 'refusals', 'known'],
+}
+
 const transfer: RaftConfiguration = {
   name: 'raft-transfer',
   title: 'a leader is asked to transfer leadership while it is asked to write, and others campaign',
@@ -349,6 +362,7 @@ export const configurations: readonly RaftConfiguration[] = [
   membership,
   membershipLate,
   wiped,
+  damaged,
   preVote,
 ]
 

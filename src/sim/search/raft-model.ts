@@ -15,6 +15,7 @@ import type { Model, Step } from './model.ts'
 import {
   completeWrite,
   crashAndRestart,
+  damageAndRestart,
   diskOf,
   diskWhenDone,
   emptyDisk,
@@ -48,6 +49,8 @@ export interface Budgets {
   readonly transfer?: number
   /** A node restarts with an empty disk. It has a new disk id, which no membership names. */
   readonly wipe?: number
+  /** A node restarts without its newest entries, term and vote, and knows that it may have lost them. */
+  readonly damage?: number
   /** A leader finds that it has not heard from a quorum, and steps down. */
   readonly depose?: number
 }
@@ -99,6 +102,7 @@ export interface RaftBeginning {
 export type RaftModelEvent =
   | { readonly kind: 'complete' | 'timeout' | 'propose' | 'heartbeat' | 'depose' | 'snapshot' | 'wipe' }
   | { readonly kind: 'crash'; readonly writesKept: number }
+  | { readonly kind: 'damage'; readonly entriesLost: number }
   | { readonly kind: 'read'; readonly committed: number }
   | { readonly kind: 'change'; readonly change: MembershipChange }
   | { readonly kind: 'transfer'; readonly to: NodeId }
@@ -138,6 +142,7 @@ const likelihoods: Partial<Record<RaftModelEvent['kind'], number>> = {
   depose: 0.02,
   crash: 0.03,
   wipe: 0.03,
+  damage: 0.03,
   transfer: 0.1,
   snapshot: 0.2,
   propose: 0.3,
@@ -209,6 +214,10 @@ function eventsAt(configuration: RaftConfiguration, node: RaftNode, env: RaftEnv
     for (let writesKept = 0; writesKept <= pending.length; writesKept++) events.push({ kind: 'crash', writesKept })
   }
   if (has('wipe')) events.push({ kind: 'wipe' })
+  if (has('damage')) {
+    for (let entriesLost = 0; entriesLost <= node.disk.entries.length; entriesLost++)
+      events.push({ kind: 'damage', entriesLost })
+  }
   if (has('snapshot') && core.applied > (core.snapshot?.index ?? 0)) events.push({ kind: 'snapshot' })
   if (!isLeader) return events
   if (has('propose')) events.push({ kind: 'propose' })
@@ -267,7 +276,9 @@ function isKnown({ core, disk }: RaftNode, message: Message): boolean {
 }
 
 function isRefusal(message: Message): boolean {
-  return (message.type === 'voteReply' || message.type === 'preVoteReply') && !message.isGranted
+  return (
+    (message.type === 'voteReply' || message.type === 'preVoteReply') && !message.isGranted && !message.isConditional
+  )
 }
 
 function act(configuration: RaftConfiguration, node: RaftNode, event: RaftModelEvent): RaftStep | null {
@@ -283,6 +294,8 @@ function act(configuration: RaftConfiguration, node: RaftNode, event: RaftModelE
       return { node: crashAndRestart(node, event.writesKept), sends: [], notes: spend }
     case 'wipe':
       return { node: startNode(otherDisk(node.core.self), [], emptyDisk), sends: [], notes: spend }
+    case 'damage':
+      return { node: damageAndRestart(node, event.entriesLost), sends: [], notes: spend }
     case 'propose': {
       const token = node.core.log.entries.length
       return step(at => take(at, { type: 'propose', token, data: Buffer.from('x') }))
@@ -426,11 +439,11 @@ const termOfWord = (word: string) => word.slice(0, word.indexOf(':'))
 
 /**
  * Checks that every committed entry is on the disks of a majority of the voters in the committed membership. A wiped
- * disk is excused.
+ * or damaged disk is excused.
  */
 function checkAll(budgets: Budgets, firstSeats: string, nodes: readonly RaftNode[], env: RaftEnv): void {
   const voters = votersOf(env.ledger.reduce((seats, { word }) => seatsOfWord(word) ?? seats, firstSeats))
-  const wiped = (budgets.wipe ?? 0) - (env.left.wipe ?? 0)
+  const wiped = (budgets.wipe ?? 0) - (env.left.wipe ?? 0) + (budgets.damage ?? 0) - (env.left.damage ?? 0)
   const disks = nodes.filter(({ core }) => voters.includes(diskOf(core.self))).map(({ disk }) => wordsOfDisk(disk))
   for (const [at, { word }] of env.ledger.entries()) {
     const holders = disks.filter(disk => disk[at] === word).length
@@ -492,6 +505,8 @@ function printEvent(event: RaftModelEvent, id: number): string {
       return `${id}: is asked to ${event.change.kind} ${event.change.member.nodeId}`
     case 'wipe':
       return `${id}: comes back with an empty disk`
+    case 'damage':
+      return `${id}: comes back without its vote and its last ${event.entriesLost} entries`
     case 'transfer':
       return `${id}: is asked to hand over to ${event.to}`
   }

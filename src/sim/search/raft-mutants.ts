@@ -266,7 +266,7 @@ export const raftMutants: readonly SearchMutant[] = [
     edits: [
       {
         file: 'src/raft/election.ts',
-        find: "membershipOf(raft).filter(seat => seat.role === 'voter' && !isSameMember(seat, raft.self))",
+        find: 'membershipOf(raft).filter(seat => seat.role === role && !isSameMember(seat, raft.self))',
         replace: 'membershipOf(raft).filter(seat => !isSameMember(seat, raft.self))',
       },
       {
@@ -353,6 +353,40 @@ export const raftMutants: readonly SearchMutant[] = [
         find: 'isUpToDate(raft.log, message.lastIndex, message.lastTerm)\n  if (isGranted) {',
         replace:
           '(message.isTransfer || isUpToDate(raft.log, message.lastIndex, message.lastTerm))\n  if (isGranted) {',
+      },
+    ],
+  },
+  {
+    name: 'a damaged member votes like any other',
+    model: 'raft-damaged-disk',
+    edits: [
+      { file: 'src/raft/damage.ts', find: 'lastTerm(raft.log) <= raft.damagedThrough', replace: 'raft.term < 0' },
+    ],
+  },
+  {
+    name: 'a damaged member counts as whole with any entry of its last term',
+    model: 'raft-damaged-disk',
+    edits: [
+      {
+        file: 'src/raft/damage.ts',
+        find: 'lastTerm(raft.log) <= raft.damagedThrough',
+        replace: 'lastTerm(raft.log) < raft.damagedThrough',
+      },
+    ],
+  },
+  {
+    name: 'a damaged member stays in a term that it may have forgotten',
+    model: 'raft-damaged-disk',
+    edits: [{ file: 'src/raft/damage.ts', find: '(damage.votesThrough + 1) as Term', replace: 'hardState.term' }],
+  },
+  {
+    name: 'conditional votes count although a voter is missing',
+    model: 'raft-damaged-disk',
+    edits: [
+      {
+        file: 'src/raft/damage.ts',
+        find: 'voters.every(seat => agrees(raft, seat))',
+        replace: 'voters.filter(seat => agrees(raft, seat)).length > 1',
       },
     ],
   },

@@ -15,7 +15,7 @@
 import type { LogIndex, NodeId, Term } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { createRaft, step } from '../../raft/core.ts'
-import type { Effect, RaftEvent, RaftSettings, Snapshot } from '../../raft/events.ts'
+import type { Damage, Effect, RaftEvent, RaftSettings, Snapshot } from '../../raft/events.ts'
 import { decodeMembership, type Member, type Membership } from '../../raft/membership.ts'
 import type { Message } from '../../raft/messages.ts'
 import type { Raft } from '../../raft/state.ts'
@@ -37,6 +37,7 @@ export interface RaftDisk {
   readonly hardState: HardState
   readonly snapshot: Snapshot | null
   readonly entries: readonly RaftEntry[]
+  readonly damage?: Damage
 }
 
 type PendingWrite = Extract<Effect, { readonly do: 'persist' | 'saveSnapshot' }>
@@ -118,6 +119,8 @@ export function startNode(self: Member, initialMembership: Membership, disk: Raf
     held: [],
     applied: disk.snapshot === null ? [] : wordsOf(disk.snapshot),
   }
+  // Any first event makes a damaged member write its new term.
+  if (disk.damage !== undefined) take(startStep(node), { type: 'unreachable', nodeId: self.nodeId })
   return settled(node)
 }
 
@@ -125,6 +128,14 @@ export function startNode(self: Member, initialMembership: Membership, disk: Raf
 export function crashAndRestart(node: RaftNode, writesKept: number): RaftNode {
   const disk = node.pending.slice(0, writesKept).reduce(written, node.disk)
   return startNode(node.core.self, node.initialMembership, disk)
+}
+
+/** Restarts a node whose disk has lost its newest entries, and every term and vote that followed the remaining ones. */
+export function damageAndRestart({ core, initialMembership, disk }: RaftNode, entriesLost: number): RaftNode {
+  const entries = disk.entries.slice(0, disk.entries.length - entriesLost)
+  const term = (entries.at(-1)?.term ?? disk.snapshot?.term ?? 0) as Term
+  const damage = { votesThrough: disk.hardState.term, entriesThrough: disk.hardState.term }
+  return startNode(core.self, initialMembership, { ...disk, hardState: { term, votedFor: null }, entries, damage })
 }
 
 export function startStep(node: RaftNode): StepContext {
@@ -245,7 +256,7 @@ const lastWrite = ({ pending, core }: RaftNode) => pending.at(-1)?.write ?? core
  */
 function release({ node, sends }: StepContext, message: Message): void {
   const candidate = message.type === 'vote' ? node.core.self : message.to
-  if (message.type === 'vote' || (message.type === 'voteReply' && message.isGranted)) {
+  if (message.type === 'vote' || (message.type === 'voteReply' && (message.isGranted || message.isConditional))) {
     const { term, votedFor } = node.disk.hardState
     invariant(term === message.term && votedFor === candidate.nodeId, 'a vote is on the disk before it goes out')
   }
@@ -300,7 +311,7 @@ function written(disk: RaftDisk, write: PendingWrite): RaftDisk {
   if (write.do === 'saveSnapshot') {
     const { snapshot, hardState, replacesLog } = write
     const entries = replacesLog ? [] : disk.entries.filter(({ index }) => index > snapshot.index)
-    return { hardState, snapshot, entries }
+    return { ...disk, hardState, snapshot, entries }
   }
   const { truncateFrom } = write
   const kept = truncateFrom === null ? disk.entries : disk.entries.filter(({ index }) => index < truncateFrom)

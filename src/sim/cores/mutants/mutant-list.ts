@@ -396,7 +396,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('half-connected-member', 'campaigns without asking first in a pre-vote, and gets votes', 3, [
     raft(
       'core.ts',
-      'else if (raft.electionElapsed >= raft.electionTimeout) preCampaign(context)',
+      'else if (raft.electionElapsed >= raft.electionTimeout) onElectionTimeout(context)',
       'else if (raft.electionElapsed >= raft.electionTimeout && mayCampaign(raft)) campaign(context, false)',
     ),
     raft('election.ts', 'if (hearsLeader(raft) && !message.isTransfer) return', ''),

@@ -5,6 +5,7 @@
 
 import type { Edit } from '../../single/mutant.ts'
 import { addMutants } from './adds.ts'
+import { damageMutants } from './damage.ts'
 import { disklessMutants } from './diskless.ts'
 import { forwardingMutants } from './forwarding.ts'
 import { idlePartitionMutants } from './idle-partitions.ts'
@@ -277,6 +278,7 @@ export const nodesMutants: readonly NodesMutant[] = [
       { file: 'src/node/replication-throttle.ts', find: 'proceed({ ...read, bytesMax })', replace: 'proceed(read)' },
     ],
   },
+  ...damageMutants,
   ...rackMutants,
   ...zoneMutants,
   ...forwardingMutants,

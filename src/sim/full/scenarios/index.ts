@@ -5,6 +5,7 @@ import type { NodesRun, NodesScenario } from '../run.ts'
 import { addScenarios } from './adds.ts'
 import { balanceScenarios } from './balance.ts'
 import { busyMetadata } from './busy-metadata.ts'
+import { damagedJournals } from './damaged-journals.ts'
 import { disklessScenarios } from './diskless.ts'
 import { erasure } from './erasure.ts'
 import { forwardingScenarios } from './forwarding.ts'
@@ -135,6 +136,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   longOutage,
   relaxedCrashes,
   ...refusedDiskScenarios,
+  damagedJournals,
   ...addScenarios,
   ...scheduleScenarios,
   ...linkScenarios,
