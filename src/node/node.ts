@@ -298,8 +298,8 @@ export class Node implements NodeView {
   start(): void {
     this.#enter(() => {
       this.#registration.start()
-      if (this.awaitsNewGeneration)
-        this.#raft.feed({ type: 'restored', unanimousTicks: backupsMs / this.settings.raftTickMs })
+      const waitTicks = backupsMs / this.settings.raftTickMs
+      if (this.awaitsNewGeneration) this.#raft.feed({ type: 'restored', waitTicks, nodeIds: this.others })
       this.#raft.start()
       this.#ticker.start()
     })
@@ -599,7 +599,7 @@ export class Node implements NodeView {
 
   #tick(nowMs: number, raftTicks: number, lateMs: number): void {
     this.conditions.tick(nowMs, lateMs, this.chain)
-    for (let i = 0; i < raftTicks && !this.#raft.isAlone; i++) this.#raft.tick(this.conditions.slowdown)
+    for (let i = 0; i < raftTicks && this.#raft.needsTicks; i++) this.#raft.tick(this.conditions.slowdown)
     this.#raft.applyMore()
     this.#leases.tick(nowMs)
     if (!this.awaitsNewGeneration) this.#control.tick(nowMs)

@@ -31,6 +31,7 @@ import { lastIndex } from '../raft/log.ts'
 import type { Member, Membership, MembershipChange } from '../raft/membership.ts'
 import { isValidMessage } from '../raft/message-check.ts'
 import type { Message } from '../raft/messages.ts'
+import { choosesBackup } from '../raft/newest-backup.ts'
 import type { RaftEntry } from '../raft/storage.ts'
 import { ConfirmedLeadership } from './confirmed-leadership.ts'
 import type { RaftSave } from './ports.ts'
@@ -156,6 +157,11 @@ export class RaftDriver {
   get isAlone(): boolean {
     const [seat, ...others] = this.membership
     return others.length === 0 && seat?.role === 'voter' && this.#isSelf(seat)
+  }
+
+  /** The only member needs ticks only for an election that waits for other nodes' backups. */
+  get needsTicks(): boolean {
+    return !this.isAlone || choosesBackup(this.#raft)
   }
 
   /** For a leader: for how long it may have been replaced without knowing it. Always 0 for the only voter. */

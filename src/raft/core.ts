@@ -30,6 +30,7 @@ import { decodeMembership, isSameMember, type Member, type Membership, reachedBy
 import { noteMembership } from './membership-history.ts'
 import { isValidMessage } from './message-check.ts'
 import type { Append, Heartbeat, Message, SnapshotChunk, TimeoutNow } from './messages.ts'
+import { tickBackups } from './newest-backup.ts'
 import { disconnected } from './progress.ts'
 import { onRead, startRound } from './reads.ts'
 import {
@@ -74,7 +75,7 @@ export function createRaft({ self, settings, electionTicks, restored, initialMem
     electionTimeout: electionTicks,
     electionDraw: electionTicks,
     electionTicksMin: settings.electionTicks,
-    unanimousTicks: 0,
+    backups: null,
     votes: new Map(),
     damagedThrough: damage?.entriesThrough ?? -1,
     learnerWaits: 0,
@@ -143,7 +144,7 @@ function dispatch(context: StepContext, event: RaftEvent) {
     case 'takeOver':
       return onTakeOver(context, event)
     case 'restored':
-      return onRestored(context, event.unanimousTicks)
+      return onRestored(context, event)
     case 'forget':
       return onForget(context, event.data)
     default:
@@ -158,7 +159,7 @@ function onTick(context: StepContext, electionTicks: number, least = context.raf
   raft.electionTimeout += least - raft.electionTicksMin
   raft.electionTicksMin = least
   raft.electionElapsed++
-  if (raft.unanimousTicks > 0) raft.unanimousTicks = raft.leader === null ? raft.unanimousTicks - 1 : 0
+  tickBackups(raft)
   if (raft.role === 'leader') tickLeader(context)
   else if (raft.electionElapsed >= raft.electionTimeout) onElectionTimeout(context)
 }

@@ -13,9 +13,10 @@ import type { Term } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { agrees, answerOf, isDamaged, isUnanimousOnly, ownVote } from './damage.ts'
 import { entriesBetween, entryBytes, isUpToDate, lastIndex, lastTerm } from './log.ts'
-import { isSameMember, isVoter, type Member, type MemberWithRole, tally } from './membership.ts'
+import { isSameMember, isVoter, type Member, type MemberWithRole, membershipEntryOf, tally } from './membership.ts'
 import { reconcileFollowers } from './membership-history.ts'
 import type { PreVote, PreVoteReply, Vote, VoteReply } from './messages.ts'
+import { choosesBackup, compareBackups, noteNoNewer, waitsForBackups } from './newest-backup.ts'
 import { appendAsLeader, broadcastAppends } from './replication.ts'
 import { becomeFollower, hearsLeader, resetElectionTimer } from './role.ts'
 import { membershipOf, type Raft } from './state.ts'
@@ -28,7 +29,8 @@ const nothing = Buffer.alloc(0)
 const learnerWaitsMax = 10
 
 /**
- * Only voters campaign. A new node, a learner and a removed member wait for a leader to contact them.
+ * Only voters campaign. A new node, a learner and a removed member wait for a leader to contact them. The exception is a
+ * learner that was restored from a backup (`newest-backup.ts`).
  *
  * A voter whose removal may not be committed yet also campaigns, without counting its own vote. If only its log has the
  * removal entry, no other member may be able to win, so this voter must become leader and replicate the entry.
@@ -36,6 +38,7 @@ const learnerWaitsMax = 10
 export function mayCampaign(raft: Raft): boolean {
   const { index, membership } = raft.memberships.at(-1)!
   if (isVoter(membership, raft.self)) return true
+  if (choosesBackup(raft) && membershipEntryOf(membership, raft.self) !== null) return true
   const before = raft.memberships.at(-2)
   return index > raft.commit && before !== undefined && isVoter(before.membership, raft.self)
 }
@@ -66,7 +69,7 @@ function startPreVote(context: StepContext): void {
   raft.role = 'preCandidate'
   raft.votes.set(raft.self.nodeId, ownVote(raft))
   askForPreVotes(context, 'voter')
-  if (isDamaged(raft)) askForPreVotes(context, 'learner')
+  if (isDamaged(raft) || choosesBackup(raft)) askForPreVotes(context, 'learner')
   countPreVotes(context)
 }
 
@@ -74,13 +77,18 @@ function askForPreVotes(context: StepContext, role: MemberWithRole['role']): voi
   const { raft } = context
   const term = (raft.term + 1) as Term
   const position = { lastIndex: lastIndex(raft.log), lastTerm: lastTerm(raft.log) }
-  const request = { from: raft.self, term, ...position, ...(isDamaged(raft) && { isDamaged: true as const }) }
+  const flags = {
+    ...(isDamaged(raft) && { isDamaged: true as const }),
+    ...(choosesBackup(raft) && { choosesBackup: true as const }),
+  }
+  const request = { from: raft.self, term, ...position, ...flags }
   for (const to of othersOf(raft, role)) send(context, { type: 'preVote', to, ...request })
 }
 
 export function onPreVote(context: StepContext, message: PreVote): void {
   const { raft } = context
   if (hearsLeader(raft)) return
+  compareBackups(raft, message)
   const isBehind = !isUpToDate(raft.log, message.lastIndex, message.lastTerm)
   const answer = answerOf(raft, message.term > raft.term && !isBehind)
   const term = answer.isGranted ? message.term : raft.term
@@ -95,6 +103,7 @@ export function onPreVoteReply(context: StepContext, { from, term, isGranted, is
   const isCurrent = isGranted ? term === raft.term + 1 : term === raft.term || isConditional || !isOfVoter
   if (raft.role !== 'preCandidate' || !isCurrent) return
   raft.votes.set(from.nodeId, isConditional ? 'conditional' : isGranted)
+  if (isGranted) noteNoNewer(raft, from.nodeId)
   if (isOfVoter && isUnanimousOnly(raft) && !isDamaged(raft)) askForPreVotes(context, 'learner')
   countPreVotes(context)
 }
@@ -102,13 +111,9 @@ export function onPreVoteReply(context: StepContext, { from, term, isGranted, is
 function countPreVotes(context: StepContext): void {
   const { raft } = context
   const outcome = tally(membershipOf(raft), raft.votes)
-  if (outcome === 'won' && mayCampaign(raft) && !waitsForAll(raft)) campaign(context, false)
+  if (outcome === 'won' && mayCampaign(raft) && !waitsForBackups(raft)) campaign(context, false)
   else if (isUnanimousOnly(raft) && membershipOf(raft).every(seat => agrees(raft, seat))) campaign(context, false)
   else if (outcome === 'lost') becomeFollower(context, raft.term, null)
-}
-
-function waitsForAll(raft: Raft): boolean {
-  return raft.unanimousTicks > 0 && othersOf(raft, 'voter').some(({ nodeId }) => raft.votes.get(nodeId) !== true)
 }
 
 /**

@@ -138,8 +138,11 @@ export type RaftEvent =
    * with the given membership (`generations.ts`).
    */
   | { readonly type: 'takeOver'; readonly command: Buffer; readonly membership: Membership }
-  /** The disk was restored from a backup. This event must precede all others. */
-  | { readonly type: 'restored'; readonly unanimousTicks: number }
+  /**
+   * The disk was restored from a backup. This event must precede all others. For `waitTicks`, the member waits for the
+   * other members and for `nodeIds` (`newest-backup.ts`).
+   */
+  | { readonly type: 'restored'; readonly waitTicks: number; readonly nodeIds: readonly NodeId[] }
   /**
    * Discards the log, because the cluster has continued with a different history after disaster recovery. `data` is the
    * state machine's initial state. The core responds with `restore`.

@@ -55,7 +55,7 @@ describe('Raft members that are restored from backups', () => {
     cluster.network = []
     for (const nodeId of nodeIds) {
       cluster.start(nodeId)
-      cluster.feed(nodeId, { type: 'restored', unanimousTicks: 100 })
+      cluster.feed(nodeId, { type: 'restored', waitTicks: 100, nodeIds: [] })
     }
     return cluster
   }

@@ -4,7 +4,7 @@
  * that no entry or message of the abandoned history can be mistaken for one of the new history:
  *
  *     takeOver    one survivor makes itself the only voter, and commits its whole log
- *     restored    each member restored from a backup skips independently; a normal election follows
+ *     restored    each member restored from a backup skips independently; the newest log is elected (`newest-backup.ts`)
  *     forget      a restored member whose committed entries differ from the leader's drops its log and starts as a new member
  */
 import { crc32c } from '../base/crc32c.ts'
@@ -17,6 +17,7 @@ import { lastIndex, lastTerm, replace, termAt } from './log.ts'
 import { encodeMembership, isVoter } from './membership.ts'
 import { noteMembership, restartMemberships } from './membership-history.ts'
 import type { Message } from './messages.ts'
+import { awaitBackups } from './newest-backup.ts'
 import { becomeFollower } from './role.ts'
 import type { Raft } from './state.ts'
 import { appendEntry, type StepContext, saveSnapshot } from './step-context.ts'
@@ -51,14 +52,12 @@ export function onTakeOver(
   campaign(context, false)
 }
 
-/**
- * Starts a new generation after a restore from backup. For `ticks` ticks, this member campaigns only if every voter
- * grants its pre-vote. So the newest backup wins if all members start within that time.
- */
-export function onRestored(context: StepContext, ticks: number): void {
+/** Starts a new generation after a restore from backup. */
+export function onRestored(context: StepContext, event: Extract<RaftEvent, { type: 'restored' }>): void {
   const { raft } = context
-  becomeFollower(context, Math.max(raft.term, firstTermAfter(lastTerm(raft.log))) as Term, null)
-  raft.unanimousTicks = ticks
+  const term = firstTermAfter(lastTerm(raft.log))
+  becomeFollower(context, Math.max(raft.term, term) as Term, null)
+  awaitBackups(raft, term, event.waitTicks, event.nodeIds)
 }
 
 /**

@@ -61,9 +61,22 @@ const answer = (code: number, name: string): Kinds<Message>['voteReply'] =>
 const kinds: Kinds<Message> = {
   preVote: kind(
     16,
-    message({ ...named('PreVote'), body: { ...envelope, lastIndex: index, lastTerm: term, isDamaged: flag } }),
+    message({
+      ...named('PreVote'),
+      body: {
+        ...envelope,
+        lastIndex: index,
+        lastTerm: term,
+        isDamaged: flag,
+        choosesBackup: tagged(1, 0, bool, false),
+      },
+    }),
     fields => fields,
-    ({ isDamaged, ...rest }) => (isDamaged ? { ...rest, isDamaged } : rest),
+    ({ isDamaged, choosesBackup, ...rest }) => ({
+      ...rest,
+      ...(isDamaged && { isDamaged }),
+      ...(choosesBackup && { choosesBackup }),
+    }),
   ),
   preVoteReply: answer(17, 'PreVoteReply'),
   vote: kind(

@@ -29,6 +29,8 @@ export interface PreVote extends Envelope {
   readonly lastTerm: Term
   /** The sender may lack entries that it has acknowledged (`damage.ts`). */
   readonly isDamaged?: true
+  /** The sender was restored from a backup, and follows the rules of `newest-backup.ts`. */
+  readonly choosesBackup?: true
 }
 
 interface Answer extends Envelope {

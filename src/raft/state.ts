@@ -60,11 +60,8 @@ export interface Raft {
   electionDraw: number
   /** The shortest election timeout: `settings.electionTicks`, or more in a slow cluster. */
   electionTicksMin: number
-  /**
-   * After a restore from backup: the remaining ticks during which this member needs the pre-votes of all voters to
-   * campaign (`generations.ts`).
-   */
-  unanimousTicks: number
+  /** Null unless this member was restored from a backup (`newest-backup.ts`). */
+  backups: AwaitedBackups | null
   /** For a pre-candidate or a candidate: the votes received so far. */
   readonly votes: Map<NodeId, boolean | 'conditional'>
   /** The member is damaged while its log has no entry of a later term than this (`damage.ts`). -1 if it never was. */
@@ -81,6 +78,18 @@ export interface Raft {
   readonly checksums: AppliedChecksum[]
   /** The leader's checksum of a state that is not applied here yet. */
   expected: AppliedChecksum | null
+}
+
+export interface AwaitedBackups {
+  /** The first term of the new generation. */
+  readonly term: Term
+  /** How long after its start a member waits for the others. */
+  readonly periodTicks: number
+  ticksLeft: number
+  /** The nodes that have, or may have, a newer log. */
+  awaited: NodeId[]
+  /** The nodes that have shown a newer log. */
+  readonly newer: NodeId[]
 }
 
 export interface Writes {

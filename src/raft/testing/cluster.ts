@@ -20,6 +20,7 @@ export interface Node {
   /** Null while crashed. */
   raft: Raft | null
   readonly disk: Disk
+  backup?: Disk
   /** Given to the disk, not yet durable. */
   writes: WriteEffect[]
   held: { readonly after: Write; readonly message: Message }[]

@@ -167,6 +167,30 @@ export const commands: Readonly<Record<string, Command>> = {
     for (const nodeId of words) cluster.start(Number(nodeId))
   },
 
+  'back-up'(cluster, words) {
+    for (const node of words.map(nodeId => cluster.node(Number(nodeId))))
+      node.backup = { ...node.disk, entries: [...node.disk.entries] }
+  },
+
+  /** restore TICKS NODE …: they start from their backups, or else their disks, and wait so long for all other nodes. */
+  restore(cluster, [ticks, ...words]) {
+    const nodeIds = [...cluster.nodes.keys()] as NodeId[]
+    for (const nodeId of words.map(Number)) {
+      Object.assign(cluster.node(nodeId).disk, cluster.node(nodeId).backup)
+      cluster.start(nodeId)
+      cluster.feed(nodeId, { type: 'restored', waitTicks: Number(ticks), nodeIds })
+    }
+  },
+
+  /** run COUNT: so many ticks pass on all nodes, which stabilize after each. */
+  run(cluster, [count]) {
+    const nodeIds = [...cluster.nodes.keys()]
+    for (let left = Number(count); left > 0; left--) {
+      for (const nodeId of nodeIds) tick(cluster, nodeId, 1)
+      cluster.stabilize(nodeIds)
+    }
+  },
+
   /** wipe NODE DISK: it comes back with an empty disk. */
   wipe(cluster, [nodeId, disk]) {
     cluster.crash(Number(nodeId))

@@ -1,9 +1,14 @@
-/** The node with the newest backup starts late, so the cluster's older metadata replaces what it has already opened. */
+/**
+ * Which backup's metadata a restored cluster continues from. If the node with the newest one starts late, the cluster's
+ * older metadata replaces what it has already opened.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId, Offset } from '../../base/ids.ts'
-import { offsetsTopicName } from '../../cluster/commands.ts'
-import { takeBackup } from './restore.ts'
+import { type Command, offsetsTopicName } from '../../cluster/commands.ts'
+import { backupsMs } from '../../node/settings.ts'
+import { operations, patternTypes, permissions, resourceTypes } from '../../security/acl.ts'
+import { type Backup, takeBackup } from './restore.ts'
 import { NodesRun } from './run.ts'
 import { allServe } from './scenarios/losses.ts'
 import { finisherOf } from './testing/finish.ts'
@@ -50,3 +55,97 @@ for (const hasSnapshot of [false, true]) {
     run.end()
   })
 }
+
+const aclOf = (user: string) => ({
+  resourceType: resourceTypes.TOPIC,
+  patternType: patternTypes.LITERAL,
+  resourceName: 'kept',
+  principal: `User:${user}`,
+  host: '*',
+  operation: operations.READ,
+  permission: permissions.ALLOW,
+})
+
+function credentialOf(user: string, fill = 1) {
+  const key = Buffer.alloc(32, fill)
+  return { user, mechanism: 1, salt: key, iterations: 4096, storedKey: key, serverKey: key }
+}
+
+/** Restores four nodes, which do not run yet. The learner was backed up last, after topics, users and ACLs had changed. */
+async function restoreFour({ joinsBetween = false, hasSnapshots = false } = {}) {
+  const run = new NodesRun(1, { isUnhurried: true, storeShare: 0 })
+  const finish = finisherOf(run)
+  const engine = (nodeId = 1) => run.machine(nodeId).incarnation!.engine!
+  const propose = async (command: Command) => assert.ok((await finish(engine().metadata.propose(command))).ok)
+  const create = (name: string) =>
+    finish(engine().createTopic({ name, partitions: 1, replicationFactor: 3, configs: new Map() }))
+  const backups = new Map<number, Backup>()
+  const backUp = async (nodeId: number) => {
+    await run.pass(500)
+    if (hasSnapshots) await finish(engine(nodeId).saveMetadata())
+    const files = await finish(takeBackup(engine(nodeId).backups))
+    backups.set(nodeId, typeof files === 'string' ? assert.fail(files) : files)
+  }
+  const users = { do: 'changeUsers', removals: [], isFirst: false, isOfJaasFile: false } as const
+  const acls = { do: 'changeAcls', matchesSubnets: false } as const
+  await run.begin(true)
+  if (!joinsBetween) await run.add()
+  for (const name of ['kept', 'deleted']) await create(name)
+  await propose({ ...users, credentials: ['admin', 'ann', 'bob'].map(user => credentialOf(user)) })
+  await propose({ ...acls, removals: [], additions: ['ann', 'bob'].map(aclOf) })
+  for (const nodeId of [1, 2, 3]) await backUp(nodeId)
+  if (joinsBetween) await run.add()
+  await create('later')
+  await finish(engine().deleteTopic(engine().topicByName('deleted')!.id))
+  const credentials = [credentialOf('ann', 2), credentialOf('eve')]
+  await propose({ ...users, removals: [{ user: 'bob', mechanism: 1 }], credentials })
+  await propose({ ...acls, removals: [aclOf('bob')], additions: [aclOf('eve')] })
+  await backUp(4)
+  assert.equal(engine().raft.membership.find(({ nodeId }) => nodeId === 4)?.role, 'learner')
+
+  for (const nodeId of run.nodeIds) run.kill(nodeId)
+  run.forgetMetadata()
+  for (const [nodeId, files] of backups) await run.machine(nodeId).restore(files)
+  // As the manual says, `--peers` now lists all restored nodes.
+  Object.assign(run.links, { founders: run.nodeIds })
+  run.machine(4).hasJoined = false
+  const start = async (nodeIds: number[], gapMs = 0) => {
+    const count = run.engines.length + nodeIds.length
+    for (const nodeId of nodeIds) {
+      run.start(nodeId)
+      await run.pass(gapMs)
+    }
+    assert.ok(await run.until(() => run.engines.length === count, 60_000), run.state)
+  }
+  const end = (expected: typeof newest) => {
+    for (const { node } of run.engines) {
+      const { byName, security } = node.metadata
+      const topics = ['kept', 'deleted'].filter(name => byName.has(name))
+      const readers = [...security.acls.all()].map(({ principal }) => principal).sort()
+      assert.deepEqual({ topics, users: [...security.users.keys()].sort(), readers }, expected)
+    }
+    assert.deepEqual(run.anomalies, [])
+    run.end()
+  }
+  return { run, start, end }
+}
+
+const newest = { topics: ['kept'], users: ['admin', 'ann', 'eve'], readers: ['User:ann', 'User:eve'] }
+
+for (const joinsBetween of [false, true]) {
+  test(`the newest metadata holds if only a learner has it, which joined ${joinsBetween ? 'after' : 'before'} the other backups`, async () => {
+    const { run, start, end } = await restoreFour({ joinsBetween, hasSnapshots: joinsBetween })
+    const startMs = run.scheduler.nowMs
+    await start([1, 2, 3, 4], 1500)
+    assert.ok(run.scheduler.nowMs - startMs < backupsMs, 'nothing waits once all nodes run')
+    await run.mustBeHealthy(4)
+    end(newest)
+  })
+}
+
+test("a learner's newest metadata holds while a voter is missing", async () => {
+  const { start, end } = await restoreFour()
+  await start([1, 2, 4], 4000)
+  await start([3])
+  end(newest)
+})
