@@ -191,5 +191,5 @@ jobs:
   podAnnotations: {}
   # As in { sidecar.istio.io/inject: "false" }
   podLabels: {}
-  # The default is 50m of CPU and 256Mi of memory.
+  # The default is 50m of CPU and 256Mi of memory, or 512Mi for a backup.
   resources: {}

@@ -5,6 +5,7 @@ Before an upgrade, and before Argo CD's first sync, the Secrets and the service 
 {{- define "tidelog.commandPod" -}}
 {{- $job := . }}
 {{- $volumes := .volumes | default dict }}
+{{- $memory := .memory | default "256Mi" }}
 {{- $isEarly := eq (.hook | default "") "pre-upgrade" }}
 {{- with .root }}
 {{- $name := include "tidelog.name" . }}
@@ -38,7 +39,7 @@ Before an upgrade, and before Argo CD's first sync, the Secrets and the service 
             - { name: TIDELOG_BROKERS, value: "{{ $name }}.{{ include "tidelog.domain" . }}:9092" }
             - { name: TIDELOG_CLIENT_USER_FILE, value: /etc/tidelog/secrets/first-user }
             - { name: TIDELOG_CLIENT_TLS_CA, value: /etc/tidelog/tls/ca.crt }
-          resources: {{ (.Values.jobs).resources | default (fromYaml "{ requests: { cpu: 50m, memory: 256Mi }, limits: { memory: 256Mi } }") | toJson }}
+          resources: {{ (.Values.jobs).resources | default (dict "requests" (dict "cpu" "50m" "memory" $memory) "limits" (dict "memory" $memory)) | toJson }}
           {{- include "tidelog.containerSecurity" . | nindent 10 }}
           volumeMounts:
             {{- range concat (list "secrets" "tls") (keys $volumes | sortAlpha) }}
@@ -147,7 +148,7 @@ spec:
       # Each retry without a node would add an incomplete set. The next run resumes one that has passed its deadline.
       backoffLimit: 0
       template:
-        {{- include "tidelog.commandPod" (dict "root" . "name" "backup" "command" $command "claim" .Values.backup.claim "seconds" 86400) | indent 4 }}
+        {{- include "tidelog.commandPod" (dict "root" . "name" "backup" "command" $command "claim" .Values.backup.claim "seconds" 86400 "memory" "512Mi") | indent 4 }}
 {{- end }}
 
 {{- if not $isBlind }}
