@@ -101,9 +101,12 @@ function neededSegments(metadata: Metadata): NamedSegment[] {
 /**
  * A replica that the metadata calls complete counts even if the part has it as open. It then lacks only records that
  * came after the part's point in time. So does the replica of an open segment that the part does not know yet.
+ * A rewritten segment has older records, so only its whole file counts.
  */
-function hasSegment({ identity, sealed, held }: Omit<PartContents, 'log'>, { id, replicas, complete }: Segment) {
+function hasSegment({ identity, sealed, held }: Omit<PartContents, 'log'>, segment: Segment): boolean {
+  const { id, replicas, complete, sealReason } = segment
   if (sealed.has(id)) return true
+  if (sealReason === 'compaction' || sealReason === 'merge') return false
   if (complete !== null) return held.has(id) && complete.includes(identity.nodeId)
   return replicas.some(({ nodeId, diskId }) => nodeId === identity.nodeId && diskId === identity.diskId)
 }
