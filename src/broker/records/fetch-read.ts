@@ -2,7 +2,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
-import { emptyRope, type Rope, RopeCursor, sliceRope } from '../../base/rope.ts'
+import { emptyRope, peekRope, type Rope, RopeCursor, sliceRope } from '../../base/rope.ts'
 import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { AbortedTransaction, PartitionStore, ReadOutcome } from '../../engine/api/storage.ts'
 import { FetchBudget } from '../../objects/fetch-budget.ts'
@@ -147,7 +147,7 @@ export async function readInOrder(
       const { place, want, lastStableOffset, end, to, minOne, read } = begun.shift()!
       const partition = want.partition!
       const told: ReadOutcome = read instanceof Promise ? await read : read
-      const isAsRead = to === null || isAllCommitted(partition, want.from, to, told)
+      const isAsRead = to === null || isAllCommitted(partition, to, told)
       const outcome = isAsRead ? told : await committedOnly(partition, want.from, to, told)
       const result = foundOf(outcome, lastStableOffset ?? -1)
       const bytes = result.records.length
@@ -275,9 +275,14 @@ function foundOf(outcome: ReadOutcome & Pick<ReadResult, 'aborted'>, lastStableO
   return { error, records, highWatermark, lastStableOffset, logStartOffset, release }
 }
 
-function isAllCommitted(partition: PartitionStore, from: Offset, to: Offset, outcome: ReadOutcome): boolean {
-  if (outcome.records.length === 0) return true
-  return to >= outcome.highWatermark && !partition.mayHaveAborted(from) && outcome.isReplaced?.() !== true
+/** The records are of one segment. A read goes on past emptied segments and gaps, so it may be a later one than asked. */
+function isAllCommitted(partition: PartitionStore, to: Offset, outcome: ReadOutcome): boolean {
+  const { records } = outcome
+  if (records.length === 0) return true
+  if (to < outcome.highWatermark || outcome.isReplaced?.() === true) return false
+  const end =
+    records instanceof RecordsInFile ? records.place.end : readBatchEnd(peekRope(records, 0, batchHeaderBytes), 0)
+  return !partition.mayHaveAborted((end - 1) as Offset)
 }
 
 /**

@@ -1,7 +1,9 @@
 /** A partition's transactions on the real engine, over restarts and changes of the leader: what readers of committed records get. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import type { Offset } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
+import { ropeOf } from '../../base/rope.ts'
 import { transactionalBatch } from '../../broker/testing/committed-reader.ts'
 import { mortalClock, startNode, type TestNode } from '../../broker/testing/engine-broker.ts'
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
@@ -11,6 +13,8 @@ import { folderOfPartition } from '../../log/disk/paths.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { apis } from '../../wire/api-keys.ts'
+import { buildBatch } from '../../wire/build-batch.ts'
+import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { PartitionStore } from '../api/storage.ts'
 import { MemoryStore } from '../tiering/testing/tiering.ts'
 
@@ -100,6 +104,30 @@ describe('transactions of a partition', () => {
     await disk.remove(`${folder}/${seals[1]}`)
     await using next = await startNode(disk.kill())
     await producers.check(next, next.engine.topicByName('t')!.partitions[0]!)
+  })
+
+  it('that were aborted stay hidden from a fetch that begins in a segment that compaction has emptied', async () => {
+    await using cluster = await EngineCluster.start(1, { set: { 'log.cleaner.backoff.ms': '5' } })
+    const node = cluster.node(1)
+    const { engine } = node
+    await engine.createTopic({ name: 't', partitions: 1, replicationFactor: 1, configs: new Map() })
+    const { partition } = await whenEverywhere(cluster, [1])
+    const { id, version } = engine.topicByName('t')!
+    await cluster.until('a leader', () => partition().isReady)
+    // Compaction removes a record without a key.
+    const keyless = buildBatch([{ value: 'x' }], { baseTimestamp: Date.now() })
+    await partition().append({ header: readBatchHeader(keyless), bytes: ropeOf(keyless) }, -1)
+    await engine.seal(id, 0)
+    const producers = new Producers()
+    await producers.write(partition, 1)
+    await producers.end(partition, 1, false)
+    await engine.seal(id, 0)
+    const compacted = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0' }
+    await engine.configureTopic(id, version, new Map(Object.entries(compacted)))
+    await cluster.until('compaction', () => partition().segments()[0]?.sealReason === 'compaction')
+    // The first lookup reads the seal file, and so finds that the emptied segment has no transactions.
+    assert.deepEqual(await partition().abortedIn(0 as Offset, 1 as Offset), [])
+    await producers.check(node, partition())
   })
 
   it('are reported correctly by ListOffsets and DescribeProducers', async () => {
