@@ -104,8 +104,10 @@ export const subnetAcls = 17
 export const kafka44 = 17
 /** The feature level for noting that a cluster takes its users from a JAAS file. */
 export const jaasFiles = 17
+/** The feature level for rebuilding a restored partition's chain from the replicas in the nodes' backups. */
+export const restoredChains = 18
 /** The highest feature level of which this release knows every command. */
-export const newestFeatureLevel = 17
+export const newestFeatureLevel = 18
 
 /** The error for metadata that a newer release wrote. `what` is the start of the message. */
 export function tooNew(what: string): TidelogError {

@@ -33,7 +33,7 @@ import {
   resumeRecovery,
   watchRecovery,
 } from './recoverer.ts'
-import { onDropped, onRemovalOutcome, watchRemoval } from './removal.ts'
+import { dropReplica, onDropped, onRemovalOutcome, watchRemoval } from './removal.ts'
 import { onCopied, onCopyRead, onRepair, onRepairOutcome, onSealDurable, resumeRepair, watchRepair } from './repair.ts'
 import {
   onAppend,
@@ -237,6 +237,11 @@ function onEvent(context: StepContext, event: ChainEvent): void {
     case 'adopted':
       adopt(context.chain, event.copy)
       break
+    case 'unused': {
+      const local = context.chain.segments.get(event.segment)
+      if (local !== undefined) dropReplica(context, local)
+      break
+    }
     case 'segments':
       context.chain.newestSegment = event.newest
       break

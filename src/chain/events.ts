@@ -73,6 +73,8 @@ export type ChainEvent =
    * next event is the metadata that lists that segment.
    */
   | { readonly type: 'adopted'; readonly copy: RestoredSegment }
+  /** The cluster was restored without this replica of a backup, whose segment the metadata does not list. */
+  | { readonly type: 'unused'; readonly segment: SegmentId }
   | {
       readonly type: 'produce'
       readonly token: number

@@ -23,9 +23,8 @@ import { requestPlacement, rollWithoutLost } from './roll-requests.ts'
 import {
   isDiskless,
   isGivenUp,
-  isReleased,
+  isUploaded,
   leaderEpochsPerGeneration,
-  needsNoReplica,
   type Partition,
   type PartitionId,
   type Placement,
@@ -531,7 +530,7 @@ export function askProducers(context: StepContext, writer: Writer): void {
   const before = known?.sealReason === 'forced recovery' && known.end !== writer.base ? undefined : known
   writer.askedMs = chain.pacedMs
   if (before !== undefined) chain.asking.set(before.id, writer.segment)
-  if (before === undefined || needsNoReplica(before)) {
+  if (before === undefined || isGivenUp(before) || isOnlyInStore(before)) {
     // Retention may have deleted the previous segment meanwhile, or an operator may have given it up. Its producer
     // state is then lost.
     const isGone = before === undefined || isGivenUp(before)
@@ -553,8 +552,11 @@ export function producersLoaded(context: StepContext, segment: SegmentId): void 
   const { asking, writers } = context.chain
   const writer = writers.get(asking.get(segment) as SegmentId)
   const before = writer && segmentRecord(context.chain, writer.partition, segment)
-  if (writer?.phase === 'starting' && before !== undefined && isReleased(before)) askProducers(context, writer)
+  if (writer?.phase === 'starting' && before !== undefined && isOnlyInStore(before)) askProducers(context, writer)
 }
+
+/** After a loss, an uploaded segment may still list replicas, of which none is complete. */
+const isOnlyInStore = (segment: Segment) => isUploaded(segment) && segment.complete?.length === 0
 
 export function onProducersReply(context: StepContext, { segment, end, producers }: MessageOf<'producersReply'>): void {
   const { asking, writers } = context.chain

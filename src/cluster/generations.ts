@@ -45,6 +45,15 @@ export const hasBegunSince = (segmentId: number, { nextSegmentId }: Pick<Metadat
   nextSegmentId >= segmentId + skippedIds / 2
 
 /**
+ * Whether partitions may know a later epoch of this producer id than its coordinator, because the id is from before a
+ * generation that began with disks of different moments.
+ */
+export function mayHaveLaterEpoch(metadata: MetadataState | null, producerId: number | undefined): boolean {
+  if (metadata === null || producerId === undefined || metadata.isStateless || metadata.nodes.size < 2) return false
+  return metadata.nextProducerId >= producerId + skippedIds / 2
+}
+
+/**
  * A deterministic request id for `beginGeneration`. Nodes that are restored at the same time may all propose a new generation
  * before they see each other's proposals. With the same request id it is applied only once. Each generation skips
  * `skippedIds`, so no other generation gets this id, and in practice no random request id equals it.

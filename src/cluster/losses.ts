@@ -9,6 +9,7 @@
 
 import { recordedCuts, rejoins, repairs } from '../base/feature-levels.ts'
 import type { LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
+import { withCutDecided } from '../chain/cuts.ts'
 import {
   isDiskless,
   isGivenUp,
@@ -23,6 +24,7 @@ import {
   uploadedBytes,
   uploadedEnd,
 } from '../chain/segment.ts'
+import { withReassignmentFinished } from './assignment.ts'
 import { type ChangeContext, type Changed, givenUp, isLost, withSegment } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import { whyNotSameIncarnation } from './eligibility.ts'
@@ -103,6 +105,68 @@ export function recoverPartition(
   const context = { nodes, nowMs, takeId: () => takeSegmentId(metadata) }
   const rejoined = withRejoinedReplica(metadata, withNewLeaderEpochs(partition), remnants)
   return changed(withRemnants(rejoined, remnants, context))
+}
+
+export type RestoredSegmentRow = CommandOf<'restoreChain'>['segments'][number]
+
+/**
+ * Makes a restored partition's chain match the replicas in the nodes' backups, which the proposing node has compared
+ * (`engine/recovery/restore/plan.ts`). Refused unless the result is a chain.
+ */
+export function restoreChain(
+  metadata: MetadataState,
+  partition: Partition,
+  { version, logStartOffset, removed, segments }: CommandOf<'restoreChain'>,
+): Changed | Refused {
+  if (version !== partition.version) return refused('STALE', `the partition is at version ${partition.version}`)
+  const before = new Map(partition.chain.map(segment => [segment.id, segment]))
+  // A node that has restarted since it offered a replica may have lost it.
+  const added = segments.flatMap(({ id, replicas, complete }) =>
+    replicas.filter(({ nodeId }) => complete.includes(nodeId) && !before.get(id)?.complete?.includes(nodeId)),
+  )
+  const refusal = whyNotSameIncarnation(added, metadata)
+  if (refusal !== null) return refusal
+  if (segments.some(({ id }) => id < 0 || id >= metadata.nextSegmentId))
+    return refused('INVALID', 'a segment has an id that was given out')
+  let nextId = metadata.nextSegmentId
+  const restored = segments.map(row => segmentOfRow(row, (row.id || nextId++) as SegmentId, before.get(row.id)))
+  const replaced = new Set([...removed, ...segments.map(({ id }) => id)])
+  const chain = [...partition.chain.filter(({ id }) => !replaced.has(id)), ...restored].sort((a, b) => a.base - b.base)
+  const why = whyNoChain(chain, logStartOffset) ?? restored.map(whyNotSealed).find(Boolean)
+  if (why != null) return refused('INVALID', why)
+  metadata.nextSegmentId = nextId
+  // The replicas of a newer backup than the metadata are fenced with later epochs.
+  const nextEpoch = restored.reduce((most, { writeEpoch }) => Math.max(most, writeEpoch), partition.nextEpoch)
+  const after = withCutDecided({ ...partition, version: version + 1, nextEpoch, logStartOffset, chain })
+  return { ok: true, partition: withReassignmentFinished(after, metadata), value: 0, takesSegmentId: false }
+}
+
+/** A segment that the chain already has keeps its uploads. The objects of any other may have been deleted. */
+function segmentOfRow({ originId, ...row }: RestoredSegmentRow, id: SegmentId, known: Segment | undefined): Segment {
+  const origin = originId === 0 ? null : { originId }
+  const sealed = {
+    state: 'sealed',
+    recoveryEpoch: known?.recoveryEpoch ?? null,
+    archive: known?.archive ?? [],
+  } as const
+  return { ...known, ...row, ...origin, ...sealed, id }
+}
+
+function whyNoChain(chain: readonly Segment[], logStartOffset: number): string | null {
+  if (new Set(chain.map(({ id }) => id)).size < chain.length) return 'a segment has an id of its own'
+  if (chain.some((one, i) => i > 0 && chain[i - 1]?.end !== one.base)) return 'each segment begins where the last ends'
+  const first = chain.find(({ state }) => state !== 'deleting')
+  const isInside = (first?.base ?? 0) <= logStartOffset && logStartOffset <= (chain.at(-1)?.end ?? logStartOffset)
+  return isInside ? null : 'the log starts inside the chain'
+}
+
+function whyNotSealed(segment: Segment): string | null {
+  const { base, end, replicas, complete } = segment
+  if (end === null || end <= base || end < uploadedEnd(segment)) return 'a segment ends after its records'
+  if (isDiskless(segment)) return 'a stored segment is not in a backup'
+  const nodeIds = new Set(replicas.map(({ nodeId }) => nodeId))
+  const isListed = nodeIds.size === replicas.length && new Set(complete).size === complete?.length
+  return isListed && complete.every(nodeId => nodeIds.has(nodeId)) ? null : 'each complete replica is listed once'
 }
 
 /**

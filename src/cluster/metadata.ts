@@ -34,6 +34,7 @@ import {
   keepLongestReplica,
   recoverCluster,
   recoverPartition,
+  restoreChain,
   shortenReplica,
   takeBack,
 } from './losses.ts'
@@ -469,6 +470,8 @@ export class Metadata implements MetadataState {
         return this.#change(command, partition => shortenReplica(this, partition, command))
       case 'keepLongestReplica':
         return this.#change(command, partition => keepLongestReplica(this, partition, command))
+      case 'restoreChain':
+        return this.#change(command, partition => restoreChain(this, partition, command))
       case 'takeBack':
         return this.#change(command, partition => takeBack(this, partition, command))
       case 'forgetObjects':

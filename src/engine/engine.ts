@@ -14,7 +14,6 @@ import { isClosed, isTransient, TidelogError } from '../base/errors.ts'
 import { type NodeId, type TopicId, topicIdText } from '../base/ids.ts'
 import { InvariantViolation } from '../base/invariant.ts'
 import { forgetProducers, hasDirtyReplica } from '../chain/queries.ts'
-import type { Command } from '../cluster/commands.ts'
 import {
   journalDiskOf,
   loadIdentity,
@@ -50,11 +49,12 @@ import { DecompressionLimit } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
 import { whenAllVote } from './quorum.ts'
 import { damagedLogText, noteDamage, termLimitOf, withDamage } from './recovery/damaged-log.ts'
+import { watchDiscardedMetadata } from './recovery/discarded-metadata.ts'
 import { logLosses } from './recovery/log-losses.ts'
 import { knownAtStart, needsSnapshotAtStop } from './recovery/metadata-at-start.ts'
 import { afterLostJournal, afterLostSeal, beginGenerationIfNeeded, noteSegmentId } from './recovery/new-generation.ts'
 import { DisasterRecovery } from './recovery/recovery.ts'
-import { RestoredReplicaReconciler } from './recovery/restored-node.ts'
+import { RestoreSettler } from './recovery/restore/settler.ts'
 import { takeBack } from './recovery/take-back.ts'
 import { BackgroundServices } from './services.ts'
 import type { ClusterConfig, EngineHooks, EngineIo, EngineSettings } from './settings.ts'
@@ -80,6 +80,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   readonly brokerConfigs = new BrokerConfigStore(this.metadata)
   readonly groupConfigs = new GroupConfigStore(this.metadata, this.features)
   readonly recovery: DisasterRecovery
+  readonly restore: RestoreSettler
   /** Null for a standalone node. */
   readonly clusterClock: ClusterClock | null
   readonly #news = new ClusterEventReporter(event => {
@@ -121,8 +122,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   readonly #addresses: NodeAddress[] = []
   readonly #registered = Promise.withResolvers<void>()
   #node: Node | null = null
-  /** Null unless the disk was restored from a backup of one node of a multi-node cluster. */
-  #restored: RestoredReplicaReconciler | null = null
+  #logDiscarded: (() => void) | null = null
   #raft: RaftStore | null = null
   #disk: DiskBackedNodeStore | null = null
   #closing: Promise<void> | null = null
@@ -186,6 +186,17 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
       noteOlder: () => this.#disk?.noteOlder(),
       fail: error => this.#fail(error),
     })
+    this.restore = new RestoreSettler({
+      ...this.#lossDeps,
+      clock,
+      store,
+      replicas: this.#replicas,
+      saveMetadata: () => this.saveMetadata(),
+      settingsOf: id => this.openTopics.settingsOf(this.node.metadata.topics.get(id)?.configs),
+      fail: error => this.#fail(error),
+    })
+    this.#replicas.staged.isUnsettled = this.restore.isUnsettled
+    this.health.addProblems(() => this.restore.problems())
     this.admin = new TopicAdmin({
       clock: io.clock,
       random: io.random,
@@ -318,10 +329,12 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
       untilSaved: task => this.#store.whenRoom(task),
       onFailure: error => this.#fail(error),
     })
+    const memberCount = this.clusterClock === null ? 0 : (restored.snapshot?.membership.length ?? 0)
+    await this.restore.open(restored, this.identity, bootOf(this.identity, cluster, memberCount).isRestored)
     this.identity = await noteSegmentId(this.identity, restored, this.#store)
     if (nodeIds().length === 0) this.identity = await afterLostJournal(this.identity, restored, this.#store)
     const { identity } = this
-    const boot = bootOf(identity, cluster, this.clusterClock === null ? 0 : (restored.snapshot?.membership.length ?? 0))
+    const boot = bootOf(identity, cluster, memberCount)
     this.#disk = new DiskBackedNodeStore({
       store: this.#store,
       replicas: this.#replicas,
@@ -348,6 +361,8 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
         hooks: {
           onRegistered: () => this.#onRegistered(),
           onTakeBack: () => this.#takeBack(),
+          onChainRestored: this.restore.onChainRestored,
+          isUnsettled: this.restore.isUnsettled,
           onTopics: changed => this.#follow(changed),
           onUnknown: partitions => reportUnknown(partitions, this.#replicas, this.#hooks.onEvent),
           onUsersGone: () => this.#hooks.onUsersGone?.(),
@@ -379,10 +394,8 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     this.#wasDamaged = this.node.raft.damaged.length > 0
     if (this.#wasDamaged) this.#hooks.report({ event: 'damage', what: damagedLogText })
     const known = knownAtStart(restored, this.node.raft.membership)
+    if (boot.isRestored) this.#logDiscarded = watchDiscardedMetadata(this.#lossDeps, known.newest())
     await recoverReplicas(this.#replicas, { store: this.#store, self, ...known })
-    const propose = (command: Command) => this.metadata.propose(command)
-    if (boot.isRestored)
-      this.#restored = new RestoredReplicaReconciler({ ...this.#lossDeps, clock, propose }, known.newest())
     this.#follow(null)
   }
 
@@ -442,7 +455,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
 
   async #close(): Promise<void> {
     this.recovery.watch.close()
-    this.#restored?.close()
+    this.restore.close()
     this.services.all.stop()
     await this.services.all.handOver()
     if (!this.#failed && needsSnapshotAtStop(this.node)) await this.#saveMetadataIfPossible()
@@ -508,6 +521,8 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
       this.#registered.reject(identity)
       return
     }
+    this.#logDiscarded?.()
+    this.#logDiscarded = null
     const begun = beginGenerationIfNeeded({
       identity,
       mayHaveLost: this.#store.findings.raftMayBeDamaged || this.#wasDamaged,
@@ -517,7 +532,6 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
       node: () => this.node,
       propose: (command, requestId) => this.metadata.propose(command, requestId),
       saveMetadata: () => this.saveMetadata(),
-      reconcile: async () => (await this.#restored?.reconcile()) ?? true,
       noteBegun: () => this.#disk?.noteBegun(),
     })
     if (begun === null) this.#serve()
@@ -535,6 +549,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
 
   #serve(): void {
     this.node.generationBegun()
+    this.restore.start()
     this.onApplied()
     this.services.start(() => this.#whenServing())
     this.#registered.resolve()

@@ -73,6 +73,8 @@ export class AppliedMetadata {
       this.#replaced.delete(boot.diskId)
     }
     if (outcome.ok && losses.length > 0) this.#ports.hooks.onLosses?.(losses)
+    if (outcome.ok && command?.do === 'restoreChain')
+      this.#ports.hooks.onChainRestored?.({ topicId: command.topicId, index: command.partition })
     return { requestId: decoded.requestId, outcome }
   }
 

@@ -151,6 +151,7 @@ export class ChainDriver {
   #receive(event: Extract<ChainEvent, { type: 'message' }>): void {
     const { from, message } = event
     const chain = this.#chain
+    if ('partition' in message && this.#ports.hooks.isUnsettled?.(message.partition) === true) return
     if (message.type === 'read' && message.epoch === null) {
       const partition = chain?.segments.get(message.segment)?.partition
       if (partition !== undefined) {

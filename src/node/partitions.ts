@@ -115,11 +115,20 @@ export class NodePartitions {
     return chain === null ? null : localCommitOffset(chain, id, record !== null)
   }
 
+  /** Lets replication take over partitions that a restore has settled, without their `unused` replicas. */
+  release(partitions: readonly PartitionId[], unused: readonly SegmentId[]): void {
+    this.#guard.enter(() => {
+      for (const segment of unused) this.#driver.feed({ type: 'unused', segment })
+      this.follow(partitions)
+    })
+  }
+
   /** Passes the current metadata of these partitions to the replication state machine. */
   follow(partitions: readonly PartitionId[]): void {
     if (this.#driver.chain === null) return
     for (const partition of partitions) {
       const record = this.#node.metadata.partition(partition)
+      if (record !== null && this.#node.ports.hooks.isUnsettled?.(partition) === true) continue
       for (const copy of this.#node.ports.store.adopt?.(partition, record) ?? [])
         this.#driver.feed({ type: 'adopted', copy })
       this.#driver.feed({ type: 'metadata', partition, record })

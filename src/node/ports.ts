@@ -113,6 +113,13 @@ export interface NodeHooks {
    * only this disk has. Replication starts when `Node.tookBack` is called.
    */
   readonly onTakeBack?: () => void
+  /** The metadata has applied `restoreChain`. Also called when a start replays that command. */
+  readonly onChainRestored?: (partition: PartitionId) => void
+  /**
+   * Whether this node was restored from a backup, and the partition is not settled yet. Replication then gets neither
+   * its metadata nor its appends and fences, so its replicas stay as they are until `NodePartitions.release`.
+   */
+  readonly isUnsettled?: (partition: PartitionId) => boolean
   /**
    * These topics, or partitions of them, were created, altered or deleted. Null means that any topic may have changed.
    */

@@ -27,6 +27,8 @@ export interface StagedDeps {
 }
 
 export class StagedReplicas {
+  /** Whether a restore may still fall back to the partition's staged replicas. */
+  isUnsettled: (partition: PartitionId) => boolean = () => false
   readonly #deps: StagedDeps
   readonly #staged = new Map<SegmentId, Staged>()
   /** Staged replicas that the previous incarnation left, or whose removal has failed, as on a full disk. */
@@ -79,10 +81,11 @@ export class StagedReplicas {
 
   /**
    * Discards the staged replicas that the previous incarnation left. Call it only when the metadata is current
-   * (`Chain.isCurrent`) and `take` has seen the metadata of all partitions.
+   * (`Chain.isCurrent`) and `take` has seen the metadata of all partitions, except those that a restore has not settled.
    */
   async discardFormer(): Promise<void> {
     for (const [id, staged] of [...this.#former]) {
+      if (!this.#former.has(id) || this.isUnsettled(staged.partition)) continue
       this.#staged.delete(id)
       await removeStaged(this.#deps, staged)
       // If the removal failed, the entry stays and the next call retries.

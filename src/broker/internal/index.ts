@@ -8,7 +8,7 @@ import { giveUpHandler } from './give-up.ts'
 import { listNodesHandler } from './list-nodes.ts'
 import { nodeHealthHandler } from './node-health.ts'
 import { queueStateHandlers } from './queue-state.ts'
-import { recoverHandler, surveyHandler } from './recover.ts'
+import { inventoryHandler, recoverHandler, surveyHandler } from './recover.ts'
 import { repairHandlers } from './repair.ts'
 import { replicaReadHandlers } from './replica-reads.ts'
 import { replicateTopicHandler } from './replicate-topic.ts'
@@ -25,6 +25,7 @@ export const coreHandlers = ({ storage, transactions, queueStore, forwarder }: B
   sweepHandler(() => storage.sweeping()),
   recoverHandler(storage.recovery, forwarder),
   surveyHandler(storage.recovery),
+  inventoryHandler(storage.restore),
   outcomesHandler(transactions),
   fatesHandler(transactions),
   ...queueStateHandlers(queueStore),

@@ -1,8 +1,8 @@
 /** Handles the requests defined in `engine/api/recovery-requests.ts`. Recovery requires ALTER on the cluster. */
 
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import { recoverClusterApi, refusalOf, surveyApi } from '../../engine/api/recovery-requests.ts'
-import type { RecoveryService } from '../../engine/api/services.ts'
+import { inventoryApi, recoverClusterApi, refusalOf, surveyApi } from '../../engine/api/recovery-requests.ts'
+import type { RecoveryService, RestoreService } from '../../engine/api/services.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
@@ -33,4 +33,8 @@ export function recoverHandler(recovery: RecoveryService, others: RequestForward
 
 export function surveyHandler(recovery: RecoveryService): Handler {
   return handler({ api: surveyApi, handle: async request => recovery.survey(request), failed: () => null })
+}
+
+export function inventoryHandler(restore: RestoreService): Handler {
+  return handler({ api: inventoryApi, handle: request => restore.inventory(request), failed: () => null })
 }

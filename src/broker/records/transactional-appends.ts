@@ -6,6 +6,7 @@
  */
 
 import type { MarkerWriter } from '../../coordinator/transactions/marker-writer.ts'
+import { leftOpenEnd } from '../../coordinator/transactions/restored-outcomes.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
 import { confirmedRefusal } from '../../engine/api/confirmed-refusal.ts'
 import type { Acks, AppendOutcome, Batch, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
@@ -120,7 +121,7 @@ export class TransactionalAppends {
   }
 
   /**
-   * Whether the producer's open transaction was restored from the object store and still lacks its marker
+   * Whether the producer's open transaction was restored and still lacks its marker
    * (`coordinator/transactions/dangling-transactions.ts`). A new batch must not join that transaction: it would be
    * committed or aborted together with the restored records, which may have been aborted.
    */
@@ -130,7 +131,7 @@ export class TransactionalAppends {
     const open = partition.openTransaction(batch.header.producerId)
     const topicId = open === null ? undefined : storage.topicByName(topic)?.id
     if (open === null || topicId === undefined) return false
-    return open.firstOffset < (history.restoredEnd({ topicId, index: partition.index }) ?? 0)
+    return open.firstOffset < (leftOpenEnd(history, { topicId, index: partition.index }) ?? 0)
   }
 
   #outcome(waiting: Waiting, error: KafkaErrorName): Promise<AppendOutcome> | Refused {

@@ -39,6 +39,8 @@ export function eventText(names: Names, event: ChainEvent): string {
     }
     case 'adopted':
       return `adopted s${event.copy.segment}`
+    case 'unused':
+      return `unused s${event.segment}`
     case 'tick':
       return `tick ${event.nowMs}`
     case 'lease':

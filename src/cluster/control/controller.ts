@@ -339,7 +339,7 @@ function needsAttention(round: Round, record: Partition): boolean {
  */
 function isAsWanted(round: Round, segment: Segment, { config, assignment }: Partition): boolean {
   const { replicas, ackQuorum } = segment
-  if (mayGetRoom(round, segment, config)) return false
+  if (mayGetRoom(round, segment, config) || hasLostNode(round, segment)) return false
   if (replicas.length !== config.replicas || ackQuorum !== ackQuorumOf(replicas.length, config.minInsync)) return false
   return assignment.every(nodeId => hasReplica(segment, nodeId) || !isWelcome(round, nodeId))
 }
@@ -350,6 +350,10 @@ function isAsWanted(round: Round, segment: Segment, { config, assignment }: Part
  */
 const mayGetRoom = ({ freeSpaceOf, withRoom }: Round, { writer }: Segment, { minInsync }: Partition['config']) =>
   freeSpaceOf(writer) === 'none' && withRoom >= Math.max(1, minInsync)
+
+/** An idle writer does not notice a replica that was already dead when the segment was opened, as after a restore. */
+const hasLostNode = ({ metadata }: Round, { replicas }: Segment) =>
+  replicas.some(({ nodeId }) => metadata.nodes.get(nodeId)?.state === 'lost')
 
 const hasReplica = ({ replicas }: Pick<Placement, 'replicas'>, id: NodeId) =>
   replicas.some(({ nodeId }) => nodeId === id)
@@ -508,7 +512,8 @@ function grow(controller: Controller, round: Round, id: PartitionId, record: Par
     ({ nodeId }) => hasReplica(segment, nodeId) || round.freeSpaceOf(nodeId) !== 'none',
   ).length
   const isFuller = replicaCount > segment.replicas.length
-  if (!(isFuller || !isShort || isElsewhere || mayGetRoom(round, segment, config))) return false
+  if (!(isFuller || !isShort || isElsewhere || hasLostNode(round, segment) || mayGetRoom(round, segment, config)))
+    return false
   if (!mayAsk(controller, round, `grow ${partitionKey(id)}`, controller.settings.growPauseMs)) return true
   addPlacement(round.loads, next)
   const event = { type: 'placement', partition: id, reason, next } as const

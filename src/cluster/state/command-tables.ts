@@ -22,6 +22,7 @@ import {
   queues,
   rejoins,
   repairs,
+  restoredChains,
   schemaRegistry,
   security,
   tables,
@@ -64,6 +65,7 @@ import {
   replica,
   replicationConfig,
   scramKeys,
+  sealedSegment,
   sealReason,
   segmentId,
   tenantLimits,
@@ -508,4 +510,20 @@ export const commandTables = {
   ),
   /** `action` is `resize`, `beginRemoval` or `endRemoval` (`tables/records.ts`). */
   changeTable: row(126, 'ChangeTable', { topicId: uuid, name: string, action: string, bytes: int64 }, 0, tables),
+  /**
+   * After a restore from backups, takes the segments in `removed` out of a partition's chain, and adds or replaces
+   * `segments` (`losses.ts`). A segment with the id 0 gets the next free id.
+   */
+  restoreChain: row(
+    127,
+    'RestoreChain',
+    {
+      ...versioned,
+      logStartOffset: offset,
+      removed: array(segmentId),
+      segments: array(struct({ ...sealedSegment, replicas: array(replica), complete: array(nodeId) })),
+    },
+    0,
+    restoredChains,
+  ),
 } as const

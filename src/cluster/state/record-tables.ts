@@ -50,6 +50,24 @@ export const uploadedRange = struct({
   etag: string,
 })
 
+/** A sealed segment's metadata, apart from its replicas and uploads. `originId` is 0 if the segment has none. */
+export const sealedSegment = {
+  id: segmentId,
+  base: offset,
+  end: offset,
+  writer: nodeId,
+  writerIncarnation: int64,
+  writeEpoch: int64,
+  leaderEpoch,
+  ackQuorum: int32,
+  bytes: int64,
+  maxTimestamp: int64,
+  checksum: uint32,
+  createdAtMs: int64,
+  sealReason,
+  originId: segmentId,
+}
+
 export const replicationConfig = struct({ replicas: int32, minInsync: int32, flush, uncleanSeal: bool })
 
 /** For some partitions, the nodes that should hold their replicas, with the preferred writer first. */

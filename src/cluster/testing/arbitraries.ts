@@ -258,6 +258,21 @@ export function commandFor(metadata: Metadata, step: Step): Command {
       const ends = { sealedEnd: (any?.end ?? 0) as Offset, end: ((any?.base ?? 0) + off + 1) as Offset }
       return { do: what, ...ref, segment: old, ...ends, short: [...(any?.complete ?? [])], replica: one, bytes: amount }
     }
+    case 'restoreChain': {
+      if (any === undefined) return { do: what, ...versioned, logStartOffset: 0 as Offset, removed: [], segments: [] }
+      const { writer, writerIncarnation, writeEpoch, leaderEpoch, ackQuorum, base, createdAtMs } = any
+      const placed = { writer, writerIncarnation, writeEpoch, leaderEpoch, ackQuorum, base, createdAtMs }
+      const held = { replicas: [one], complete: [one.nodeId], sealReason: 'forced recovery' as const }
+      const row = {
+        ...placed,
+        ...facts,
+        ...held,
+        id: (pick % 2 === 0 ? old : 0) as SegmentId,
+        originId: 0 as SegmentId,
+      }
+      const segments = [{ ...row, end: ((any.end ?? end) + off) as Offset }]
+      return { do: what, ...versioned, logStartOffset: chosen?.logStartOffset as Offset, removed: [old], segments }
+    }
     case 'forgetObjects':
       return { do: what, keys: [...metadata.condemned.keys()].slice(0, amount % 4) }
     case 'setStore':

@@ -11,13 +11,13 @@
 
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
+import { mayHaveLaterEpoch } from '../../cluster/generations.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Storage, Topic, TransactionMarker } from '../../engine/api/storage.ts'
 import type { ProducerIdAllocator } from '../../engine/producer-ids.ts'
 import type { Clock } from '../../io/clock.ts'
-import type { EndedTransaction } from '../../objects/holes.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { PendingRequests } from '../state/pending-requests.ts'
 import { CoordinatorStateLog } from '../state/state-log.ts'
@@ -28,9 +28,11 @@ import { type IsLate, lateAdd, lateEnd, type Requester } from './late-requests.t
 import { MarkerSender } from './marker-sender.ts'
 import type { MarkerWriter } from './marker-writer.ts'
 import {
+  areCommitting,
   describeTransaction,
   isListed,
   type LedLog,
+  type LeftOpen,
   listed,
   type OpenInPartition,
   statusesOf,
@@ -48,7 +50,7 @@ import type {
   ListFilter,
   TopicPartition,
 } from './requests.ts'
-import { RestoredTransactionOutcomes } from './restored-outcomes.ts'
+import { leftOpenEnd, RestoredTransactionOutcomes } from './restored-outcomes.ts'
 import { TransactionShard, type UntimedTransactionEvent } from './shard.ts'
 import { type TransactionSettings, transactionDefaults } from './state.ts'
 import { wantsFreshId } from './transaction.ts'
@@ -182,12 +184,17 @@ export class TransactionCoordinator implements AsyncDisposable {
    */
   async init(init: InitRequest, requester: Requester | null = null): Promise<InitResult> {
     const { transactionalId } = init
-    const answer = await this.#tell(transactionalId, { makesTopic: true, requester }, (request, freshId) => ({
-      do: 'init',
-      request,
-      init,
-      freshId,
-    }))
+    const answer = await this.#tell(
+      transactionalId,
+      { makesTopic: true, requester },
+      (request, freshId, isIdOutdated) => ({
+        do: 'init',
+        request,
+        init,
+        freshId,
+        isIdOutdated,
+      }),
+    )
     return typeof answer === 'string' ? { error: answer, producerId: -1, producerEpoch: -1 } : (answer as InitResult)
   }
 
@@ -261,10 +268,12 @@ export class TransactionCoordinator implements AsyncDisposable {
    * For each transaction that a restore left open, returns whether a `__transaction_state` partition that this node
    * leads records its commit. Null if this node cannot determine that yet.
    */
-  async areCommitted(logs: readonly LedLog[], left: readonly EndedTransaction[]): Promise<readonly boolean[] | null> {
+  async areCommitted(logs: readonly LedLog[], left: readonly LeftOpen[]): Promise<readonly boolean[] | null> {
     await this.#topicManager.untilLoaded()
     const shards = this.#shardsWith(logs)
-    return shards && left.map(each => shards.some(({ restored }) => restored.isCommitted(each)))
+    if (shards === null) return null
+    const committing = areCommitting(transactionsOf(shards), left)
+    return left.map((each, i) => committing[i] === true || shards.some(({ restored }) => restored.isCommitted(each)))
   }
 
   fatesOf(logs: readonly LedLog[], open: readonly OpenInPartition[]): readonly TransactionStatus[] | null {
@@ -320,7 +329,7 @@ export class TransactionCoordinator implements AsyncDisposable {
   async #tell(
     transactionalId: string,
     { makesTopic = false, requester, isLate }: TellOptions,
-    happening: (request: number, freshId: number | null) => UntimedTransactionEvent,
+    happening: (request: number, freshId: number | null, isIdOutdated: boolean) => UntimedTransactionEvent,
   ): Promise<TransactionResult | Refusal> {
     const { clock, producerIds } = this.#deps
     const endMs = clock.monotonicMs() + this.#bounds.waitMsMax
@@ -329,12 +338,16 @@ export class TransactionCoordinator implements AsyncDisposable {
       if (found === null) return 'INVALID_PRODUCER_ID_MAPPING'
       if (typeof found === 'string') return found
       if (makesTopic && !found.has(transactionalId) && this.memory.refusal() !== null) return 'POLICY_VIOLATION'
-      const freshId = wantsFreshId(found.peek(transactionalId)) ? await producerIds.next() : null
+      const before = found.peek(transactionalId)
+      const isIdOutdated =
+        makesTopic && mayHaveLaterEpoch(this.#deps.storage.metadata.current, before.stored?.producerId)
+      const freshId = isIdOutdated || wantsFreshId(before) ? await producerIds.next() : null
       const shard = this.#topicManager.current(found)
       if (shard === null || typeof shard === 'string') return shard ?? 'COORDINATOR_NOT_AVAILABLE'
       const { stored } = shard.peek(transactionalId)
       if (stored !== null && isLate?.(stored, clock.nowMs()) === true) return 'CONCURRENT_TRANSACTIONS'
-      const answer = await this.#requests.ask(request => shard.tell(transactionalId, happening(request, freshId)))
+      const event = (request: number) => happening(request, freshId, isIdOutdated)
+      const answer = await this.#requests.ask(request => shard.tell(transactionalId, event(request)))
       const leftMs = endMs - clock.monotonicMs()
       if (!isConcurrent(answer) || leftMs <= 0) return answer
       await shard.untilAtRest(transactionalId, leftMs)
@@ -347,7 +360,7 @@ export class TransactionCoordinator implements AsyncDisposable {
     const store = topic.partitions[index] as Topic['partitions'][number]
     const fail = (error: unknown) => this.#requests.fail(error)
     const own = { topicId: topic.id, index }
-    const restored = new RestoredTransactionOutcomes(() => storage.history.restoredEnd(own))
+    const restored = new RestoredTransactionOutcomes(() => leftOpenEnd(storage.history, own))
     return new TransactionShard({
       clock,
       settings: this.#settings,

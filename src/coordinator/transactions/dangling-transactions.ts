@@ -1,11 +1,12 @@
 /**
- * Ends the transactions that a restore from the object store left open. A restored partition may have a transaction's
+ * Ends the transactions that a restore left open. A restored partition may have a transaction's
  * records but not its marker. The coordinator has moved on or does not know the transaction, so it would never send the
  * marker, and `read_committed` consumers would wait forever. Each partition's leader therefore writes the marker: a
  * commit if a coordinator's log records one, and an abort otherwise.
  */
 
-import type { NodeId, Offset } from '../../base/ids.ts'
+import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
+import { leaderEpochsPerGeneration } from '../../chain/segment.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
 import { isLinked } from '../../config/topic-link.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
@@ -14,10 +15,12 @@ import { nodeApi } from '../../engine/api/peer-api.ts'
 import type { ActiveProducer, ChangedTopics, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
-import { array, bool, int16, int32, int64, struct, tagged } from '../../wire/messages/schema.ts'
+import { array, bool, int16, int32, int64, string, struct, tagged } from '../../wire/messages/schema.ts'
 import type { TransactionCoordinator } from './coordinator.ts'
 import type { MarkerWriter } from './marker-writer.ts'
 import type { LedLog } from './queries.ts'
+import type { TopicPartition } from './requests.ts'
+import { leftOpenEnd } from './restored-outcomes.ts'
 
 export interface DanglingTransactionsDeps {
   readonly storage: Storage
@@ -41,7 +44,15 @@ export const outcomesApi = nodeApi(
   20_008,
   'TransactionOutcomes',
   {
-    left: array(struct({ producerId: int64, producerEpoch: int16, openMs: int64 })),
+    left: array(
+      struct({
+        producerId: int64,
+        producerEpoch: int16,
+        openMs: int64,
+        topic: tagged(0, 0, string, ''),
+        partition: tagged(1, 0, int32, -1),
+      }),
+    ),
     logs: tagged(0, 0, ledLogs, []),
   },
   /**
@@ -72,15 +83,18 @@ export class DanglingTransactions {
     this.#lifetime.end()
   }
 
-  /**
-   * Schedules a scan for transactions left without a marker. Only a cluster that was restored from the object store
-   * needs one.
-   */
+  /** Schedules a scan for transactions left without a marker. Only a cluster that was restored needs one. */
   #follow(changed: ChangedTopics): void {
     const { storage } = this.#deps
     if (this.#lifetime.isScheduled || this.#isChecking) return
     const ids = changed ?? storage.topics().map(({ id }) => id)
-    if ([...ids].some(topicId => storage.history.restoredEnd({ topicId, index: 0 }) !== null)) this.#checkIn(checkMs)
+    const isRestored = (topicId: TopicId) => {
+      const partitions = storage.topicById(topicId)?.partitions ?? []
+      // A generation raises the leader epoch of every partition, but an empty one shows no end.
+      const some = (partitions[0]?.leaderEpoch ?? 0) < leaderEpochsPerGeneration ? partitions.slice(0, 1) : partitions
+      return some.some(({ index }) => leftOpenEnd(storage.history, { topicId, index }) !== null)
+    }
+    if ([...ids].some(isRestored)) this.#checkIn(checkMs)
   }
 
   #checkIn(ms: number): void {
@@ -117,10 +131,12 @@ export class DanglingTransactions {
 
   async #endIn(topic: Topic, partition: PartitionStore): Promise<boolean> {
     const { history } = this.#deps.storage
-    const end = history.restoredEnd({ topicId: topic.id, index: partition.index }) ?? (0 as Offset)
+    const id = { topicId: topic.id, index: partition.index }
+    const end = leftOpenEnd(history, id) ?? (0 as Offset)
     const left = partition.producers().filter(each => each.transactionStart >= 0 && each.transactionStart < end)
     if (left.length === 0) return true
-    const areCommitted = await this.#areCommitted(left)
+    const place = end === history.restoredEnd(id) ? null : { topic: topic.name, partition: partition.index }
+    const areCommitted = await this.#areCommitted(left, place)
     if (areCommitted === null) return false
     const ended = left.map((producer, i) => this.#end(topic, partition, producer, areCommitted[i] === true))
     return (await Promise.all(ended)).every(isEnded => isEnded)
@@ -146,10 +162,13 @@ export class DanglingTransactions {
   }
 
   /** Asks all coordinators whether each transaction was committed. Returns null if any of them cannot tell yet. */
-  async #areCommitted(left: readonly ActiveProducer[]): Promise<readonly boolean[] | null> {
+  async #areCommitted(
+    left: readonly ActiveProducer[],
+    place: TopicPartition | null,
+  ): Promise<readonly boolean[] | null> {
     const { storage, transactions, forwarder } = this.#deps
     const asked = left.map(({ producerId, producerEpoch, lastTimestampMs: openMs }) => {
-      return { producerId, producerEpoch, openMs }
+      return { producerId, producerEpoch, openMs, ...place }
     })
     const answers = await Promise.all(
       logsByNode(storage).map(async ([node, logs]) => {

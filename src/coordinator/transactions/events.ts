@@ -41,6 +41,8 @@ export type TransactionEvent = { readonly at: Moment } & (
       readonly request: RequestNumber
       readonly init: InitRequest
       readonly freshId: number | null
+      /** Whether partitions may know a later epoch of the stored producer id, which would fence its new producer. */
+      readonly isIdOutdated?: boolean
     }
   | { readonly do: 'add'; readonly request: RequestNumber; readonly add: AddPartitionsRequest }
   | { readonly do: 'end'; readonly request: RequestNumber; readonly end: EndRequest; readonly freshId: number | null }

@@ -11,7 +11,13 @@ import { respondWithIdentity, type StepContext, write } from './step-context.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 import { fence } from './writes.ts'
 
-export function init(context: StepContext, request: RequestNumber, asked: InitRequest, freshId: number | null): void {
+export function init(
+  context: StepContext,
+  request: RequestNumber,
+  asked: InitRequest,
+  freshId: number | null,
+  isIdOutdated: boolean,
+): void {
   const { transaction } = context
   const { stored, writing, settings } = transaction
   const { present, timeoutMs } = asked
@@ -31,7 +37,7 @@ export function init(context: StepContext, request: RequestNumber, asked: InitRe
       fence(context, stored, request, { of: 'replaced', producerId, producerEpoch })
     }
   } else {
-    begin(context, request, asked, stored, freshId)
+    begin(context, request, asked, stored, freshId, isIdOutdated && present === null)
   }
 }
 
@@ -51,6 +57,7 @@ function begin(
   { present, timeoutMs }: InitRequest,
   stored: StoredTransaction | null,
   freshId: number | null,
+  renewsId: boolean,
 ): void {
   const { transaction, at } = context
   // A producer that missed the response with its new epoch gets that epoch again. The exception is the maximum epoch,
@@ -60,7 +67,7 @@ function begin(
     stored !== null &&
     stored.producerEpoch < epochMax &&
     present.producerEpoch !== stored.producerEpoch
-  const isNewId = !missedAnswer && (stored === null || isExhausted(stored.producerEpoch))
+  const isNewId = !missedAnswer && (stored === null || renewsId || isExhausted(stored.producerEpoch))
   if (isNewId && freshId === null) {
     // A new producer id is needed but none was allocated, because the state changed after the caller checked. The
     // request is retried.

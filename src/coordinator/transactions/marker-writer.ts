@@ -8,6 +8,7 @@ import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { PartitionStore, Storage, TransactionMarker } from '../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { TopicPartition } from './requests.ts'
+import { leftOpenEnd } from './restored-outcomes.ts'
 import { TransactionVerifications } from './verifications.ts'
 
 export interface MarkerWriterDeps {
@@ -75,7 +76,7 @@ export class MarkerWriter {
     const { history } = storage
     const found = storage.topicByName(topic)
     const store = found?.partitions[partition]
-    const end = found && store && history.restoredEnd({ topicId: found.id, index: partition })
+    const end = found && store && leftOpenEnd(history, { topicId: found.id, index: partition })
     if (end == null || store === undefined) return false
     // A new leader reports no last stable offset until it has loaded its producer state. Until then, assume that the
     // restore left a transaction open.

@@ -73,11 +73,7 @@ export function statusesOf(
   transactions: Iterable<TransactionView>,
   open: readonly OpenInPartition[],
 ): TransactionStatus[] {
-  const wanted = new Map<number, StoredTransaction | null>(open.map(({ producerId }) => [producerId, null]))
-  for (const { stored } of transactions) {
-    if (stored === null) continue
-    for (const id of [stored.producerId, stored.previousProducerId]) if (wanted.has(id)) wanted.set(id, stored)
-  }
+  const wanted = byProducerId(transactions, open)
   return open.map(one => {
     const stored = wanted.get(one.producerId) ?? null
     if (stored === null) return { timeoutMs: -1, isCommitted: false }
@@ -89,6 +85,34 @@ export function statusesOf(
     commits.note(stored)
     return { timeoutMs: -1, isCommitted: commits.has(one) }
   })
+}
+
+/** A transaction that a restore left open. Only a restore from backups names its partition. */
+export type LeftOpen = EndedTransaction & Partial<TopicPartition>
+
+/**
+ * Whether the coordinator is about to write each transaction's commit marker. After a restore from backups, a partition
+ * does not know when its transaction was open, which would identify it with transaction version 1.
+ */
+export function areCommitting(transactions: Iterable<TransactionView>, left: readonly LeftOpen[]): boolean[] {
+  const wanted = byProducerId(transactions, left)
+  return left.map(({ producerId, producerEpoch, topic = '', partition = -1 }) => {
+    const stored = wanted.get(producerId)
+    if (stored?.state !== 'PrepareCommit' || !hasPartition(stored.partitions, { topic, partition })) return false
+    if (stored.version < 2) return stored.producerId === producerId && stored.producerEpoch === producerEpoch
+    const commits = new TransactionCommitHistory()
+    commits.note(stored)
+    return commits.has({ producerId, producerEpoch, openMs: 0 })
+  })
+}
+
+function byProducerId(transactions: Iterable<TransactionView>, open: readonly EndedTransaction[]) {
+  const wanted = new Map<number, StoredTransaction | null>(open.map(({ producerId }) => [producerId, null]))
+  for (const { stored } of transactions) {
+    if (stored === null) continue
+    for (const id of [stored.producerId, stored.previousProducerId]) if (wanted.has(id)) wanted.set(id, stored)
+  }
+  return wanted
 }
 
 export function listed({ transactionalId, stored }: TransactionView): ListedTransaction {

@@ -1,12 +1,20 @@
 /**
- * The transaction outcomes in the part of a coordinator's log that was restored from the object store. Needed for
+ * The transaction outcomes in the part of a coordinator's log that was restored, from the store or a backup. Needed for
  * partitions that were restored without a transaction's marker. Kept for as long as this node leads that log.
  */
 
 import type { Offset } from '../../base/ids.ts'
+import type { PartitionId } from '../../chain/segment.ts'
+import type { History } from '../../engine/api/storage.ts'
 import type { EndedTransaction } from '../../objects/holes.ts'
 import { TransactionCommitHistory } from './commit-history.ts'
 import type { StoredTransaction, TransactionRecord } from './transaction-record.ts'
+
+/** The offset below which a restore may have left transactions without their markers. Null if there was no restore. */
+export function leftOpenEnd(history: History, id: PartitionId): Offset | null {
+  const [ofStore, ofBackups] = [history.restoredEnd(id), history.generationStart?.(id) ?? null]
+  return ofStore === null || ofBackups === null ? (ofStore ?? ofBackups) : (Math.max(ofStore, ofBackups) as Offset)
+}
 
 export class RestoredTransactionOutcomes {
   readonly #restoredEnd: () => Offset | null

@@ -41,7 +41,7 @@ export interface TransactionShardDeps {
   readonly place: () => { readonly index: number; readonly leaderEpoch: number }
   /** The partition's leader epoch. Data partitions use it to fence the markers of a former coordinator. */
   readonly coordinatorEpoch: () => number
-  /** The outcomes in the part of the log that was restored from the object store. */
+  /** The outcomes in the part of the log that was restored. */
   readonly restored: RestoredTransactionOutcomes
   readonly answer: (request: number, answer: TransactionResult) => void
   readonly onNews: (transactionalId: string, news: TransactionNews) => void

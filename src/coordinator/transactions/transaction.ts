@@ -37,7 +37,7 @@ export function wantsFreshId({ stored }: Transaction): boolean {
 function perform(context: StepContext, event: TransactionEvent): void {
   switch (event.do) {
     case 'init':
-      init(context, event.request, event.init, event.freshId)
+      init(context, event.request, event.init, event.freshId, event.isIdOutdated === true)
       return
     case 'add':
       add(context, event.request, event.add)

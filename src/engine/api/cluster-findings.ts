@@ -10,6 +10,7 @@ export type ClusterStatus = 'healthy' | 'degraded' | 'failing'
 /** The cluster status that each problem causes, most severe first. */
 const problemCodes = {
   NO_QUORUM: 'failing',
+  RESTORE_WAITING: 'failing',
   RECORDS_LOST: 'failing',
   RECORDS_CORRUPT: 'failing',
   OBJECTS_MISSING: 'failing',

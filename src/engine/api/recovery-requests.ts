@@ -1,8 +1,17 @@
 /**
  * The requests of `tidelog cluster recover`: the one that the command line sends, and the survey with which a node asks
- * the other surviving nodes for their replicas and the end of their metadata log.
+ * the other surviving nodes for their replicas and the end of their metadata log. Also the request with which nodes
+ * compare their backups after a restore.
  */
-import { diskId, nodeId, offset, segmentId } from '../../cluster/state/record-tables.ts'
+import {
+  diskId,
+  leaderEpoch,
+  nodeId,
+  offset,
+  replica,
+  sealedSegment,
+  segmentId,
+} from '../../cluster/state/record-tables.ts'
 import {
   array,
   type Body,
@@ -77,6 +86,41 @@ export const surveyApi = nodeApi(
 )
 export type SurveyRequest = Body<typeof surveyApi.request>
 export type Survey = Body<typeof surveyApi.response>
+
+export const inventoryApi = nodeApi(
+  20_260,
+  'RestoredReplicas',
+  { partitions: array(struct({ topicId: uuid, index: int32 })) },
+  {
+    node: replica,
+    /** In the order of the request. Empty while the node does not have the current metadata. */
+    partitions: array(
+      struct({
+        /** Whether the metadata may still be wrong about this node's replicas. */
+        isUnsettled: bool,
+        /** The intact replicas, each as the sealed segment that it would make. */
+        offers: array(struct({ ...sealedSegment, endsInTransaction: bool })),
+        corrupt: array(segmentId),
+        /** The partition in the node's backup. Empty if the node has none, or has settled all partitions. */
+        backup: array(
+          struct({
+            nextSegmentId: segmentId,
+            leaderEpoch,
+            logStartOffset: offset,
+            segments: array(segmentId),
+            /** Where the open segment began, and how far the node has it; -1 without a replica. */
+            openBase: offset,
+            openEnd: offset,
+            /** How many replicas of the open segment together have all that was acknowledged: 1 for its writer. */
+            witnessesMin: int32,
+          }),
+        ),
+      }),
+    ),
+  },
+)
+export type InventoryRequest = Body<typeof inventoryApi.request>
+export type InventoryResponse = Body<typeof inventoryApi.response>
 
 export function refusalOf(refusal: string, errorCode = 0): RecoverResponse {
   const nothing = { survivors: [], missingNodes: [], outdatedNodes: [], losses: [], leftOut: 0 }

@@ -6,7 +6,14 @@ import type { SealBody } from '../../log/segments/seal-file.ts'
 import type { Staged } from '../../node/staged-replicas.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { AskNode } from './peer-api.ts'
-import type { RecoverRequest, RecoverResponse, Survey, SurveyRequest } from './recovery-requests.ts'
+import type {
+  InventoryRequest,
+  InventoryResponse,
+  RecoverRequest,
+  RecoverResponse,
+  Survey,
+  SurveyRequest,
+} from './recovery-requests.ts'
 
 /** What a coordinator needs to erase the outdated records of its log in time. */
 export interface Erasure {
@@ -134,6 +141,10 @@ export interface RecoveryService {
    * metadata log.
    */
   recover(request: RecoverRequest, others: Survivors, isForwarded: boolean): Promise<RecoverResponse>
+}
+
+export interface RestoreService {
+  inventory(request: InventoryRequest): Promise<InventoryResponse>
 }
 
 /** How a recovery reaches the other nodes. */

@@ -38,6 +38,7 @@ import type {
   RelayStore,
   RepairService,
   ReplicaReceiver,
+  RestoreService,
   Sweeping,
   UploadService,
 } from './services.ts'
@@ -166,6 +167,7 @@ export interface Storage {
   /** Null without an object store. */
   sweeping(): Sweeping | null
   readonly recovery: RecoveryService
+  readonly restore: RestoreService
 }
 
 /**
@@ -229,6 +231,8 @@ export interface History {
    * deleted. Null if the cluster was never restored.
    */
   restoredEnd(id: PartitionId): Offset | null
+  /** Where the partition continued after the cluster's last restore from backups, or its last recovery. */
+  generationStart?(id: PartitionId): Offset | null
   /**
    * Seals the open segment and waits, without a timeout, until a restore from the object store would recover the
    * partition up to that segment's end. Returns true then, or immediately without an object store. Returns false if

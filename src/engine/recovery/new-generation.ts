@@ -36,11 +36,6 @@ export interface NewGenerationDeps {
   readonly propose: (command: Command, requestId?: TopicId) => Promise<Outcome>
   /** Saves a metadata snapshot in the data directory. */
   readonly saveMetadata: () => Promise<void>
-  /**
-   * Corrects the metadata about this node's replicas, after the new generation has begun and before `noteBegun`. If it
-   * returns false, the next start repeats the procedure.
-   */
-  readonly reconcile?: (() => Promise<boolean>) | undefined
   /** Records in the identity file that the next start need not begin a new generation. */
   readonly noteBegun: () => void
 }
@@ -130,7 +125,6 @@ async function begin(deps: NewGenerationDeps): Promise<void> {
       'committed offsets do not fall back after this restore, because a node last ran release 0.6.0 or earlier. Before producers write, reset the offsets of each group that is beyond the end of a partition, or it skips new records',
     )
   }
-  if ((await deps.reconcile?.()) === false) return
   try {
     // Save the metadata locally before a snapshot of the new era is uploaded. If a starting node finds an era in the
     // object store that its local snapshot lacks, the node assumes that another instance of the cluster owns the store.

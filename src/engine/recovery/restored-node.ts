@@ -1,6 +1,7 @@
 /**
  * Handles a node that was restored from a backup, in a cluster whose metadata may come from an older or newer backup of
- * another node. It corrects the metadata about this node's replicas, and logs which records are missing.
+ * another node. It logs which of its records are missing. Beside a node of release 0.8.0 or earlier, it also corrects the
+ * metadata about its replicas; otherwise `restore/settler.ts` does.
  */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { RestoredSegment } from '../../chain/events.ts'
@@ -74,18 +75,14 @@ export class RestoredReplicaReconciler {
       const name = `${own.topics.get(id.topicId)?.name}-${id.index}`
       return end === undefined ? [] : [{ id, name, end, leaderEpoch: own.partition(id)?.leaderEpoch ?? 0 }]
     })
-    deps.warn(
-      'this node starts from a backup: records written after the earliest backup of the cluster may be missing, and each node logs those that its own backup has. To lose the fewest, start all nodes within 10 s of each other, or the newest backup first',
-    )
   }
 
   /**
-   * Corrects the metadata once the new generation has begun. Returns false if a node that is silent, or of an earlier
-   * release, prevents that; the next start tries again.
+   * Corrects the metadata with the commands that release 0.8.0 knows. Returns false if a node that is silent, or of an
+   * even earlier release, prevents that; the next start tries again.
    */
   async reconcile(): Promise<boolean> {
     const { clock, warn } = this.#deps
-    this.#check()
     const lost: string[] = []
     let isDone = true
     await this.#forEach(this.#sealed(), one => this.#addIfWhole(one))
@@ -185,7 +182,7 @@ export class RestoredReplicaReconciler {
    * Logs the records that this node's backup has but the restored cluster lacks. In the restored cluster, a partition
    * continues at the base offset of its first segment with a leader epoch of the new generation.
    */
-  #check(): void {
+  logMissing(): void {
     const { metadata } = this.#deps.node()
     const missing: string[] = []
     this.#pending = this.#pending.filter(({ id, name, leaderEpoch, end }) => {
@@ -204,7 +201,7 @@ export class RestoredReplicaReconciler {
         `missing although this node's backup has them, as the cluster continued from another backup: ${listOf(missing)}`,
       )
     }
-    if (this.#pending.length > 0) this.#timer = this.#deps.clock.setTimer(checkMs, () => this.#check())
+    if (this.#pending.length > 0) this.#timer = this.#deps.clock.setTimer(checkMs, () => this.logMissing())
   }
 }
 

@@ -9,6 +9,7 @@ import type { Offset } from '../../base/ids.ts'
 import { isGivenUp, type PartitionId } from '../../chain/segment.ts'
 import type { Node } from '../../node/node.ts'
 import { restoredEnd } from '../../objects/restore.ts'
+import { generationStart } from '../api/generation-start.ts'
 import type { History, Topic } from '../api/storage.ts'
 import type { Tiering } from './tiering.ts'
 
@@ -28,6 +29,7 @@ const checkAgainMs = 1000
 export function historyOf(engine: HistoryDeps): History {
   return {
     restoredEnd: id => restoredEnd(engine.node.metadata, id),
+    generationStart: id => generationStart(engine.node.metadata, id),
     whenStored: async id => {
       const { tiering } = engine
       if (tiering === null) return true

@@ -117,19 +117,31 @@ async function restoreFour({ joinsBetween = false, hasSnapshots = false } = {}) 
     }
     assert.ok(await run.until(() => run.engines.length === count, 60_000), run.state)
   }
-  const end = (expected: typeof newest) => {
+  const end = (expected: typeof older, warnings: string[] = []) => {
     for (const { node } of run.engines) {
       const { byName, security } = node.metadata
       const topics = ['kept', 'deleted'].filter(name => byName.has(name))
       const readers = [...security.acls.all()].map(({ principal }) => principal).sort()
       assert.deepEqual({ topics, users: [...security.users.keys()].sort(), readers }, expected)
     }
+    const logged = [...run.machines.values()].flatMap(machine => machine.warnings)
+    assert.deepEqual(
+      logged.flatMap(text => /differs in these ways: (.*)\. Repeat/.exec(text)?.[1]?.split('; ') ?? []),
+      warnings,
+    )
     assert.deepEqual(run.anomalies, [])
     run.end()
   }
-  return { run, start, end }
+  /** Afterwards no running node's log shows where the new generation began. */
+  const compact = async () => {
+    const { trailingEntries } = engine().node.settings.raft
+    for (let i = 0; i <= trailingEntries; i++) await propose({ ...acls, removals: [], additions: [] })
+    for (const one of run.engines) await finish(one.saveMetadata())
+  }
+  return { run, start, create, compact, end }
 }
 
+const older = { topics: ['kept', 'deleted'], users: ['admin', 'ann', 'bob'], readers: ['User:ann', 'User:bob'] }
 const newest = { topics: ['kept'], users: ['admin', 'ann', 'eve'], readers: ['User:ann', 'User:eve'] }
 
 for (const joinsBetween of [false, true]) {
@@ -143,9 +155,30 @@ for (const joinsBetween of [false, true]) {
   })
 }
 
-test("a learner's newest metadata holds while a voter is missing", async () => {
-  const { start, end } = await restoreFour()
-  await start([1, 2, 4], 4000)
-  await start([3])
-  end(newest)
-})
+for (const isCompacted of [false, true]) {
+  const log = isCompacted ? 'a compacted log' : 'the whole log'
+
+  test(`a learner's newest metadata holds while a voter is missing, which later gets ${log} and reports nothing`, async () => {
+    const { start, compact, end } = await restoreFour()
+    await start([1, 2, 4], 4000)
+    if (isCompacted) await compact()
+    await start([3])
+    end(newest)
+  })
+
+  test(`a learner that starts late and gets ${log} names the changes that are lost`, async () => {
+    const { start, create, compact, end } = await restoreFour({ hasSnapshots: isCompacted })
+    await start([1, 2, 3])
+    await create('new')
+    if (isCompacted) await compact()
+    await start([4])
+    end(older, [
+      'it has deleted the topics deleted',
+      'it lacks the users bob',
+      'it also has the users eve',
+      'it has other passwords for the users ann',
+      'it lacks the ACLs [ALLOW User:bob READ on LITERAL TOPIC kept from *]',
+      'it also has the ACLs [ALLOW User:eve READ on LITERAL TOPIC kept from *]',
+    ])
+  })
+}

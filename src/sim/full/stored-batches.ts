@@ -20,8 +20,8 @@ import { partitionObjectKey } from '../../objects/keys.ts'
 import type { FileNode, FileSystem } from '../testing/file-system.ts'
 import type { SimulatedBucket } from '../testing/object-store.ts'
 
-/** Offsets `[base, end)`. */
-type Range = readonly [number, number]
+/** Offsets `[base, end)`, and their bytes. */
+type Range = readonly [number, number, Buffer]
 
 /** The intact batches at the start of a buffer, up to the first that is truncated or has a wrong checksum. */
 interface Intact {
@@ -80,6 +80,14 @@ export class DiskContents {
     for (const [from, to] of this.#journal.get(segment.id) ?? []) if (from <= reached) reached = Math.max(reached, to)
     return reached >= end
   }
+
+  /** The bytes that the segment's file and the journal have of it. They may overlap. */
+  bytesOf(partition: PartitionId, segment: Segment): Buffer[] {
+    const path = pathOfSegment(partition, segment)
+    this.#journal ??= journalBatches(this.#files)
+    const inJournal = (this.#journal.get(segment.id) ?? []).map(([, , bytes]) => bytes)
+    return this.#files.exists(path) ? [contentOf(this.#files.file(path)), ...inJournal] : inJournal
+  }
 }
 
 /**
@@ -101,9 +109,9 @@ function journalBatches(files: FileSystem): ReadonlyMap<number, readonly Range[]
         const entry = decodeEntryHeader(bytes, at)
         if (entry === null) break
         const ranges = batches.get(entry.segmentId) ?? []
-        if (entry.kind === entryKinds.batch) ranges.push([entry.base, entry.end])
-        batches.set(entry.segmentId, entry.kind === entryKinds.drop ? [] : ranges)
         at += entryHeaderBytes + entry.length
+        if (entry.kind === entryKinds.batch) ranges.push([entry.base, entry.end, bytes.subarray(at - entry.length, at)])
+        batches.set(entry.segmentId, entry.kind === entryKinds.drop ? [] : ranges)
       }
       position += toSector(group.bytes)
     }

@@ -3,10 +3,10 @@ import { ropeOf } from '../../base/rope.ts'
 import type { Gateway } from '../../services/gateway/gateway.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { type BatchOptions, buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
-import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import type { NodesCluster } from '../full/cluster.ts'
 import { KafkaClient, orNull } from '../full/kafka-client.ts'
+import { errorIn } from '../full/response-errors.ts'
 
 export const principal = 'User:simulated'
 const attemptsMax = 40
@@ -60,11 +60,4 @@ export class RetryingClient {
       await this.#cluster.sleep(retryMs)
     }
   }
-}
-
-/** The first error in any part of a response. */
-export function errorIn(part: unknown): string | undefined {
-  if (typeof part !== 'object' || part === null || ArrayBuffer.isView(part)) return undefined
-  const { errorCode = 0, error = kafkaErrorName(errorCode) } = part as { errorCode?: number; error?: string }
-  return error === 'NONE' ? Object.values(part).map(errorIn).find(Boolean) : error
 }

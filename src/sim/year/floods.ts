@@ -3,8 +3,9 @@ import type { Offset } from '../../base/ids.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { NodesCluster } from '../full/cluster.ts'
 import { transactionKeys } from '../full/kafka-client.ts'
+import { errorIn } from '../full/response-errors.ts'
 import { tenantBytes } from './churn.ts'
-import { errorIn, RetryingClient } from './client.ts'
+import { RetryingClient } from './client.ts'
 
 const full = 'POLICY_VIOLATION'
 const idsBytes = 32 << 10

@@ -17,6 +17,7 @@ import type { NodesMutant } from './mutant.ts'
 import { queueMutants } from './queues.ts'
 import { rackMutants } from './racks.ts'
 import { refusedDiskMutants } from './refused-disks.ts'
+import { restoreMutants } from './restores.ts'
 import { scheduleMutants } from './schedules.ts'
 import { schemaMutants } from './schemas.ts'
 import { statelessMutants } from './stateless.ts'
@@ -41,6 +42,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   },
   ...joinMutants,
   ...refusedDiskMutants,
+  ...restoreMutants,
   {
     name: 'a follower acknowledges a batch before it is synced',
     scenario: 'nodes-power-losses',

@@ -23,6 +23,7 @@ import { refusedDiskScenarios } from './refused-disks.ts'
 import { relaxedCrashes } from './relaxed.ts'
 import { scheduleScenarios } from './schedules.ts'
 import { schemaScenarios } from './schemas.ts'
+import { staggeredBackupScenarios } from './staggered-backups.ts'
 import { statelessScenarios } from './stateless.ts'
 import { volumeScenarios } from './volumes.ts'
 import { zoneScenarios } from './zones.ts'
@@ -144,6 +145,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   truncatedFiles,
   hungDisks,
   erasure,
+  ...staggeredBackupScenarios,
 ]
 
 /** Injects a fault a random number of times, with a pause before each. */

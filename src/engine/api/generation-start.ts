@@ -1,0 +1,56 @@
+/**
+ * Finds where a partition continued after the cluster went back to backups, or to the survivors of a loss. Its log and
+ * those of the transaction coordinators then end at different moments, so a transaction below that offset may have lost
+ * its marker (`coordinator/transactions/dangling-transactions.ts`).
+ */
+import { restoredChains } from '../../base/feature-levels.ts'
+import type { Offset } from '../../base/ids.ts'
+import {
+  isDiskless,
+  isGivenUp,
+  isOfEarlierGeneration,
+  leaderEpochsPerGeneration,
+  type PartitionId,
+  type Segment,
+  unsealed,
+  writtenAs,
+} from '../../chain/segment.ts'
+import { transactionTopicName } from '../../cluster/commands.ts'
+import { hasBegunSince } from '../../cluster/generations.ts'
+import type { Metadata } from '../../cluster/metadata.ts'
+
+const starts = new WeakMap<readonly Segment[], Offset | null>()
+
+/** Null if the partition has no records from before its current generation, or if no marker can have been lost. */
+export function generationStart(metadata: Metadata, id: PartitionId): Offset | null {
+  const { chain = [], leaderEpoch = 0 } = metadata.partition(id) ?? {}
+  // A single disk is from one moment.
+  if (leaderEpoch < leaderEpochsPerGeneration || metadata.nodes.size + metadata.removedNodes.size < 2) return null
+  if (!starts.has(chain)) starts.set(chain, startIn(chain))
+  const start = starts.get(chain) ?? null
+  return start !== null && doCoordinatorsAgree(metadata) ? start : null
+}
+
+/** A recovery of one partition also raises the leader epoch, but only a generation skips segment ids. */
+function startIn(chain: readonly Segment[]): Offset | null {
+  const written = chain.filter(segment => !isGivenUp(segment))
+  const first = written.findLast((segment, i) => {
+    const before = written[i - 1]
+    if (before === undefined || segment.leaderEpoch - before.leaderEpoch < leaderEpochsPerGeneration) return false
+    return hasBegunSince(writtenAs(before), { nextSegmentId: segment.id })
+  })
+  return first?.base ?? null
+}
+
+/**
+ * Whether every coordinator aborts the transactions that were ongoing, as the leaders of their partitions do. One of an
+ * earlier release does not, and a diskless log has lost nothing.
+ */
+function doCoordinatorsAgree(metadata: Metadata): boolean {
+  return (metadata.topicNamed(transactionTopicName)?.partitions ?? []).every(partition => {
+    const open = unsealed(partition)
+    if (partition.config.flush === 'store' || (open !== null && isDiskless(open))) return false
+    if (open === null || isOfEarlierGeneration(partition, open)) return true
+    return (metadata.nodes.get(open.writer)?.featureLevel ?? 0) >= restoredChains
+  })
+}

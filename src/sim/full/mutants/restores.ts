@@ -1,0 +1,76 @@
+/** Planted bugs in the restore from backups of different times. */
+import type { NodesMutant } from './mutant.ts'
+
+const restoreMutant = (name: string, kinds: string[], file: string, find: string, replace: string): NodesMutant => ({
+  name,
+  scenario: 'nodes-staggered-backups',
+  seedsMax: 100,
+  kinds,
+  edits: [{ file: `src/${file}`, find, replace }],
+})
+
+export const restoreMutants: readonly NodesMutant[] = [
+  restoreMutant(
+    'a restored node offers only the segments that the newest metadata names',
+    ['lost'],
+    'engine/recovery/restore/inventory.ts',
+    'isUnsettled ? then?.chain.map(segment => [segment.id, segment]) : []',
+    '[]',
+  ),
+  restoreMutant(
+    'a restored node drops its replicas before the partition is settled',
+    ['lost', 'never healthy'],
+    'engine/recovery/restore/settler.ts',
+    'node.partitions.release(all, [])',
+    'for (const id of all) this.#release(id)',
+  ),
+  restoreMutant(
+    'a restore keeps a compacted segment whose replacing values are lost',
+    ['lost'],
+    'engine/recovery/restore/cover.ts',
+    'base < promisedEnd ? (compaction?.reach ?? 0) : 0',
+    '0',
+  ),
+  restoreMutant(
+    'a restore gives up records from before the earliest backup without a report',
+    ['unreported loss'],
+    'engine/recovery/restore/plan.ts',
+    ': !gap.breaksPromise',
+    ': true',
+  ),
+  restoreMutant(
+    'a restore keeps the trim of a coordinator’s log without its rewrite',
+    ['lost offset'],
+    'engine/recovery/restore/plan.ts',
+    'layouts.find(isWhole) ?? (layouts.at(-1) as Layout)',
+    'layouts[0] as Layout',
+  ),
+  restoreMutant(
+    'a restore leaves an open segment that ends below the log start offset',
+    ['never healthy'],
+    'engine/recovery/restore/plan.ts',
+    'if (open === null || !this.#mayClose) return false',
+    'if (open === null || start >= 0) return false',
+  ),
+  restoreMutant(
+    'a restore starts the log at the beginning of its first segment',
+    ['trimmed record shows'],
+    'engine/recovery/restore/plan.ts',
+    ': this.#backups.newestStart',
+    ': (this.#partition.chain.find(one => one.state !== "deleting")?.base ?? this.#backups.newestStart)',
+  ),
+  restoreMutant(
+    'a transaction whose marker a restore has lost ends with the producer’s next one',
+    ['aborted record shows'],
+    'engine/api/generation-start.ts',
+    'return first?.base ?? null',
+    'return first && null',
+  ),
+  restoreMutant(
+    'a transactional id keeps its producer id after a restore',
+    ['stuck'],
+    'cluster/generations.ts',
+    'return metadata.nextProducerId >= producerId + skippedIds / 2',
+    'return false',
+  ),
+]

@@ -1,0 +1,21 @@
+import { test } from 'node:test'
+import { runUntil } from '../testing/seeds.ts'
+import { staggeredBackups } from './staggered-backups.ts'
+
+const checked = ['restore: due records that show', 'restore: committed offsets checked']
+
+test('a cluster is restored from backups of one moment', async () => {
+  await runUntil(staggeredBackups({ between: null, mishap: 'none' }), checked)
+})
+
+for (const [operation, shortfall] of [
+  ['compaction', 'compacted segments'],
+  ['erasure', 'erased segments'],
+  ['trim', 'the log start offset of events'],
+  ['commits', 'the log start offset of __consumer_offsets'],
+] as const) {
+  test(`a cluster is restored although no backup has ${shortfall}`, async () => {
+    const scenario = staggeredBackups({ between: [operation], mishap: 'none' })
+    await runUntil(scenario, [...checked, `in no backup: ${shortfall}`])
+  })
+}
