@@ -168,7 +168,10 @@ export class DanglingTransactions {
   ): Promise<readonly boolean[] | null> {
     const { storage, transactions, forwarder } = this.#deps
     const asked = left.map(({ producerId, producerEpoch, lastTimestampMs: openMs }) => {
-      return { producerId, producerEpoch, openMs, ...place }
+      // In a backup, that time is of a flush or of the restore, and may lie within another transaction.
+      return place === null
+        ? { producerId, producerEpoch, openMs }
+        : { producerId, producerEpoch, openMs: -1, ...place }
     })
     const answers = await Promise.all(
       logsByNode(storage).map(async ([node, logs]) => {

@@ -47,7 +47,9 @@ function startIn(chain: readonly Segment[]): Offset | null {
  * earlier release does not, and a diskless log has lost nothing.
  */
 function doCoordinatorsAgree(metadata: Metadata): boolean {
-  return (metadata.topicNamed(transactionTopicName)?.partitions ?? []).every(partition => {
+  const logs = metadata.topicNamed(transactionTopicName)?.partitions
+  if (logs === undefined) return false
+  return logs.every(partition => {
     const open = unsealed(partition)
     if (partition.config.flush === 'store' || (open !== null && isDiskless(open))) return false
     if (open === null || isOfEarlierGeneration(partition, open)) return true

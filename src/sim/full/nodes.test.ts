@@ -25,7 +25,7 @@ test('transactions, groups and compaction work together while disks are replaced
 })
 
 test('the simulator reports a cluster that claims to be healthy after two disks have silently lost their segments', async () => {
-  // With some seeds a node happens to open one of the files first, and reports it: then the loss was noticed.
+  // With some seeds a node happens to open or rename one of the files first: then the loss was noticed.
   let found: string | undefined = 'false corruption'
   for (let seed = 1; seed <= 20 && found === 'false corruption'; seed++) {
     const run = new NodesRun(seed, { hasEverything: true })
@@ -39,7 +39,8 @@ test('the simulator reports a cluster that claims to be healthy after two disks 
     }
     await run.complete(run.health.isHealthyAt(1), 1000)
     await run.pass(1000)
-    found = run.anomalies[0]?.kind
+    const { kind, text = '' } = run.anomalies[0] ?? {}
+    found = kind === 'node failed' && text.includes('ENOENT') ? 'false corruption' : kind
     run.end()
   }
   assert.equal(found, 'healthy, and no node may be lost')

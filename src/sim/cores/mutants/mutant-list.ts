@@ -341,8 +341,8 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('close', 'never grows back', 16, [
     meta(
       'control/controller.ts',
-      'if (!(isFuller || !isShort || isElsewhere || mayGetRoom(round, segment, config))) return false',
-      'if (round.nowMs > 0) return false',
+      'if (!(isFuller || !isShort || isElsewhere || hasLostNode(round, segment) || mayGetRoom(round, segment, config)))',
+      'if (round.nowMs > 0)',
     ),
   ]),
   planted('node-down-for-long', 'places copies on nodes that are gone', 3, [

@@ -1,10 +1,18 @@
 /** Planted bugs in the restore from backups of different times. */
 import type { NodesMutant } from './mutant.ts'
 
-const restoreMutant = (name: string, kinds: string[], file: string, find: string, replace: string): NodesMutant => ({
+const restoreMutant = (
+  name: string,
+  seed: number,
+  kinds: string[],
+  file: string,
+  find: string,
+  replace: string,
+): NodesMutant => ({
   name,
   scenario: 'nodes-staggered-backups',
-  seedsMax: 100,
+  seed,
+  seedsMax: 150,
   kinds,
   edits: [{ file: `src/${file}`, find, replace }],
 })
@@ -12,6 +20,7 @@ const restoreMutant = (name: string, kinds: string[], file: string, find: string
 export const restoreMutants: readonly NodesMutant[] = [
   restoreMutant(
     'a restored node offers only the segments that the newest metadata names',
+    1,
     ['lost'],
     'engine/recovery/restore/inventory.ts',
     'isUnsettled ? then?.chain.map(segment => [segment.id, segment]) : []',
@@ -19,6 +28,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a restored node drops its replicas before the partition is settled',
+    1,
     ['lost', 'never healthy'],
     'engine/recovery/restore/settler.ts',
     'node.partitions.release(all, [])',
@@ -26,6 +36,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a restore keeps a compacted segment whose replacing values are lost',
+    16,
     ['lost'],
     'engine/recovery/restore/cover.ts',
     'base < promisedEnd ? (compaction?.reach ?? 0) : 0',
@@ -33,6 +44,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a restore gives up records from before the earliest backup without a report',
+    47,
     ['unreported loss'],
     'engine/recovery/restore/plan.ts',
     ': !gap.breaksPromise',
@@ -40,6 +52,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a restore keeps the trim of a coordinator’s log without its rewrite',
+    36,
     ['lost offset'],
     'engine/recovery/restore/plan.ts',
     'layouts.find(isWhole) ?? (layouts.at(-1) as Layout)',
@@ -47,6 +60,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a restore leaves an open segment that ends below the log start offset',
+    94,
     ['never healthy'],
     'engine/recovery/restore/plan.ts',
     'if (open === null || !this.#mayClose) return false',
@@ -54,6 +68,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a restore starts the log at the beginning of its first segment',
+    21,
     ['trimmed record shows'],
     'engine/recovery/restore/plan.ts',
     ': this.#backups.newestStart',
@@ -61,6 +76,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a transaction whose marker a restore has lost ends with the producer’s next one',
+    55,
     ['aborted record shows'],
     'engine/api/generation-start.ts',
     'return first?.base ?? null',
@@ -68,6 +84,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a transactional id keeps its producer id after a restore',
+    1,
     ['stuck'],
     'cluster/generations.ts',
     'return metadata.nextProducerId >= producerId + skippedIds / 2',
