@@ -16,7 +16,7 @@
 
 import type { LeaderEpoch, TopicId } from '../base/ids.ts'
 import { leaderEpochsPerGeneration } from '../chain/segment.ts'
-import type { CommandOf } from './commands.ts'
+import { type CommandOf, transactionTopicName } from './commands.ts'
 import type { MetadataState } from './metadata-state.ts'
 import { done, type Outcome, refused } from './outcome.ts'
 import { forgetPeerAddresses } from './peer-records.ts'
@@ -50,6 +50,9 @@ export const hasBegunSince = (segmentId: number, { nextSegmentId }: Pick<Metadat
  */
 export function mayHaveLaterEpoch(metadata: MetadataState | null, producerId: number | undefined): boolean {
   if (metadata === null || producerId === undefined || metadata.isStateless || metadata.nodes.size < 2) return false
+  // A cluster that was never restored also gives out that many ids in time.
+  const [log] = metadata.topics.get(metadata.byName.get(transactionTopicName) as TopicId)?.partitions ?? []
+  if ((log?.leaderEpoch ?? 0) < leaderEpochsPerGeneration) return false
   return metadata.nextProducerId >= producerId + skippedIds / 2
 }
 

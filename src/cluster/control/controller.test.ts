@@ -364,6 +364,20 @@ describe('the failover of a partition', () => {
     assert.deepEqual(run(2000), [], 'its writer goes on with the others, and replaces what is lost by a roll')
   })
 
+  it('is not needed if a replica’s node is declared lost, but its idle writer is told to roll', () => {
+    start(['', '', '', ''])
+    cluster.apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
+    const { writer, others } = topic()
+    const nodeId = node(others[0] as number)
+    run(100)
+    kill(nodeId)
+    cluster.apply({ do: 'setNodeUp', nodeId, incarnation: 1, isUp: false })
+    cluster.apply({ do: 'setNodeState', nodeId, state: 'lost' })
+    const [order] = run(2000).filter(one => one.do === 'order')
+    assert.ok(order?.do === 'order' && order.event.type === 'placement' && order.to === writer)
+    assert.ok(order.event.next?.replicas.every(replica => replica.nodeId !== nodeId))
+  })
+
   it('is not ordered while two of three nodes are down', () => {
     start(['', '', ''])
     const { writer, others } = topic()

@@ -74,20 +74,22 @@ export const restoreMutants: readonly NodesMutant[] = [
     ': this.#backups.newestStart',
     ': (this.#partition.chain.find(one => one.state !== "deleting")?.base ?? this.#backups.newestStart)',
   ),
-  restoreMutant(
-    'a transaction whose marker a restore has lost ends with the producer’s next one',
-    55,
-    ['aborted record shows'],
-    'engine/api/generation-start.ts',
-    'return first?.base ?? null',
-    'return first && null',
-  ),
-  restoreMutant(
-    'a transactional id keeps its producer id after a restore',
-    1,
-    ['stuck'],
-    'cluster/generations.ts',
-    'return metadata.nextProducerId >= producerId + skippedIds / 2',
-    'return false',
-  ),
+  ...[
+    restoreMutant(
+      'a transaction whose marker a restore has lost ends with the producer’s next one',
+      24,
+      ['aborted record shows'],
+      'engine/api/generation-start.ts',
+      'return first?.base ?? null',
+      'return first && null',
+    ),
+    restoreMutant(
+      'a transactional id keeps its producer id after a restore',
+      7,
+      ['stuck'],
+      'cluster/generations.ts',
+      'return metadata.nextProducerId >= producerId + skippedIds / 2',
+      'return false',
+    ),
+  ].map(mutant => ({ ...mutant, scenario: 'nodes-staggered-transactions' })),
 ]

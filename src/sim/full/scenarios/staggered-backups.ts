@@ -41,6 +41,11 @@ export function staggeredBackups(fixed: Partial<StaggeredPlan> = {}): NodesScena
 export const staggeredBackupScenarios: readonly NodesScenario[] = [
   staggeredBackups(),
   {
+    ...staggeredBackups({ between: ['transactions'], mishap: 'none' }),
+    name: 'nodes-staggered-transactions',
+    title: 'transactions run between the backups, so that partitions and coordinators are restored to different ones',
+  },
+  {
     ...staggeredBackups({ between: null }),
     name: 'nodes-simultaneous-backups',
     title: 'the same operations come before the backups, which are all taken at one moment',
