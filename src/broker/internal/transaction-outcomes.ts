@@ -19,12 +19,13 @@ export function fatesHandler(transactions: Pick<TransactionCoordinator, 'fatesOf
   )
 }
 
-export function outcomesHandler(transactions: Pick<TransactionCoordinator, 'areCommitted'>): Handler {
+export function outcomesHandler(transactions: Pick<TransactionCoordinator, 'areCommitted' | 'areOngoing'>): Handler {
   return internalHandler(
     outcomesApi,
     async ({ logs, left }) => {
       const areCommitted = await transactions.areCommitted(logs, left)
-      return areCommitted === null ? { errorCode: -1, areCommitted: [] } : { errorCode: 0, areCommitted }
+      if (areCommitted === null) return { errorCode: -1, areCommitted: [] }
+      return { errorCode: 0, areCommitted, areOngoing: transactions.areOngoing(left) }
     },
     () => ({ errorCode: -1 }),
   )

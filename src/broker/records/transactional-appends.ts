@@ -17,7 +17,7 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 
 export interface TransactionalAppendsDeps {
   readonly verifier: TransactionVerifier
-  readonly markers: Pick<MarkerWriter, 'verificationsOf'>
+  readonly markers: Pick<MarkerWriter, 'verificationsOf' | 'isLeftToCoordinator'>
   readonly clock: Clock
   readonly storage: Pick<Storage, 'history' | 'topicByName' | 'catchUp'>
   /** Called when the first batch of a transaction in a partition has its outcome. */
@@ -131,7 +131,8 @@ export class TransactionalAppends {
     const open = partition.openTransaction(batch.header.producerId)
     const topicId = open === null ? undefined : storage.topicByName(topic)?.id
     if (open === null || topicId === undefined) return false
-    return open.firstOffset < (leftOpenEnd(history, { topicId, index: partition.index }) ?? 0)
+    const isRestored = open.firstOffset < (leftOpenEnd(history, { topicId, index: partition.index }) ?? 0)
+    return isRestored && !this.#deps.markers.isLeftToCoordinator(partition, open.firstOffset)
   }
 
   #outcome(waiting: Waiting, error: KafkaErrorName): Promise<AppendOutcome> | Refused {

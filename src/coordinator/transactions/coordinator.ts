@@ -29,6 +29,7 @@ import { MarkerSender } from './marker-sender.ts'
 import type { MarkerWriter } from './marker-writer.ts'
 import {
   areCommitting,
+  areOngoing,
   describeTransaction,
   isListed,
   type LedLog,
@@ -276,6 +277,11 @@ export class TransactionCoordinator implements AsyncDisposable {
     return left.map((each, i) => committing[i] === true || shards.some(({ restored }) => restored.isCommitted(each)))
   }
 
+  /** For transactions that a restore from backups left open: whether this coordinator is going to end each of them. */
+  areOngoing(left: readonly LeftOpen[]): readonly boolean[] {
+    return areOngoing(transactionsOf(this.#topicManager.all()), left)
+  }
+
   fatesOf(logs: readonly LedLog[], open: readonly OpenInPartition[]): readonly TransactionStatus[] | null {
     const shards = this.#shardsWith(logs)
     return shards && statusesOf(transactionsOf(shards), open)
@@ -360,7 +366,10 @@ export class TransactionCoordinator implements AsyncDisposable {
     const store = topic.partitions[index] as Topic['partitions'][number]
     const fail = (error: unknown) => this.#requests.fail(error)
     const own = { topicId: topic.id, index }
-    const restored = new RestoredTransactionOutcomes(() => leftOpenEnd(storage.history, own))
+    const restored = new RestoredTransactionOutcomes(
+      () => leftOpenEnd(storage.history, own),
+      () => storage.history.restoredEnd(own),
+    )
     return new TransactionShard({
       clock,
       settings: this.#settings,

@@ -2,7 +2,8 @@
  * Ends the transactions that a restore left open. A restored partition may have a transaction's
  * records but not its marker. The coordinator has moved on or does not know the transaction, so it would never send the
  * marker, and `read_committed` consumers would wait forever. Each partition's leader therefore writes the marker: a
- * commit if a coordinator's log records one, and an abort otherwise.
+ * commit if a coordinator's log records one, and an abort otherwise. After a restore from backups, a transaction that
+ * is still ongoing at its coordinator stays open.
  */
 
 import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
@@ -25,8 +26,8 @@ import { leftOpenEnd } from './restored-outcomes.ts'
 export interface DanglingTransactionsDeps {
   readonly storage: Storage
   readonly clock: Clock
-  readonly markers: Pick<MarkerWriter, 'write'>
-  readonly transactions: Pick<TransactionCoordinator, 'areCommitted'>
+  readonly markers: Pick<MarkerWriter, 'write' | 'leaveToCoordinator'>
+  readonly transactions: Pick<TransactionCoordinator, 'areCommitted' | 'areOngoing'>
   readonly forwarder: Pick<RequestForwarder, 'askNode'>
   readonly onEvent: (event: BrokerEvent) => void
   readonly fail: (error: unknown) => void
@@ -58,7 +59,7 @@ export const outcomesApi = nodeApi(
   /**
    * `areCommitted` has one entry for each transaction, in request order. `errorCode` is set if the node cannot tell yet.
    */
-  { errorCode: int16, areCommitted: array(bool) },
+  { errorCode: int16, areCommitted: array(bool), areOngoing: tagged(0, 0, array(bool), []) },
 )
 
 const checkMs = 200
@@ -136,9 +137,13 @@ export class DanglingTransactions {
     const left = partition.producers().filter(each => each.transactionStart >= 0 && each.transactionStart < end)
     if (left.length === 0) return true
     const place = end === history.restoredEnd(id) ? null : { topic: topic.name, partition: partition.index }
-    const areCommitted = await this.#areCommitted(left, place)
-    if (areCommitted === null) return false
-    const ended = left.map((producer, i) => this.#end(topic, partition, producer, areCommitted[i] === true))
+    const outcomes = await this.#outcomesOf(left, place)
+    if (outcomes === null) return false
+    const ended = left.map(async (producer, i) => {
+      if (outcomes[i] !== 'ongoing') return this.#end(topic, partition, producer, outcomes[i] === 'commit')
+      this.#deps.markers.leaveToCoordinator(partition, producer.transactionStart)
+      return true
+    })
     return (await Promise.all(ended)).every(isEnded => isEnded)
   }
 
@@ -161,11 +166,8 @@ export class DanglingTransactions {
     return true
   }
 
-  /** Asks all coordinators whether each transaction was committed. Returns null if any of them cannot tell yet. */
-  async #areCommitted(
-    left: readonly ActiveProducer[],
-    place: TopicPartition | null,
-  ): Promise<readonly boolean[] | null> {
+  /** Asks all coordinators for the outcome of each transaction. Returns null if any of them cannot tell yet. */
+  async #outcomesOf(left: readonly ActiveProducer[], place: TopicPartition | null) {
     const { storage, transactions, forwarder } = this.#deps
     const asked = left.map(({ producerId, producerEpoch, lastTimestampMs: openMs }) => {
       // In a backup, that time is of a flush or of the restore, and may lie within another transaction.
@@ -176,12 +178,18 @@ export class DanglingTransactions {
     const answers = await Promise.all(
       logsByNode(storage).map(async ([node, logs]) => {
         if (node < 0) return null
-        if (node === storage.nodeId) return transactions.areCommitted(logs, asked)
+        if (node === storage.nodeId) {
+          const areCommitted = await transactions.areCommitted(logs, asked)
+          return areCommitted && { areCommitted, areOngoing: transactions.areOngoing(asked) }
+        }
         const answer = await forwarder.askNode(node, outcomesApi, { left: asked, logs }, answerMsMax)
-        return answer?.errorCode === 0 ? answer.areCommitted : null
+        return answer?.errorCode === 0 ? answer : null
       }),
     )
     if (answers.includes(null)) return null
-    return left.map((_, i) => answers.some(areCommitted => areCommitted?.[i] === true))
+    return left.map((_, i) => {
+      if (answers.some(answer => answer?.areOngoing[i] === true)) return 'ongoing'
+      return answers.some(answer => answer?.areCommitted[i] === true) ? 'commit' : 'abort'
+    })
   }
 }

@@ -24,6 +24,8 @@ export class MarkerWriter {
   readonly #deps: MarkerWriterDeps
   readonly #underWay = new Map<string, Promise<KafkaErrorName>>()
   readonly #verifications = new WeakMap<PartitionStore, TransactionVerifications>()
+  /** The first offsets of restored transactions that their coordinators are going to end. */
+  readonly #ongoing = new WeakMap<PartitionStore, Set<number>>()
 
   constructor(deps: MarkerWriterDeps) {
     this.#deps = deps
@@ -59,6 +61,15 @@ export class MarkerWriter {
     return written
   }
 
+  /** Lets a transaction that a restore left open go on, because its coordinator still has it. */
+  leaveToCoordinator(store: PartitionStore, firstOffset: number): void {
+    this.#ongoing.set(store, (this.#ongoing.get(store) ?? new Set<number>()).add(firstOffset))
+  }
+
+  isLeftToCoordinator(store: PartitionStore, firstOffset: number): boolean {
+    return this.#ongoing.get(store)?.has(firstOffset) === true
+  }
+
   #isLinked({ topic }: TopicPartition): boolean {
     return isLinked(this.#deps.storage.topicByName(topic)?.settings ?? {})
   }
@@ -80,7 +91,9 @@ export class MarkerWriter {
     if (end == null || store === undefined) return false
     // A new leader reports no last stable offset until it has loaded its producer state. Until then, assume that the
     // restore left a transaction open.
-    return store.lastStableOffset === null || (store.openTransaction(producerId)?.firstOffset ?? end) < end
+    if (store.lastStableOffset === null) return true
+    const firstOffset = store.openTransaction(producerId)?.firstOffset ?? end
+    return firstOffset < end && !this.isLeftToCoordinator(store, firstOffset)
   }
 
   async #write({ topic, partition }: TopicPartition, marker: TransactionMarker): Promise<KafkaErrorName> {

@@ -106,6 +106,16 @@ export function areCommitting(transactions: Iterable<TransactionView>, left: rea
   })
 }
 
+/** Whether each transaction is its producer's ongoing one, as far as its partition and epoch tell. */
+export function areOngoing(transactions: Iterable<TransactionView>, left: readonly LeftOpen[]): boolean[] {
+  const wanted = byProducerId(transactions, left)
+  return left.map(({ producerId, producerEpoch, topic = '', partition = -1 }) => {
+    const stored = wanted.get(producerId)
+    if (stored?.state !== 'Ongoing' || !hasPartition(stored.partitions, { topic, partition })) return false
+    return stored.producerId === producerId && stored.producerEpoch === producerEpoch
+  })
+}
+
 function byProducerId(transactions: Iterable<TransactionView>, open: readonly EndedTransaction[]) {
   const wanted = new Map<number, StoredTransaction | null>(open.map(({ producerId }) => [producerId, null]))
   for (const { stored } of transactions) {

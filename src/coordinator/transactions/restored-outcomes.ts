@@ -18,12 +18,15 @@ export function leftOpenEnd(history: History, id: PartitionId): Offset | null {
 
 export class RestoredTransactionOutcomes {
   readonly #restoredEnd: () => Offset | null
+  readonly #tornEnd: () => Offset | null
   /** Each producer's newest state, if that is an ongoing transaction. */
   readonly #newest = new Map<number, StoredTransaction>()
   readonly #commits = new TransactionCommitHistory()
 
-  constructor(restoredEnd: () => Offset | null) {
+  /** A transaction that is ongoing below `tornEnd` must be aborted. After a restore from backups, it may go on. */
+  constructor(restoredEnd: () => Offset | null, tornEnd = restoredEnd) {
     this.#restoredEnd = restoredEnd
+    this.#tornEnd = tornEnd
   }
 
   /**
@@ -31,7 +34,7 @@ export class RestoredTransactionOutcomes {
    */
   note({ value }: TransactionRecord, at: Offset): void {
     if (value === null || at >= (this.#restoredEnd() ?? 0)) return
-    if (value.state === 'Ongoing') this.#newest.set(value.producerId, value)
+    if (value.state === 'Ongoing' && at < (this.#tornEnd() ?? 0)) this.#newest.set(value.producerId, value)
     else this.#newest.delete(value.producerId)
     this.#commits.note(value)
   }

@@ -28,7 +28,7 @@ export function generationStart(metadata: Metadata, id: PartitionId): Offset | n
   if (leaderEpoch < leaderEpochsPerGeneration || metadata.nodes.size + metadata.removedNodes.size < 2) return null
   if (!starts.has(chain)) starts.set(chain, startIn(chain))
   const start = starts.get(chain) ?? null
-  return start !== null && doCoordinatorsAgree(metadata) ? start : null
+  return start !== null && canCoordinatorsTell(metadata) ? start : null
 }
 
 /** A recovery of one partition also raises the leader epoch, but only a generation skips segment ids. */
@@ -43,10 +43,10 @@ function startIn(chain: readonly Segment[]): Offset | null {
 }
 
 /**
- * Whether every coordinator aborts the transactions that were ongoing, as the leaders of their partitions do. One of an
- * earlier release does not, and a diskless log has lost nothing.
+ * Whether every coordinator can tell which transactions it still has. One of an earlier release cannot, and a diskless
+ * log has lost nothing.
  */
-function doCoordinatorsAgree(metadata: Metadata): boolean {
+function canCoordinatorsTell(metadata: Metadata): boolean {
   const logs = metadata.topicNamed(transactionTopicName)?.partitions
   if (logs === undefined) return false
   return logs.every(partition => {
