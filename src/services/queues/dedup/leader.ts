@@ -11,6 +11,7 @@
  * after its own append is durable, and only jobs that are certainly older, so no crash and no race loses the newest.
  */
 
+import { BoundedMap } from '../../../base/bounded-map.ts'
 import { isClosed } from '../../../base/errors.ts'
 import { withinBudget } from '../../../base/memory-budget.ts'
 import { ropeOf } from '../../../base/rope.ts'
@@ -70,6 +71,7 @@ export const respondMs = 25_000
 const pendingBytesMax = 64 << 20
 const requestBytes = 2_048
 const yieldMs = 10
+const uncancelledMax = 10_000
 
 const refused = (error: KafkaErrorName, message: string) => failureOf(appendOnceApi, error, message)
 const notLeader = refused('NOT_LEADER_OR_FOLLOWER', 'A partition of the topic has no leader at the moment; try again.')
@@ -81,6 +83,8 @@ export class DeduplicatingLeader {
   readonly #deps: DeduplicatingLeaderDeps
   readonly #caches: AddCaches
   readonly #claims = new Map<string, Claim>()
+  /** The older jobs that a stored replacement has failed to cancel, for its retry. */
+  readonly #uncancelled = new BoundedMap<string, true>(uncancelledMax)
   #pendingBytes = 0
   /** The ids of the appends in flight, which count towards the limit. */
   #pendingIds = 0
@@ -196,7 +200,9 @@ export class DeduplicatingLeader {
   /** If a record is missing, the search of all partitions has waited for rival claims and for appends in doubt. */
   async #appendByRules(attempt: Attempt, cache: AddCache, groupId: string): Promise<PlacesResponse> {
     const { unfinished } = this.#deps
-    const { request, idKeys, rules, places, stored } = attempt
+    const { request, indexes, idKeys, rules, places, stored } = attempt
+    const keyOf = ({ at, partition, offset }: RecordPlace & { readonly at: number }) =>
+      `${request.topicId} ${request.token} ${indexes[at]} ${partition} ${offset}`
     const asked = [...rules.keys()].filter(at => asksQueue(rules[at]))
     const found = await unfinished.find(
       groupId,
@@ -208,9 +214,10 @@ export class DeduplicatingLeader {
     for (const job of found.jobs) {
       const at = asked[job.at] as number
       const own = places[at] ?? null
+      // If an earlier attempt has stored the record, only that attempt or its own partition shows which jobs are older.
+      const isOlder = own === null || (job.partition === own.partition && job.offset < own.offset)
       if (rules[at] === 'skip') keepOut(attempt, at, job)
-      // If an earlier attempt has stored the record, only its own partition shows which jobs came before it.
-      else if (own === null || (job.partition === own.partition && job.offset < own.offset))
+      else if (isOlder || this.#uncancelled.get(keyOf({ ...job, at })))
         older.push({ ...job, at, isSuperseded: rules[at] === 'supersede' })
     }
     const more = Math.max(asked.filter(at => places[at] === null).length - older.length, 0)
@@ -225,7 +232,10 @@ export class DeduplicatingLeader {
     const cancelled = await unfinished.cancel(groupId, request.topicId, older)
     if (cancelled.error === 'NONE') return responseOf(places, stored)
     // All records are stored, so only the replacements fail.
-    for (const { at } of older) places[at] = null
+    for (const job of older) {
+      places[job.at] = null
+      this.#uncancelled.set(keyOf(job), true)
+    }
     return { ...responseOf(places, stored), ...coded(cancelled) }
   }
 

@@ -19,6 +19,7 @@ import type { AddedRecord, Once } from '../../gateway/add-records.ts'
 import type { QueueSettings } from '../setup.ts'
 import { endKeyOf } from './ends.ts'
 import { handles } from './messages.ts'
+import { HandleSubsystem } from './node-handles.ts'
 
 const hourMs = 3_600_000
 const skip = { ifUnfinished: 'skip' } as const
@@ -215,6 +216,20 @@ describe('adding a job with the option `ifUnfinished`', () => {
     await q.restart()
     assert.deepEqual(await first(), [true])
     assert.deepEqual(valuesOf(await q.take()), ['2'])
+  })
+
+  it('set to "replace" cancels the older job of another partition in a retry, but no newer one', async t => {
+    await using q = await open({}, { partitions: 2 })
+    const once = { client: 'a client', sequence: 1, sinceMs: q.clock.nowMs(), partitions: 2, isRetry: true }
+    const jobs = (value: string, partition: number) => ['a', 'b'].map(id => job(id, value, { ...replace, partition }))
+    await q.put(...jobs('old', 0))
+    t.mock.method(HandleSubsystem.prototype, 'cancel', async () => down, { times: 2 })
+    const attempt = async () => (await q.until(q.send(jobs('new', 1), once))).refusal?.error
+    assert.equal(await attempt(), down.error)
+    await q.put(job('b', 'newest', { ...replace, partition: 0 }))
+    assert.equal(await attempt(), undefined)
+    const taken = [...(await q.take()), ...(await q.take())]
+    assert.deepEqual(valuesOf(taken).sort(), ['new', 'new', 'newest'])
   })
 
   it('counts only unfinished jobs towards tidelog.ids.max', async () => {
