@@ -161,6 +161,10 @@ for (const [kind, configs] of Object.entries({ released, replicated, diskless })
     if (kind === 'diskless') await cluster.run.pass(180_000)
     for (let restores = 0; restores < 2; restores++) {
       await cluster.restore()
+      // Taking the store over begins a generation, which interrupts appends.
+      await cluster.until('it has the store', () =>
+        cluster.run.engines.every(({ tiering }) => tiering?.snapshots.isOpen),
+      )
       await cluster.until('it knows its producers', () => cluster.partition.lastStableOffset !== null)
       assert.equal(cluster.partition.lastStableOffset, 6)
       await cluster.end(3, false)

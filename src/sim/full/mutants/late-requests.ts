@@ -44,7 +44,8 @@ export const lateRequestMutants = [
   {
     name: 'kafkajs is refused in a planned move because its connection is old',
     scenario: 'nodes-planned-moves',
-    seedsMax: 10,
+    seed: 12,
+    seedsMax: 20,
     kinds: ['produce error'],
     edits: [{ file: relay, find: '(cannotRetry && ', replace: '(false && ' }],
   },
