@@ -8,7 +8,12 @@ import type { PartitionStore, Refused, Storage } from './storage.ts'
 /** The errors that later batches can make untrue. A fenced producer or coordinator stays fenced. */
 const dependsOnLog: ReadonlySet<KafkaErrorName> = new Set(['OUT_OF_ORDER_SEQUENCE_NUMBER', 'INVALID_TXN_STATE'])
 
-const unconfirmed: Refused = { error: 'NOT_LEADER_OR_FOLLOWER', message: 'another node may lead this partition' }
+/** This attempt wrote nothing, so the broker may ask the current leader itself, as in any planned move. */
+const unconfirmed: Refused = {
+  error: 'NOT_LEADER_OR_FOLLOWER',
+  message: 'another node may lead this partition',
+  mayResend: true,
+}
 
 /** Returns `refusal` if it is certain, and otherwise an error after which the client retries at the current leader. */
 export function confirmedRefusal(
