@@ -117,7 +117,7 @@ function packQueueClient(): void {
       files.add(join(dirname(file), file.endsWith('.d.ts') ? name.replace(/\.[jt]s$/, '.d.ts') : name))
   }
   const stage = folder('queue', ['LICENSE', 'dist/types/package.json', ...files])
-  cpSync(join(root, 'src/client/README.md'), join(stage, 'README.md'))
+  cpSync(join(root, 'src/clients/queue/README.md'), join(stage, 'README.md'))
   pack(stage, {
     name: 'tidelog-queue',
     description: "The client for tidelog's job queues, without the broker",

@@ -7,12 +7,12 @@
 /// <reference types="node" preserve="true" />
 
 export { type ErrorCode, TidelogError } from './base/errors.ts'
-export type { Codec } from './client/codec.ts'
-export { type Connection, connect } from './client/connection.ts'
-export type { ConnectOptions } from './client/http-client.ts'
-export type { IdleOptions } from './client/idle.ts'
-export type { Job, RawRecord, ReleaseOptions } from './client/job.ts'
-export type { ResultOptions } from './client/job-lookups.ts'
+export type { Codec } from './clients/queue/codec.ts'
+export { type Connection, connect } from './clients/queue/connection.ts'
+export type { ConnectOptions } from './clients/queue/http-client.ts'
+export type { IdleOptions } from './clients/queue/idle.ts'
+export type { Job, RawRecord, ReleaseOptions } from './clients/queue/job.ts'
+export type { ResultOptions } from './clients/queue/job-lookups.ts'
 export type {
   EndedJob,
   HistoryOptions,
@@ -21,8 +21,8 @@ export type {
   JobStatus,
   JobSummary,
   JobsOptions,
-} from './client/job-status.ts'
-export type { Handler } from './client/named-jobs.ts'
+} from './clients/queue/job-status.ts'
+export type { Handler } from './clients/queue/named-jobs.ts'
 export type {
   AddOptions,
   CancelOptions,
@@ -32,7 +32,7 @@ export type {
   Queue,
   QueueOptions,
   TakeOptions,
-} from './client/queue-types.ts'
+} from './clients/queue/queue-types.ts'
 export type {
   Added,
   AddedJob,
@@ -46,5 +46,5 @@ export type {
   Schedule,
   Scheduled,
   Timing,
-} from './client/transport.ts'
-export type { ErrorListener, Worker, WorkOptions } from './client/worker.ts'
+} from './clients/queue/transport.ts'
+export type { ErrorListener, Worker, WorkOptions } from './clients/queue/worker.ts'

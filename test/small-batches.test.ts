@@ -7,9 +7,9 @@ import { decodeRecords } from '../src/broker/records/decode-records.ts'
 import { wholeBatches } from '../src/broker/records/fetch-read.ts'
 import { noCompute } from '../src/broker/testing/test-broker.ts'
 import { readPastEmpty } from '../src/engine/compaction/compacted-reads.ts'
-import { inFormat2 } from '../src/link/old-messages.ts'
 import { splitBatches } from '../src/services/links/copied-batches.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
+import { inFormat2 } from '../src/wire/old-messages.ts'
 
 const count = 500
 const from = offset(0)

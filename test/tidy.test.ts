@@ -35,9 +35,9 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   link: ['base', 'io', 'wire', 'log', 'config', 'broker', 'services'],
   platform: pure,
   server: [...pure, 'platform'],
-  sim: pure,
-  client: ['base', 'io', 'wire', 'platform'],
-  embed: [...pure, 'platform', 'server', 'client'],
+  sim: [...pure, 'clients'],
+  clients: ['base', 'io', 'wire', 'platform'],
+  embed: [...pure, 'platform', 'server', 'clients'],
   cli: [...pure, 'platform', 'server', 'sim', 'embed'],
   // It runs in the browser, and shares only the types of responses with the broker.
   console: [],

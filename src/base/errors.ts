@@ -53,11 +53,15 @@ const table = {
   OUT_OF_RANGE: exitCodes.runtime,
   /** A wait timed out. */
   TIMED_OUT: exitCodes.runtime,
+  /** A client has no connection to a broker. It keeps trying. */
+  UNREACHABLE: exitCodes.unreachable,
+  /** A record's value is not JSON, or its topic's schema rejects it. */
+  INVALID_RECORD: exitCodes.runtime,
   /** The client no longer holds the lock on a queue's job, so the job may be delivered again. */
   LOCK_LOST: exitCodes.runtime,
   /** The job whose result a program waits for is dead. */
   JOB_FAILED: exitCodes.runtime,
-  /** A program has cancelled the running job whose signal has this reason. */
+  /** A program has cancelled the call, or the running job or handler whose signal has this reason. */
   CANCELLED: exitCodes.runtime,
   /** The object store is not accepting requests now. The same request may be retried. */
   STORE_BUSY: exitCodes.runtime,

@@ -5,9 +5,9 @@
 
 import type { AssembledBroker } from '../assembly/broker.ts'
 import { TidelogError } from '../base/errors.ts'
-import { OpenQueues } from '../client/open-queues.ts'
-import { queueOpener } from '../client/queue.ts'
-import type { OpenQueue } from '../client/queue-types.ts'
+import { OpenQueues } from '../clients/queue/open-queues.ts'
+import { queueOpener } from '../clients/queue/queue.ts'
+import type { OpenQueue } from '../clients/queue/queue-types.ts'
 import { userPrefixOf } from '../config/token-settings.ts'
 import type { Engine } from '../engine/engine.ts'
 import { sleep } from '../io/clock.ts'

@@ -3,7 +3,7 @@
  * brokers have done what is due. So the outcome does not depend on how long that takes.
  */
 import { isClosed, TidelogError } from '../base/errors.ts'
-import { runningHooks } from '../client/running-hooks.ts'
+import { runningHooks } from '../clients/queue/running-hooks.ts'
 import { within } from '../engine/api/deadline.ts'
 import type { CalendarFollower, Pending } from '../io/calendar.ts'
 import { nodeClock } from '../platform/clock.ts'

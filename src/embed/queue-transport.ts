@@ -9,7 +9,7 @@ import {
   type OutgoingRecord,
   type ScheduledRecord,
   type Transport,
-} from '../client/transport.ts'
+} from '../clients/queue/transport.ts'
 import type { Done, Refused } from '../engine/api/refusals.ts'
 import type { QueueCall } from '../server/net/queue-call.ts'
 import type { AddedRecord, AddedRecords } from '../services/gateway/add-records.ts'

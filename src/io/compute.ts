@@ -77,3 +77,9 @@ export interface RecordTimes {
 /** The codec bits of a batch's attributes. */
 export const codecs = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 export type Codec = (typeof codecs)[number]
+
+/** Synchronous codecs, for a thread of their own or a client. */
+export interface Codecs {
+  readonly decompress: (codec: Codec, bytes: Buffer, bytesMax: number) => Buffer
+  readonly compress: (codec: Codec, level: number | null, bytes: Buffer) => Buffer
+}

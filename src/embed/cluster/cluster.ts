@@ -7,9 +7,9 @@
 
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { OpenQueues } from '../../client/open-queues.ts'
-import { queueOpener } from '../../client/queue.ts'
-import type { OpenQueue } from '../../client/queue-types.ts'
+import { OpenQueues } from '../../clients/queue/open-queues.ts'
+import { queueOpener } from '../../clients/queue/queue.ts'
+import type { OpenQueue } from '../../clients/queue/queue-types.ts'
 import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../../cluster/identity.ts'
 import type { DepartureRequest } from '../../engine/api/departures.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'

@@ -3,6 +3,7 @@ import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { endOf } from '../../log/segments/scan.ts'
 import { splitBatches } from '../../services/links/copied-batches.ts'
 import { readMarker } from '../../wire/control-batch.ts'
+import { inFormat2, type MessageCodecs } from '../../wire/old-messages.ts'
 import {
   type BatchHeader,
   batchHeaderBytes,
@@ -11,7 +12,6 @@ import {
   transactionalBit,
 } from '../../wire/record-batch.ts'
 import { type KafkaRecord, readRecords } from '../../wire/records.ts'
-import { inFormat2, type MessageCodecs } from '../old-messages.ts'
 import type { Place } from '../partition-offsets.ts'
 import { retrying, type Waiting } from '../promotion.ts'
 import { LinkError } from '../remote-cluster.ts'

@@ -8,7 +8,7 @@
  * `delete.retention.ms` therefore sees every deletion.
  */
 import type { Offset } from '../../base/ids.ts'
-import { type Codec, decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
+import { type Codecs, decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import {
   type BatchHeader,
@@ -38,12 +38,6 @@ export interface CleanRules {
   readonly nowMs: number
   readonly deleteRetentionMs: number
   readonly keepsExpired: boolean
-}
-
-/** The codecs are synchronous, because compaction runs in its own thread, where blocking delays nothing else. */
-export interface Codecs {
-  readonly decompress: (codec: Codec, bytes: Buffer, bytesMax: number) => Buffer
-  readonly compress: (codec: Codec, level: number | null, bytes: Buffer) => Buffer
 }
 
 /** Uncompressed records, in `bytes[from, to)`. */

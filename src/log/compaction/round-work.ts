@@ -4,6 +4,7 @@
  * outputs the surviving records. This is the CPU-heavy part: it runs in a worker thread and does no I/O. `round.ts`
  * reads and writes the files.
  */
+
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -18,14 +19,13 @@ import type {
   RoundStart,
   RoundWork,
 } from '../../io/compaction.ts'
-import type { Compute } from '../../io/compute.ts'
+import type { Codecs, Compute } from '../../io/compute.ts'
 import { type BatchHeader, batchUnsummedBytes } from '../../wire/record-batch.ts'
 import { pieceBytes } from '../disk/background-throttle.ts'
 import { endOf } from '../segments/scan.ts'
 import { SegmentBatchReader } from './batch-reader.ts'
 import {
   type CleanRules,
-  type Codecs,
   decompressRecords,
   filterBatch,
   horizonOf,

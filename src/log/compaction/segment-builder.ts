@@ -6,6 +6,7 @@
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset, Position } from '../../base/ids.ts'
 import type { NewSegmentStart } from '../../io/compaction.ts'
+import type { Codecs } from '../../io/compute.ts'
 import {
   type BatchHeader,
   batchCrcFrom,
@@ -22,7 +23,7 @@ import {
 import { endOf } from '../segments/scan.ts'
 import { encodeSealFile, type SealBody } from '../segments/seal-file.ts'
 import { SegmentIndex } from '../segments/segment-index.ts'
-import type { Codecs, Kept } from './clean-batch.ts'
+import type { Kept } from './clean-batch.ts'
 import type { SegmentOutputBuffer } from './output-buffer.ts'
 
 /** The state that a compacted segment inherits from the seal files of its source segments. */

@@ -1,0 +1,309 @@
+/** The public types of `tidelog/kafka`. docs/kafka-client.md is the guide. */
+import type { ConnectionOptions } from 'node:tls'
+
+/** A string is encoded as UTF-8. */
+export type Bytes = string | Uint8Array
+export type Compression = 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
+
+export interface ConnectOptions {
+  /** The name in the broker's logs and quotas. `tidelog-kafka` by default. */
+  readonly clientId?: string | undefined
+  /** True, or the options of `tls.connect`: `ca` for a private CA, `cert` and `key` for a client certificate. */
+  readonly tls?: boolean | ConnectionOptions | undefined
+  readonly user?: string | undefined
+  readonly password?: string | undefined
+  /** By default the strongest that the broker offers. Without TLS, PLAIN is used only if it is named here. */
+  readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN' | undefined
+  /** An OAuth token, or a function that returns the current one. The function is called for each login. */
+  readonly token?: string | (() => string | Promise<string>) | undefined
+  /** SASL extensions that are sent with the token, such as Confluent Cloud's `logicalCluster`. */
+  readonly tokenExtensions?: Readonly<Record<string, string>> | undefined
+  /** `'all'` by default. With 1, only the leader confirms, so a failure can lose or repeat records. */
+  readonly acks?: 'all' | 1 | undefined
+  /** `'none'` by default. All codecs can be read, whatever this says. */
+  readonly compression?: Compression | undefined
+  /** The most bytes of records that are queued or in flight. Further calls wait for room. 32 MiB by default. */
+  readonly bufferBytes?: number | undefined
+  /** How long a call keeps trying. 120 s by default. */
+  readonly timeoutMs?: number | undefined
+  /** How long a broker may take to respond before the client reconnects. 30 s by default. */
+  readonly requestTimeoutMs?: number | undefined
+  /** Gets the errors that the client retries, and those of consumers. By default they are warnings of the process. */
+  readonly onError?: ErrorListener | undefined
+}
+
+/** `record` names the record whose handler or decoding failed. For a batch it is the first. */
+export type ErrorListener = (error: unknown, record: RecordPlace | undefined) => void
+
+export interface TopicPartition {
+  readonly topic: string
+  readonly partition: number
+}
+
+export interface RecordPlace extends TopicPartition {
+  readonly offset: number
+}
+
+export interface Kafka extends AsyncDisposable {
+  /** Sends nothing. Values are JSON and keys are text, unless the options name other codecs. */
+  readonly topic: OpenTopic
+  /** Like a topic's `consume`, for several topics in one group. */
+  consume<Topics extends AnyTopic>(
+    topics: readonly Topics[],
+    handler: Handler<ValueOf<Topics>, KeyOf<Topics>>,
+    options: ConsumeOptions,
+  ): Consumer
+  consumeBatches<Topics extends AnyTopic>(
+    topics: readonly Topics[],
+    handler: BatchHandler<ValueOf<Topics>, KeyOf<Topics>>,
+    options: ConsumeBatchesOptions,
+  ): Consumer
+  /** Resolves when each partition has a leader. Rejects with `ALREADY_EXISTS`, unless `ifNotExists` is set. */
+  createTopic(name: string, options?: CreateTopicOptions): Promise<void>
+  /**
+   * Stops the consumers, sends what is queued, and closes the connections. Ends within `timeoutMs` (30 s by default),
+   * and rejects the calls that are still pending then. It never rejects itself.
+   */
+  close(options?: { readonly timeoutMs?: number }): Promise<void>
+}
+
+export interface CreateTopicOptions {
+  /** Both default to the broker's settings. */
+  readonly partitions?: number
+  readonly replicationFactor?: number
+  readonly configs?: Readonly<Record<string, string | number | boolean>>
+  readonly ifNotExists?: boolean
+}
+
+export interface OpenTopic {
+  <Output, Input, Key = string>(
+    name: string,
+    options: TopicOptions<unknown, Key> & { readonly schema: StandardSchema<Input, Output> },
+  ): Topic<Output, Key, Input>
+  <Key = string>(name: string, options: TopicOptions<never, Key> & { readonly codec: 'string' }): Topic<string, Key>
+  <Key = string>(
+    name: string,
+    options: TopicOptions<never, Key> & { readonly codec: 'bytes' },
+  ): Topic<Buffer, Key, Uint8Array>
+  <Value = unknown, Key = string>(name: string, options?: TopicOptions<Value, Key>): Topic<Value, Key>
+}
+
+export interface TopicOptions<Value = unknown, Key = string> {
+  /** `'json'` by default. */
+  readonly codec?: 'json' | 'string' | 'bytes' | Codec<Value>
+  /** `'string'` by default. */
+  readonly keyCodec?: 'json' | 'string' | 'bytes' | Codec<Key>
+  /** Chooses the partition of each record that names none. Undefined leaves it to Java's partitioning. */
+  readonly partitioner?: (record: { readonly key: Buffer | null; readonly partitions: number }) => number | undefined
+  /** Replaces the connection's. */
+  readonly compression?: Compression
+}
+
+/** Converts keys or values to bytes and back. It never sees null. If `decode` throws, a consumer retries the record. */
+export interface Codec<T> {
+  encode(value: T, context: CodecContext<Bytes>): Bytes | Promise<Bytes>
+  decode(bytes: Buffer, context: CodecContext<Buffer>): T | Promise<T>
+}
+
+export interface CodecContext<Value> {
+  readonly topic: string
+  readonly isKey: boolean
+  /** The record's headers. `encode` may add to them. */
+  readonly headers: [name: string, value: Value | null][]
+}
+
+/** A validator of Zod, Valibot, ArkType or any other library that implements https://standardschema.dev. */
+export interface StandardSchema<Input = unknown, Output = Input> {
+  readonly '~standard': {
+    readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>
+    readonly types?: { readonly input: Input; readonly output: Output } | undefined
+  }
+}
+
+export type SchemaResult<Output> =
+  | { readonly value: Output; readonly issues?: undefined }
+  | {
+      readonly issues: readonly {
+        readonly message: string
+        readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
+      }[]
+    }
+
+/** `Input` differs from `Value` if the schema transforms values: producers give the one, and consumers get the other. */
+export interface Topic<Value = unknown, Key = string, Input = Value> {
+  readonly name: string
+  /**
+   * Resolves when the broker has confirmed the record. Concurrent calls share batches, and the records of a partition
+   * are stored in the order of the calls. Rejects with a `ProduceError`.
+   */
+  produce(record: ProducerRecord<Input, Key>, options?: ProduceOptions): Promise<Appended>
+  /** Not atomic: after a rejection, the error's `outcomes` say which records are stored. */
+  produce(records: readonly ProducerRecord<Input, Key>[], options?: ProduceOptions): Promise<Appended[]>
+  /**
+   * Reads without a group. Each partition's records come in order. The iteration throws `NOT_FOUND`, `OUT_OF_RANGE` if
+   * records were deleted or truncated under it, `CORRUPT`, and `INVALID_RECORD`.
+   */
+  read(options?: ReadOptions): AsyncGenerator<ConsumedRecord<Value, Key>, void>
+  /** Joins a group, and runs `handler` for each record at least once. */
+  consume(handler: Handler<Value, Key>, options: ConsumeOptions): Consumer
+  /** Like `consume`, with consecutive records of one partition in each call. */
+  consumeBatches(handler: BatchHandler<Value, Key>, options: ConsumeBatchesOptions): Consumer
+}
+
+export type AnyTopic = Pick<Topic<unknown, unknown>, 'name' | 'read'>
+export type ValueOf<T> = T extends Pick<Topic<infer Value, infer _>, 'read'> ? Value : never
+export type KeyOf<T> = T extends Pick<Topic<infer _, infer Key>, 'read'> ? Key : never
+
+export interface ProducerRecord<Value = unknown, Key = string> {
+  /** Records with the same key go to the same partition, as with Java's producer. */
+  readonly key?: Key | null | undefined
+  /** Null is a tombstone. */
+  readonly value: Value | null
+  readonly headers?:
+    | Readonly<Record<string, Bytes | null | undefined>>
+    | readonly (readonly [name: string, value: Bytes | null])[]
+    | undefined
+  /** Milliseconds since 1970, or a date. Defaults to the time of the call. */
+  readonly timestampMs?: number | Date | undefined
+  readonly partition?: number | undefined
+}
+
+export interface ProduceOptions {
+  /** Replaces the connection's. */
+  readonly timeoutMs?: number
+  /** Rejects the call with `CANCELLED`. It cannot recall a record that has been sent. */
+  readonly signal?: AbortSignal
+}
+
+export interface Appended {
+  readonly partition: number
+  readonly offset: number
+}
+
+export interface ConsumedRecord<Value = unknown, Key = string> extends RecordPlace {
+  /** Milliseconds since 1970; -1 if the producer gave none. */
+  readonly timestampMs: number
+  readonly key: Key | null
+  /** Null is a tombstone. */
+  readonly value: Value | null
+  /** In the producer's order. A name may occur more than once. */
+  readonly headers: readonly (readonly [name: string, value: Buffer | null])[]
+}
+
+/** An offset, or a date for the first record at or after it. */
+export type Position = 'earliest' | 'latest' | number | Date
+
+export interface ReadOptions {
+  /** Defaults to all partitions. */
+  readonly partition?: number | readonly number[]
+  /** `'earliest'` by default. It applies when the iteration begins. */
+  readonly from?: Position
+  /** `'end'`, the default, stops at the end offsets that apply when the iteration begins. */
+  readonly until?: 'end' | 'never'
+  /** `'committed'`, the default, hides aborted transactions, and stops at the first open one. */
+  readonly isolation?: 'committed' | 'uncommitted'
+  /** Ends the iteration without an error. */
+  readonly signal?: AbortSignal
+}
+
+export interface Attempt {
+  /** 1 at first. This consumer counts attempts in memory, so they begin again after a restart or a rebalance. */
+  readonly attempt: number
+  /** Aborts at `timeoutMs`, when the partition is lost, and when `graceMs` has run out. */
+  readonly signal: AbortSignal
+}
+
+export interface Delivery<Value = unknown, Key = string> extends ConsumedRecord<Value, Key>, Attempt {}
+
+/** The record counts as handled when the handler returns. If it throws, the record is retried. */
+export type Handler<Value = unknown, Key = string> = (record: Delivery<Value, Key>) => unknown
+export type BatchHandler<Value = unknown, Key = string> = (
+  records: readonly ConsumedRecord<Value, Key>[],
+  batch: TopicPartition & Attempt,
+) => unknown
+
+export interface ConsumeOptions {
+  readonly group: string
+  /** Where a new group begins. `'earliest'` by default. A group with committed offsets goes on from those. */
+  readonly from?: 'earliest' | 'latest'
+  /** How many handlers run at the same time. 1 by default. */
+  readonly concurrency?: number
+  /**
+   * Which records wait for each other, also for a failing one. With `'key'`, records without a key wait for none.
+   * `'partition'` by default, and `'key'` if `concurrency` is above 1.
+   */
+  readonly order?: 'partition' | 'key'
+  /** How often a record is tried. No limit by default. A limit needs `deadLetters` or `skipFailed`. */
+  readonly attempts?: number
+  /** The topic for invalid records and those that have failed all `attempts`. It must exist. */
+  readonly deadLetters?: string | { readonly name: string }
+  /** Drops those records instead. `onError` gets each. */
+  readonly skipFailed?: boolean
+  /** The wait in ms after a failed attempt. Undefined leaves the default, which doubles from 100 ms to 30 s. */
+  readonly backoff?: (failed: RecordPlace & { readonly attempt: number }, error: unknown) => number | undefined
+  /** Aborts the `signal` of a handler that runs longer than this, and counts a failed attempt. No limit by default. */
+  readonly timeoutMs?: number
+  /** How long running handlers may take at a rebalance or a stop. 20 s by default. */
+  readonly graceMs?: number
+  /** `'committed'`, the default, hides aborted transactions. */
+  readonly isolation?: 'committed' | 'uncommitted'
+  /** Makes this a static member, whose restart within `sessionTimeoutMs` causes no rebalance. */
+  readonly instanceId?: string
+  /** How long after a crash the group waits for this member. 30 s by default. */
+  readonly sessionTimeoutMs?: number
+  /** The assignor that this member votes for. It supports both. `'range'` by default. */
+  readonly assignor?: 'range' | 'roundrobin'
+  /** Runs before any record of these partitions is handled, and may `seek`. If it throws, it is retried. */
+  readonly onAssigned?: (partitions: readonly TopicPartition[], consumer: Consumer) => unknown
+  /** Runs after the handlers have ended. With `isLost`, another member may already have the partitions. */
+  readonly onRevoked?: (partitions: readonly TopicPartition[], how: { readonly isLost: boolean }) => unknown
+  /** Replaces the connection's. */
+  readonly onError?: ErrorListener
+  /** Stops the consumer, as `stop` does. */
+  readonly signal?: AbortSignal
+}
+
+/** A partition has one batch at a time. A batch that has failed all `attempts` is tried again record by record. */
+export interface ConsumeBatchesOptions extends Omit<ConsumeOptions, 'order'> {
+  /** The most records in a batch. 500 by default. The consumer does not wait for a batch to fill. */
+  readonly size?: number
+}
+
+export interface Consumer extends AsyncDisposable {
+  /**
+   * Resolves when the consumer has stopped. Rejects if it cannot go on, as after a denial. Without an `onError`, a
+   * rejection that the program does not handle ends the process.
+   */
+  readonly done: Promise<void>
+  readonly status: ConsumerStatus
+  readonly isPaused: boolean
+  /** Starts no handler until `resume()`. The consumer keeps its partitions. */
+  pause(): void
+  resume(): void
+  /**
+   * Goes on from `to` in the assigned partitions that match, and commits that position. Running handlers end first.
+   * Throws `USAGE` if no assigned partition matches.
+   */
+  seek(options: { readonly to: Position; readonly topic?: string; readonly partition?: number }): void
+  /**
+   * Lets running handlers end, commits, and leaves the group. Ends within `timeoutMs`, by default 10 s more than
+   * `graceMs`. A handler must not await this, because it would wait for itself.
+   */
+  stop(options?: { readonly timeoutMs?: number }): Promise<void>
+}
+
+export interface ConsumerStatus {
+  readonly state: 'joining' | 'consuming' | 'stopping' | 'stopped'
+  readonly partitions: readonly PartitionStatus[]
+}
+
+/** Null means not known yet. */
+export interface PartitionStatus extends TopicPartition {
+  /** The first offset that has not been handled. */
+  readonly offset: number | null
+  readonly committed: number | null
+  /** How far `offset` was behind the partition's end at the last fetch. */
+  readonly lag: number | null
+  /** When the last fetch succeeded, in milliseconds since 1970. */
+  readonly fetchedAtMs: number | null
+}

@@ -1,0 +1,149 @@
+/**
+ * The client's end of the lasting connection (decision 64): sends requests as frames, and matches the responses by
+ * their ids. It keeps the process alive only while a request is in flight.
+ */
+import type { Socket } from 'node:net'
+import { asError, TidelogError } from '../../base/errors.ts'
+import type { Clock } from '../../io/clock.ts'
+import { setImmediate } from '../../platform/real-time.ts'
+import { decodeFrame, encodeFrame, frameIdMax, framesInFlightMax, lengthBytes } from '../../wire/queue-frames.ts'
+import { idleMsMax, type JsonRequest, type JsonResponse, lastResponseMsMax } from './json-request.ts'
+import { setWaitTimer } from './stopwatch.ts'
+
+/** A new connection lets a balancer choose a node again, and lets a proxy check the credentials or finish a reload. */
+const ageMsMax = 300_000
+const checkMs = 5_000
+
+export class FrameSocket {
+  readonly #socket: Socket
+  readonly #origin: string
+  readonly #clock: Clock
+  readonly #inFlight = new Map<number, (outcome: JsonResponse | TidelogError) => void>()
+  /** The start of an incomplete frame, and how many more bytes it is known to need. */
+  #arrived: Buffer[] = []
+  #missingBytes = 0
+  #unwritten: Buffer[] = []
+  #lastId = 0
+  readonly #openedMs: number
+  #usedMs: number
+  #isRetired = false
+
+  constructor(socket: Socket, origin: string, clock: Clock) {
+    this.#socket = socket
+    this.#origin = origin
+    this.#clock = clock
+    this.#openedMs = clock.monotonicMs()
+    this.#usedMs = this.#openedMs
+    const check = () => {
+      timer = clock.setTimer(checkMs, check)
+      if (!this.isOpen) this.retire()
+    }
+    let timer = clock.setTimer(checkMs, check)
+    socket.setTimeout(0).setNoDelay().unref()
+    socket.on('data', chunk => this.#onData(chunk))
+    // An error is always followed by `close`.
+    socket.on('error', () => {})
+    socket.on('end', () => socket.destroy())
+    socket.on('close', () => {
+      timer.cancel()
+      const cause = socket.errored ?? new Error('the connection was closed')
+      const error = new TidelogError('OVERLOADED', `The request to ${origin} failed: ${cause.message}.`, cause)
+      for (const settle of this.#inFlight.values()) settle(error)
+    })
+  }
+
+  /** Reads the clock: no timer runs while a serverless host freezes the process, and a NAT forgets the connection. */
+  get isOpen(): boolean {
+    const nowMs = this.#clock.monotonicMs()
+    const isFresh = nowMs - this.#usedMs < idleMsMax && nowMs - this.#openedMs < ageMsMax
+    return isFresh && !this.#isRetired && !this.#socket.destroyed
+  }
+
+  get hasCapacity(): boolean {
+    return this.isOpen && this.#inFlight.size < framesInFlightMax
+  }
+
+  get isHalfFree(): boolean {
+    return this.#inFlight.size < framesInFlightMax / 2 && this.isOpen
+  }
+
+  /** Needs `hasCapacity`. Rejects with `OVERLOADED` or `TIMED_OUT`. */
+  send({ path, body, timeoutMs, signal }: JsonRequest): Promise<JsonResponse> {
+    return new Promise((resolve, reject) => {
+      if (signal?.aborted === true) return reject(this.#timeoutError())
+      const id = ++this.#lastId % frameIdMax
+      const settle = (outcome: JsonResponse | TidelogError) => {
+        timer.cancel()
+        signal?.removeEventListener('abort', endWait)
+        this.#inFlight.delete(id)
+        this.#rest()
+        if (outcome instanceof TidelogError) reject(outcome)
+        else resolve(outcome)
+      }
+      const cancel = () => this.#write(encodeFrame(id, 'cancel', ''))
+      // The connection may be dead. If it is not, the broker still counts this request, and must lock no job for it.
+      const giveUp = () => {
+        if (signal?.aborted !== true) cancel()
+        this.retire()
+        settle(this.#timeoutError())
+      }
+      const endWait = () => {
+        cancel()
+        timer.cancel()
+        timer = setWaitTimer(this.#clock, lastResponseMsMax, giveUp)
+      }
+      let timer = setWaitTimer(this.#clock, timeoutMs, giveUp)
+      signal?.addEventListener('abort', endWait)
+      if (this.#inFlight.size === 0) this.#socket.ref()
+      this.#inFlight.set(id, settle)
+      this.#usedMs = this.#clock.monotonicMs()
+      this.#write(encodeFrame(id, path, body))
+    })
+  }
+
+  /** Takes no more requests, and closes when those in flight have ended. */
+  retire(): void {
+    this.#isRetired = true
+    this.#rest()
+  }
+
+  #rest(): void {
+    if (this.#inFlight.size > 0) return
+    if (this.#isRetired) this.#socket.destroy()
+    else this.#socket.unref()
+  }
+
+  /** The frames of one iteration of the event loop share a packet, as a job's acknowledgement and the next take do. */
+  #write(frame: Buffer): void {
+    if (this.#unwritten.push(frame) > 1) return
+    setImmediate(() => {
+      const frames = this.#unwritten
+      this.#unwritten = []
+      this.#socket.write(frames.length === 1 ? frame : Buffer.concat(frames))
+    })
+  }
+
+  /** The broker's `FrameReader` would bring its buffer pools and codec into the client. */
+  #onData(chunk: Buffer): void {
+    this.#arrived.push(chunk)
+    this.#missingBytes -= chunk.length
+    if (this.#missingBytes > 0) return
+    const bytes = this.#arrived.length === 1 ? chunk : Buffer.concat(this.#arrived)
+    const endOf = (at: number) => at + lengthBytes + (at + lengthBytes > bytes.length ? 0 : bytes.readUInt32BE(at))
+    try {
+      let at = 0
+      for (; endOf(at) <= bytes.length; at = endOf(at)) {
+        const { id, word, body } = decodeFrame([bytes.subarray(at + lengthBytes, endOf(at))])
+        this.#inFlight.get(id)?.({ status: Number(word), body: JSON.parse(body.toString()) })
+      }
+      this.#arrived = at === bytes.length ? [] : [bytes.subarray(at)]
+      this.#missingBytes = endOf(at) - bytes.length
+    } catch (error) {
+      this.#socket.destroy(asError(error))
+    }
+  }
+
+  #timeoutError(): TidelogError {
+    return new TidelogError('TIMED_OUT', `${this.#origin} did not respond in time.`)
+  }
+}

@@ -1,0 +1,287 @@
+/** Implements a queue's calls as requests to the HTTP API (docs/http.md). */
+import { type ErrorCode, TidelogError } from '../../base/errors.ts'
+import { nodeClock } from '../../platform/clock.ts'
+import { bodyBytesMax, type JsonBytes } from '../../wire/json-bytes.ts'
+import type { ResultOf } from '../../wire/queue-operations.ts'
+import { type HttpClient, type Problem, RequestTooLarge } from './http-client.ts'
+import type { JsonRequest, JsonResponse } from './json-request.ts'
+import {
+  type Acknowledgement,
+  type AcknowledgeResult,
+  type Added,
+  type AddOutcome,
+  type Basis,
+  type Bytes,
+  bufferOf,
+  confirmationOf,
+  contentFromJson,
+  type Delivery,
+  type Once,
+  type OutgoingRecord,
+  type QueueName,
+  type Remarks,
+  type Schedule,
+  type Scheduled,
+  type ScheduledRecord,
+  type SentTiming,
+  type Transport,
+} from './transport.ts'
+
+/**
+ * Maps the HTTP API's error codes to the client's. Other codes become `REFUSED`, or `OVERLOADED` if the status is above
+ * 500.
+ */
+const errorCodes: Readonly<Record<string, ErrorCode>> = {
+  UNKNOWN_TOPIC: 'NOT_FOUND',
+  UNKNOWN_GROUP: 'NOT_FOUND',
+  LOCK_LOST: 'LOCK_LOST',
+  BODY_TOO_LARGE: 'TOO_LARGE',
+  RECORD_TOO_LARGE: 'TOO_LARGE',
+  TOO_SLOW: 'OVERLOADED',
+  TOO_MANY: 'OVERLOADED',
+  NOT_READY: 'OVERLOADED',
+  BUSY: 'OVERLOADED',
+  STALE_BASIS: 'OVERLOADED',
+  UNAVAILABLE: 'OVERLOADED',
+}
+
+/** A stray 413 for a small request must not make the client send each item alone from then on. */
+const listBytesMin = 4_096
+
+const unnamedMs = 10_000
+
+const earlierRelease = 'the node runs an earlier release, which lacks this feature'
+const unknownRouteAdvice = `either the URL of connect() leads to another port or path than the HTTP API's, or ${earlierRelease}`
+
+export class HttpTransport implements Transport {
+  readonly #client: HttpClient
+  readonly #report: (error: unknown) => void
+  /** The timeout of one request: half of the queue's timeout, which leaves time to try another node if one hangs. */
+  readonly #timeoutMs: number
+  /** The limit for a request with several items. It starts below nginx's default, and falls when a proxy refuses less. */
+  #listBytesMax = 999_999
+  /** Until this monotonic time, requests have no name, because a node of an earlier release has refused one. */
+  #unnamedUntilMs = 0
+  /** The same for `mayWait`. */
+  #unsharedUntilMs = 0
+  #hasTestClock = false
+
+  constructor(client: HttpClient, timeoutMs: number, report: (error: unknown) => void) {
+    this.#client = client
+    this.#report = report
+    this.#timeoutMs = timeoutMs / 2
+  }
+
+  async control<Result>(group: string, name: string, body: object, signal?: AbortSignal): Promise<Result> {
+    return bodyOf(await this.#post(groupPath(group, name), body, signal && { signal }))
+  }
+
+  async add(queue: QueueName, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
+    const isNamed = nodeClock.monotonicMs() >= this.#unnamedUntilMs
+    const group = records.some(({ ifUnfinished = 'add' }) => ifUnfinished !== 'add') ? queue.group : undefined
+    const sent = {
+      records: records.map(record => recordToJson(record, isNamed, this.#hasTestClock)),
+      once: isNamed ? once : undefined,
+      group,
+    }
+    const response = await this.#postList(topicPath(queue.topic, 'records'), sent, records.length)
+    if (response === null) return this.#addInHalves(queue, records, once)
+    const body = response.body as Partial<Problem> & {
+      records?: readonly (Added | null)[]
+      stored?: boolean[]
+      basis?: Basis
+    }
+    if (isNamed && unknownFieldIn(response) === 'once') {
+      this.#unnamedUntilMs = nodeClock.monotonicMs() + unnamedMs
+      return this.add(queue, records, once)
+    }
+    if (body.basis !== undefined) this.#hasTestClock = body.basis.hasTestClock === true
+    const places = body.records?.length === records.length ? body.records : []
+    const error = response.status === 200 && places.length > 0 ? null : errorOf(response)
+    return { places, stored: body.stored, error, basis: body.basis, isStale: body.code === 'STALE_BASIS' }
+  }
+
+  async #addInHalves(queue: QueueName, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
+    const [first, second] = halvesOf(records.map((record, at) => ({ ...record, index: record.index ?? at })))
+    const before = await this.add(queue, first, once)
+    if (before.error !== null) return before
+    const after = await this.add(queue, second, once).catch((error): AddOutcome => ({ places: [], error }))
+    const stored = [...(before.stored ?? first.map(() => null)), ...(after.stored ?? [])]
+    return { ...after, stored, places: [...before.places, ...after.places] }
+  }
+
+  async take({ topic, group }: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<Delivery[]> {
+    const timeoutMs = this.#timeoutMs + waitMs
+    const response = await this.#post(groupPath(group, 'take'), { topic, max, waitMs }, { timeoutMs, signal })
+    const { records, keepsResults, keepsHistory } = bodyOf<ResultOf<'take'>>(response)
+    return records.map(record => contentFromJson(keepsResults ? { ...record, keepsResults, keepsHistory } : record))
+  }
+
+  async acknowledge(
+    queue: QueueName,
+    acknowledgements: readonly Acknowledgement[],
+    failOverMs: number,
+    mayWait = false,
+  ): Promise<AcknowledgeResult[]> {
+    const { length } = acknowledgements
+    const body = { topic: queue.topic, acknowledgements, mayWait: mayWait || undefined }
+    const timeoutMs = this.#client.canFailOver ? Math.min(failOverMs, this.#timeoutMs) : this.#timeoutMs
+    const response = await this.#postList(groupPath(queue.group, 'acknowledge'), body, length, { timeoutMs })
+    // A node of release 0.5.0 refuses a whole request for one postponement.
+    if (response === null || (length > 1 && isUnknownChoice(response) && acknowledgements.some(isPostponement))) {
+      const send = (half: readonly Acknowledgement[]) =>
+        this.acknowledge(queue, half, failOverMs).catch(error => half.map(() => error))
+      return (await Promise.all(halvesOf(acknowledgements).map(send))).flat()
+    }
+    const { results } = response.body as { results?: readonly (Problem & Partial<Remarks>)[] }
+    if (results?.length === length) return results.map(resultOf)
+    // A node of an earlier release refuses the whole request if it does not know a part of it, and changes nothing.
+    if (mayWait && unknownFieldIn(response) === 'mayWait') {
+      this.#unsharedUntilMs = nodeClock.monotonicMs() + unnamedMs
+      return this.acknowledge(queue, acknowledgements, failOverMs)
+    }
+    const older = acknowledgements.map(acknowledgements.some(hasExtra) ? withoutExtra : inOlderForm)
+    if (response.status !== 400 || older.every((one, at) => one === acknowledgements[at])) throw errorOf(response)
+    return (await this.acknowledge(queue, older, failOverMs)).map((result, at) =>
+      typeof result === 'number' && hasExtra(acknowledgements[at])
+        ? { lockMs: result, notStored: errorOf(response).message }
+        : result,
+    )
+  }
+
+  canShareSyncs(): boolean {
+    return this.#client.hasSpareFrames && nodeClock.monotonicMs() >= this.#unsharedUntilMs
+  }
+
+  async giveBack({ topic, group }: QueueName, receipts: readonly string[]): Promise<void> {
+    const acknowledgements = receipts.map(receipt => ({ receipt, type: 'giveBack' }))
+    bodyOf(await this.#post(groupPath(group, 'acknowledge'), { topic, acknowledgements }))
+  }
+
+  async schedule(topic: string, name: string, timing: SentTiming, job: ScheduledRecord): Promise<Scheduled> {
+    return bodyOf(await this.#post(topicPath(topic, 'schedule'), { name, ...timing, job: contentToJson(job) }))
+  }
+
+  async schedules(topic: string): Promise<Schedule[]> {
+    return bodyOf<{ schedules: Schedule[] }>(await this.#post(topicPath(topic, 'schedules'), {})).schedules
+  }
+
+  async unschedule(topic: string, name: string): Promise<boolean> {
+    return bodyOf<{ removed: boolean }>(await this.#post(topicPath(topic, 'unschedule'), { name })).removed
+  }
+
+  #post(path: string, value: object, more?: Partial<JsonRequest>): Promise<JsonResponse> {
+    return this.#send(path, JSON.stringify(value), more)
+  }
+
+  /** Posts a body that lists `count` items. Returns null if it is too large, and the caller must split the list. */
+  async #postList(
+    path: string,
+    value: object,
+    count: number,
+    more?: Partial<JsonRequest>,
+  ): Promise<JsonResponse | null> {
+    const body = JSON.stringify(value)
+    if (count === 1) return this.#send(path, body, more)
+    const bytes = Buffer.byteLength(body)
+    if (bytes > this.#listBytesMax) return null
+    try {
+      return await this.#send(path, body, more)
+    } catch (error) {
+      if (!(error instanceof RequestTooLarge)) throw error
+      this.#listBytesMax = Math.min(this.#listBytesMax, Math.max(bytes / 2, listBytesMin))
+      return null
+    }
+  }
+
+  async #send(path: string, body: string, more?: Partial<JsonRequest>): Promise<JsonResponse> {
+    // Check the size here. The broker would close the connection during the upload, which the client would mistake for
+    // an outage.
+    if (body.length > bodyBytesMax / 3 && Buffer.byteLength(body) > bodyBytesMax) {
+      throw new TidelogError('TOO_LARGE', `The job does not fit into a request of ${bodyBytesMax} bytes.`)
+    }
+    return this.#client.send({ path, body, timeoutMs: this.#timeoutMs, ...more }, this.#report)
+  }
+}
+
+const topicPath = (topic: string, action: string) => `api/v1/topics/${encodeURIComponent(topic)}/${action}`
+const groupPath = (group: string, action: string) => `api/v1/groups/${encodeURIComponent(group)}/${action}`
+
+function halvesOf<T>(items: readonly T[]): [T[], T[]] {
+  return [items.slice(0, items.length >> 1), items.slice(items.length >> 1)]
+}
+
+function resultOf(result: Problem & Partial<Remarks>): AcknowledgeResult {
+  return result.code === 'OK' ? confirmationOf(result) : errorOf({ status: 0, body: result })
+}
+
+/** Release 0.4.0 knows no results and no progress. */
+const hasExtra = (one: Acknowledgement | undefined) => (one?.result ?? one?.progress) !== undefined
+const withoutExtra = ({ result: _, progress: __, ...known }: Acknowledgement): Acknowledgement => known
+
+/** The nearest acknowledgement that release 0.3.0 knows. */
+function inOlderForm(acknowledgement: Acknowledgement): Acknowledgement {
+  const { error, ...known } = acknowledgement
+  if (known.type === 'giveBack') return { ...known, type: 'release', delayMs: 0 }
+  return error === undefined ? acknowledgement : known
+}
+
+function bodyOf<T>(response: JsonResponse): T {
+  if (response.status !== 200) throw errorOf(response)
+  return response.body as T
+}
+
+function errorOf({ status, body }: JsonResponse): TidelogError {
+  const { code = `status ${status}`, message = 'The response is not from tidelog.', hint } = body as Partial<Problem>
+  const isUnknownRoute = code === 'METHOD_NOT_ALLOWED' || code === 'UNKNOWN_PATH'
+  const isUnknownField = unknownFieldIn({ status, body }) !== null || isUnknownChoice({ status, body })
+  const advice = isUnknownRoute ? unknownRouteAdvice : isUnknownField ? earlierRelease : hint
+  const text = `${message.replace(/\.$/, '')}${advice === undefined ? '' : `; ${advice}`} (${code})`
+  return new TidelogError(errorCodes[code] ?? (status > 500 ? 'OVERLOADED' : 'REFUSED'), text)
+}
+
+/** The field of the request that the node does not know, if that is why it refused. */
+function unknownFieldIn({ status, body }: JsonResponse): string | null {
+  return status === 400 ? (/ has no field '(\w+)'/.exec((body as Problem).message)?.[1] ?? null) : null
+}
+
+/** Whether the node refused a value of `type` or `ifUnfinished`. The client sends valid ones, so the node is older. */
+function isUnknownChoice({ status, body }: JsonResponse): boolean {
+  return status === 400 && /(\.type|ifUnfinished) must be /.test((body as Problem).message)
+}
+
+const isPostponement = ({ type }: Acknowledgement) => type === 'postpone'
+
+function contentToJson({ key, value, headers, priority, attempts, backoffMs }: ScheduledRecord) {
+  return {
+    priority,
+    attempts,
+    backoffMs,
+    key: key === null ? undefined : bytesToJson(key),
+    value: bytesToJson(value),
+    headers: headers.length === 0 ? undefined : headers.map(([name, bytes]) => [name, bytesToJson(bytes)]),
+  }
+}
+
+function recordToJson(record: OutgoingRecord, isNamed: boolean, hasTestClock: boolean) {
+  const { key, value, headers, priority, attempts, backoffMs } = contentToJson(record)
+  const { delayMs, id, index, ifUnfinished } = record
+  const atMs = hasTestClock ? record.atMs : undefined
+  return {
+    key,
+    value,
+    headers,
+    atMs,
+    delayMs: delayMs === 0 ? undefined : delayMs,
+    id,
+    index: isNamed ? index : undefined,
+    ifUnfinished,
+    priority,
+    attempts,
+    backoffMs,
+  }
+}
+
+function bytesToJson(bytes: Bytes | null): JsonBytes {
+  return bytes === null || typeof bytes === 'string' ? bytes : { base64: bufferOf(bytes).toString('base64') }
+}

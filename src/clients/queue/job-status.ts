@@ -1,0 +1,97 @@
+/** What `get()` and `jobs()` say about a job. */
+
+import { nameHeader } from '../../wire/queue-frames.ts'
+import type { FoundJob, ResultOf } from '../../wire/queue-operations.ts'
+import type { ValueCodec } from './codec.ts'
+import { type Added, contentFromJson, headersAsText, type JobState, textOf, type UnfinishedState } from './transport.ts'
+
+export interface JobSummary<T> extends Added {
+  readonly id: string | null
+  readonly name: string | null
+  readonly state: JobState
+  /** How often the job has been delivered. */
+  readonly attempt: number
+  readonly lastError: string | null
+  /** When a delayed job is due, or when the lock of a locked one ends. */
+  readonly untilMs: number | null
+  readonly timestampMs: number | null
+  /** Undefined if the codec cannot decode it. A job that has ended has its record only with `keepHistory`. */
+  readonly value: T | undefined
+  readonly key: string | null
+  readonly headers: Readonly<Record<string, string | null>>
+}
+
+export interface JobStatus<T> extends JobSummary<T> {
+  /** What the running attempt last gave to `job.progress()`. */
+  readonly progress: unknown
+  /** What the handler of a completed job returned, if that was stored. */
+  readonly result: unknown
+  /** For a job in the history: when its last attempt began, or null if its partition moved during the attempt. */
+  readonly startedAtMs?: number | null
+  readonly endedAtMs?: number
+}
+
+export interface EndedJob<T> extends Required<JobStatus<T>> {
+  readonly state: 'completed' | 'dead'
+}
+
+export interface HistoryOptions extends Omit<JobsOptions, 'state'> {
+  readonly state?: 'completed' | 'dead'
+  readonly name?: string
+}
+
+export interface HistoryPage<T> extends JobPage<T> {
+  readonly jobs: EndedJob<T>[]
+}
+
+export interface JobsOptions {
+  readonly state: UnfinishedState | 'dead'
+  /** The most jobs in the page: 100 by default, and at most 1,000. */
+  readonly max?: number
+  /** The `next` of the previous page. */
+  readonly after?: string | null
+}
+
+export interface JobPage<T, J = JobSummary<T>> {
+  readonly jobs: J[]
+  /** Null after the last page. A page may be short, or empty, and still have a next one. */
+  readonly next: string | null
+}
+
+type ListedJob = Omit<ResultOf<'jobs'>['jobs'][number], 'untilMs'> & Pick<FoundJob, 'untilMs'>
+
+export function summaryOf<T>(codec: ValueCodec<T>, state: JobState, job: ListedJob): JobSummary<T> {
+  const { partition, offset, timestampMs, key, value, headers: given } = contentFromJson(job)
+  const headers = headersAsText(given)
+  return {
+    id: headers['tidelog-id'] ?? null,
+    name: headers[nameHeader] ?? null,
+    partition,
+    offset,
+    state,
+    attempt: job.deliveries,
+    lastError: job.error,
+    untilMs: job.untilMs || null,
+    timestampMs,
+    value: decoded(value, codec.decode),
+    key: key === null ? null : textOf(key),
+    headers,
+  }
+}
+
+export function statusOf<T>(codec: ValueCodec<T>, id: string | null, job: FoundJob): JobStatus<T> {
+  const content = job.record ?? { key: null, value: null, headers: [] }
+  const [progress, result] = [decoded(job.progress, JSON.parse), decoded(job.result, JSON.parse)]
+  const { name = null, startedAtMs = null, endedAtMs } = job
+  const history = endedAtMs !== undefined && { name, startedAtMs, endedAtMs }
+  return { ...summaryOf(codec, job.state, { ...job, ...content }), id, progress, result, ...history }
+}
+
+/** A malformed job must not hide its page, or keep a program from finding and cancelling it. */
+function decoded<From, To>(encoded: From | null, decode: (encoded: From) => To): To | undefined {
+  try {
+    return encoded === null ? undefined : decode(encoded)
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,488 @@
+/** Opens a queue, and implements the API of `queue-types.ts` over any transport. */
+
+import { randomUUID } from 'node:crypto'
+import { isDate } from 'node:util/types'
+import { TidelogError } from '../../base/errors.ts'
+import type { Clock } from '../../io/clock.ts'
+import { nodeClock } from '../../platform/clock.ts'
+import { fakedNowMs } from '../../platform/real-time.ts'
+import { delayHeader, nameHeader } from '../../wire/queue-frames.ts'
+import type { BodyOf, Control } from '../../wire/queue-operations.ts'
+import { checkOptions, durationMs, flag, nameOf, oneOf, usageError, wholeNumber } from '../shared/arguments.ts'
+import { errorText } from '../shared/error-text.ts'
+import { withTraceHeaders } from '../shared/tracing.ts'
+import { jobId, jobName, jobOptionsIn, placeIn } from './arguments.ts'
+import { CallOrder } from './call-order.ts'
+import { checkedBytes, codecOf, type ValueCodec } from './codec.ts'
+import { type IdleOptions, idleTimeoutMsDefault, untilIdle } from './idle.ts'
+import { decodeValue, type Job, LockedJob } from './job.ts'
+import { JobBatcher } from './job-batcher.ts'
+import { JobFetcher, takeMax } from './job-fetcher.ts'
+import { JobLookups, type ResultOptions, unfinishedStates } from './job-lookups.ts'
+import {
+  type EndedJob,
+  type HistoryOptions,
+  type HistoryPage,
+  type JobPage,
+  type JobStatus,
+  type JobsOptions,
+  statusOf,
+  summaryOf,
+} from './job-status.ts'
+import { type JobLock, JobLockTracker } from './locks.ts'
+import type { Handlers } from './named-jobs.ts'
+import { OpenQueues } from './open-queues.ts'
+import type {
+  AddOptions,
+  CancelOptions,
+  JobContent,
+  NewJob,
+  OpenQueue,
+  Queue,
+  QueueOptions,
+  TakeOptions,
+} from './queue-types.ts'
+import { type QueueDeps, retrying, Turns } from './retries.ts'
+import type {
+  Added,
+  Bytes,
+  CancelOutcome,
+  JobOptions,
+  OutgoingRecord,
+  PromoteOutcome,
+  QueueInfo,
+  RecordContent,
+  RetriedJobs,
+  Schedule,
+  Scheduled,
+  Timing,
+  Transport,
+} from './transport.ts'
+import {
+  type ErrorListener,
+  type JobSource,
+  RunningWorker,
+  reportError,
+  type Worker,
+  type WorkOptions,
+} from './worker.ts'
+
+const timeoutMsDefault = 30_000
+const settingNames = [
+  'partitions',
+  'attempts',
+  'backoffMs',
+  'backoffMsMax',
+  'lockMs',
+  'partitionConcurrency',
+  'order',
+  'keyConcurrency',
+  'isolation',
+  'deadLetters',
+  'idWindowMs',
+  'retentionMs',
+  'keepUnfinished',
+  'rateMax',
+  'ratePerMs',
+  'keepResultsMs',
+  'keepHistory',
+]
+const optionNames = ['group', 'named', 'codec', 'timeoutMs', 'onError', ...settingNames]
+const contentNames = ['name', 'value', 'key', 'headers']
+const jobOptionNames = ['priority', 'attempts', 'backoffMs']
+const addNames = ['id', 'generateId', 'ifUnfinished', 'delayMs', 'at', ...jobOptionNames]
+const jobNames = [...contentNames, ...addNames]
+
+export interface QueueHost {
+  /** `report` receives the faults that the transport works around. */
+  readonly transport: (timeoutMs: number, report: (error: unknown) => void) => Transport
+  readonly clock?: Clock
+  /** Each queue and worker is in it until it has closed or ended. */
+  readonly open?: OpenQueues
+}
+
+export function queueOpener({ transport, clock = nodeClock, open = new OpenQueues() }: QueueHost): OpenQueue {
+  const openQueue = async <T>(topic: string, options: QueueOptions<T> & { readonly named?: boolean } = {}) => {
+    checkOptions(options, optionNames, 'queue()')
+    const { group = topic, named, codec, timeoutMs = timeoutMsDefault, onError, ...settings } = options
+    if (settings.keyConcurrency != null) wholeNumber('keyConcurrency', settings.keyConcurrency, 0)
+    const name = { topic: nameOf('topic', topic), group: nameOf('group', group) }
+    const report = (error: unknown) => queue.report(error)
+    const deps = { name, transport: transport(durationMs('timeoutMs', timeoutMs, 1), report), clock, timeoutMs }
+    const queue: OpenedQueue<T> = new OpenedQueue(deps, codecOf(codec), onError, open, flag('named', named))
+    await retrying(deps, () => deps.transport.control(name.group, 'setup', { topic: name.topic, ...settings }))
+    // JSON has turned these values into null. Earlier releases accepted them, so they are reported instead of refused.
+    for (const [setting, value] of Object.entries(settings))
+      if (typeof value === 'number' && !Number.isFinite(value))
+        report(usageError(`${setting} is ${value}, so that setting is unchanged.`))
+    open.queues.add(queue)
+    return queue
+  }
+  return openQueue as OpenQueue
+}
+
+class OpenedQueue<T> implements Queue<T> {
+  readonly topic: string
+  readonly group: string
+  readonly #deps: QueueDeps
+  readonly #codec: ValueCodec<T>
+  readonly #host: OpenQueues
+  readonly #order: CallOrder
+  readonly #turns = new Turns()
+  readonly #isNamed: boolean
+  readonly #takes: JobFetcher
+  readonly #locks: JobLockTracker
+  readonly #lookups: JobLookups
+  readonly #source: JobSource<T>
+  readonly #workers = new Set<RunningWorker<T>>()
+  /** The `take()` calls that are waiting, each with the controller by which `close()` ends the wait. */
+  readonly #waits = new Map<AbortController, Promise<unknown>>()
+  #closing: Promise<void> | null = null
+  /**
+   * Set only after the workers have stopped, later than `#closing`, because handlers that are finishing may still add
+   * jobs.
+   */
+  #isClosed = false
+
+  constructor(
+    deps: QueueDeps,
+    codec: ValueCodec<T>,
+    onError: ErrorListener<T> | undefined,
+    host: OpenQueues,
+    isNamed: boolean,
+  ) {
+    this.topic = deps.name.topic
+    this.group = deps.name.group
+    this.#deps = deps
+    this.#codec = codec
+    this.#host = host
+    this.#order = new CallOrder(new JobBatcher(deps))
+    this.#isNamed = isNamed
+    this.#locks = new JobLockTracker(deps)
+    this.#takes = new JobFetcher(deps, this.#locks)
+    this.#lookups = new JobLookups(deps)
+    this.#source = {
+      topic: this.topic,
+      clock: deps.clock,
+      onError,
+      locks: this.#locks,
+      take: (max, signal) => this.#takes.take(max, Number.POSITIVE_INFINITY, signal),
+      open: (lock, report) => this.#open(lock, report),
+    }
+  }
+
+  add<Result>(jobs: NewJob<T> | readonly NewJob<T>[], options?: AddOptions): Promise<Result>
+  async add(jobs: NewJob<T> | readonly NewJob<T>[], options: AddOptions = {}): Promise<unknown> {
+    if (this.#isClosed) throw closed()
+    checkOptions(options, addNames, 'add()')
+    const isList = Array.isArray(jobs)
+    if (isList && options.id !== undefined) throw usageError('Give each job of a list its own id.')
+    const given: readonly NewJob<T>[] = isList ? jobs : [jobs]
+    const records = given.map(job => this.#recordOf(job, options))
+    const added = await this.#order.add(records)
+    added.forEach((job, at) => {
+      if (options.generateId || given[at]?.generateId) Object.assign(job, { id: records[at]?.id })
+    })
+    return isList ? added : added[0]
+  }
+
+  work(handler: Handlers<T>, options: WorkOptions<T> = {}): Worker {
+    if (this.#closing !== null || this.#host.isStopping) throw closed()
+    const worker = new RunningWorker(this.#source, handler, options)
+    for (const workers of [this.#workers, this.#host.workers]) {
+      workers.add(worker)
+      void worker.ended.then(() => workers.delete(worker))
+    }
+    return worker
+  }
+
+  async take(options: TakeOptions = {}): Promise<Job<T>[]> {
+    if (this.#closing !== null) throw closed()
+    checkOptions(options, ['max', 'waitMs', 'signal'], 'take()')
+    const max = wholeNumber('max', options.max ?? 1, 1, takeMax)
+    const untilMs = this.#deps.clock.monotonicMs() + durationMs('waitMs', options.waitMs ?? 0)
+    const wait = new AbortController()
+    const signal = options.signal === undefined ? wait.signal : AbortSignal.any([wait.signal, options.signal])
+    const taking = this.#take(max, untilMs, signal)
+    this.#waits.set(wait, taking)
+    return taking.finally(() => this.#waits.delete(wait))
+  }
+
+  async info(): Promise<QueueInfo> {
+    await this.#earlier()
+    return this.#info()
+  }
+
+  async idle(options: IdleOptions = {}): Promise<void> {
+    if (this.#isClosed) throw closed()
+    checkOptions(options, ['timeoutMs'], 'idle()')
+    const timeoutMs = durationMs('timeoutMs', options.timeoutMs ?? idleTimeoutMsDefault)
+    const isBusy = () => this.#order.isBusy || [...this.#workers].some(worker => worker.isBusy)
+    await untilIdle(this.#deps, { info: () => this.#info(), isBusy }, timeoutMs)
+  }
+
+  async get(id: string): Promise<JobStatus<T> | null> {
+    await this.#earlier(jobId(id))
+    const job = await this.#lookups.find(id)
+    return job && statusOf(this.#codec, id, job)
+  }
+
+  async result<Result>(id: string, options: ResultOptions = {}): Promise<Result> {
+    if (this.#isClosed) throw closed()
+    checkOptions(options, ['waitMs', 'signal'], 'result()')
+    const waitMs = options.waitMs === undefined ? Number.POSITIVE_INFINITY : durationMs('waitMs', options.waitMs)
+    return (await this.#lookups.result(jobId(id), waitMs, options.signal, () => this.#earlier(id))) as Result
+  }
+
+  async jobs(options: JobsOptions): Promise<JobPage<T>> {
+    checkOptions(options, ['state', 'max', 'after'], 'jobs()')
+    if (String(options.state) === 'completed') throw usageError('history() lists the completed jobs.')
+    const state = oneOf('state', options.state, [...unfinishedStates, 'dead'] as const)
+    const body = { topic: this.topic, state, ...pageIn(options) }
+    await this.#earlier()
+    const { jobs, next } = await this.#control('jobs', body)
+    return { jobs: jobs.map(job => summaryOf(this.#codec, state, job)), next }
+  }
+
+  async history(options: HistoryOptions = {}): Promise<HistoryPage<T>> {
+    if (this.#isClosed) throw closed()
+    checkOptions(options, ['state', 'name', 'max', 'after'], 'history()')
+    const state = options.state === undefined ? undefined : oneOf('state', options.state, ['completed', 'dead'])
+    const name = options.name === undefined ? undefined : jobName(options.name)
+    const { jobs, next } = await this.#control('history', { topic: this.topic, state, name, ...pageIn(options) })
+    return { jobs: jobs.map(job => statusOf(this.#codec, job.id ?? null, job) as EndedJob<T>), next }
+  }
+
+  async retryDead(...given: readonly (string | Added)[]): Promise<RetriedJobs> {
+    // A job that is undefined by mistake must not retry all the others.
+    if (given.length === 0) return this.#earlier().then(() => this.#control('retry', {}))
+    return this.#change(given[0], job => this.#control('retry', { job }))
+  }
+
+  async discardDead(...given: Parameters<Queue<T>['discardDead']>): Promise<number> {
+    const [which] = given
+    const { topic } = this
+    const discard = async (body: BodyOf<'discard'>) => (await this.#controlOnce('discard', body)).discarded
+    if (typeof which === 'object' && which !== null && 'olderThanMs' in which) {
+      checkOptions(which, ['olderThanMs'], 'discardDead()')
+      // Other negative durations count as 0. This one is refused, because 0 would discard all dead jobs.
+      if (which.olderThanMs < 0) throw usageError(`olderThanMs must be at least 0, not ${which.olderThanMs}.`)
+      const olderThanMs = durationMs('olderThanMs', which.olderThanMs)
+      return this.#earlier().then(() => discard({ topic, olderThanMs }))
+    }
+    if (given.length > 0 && typeof which !== 'string' && which?.offset === undefined)
+      throw usageError('discardDead() takes an id, a job with its partition and offset, { olderThanMs } or nothing.')
+    return given.length === 0
+      ? this.#earlier().then(() => discard({ topic }))
+      : this.#change(which, job => discard({ job }))
+  }
+
+  async cancel(job: string | Added, options?: CancelOptions): Promise<CancelOutcome> {
+    // Earlier releases ignore a second argument, as in `ids.map(queue.cancel, queue)`.
+    if (options !== undefined && typeof options !== 'number') checkOptions(options, ['all', 'running'], 'cancel()')
+    const all = flag('all', options?.all)
+    if (all && typeof job !== 'string') throw usageError('cancel() with all needs an id.')
+    const how = { ...(all && { all }), ...(flag('running', options?.running) && { running: true }) }
+    return (await this.#change(job, address => this.#control('cancel', { ...address, ...how }))).outcome
+  }
+
+  async cancelAll(options: { readonly keepDelayed?: boolean } = {}): Promise<number> {
+    if (this.#isClosed) throw closed()
+    checkOptions(options, ['keepDelayed'], 'cancelAll()')
+    const body = { topic: this.topic, keepDelayed: flag('keepDelayed', options.keepDelayed) }
+    return (await this.#order.changeAll(() => this.#controlOnce('clear', body))).cancelled
+  }
+
+  async promote(job: string | Added): Promise<PromoteOutcome> {
+    return (await this.#change(job, address => this.#control('promote', address))).outcome
+  }
+
+  async pause(): Promise<void> {
+    await this.#call(transport => transport.control(this.group, 'pause', {}))
+  }
+
+  async resume(): Promise<void> {
+    await this.#call(transport => transport.control(this.group, 'resume', {}))
+  }
+
+  async schedule(name: string, timing: Timing, job: JobContent<T> & JobOptions): Promise<Scheduled> {
+    nameOf('schedule', name)
+    checkOptions(timing, ['cron', 'timeZone', 'everyMs', 'skipIfUnfinished'], 'The timing of a schedule')
+    checkJob(job, [...contentNames, ...jobOptionNames], 'The job of a schedule')
+    // Without the caller's trace, which every tick would continue.
+    const content = { ...this.#contentOf(job, job.headers), ...jobOptionsIn(job) }
+    const { skipIfUnfinished, ...ticks } = timing
+    const sent = flag('skipIfUnfinished', skipIfUnfinished) ? { ...ticks, skipWhileUnfinishedIn: this.group } : ticks
+    return this.#call(transport => transport.schedule(this.topic, name, sent, content))
+  }
+
+  schedules(): Promise<Schedule[]> {
+    return this.#call(transport => transport.schedules(this.topic))
+  }
+
+  async unschedule(name: string): Promise<boolean> {
+    nameOf('schedule', name)
+    return this.#call(transport => transport.unschedule(this.topic, name))
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  /** A program may have given its listener only to a worker. */
+  report(error: unknown): void {
+    reportError(this.#source.onError ?? [...this.#workers].find(worker => worker.onError)?.onError, error)
+  }
+
+  async #close(): Promise<void> {
+    for (const wait of this.#waits.keys()) wait.abort()
+    await Promise.all([...this.#workers].map(worker => worker.stop()))
+    this.#isClosed = true
+    this.#lookups.close(closed())
+    await Promise.all([this.#order.drained(), this.#locks.close(Promise.allSettled(this.#waits.values()))])
+    this.#host.queues.delete(this)
+  }
+
+  #earlier(id?: string): Promise<void> {
+    if (this.#isClosed) throw closed()
+    return this.#order.earlier(id)
+  }
+
+  #change<R>(job: string | Added | undefined, call: (address: BodyOf<'promote'>) => Promise<R>): Promise<R> {
+    if (this.#isClosed) throw closed()
+    const id = typeof job === 'string' ? jobId(job) : undefined
+    const address = { topic: this.topic, ...(id === undefined ? placeIn(this.topic, job) : { id }) }
+    return this.#order.change(id, () => this.#turns.run(() => call(address)))
+  }
+
+  async #info(): Promise<QueueInfo> {
+    return { ...olderInfo, ...(await this.#control('info', { topic: this.topic })) }
+  }
+
+  /** Sends a control request with retries, even after `close`: an earlier call may have been waiting for others. */
+  #control<Name extends Control>(name: Name, body: BodyOf<Name>) {
+    return retrying(this.#deps, () => this.#deps.transport.control(this.group, name, body))
+  }
+
+  /**
+   * Sends a control request only once, because a retry would affect other jobs. Calls `info` first, whose retries find
+   * an available node.
+   */
+  async #controlOnce<Name extends Control>(name: Name, body: BodyOf<Name>) {
+    await this.#info()
+    return this.#deps.transport.control(this.group, name, body)
+  }
+
+  async #call<R>(call: (transport: Transport) => Promise<R>): Promise<R> {
+    if (this.#isClosed) throw closed()
+    return retrying(this.#deps, () => call(this.#deps.transport))
+  }
+
+  async #take(max: number, untilMs: number, signal: AbortSignal): Promise<Job<T>[]> {
+    const { clock } = this.#deps
+    const report = (error: unknown, job?: Job<T>) => reportError(this.#source.onError, error, job)
+    // A take that may wait gets the jobs of earlier adds anyway.
+    if (this.#order.isBusy && untilMs <= clock.monotonicMs()) await this.#order.earlier()
+    for (;;) {
+      const locks = await this.#takes.take(() => max, untilMs - clock.monotonicMs(), signal)
+      if (this.#closing === null) await this.#locks.verify(locks)
+      // Closing gives these jobs back, so the caller must not start them.
+      if (this.#closing !== null) return []
+      const jobs = locks.flatMap(lock => {
+        if (this.#locks.isCertain(lock)) return this.#open(lock, report) ?? []
+        this.#locks.giveBack(lock).catch(report)
+        return []
+      })
+      if (jobs.length > 0 || locks.length === 0 || clock.monotonicMs() >= untilMs) return jobs
+    }
+  }
+
+  #recordOf(job: NewJob<T>, options: AddOptions): OutgoingRecord {
+    checkJob(job, jobNames, 'A job')
+    const { id = options.id, ifUnfinished = options.ifUnfinished } = job
+    if (ifUnfinished !== undefined) {
+      oneOf('ifUnfinished', ifUnfinished, ['skip', 'replace', 'supersede'])
+      if (id === undefined) throw usageError('A job with ifUnfinished needs an id of your own.')
+    }
+    const { priority, attempts, backoffMs } = jobOptionsIn(job, options)
+    const { key, value, headers } = this.#contentOf(job, withTraceHeaders(job.headers))
+    const when = job.delayMs === undefined && job.at === undefined ? options : job
+    const delayMs = this.#delayOf(when)
+    const isGenerated = flag('generateId', job.generateId ?? options.generateId) && id === undefined
+    const atMs = when.at !== undefined && fakedNowMs() === null ? Math.max(when.at.getTime(), 0) : undefined
+    return {
+      key,
+      value,
+      // An explicit delay drops a delay header copied from another job. A delay of 0 is not sent, so the broker would
+      // otherwise obey that header.
+      headers: (when.delayMs ?? when.at) === undefined ? headers : headers.filter(([name]) => name !== delayHeader),
+      id: isGenerated ? randomUUID() : id === undefined ? undefined : jobId(id),
+      delayMs,
+      atMs,
+      ifUnfinished: isGenerated ? 'add' : ifUnfinished,
+      priority,
+      attempts,
+      backoffMs,
+    }
+  }
+
+  #contentOf({ name, key = null, value }: JobContent<T>, given: JobContent<T>['headers']): RecordContent {
+    const headers = name != null || this.#isNamed ? { ...given, [nameHeader]: jobName(name) } : given
+    const headerOf = ([name, bytes]: [string, Bytes | null]) =>
+      [name.toWellFormed(), bytes === null ? null : checkedBytes(bytes, `The header ${name}`)] as const
+    return {
+      key: key === null ? null : checkedBytes(key, 'The key of a job'),
+      value: this.#codec.encode(value),
+      headers: headers === undefined ? [] : Object.entries(headers).map(headerOf),
+    }
+  }
+
+  #delayOf({ delayMs, at }: AddOptions): number {
+    if (at === undefined) return durationMs('delayMs', delayMs ?? 0)
+    if (delayMs !== undefined) throw usageError('Give either delayMs or at.')
+    if (!isDate(at) || Number.isNaN(at.getTime())) throw usageError('at must be a valid Date.')
+    return Math.max(Math.ceil(at.getTime() - (fakedNowMs() ?? this.#deps.clock.nowMs())), 0)
+  }
+
+  /**
+   * Turns a locked record into a job. A record that cannot be decoded is released as a failed attempt, so that it
+   * eventually runs out of attempts.
+   */
+  #open(lock: JobLock, report: (error: unknown, job?: Job<T>) => void): LockedJob<T> | null {
+    const { delivery } = lock
+    try {
+      return new LockedJob(this.topic, decodeValue(this.#codec, this.topic, delivery), lock, this.#locks, report)
+    } catch (error) {
+      report(error)
+      this.#locks.finish(lock, { receipt: delivery.receipt, type: 'release', error: errorText(error) }).catch(report)
+      return null
+    }
+  }
+}
+
+function pageIn({ max = 100, after }: Omit<JobsOptions, 'state'>) {
+  return { limit: wholeNumber('max', max, 1, 1_000), ...(after != null && { after }) }
+}
+
+function checkJob(job: unknown, names: readonly string[], owner: string): void {
+  if (typeof job !== 'object' || job === null || !('value' in job)) {
+    throw usageError("A job is an object with a value, as in { value: 'hello' }.")
+  }
+  checkOptions(job, names, owner)
+}
+
+/** The fields that a node of an earlier release leaves out. */
+const olderInfo: Partial<QueueInfo> = {
+  lastError: null,
+  isPaused: false,
+  holdsLog: false,
+  isMemoryFull: false,
+  completed: null,
+}
+
+const closed = () => new TidelogError('CLOSED', 'The queue is closed.')

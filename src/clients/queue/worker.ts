@@ -1,0 +1,450 @@
+/**
+ * A worker runs a handler for each job of a queue. It has `concurrency` slots, and takes a job only for a free slot. A
+ * slot is free as soon as its handler has ended, so the next job is taken while the previous job's acknowledgement is
+ * written. A suspect, which may crash the process, has all slots to itself (decision 77).
+ */
+import { isClosed, TidelogError } from '../../base/errors.ts'
+import type { Clock, Timer } from '../../io/clock.ts'
+import { keepAlive, nextIteration, setImmediate } from '../../platform/real-time.ts'
+import { sharingJobsMax } from '../../wire/queue-frames.ts'
+import { checkOptions, durationMs, flag, usageError, wholeNumber } from '../shared/arguments.ts'
+import { runInTrace } from '../shared/tracing.ts'
+import type { Failure, Job, JobEnd, LockedJob } from './job.ts'
+import { takeMax } from './job-fetcher.ts'
+import type { JobLock, JobLockTracker } from './locks.ts'
+import { type Handler, type Handlers, handlerFinder, passOn } from './named-jobs.ts'
+import { noteHook } from './running-hooks.ts'
+import { type Delivery, isRetriable } from './transport.ts'
+
+/** `job` is undefined for an error that concerns no single job, or a record that could not be decoded. */
+export type ErrorListener<T, J = Job<T>> = (error: unknown, job: J | undefined) => void
+
+export interface WorkOptions<T, J = Job<T>> {
+  /** How many jobs run at the same time. 1 by default. */
+  readonly concurrency?: number
+  /** Aborts the `signal` of a job that runs longer than this, and counts a failed attempt. No limit by default. */
+  readonly timeoutMs?: number
+  /**
+   * True by default: the worker runs on while up to 16 finished jobs wait for one sync, so a broker's crash or a broken
+   * connection may repeat them. With false, at most twice `concurrency` are unconfirmed.
+   */
+  readonly sharedSyncs?: boolean
+  /** The wait in ms after a handler has thrown or timed out. Undefined leaves it to the backoff of the job or queue. */
+  readonly backoff?: (job: J, error: unknown) => number | undefined
+  /** Stops the worker, and aborts the `signal` of each running job. */
+  readonly signal?: AbortSignal
+  /** Replaces the queue's `onError`. */
+  readonly onError?: ErrorListener<T, J>
+  /** Runs when the broker has confirmed that a job of this worker is accepted. `onError` gets what a hook throws. */
+  readonly onCompleted?: (job: J, result: unknown) => unknown
+  /** The same for a job that is rejected, or has failed its last attempt. A job whose last lock runs out has no hook. */
+  readonly onDead?: (job: J, error: unknown) => unknown
+}
+
+export interface Worker extends AsyncDisposable {
+  /** Can be changed at any time. Running jobs above a lower value go on. */
+  concurrency: number
+  readonly isPaused: boolean
+  /** This worker starts no job until `resume()`. Its running jobs and other workers go on. */
+  pause(): void
+  resume(): void
+  /**
+   * Resolves when this worker has no running job, and all its acknowledgements and hooks have ended. Call `pause()`
+   * first, or a busy worker may never be idle. A handler or hook must not await this, because it would wait for itself.
+   */
+  idle(): Promise<void>
+  /**
+   * Resolves when the worker has stopped. Rejects if the broker refuses the worker's requests, for example because of
+   * an ACL or a deleted topic.
+   */
+  readonly done: Promise<void>
+  /**
+   * Takes no more jobs, and resolves when the running jobs have ended and are acknowledged. After `timeoutMs`, their
+   * signals are aborted, and this resolves within one more second. A job uses no attempt if its handler then hangs or
+   * throws the signal's reason. A handler must not await this, because it would wait for itself.
+   */
+  stop(options?: { readonly timeoutMs?: number }): Promise<void>
+}
+
+/** The part of a queue that its workers use. */
+export interface JobSource<T> {
+  readonly topic: string
+  readonly clock: Clock
+  readonly onError: ErrorListener<T> | undefined
+  readonly locks: JobLockTracker
+  take(max: () => number, signal: AbortSignal): Promise<readonly JobLock[]>
+  /**
+   * Turns a delivered record into a job. If the record cannot be decoded, reports the error, releases the record and
+   * returns null.
+   */
+  open(lock: JobLock, report: (error: unknown, job?: Job<T>) => void): LockedJob<T> | null
+}
+
+const functionNames = ['onCompleted', 'onDead', 'backoff'] as const
+/** How long an aborted handler has to end before the worker releases its job. */
+const graceMs = 250
+/** How long a `stop` that has timed out then waits for the broker. */
+const lastAcknowledgementsMsMax = 750
+const causesMax = 8
+
+export class RunningWorker<T> implements Worker {
+  readonly done: Promise<void>
+  /** As `done`, but never rejects. */
+  readonly ended: Promise<void>
+  readonly #source: JobSource<T>
+  readonly #handlers: Handlers<T>
+  readonly #handlerOf: (delivery: Delivery) => Handler<T> | undefined
+  readonly #backoff: WorkOptions<T>['backoff']
+  #concurrency = 1
+  readonly #timeoutMs: number | null
+  readonly onError: ErrorListener<T> | undefined
+  readonly #onCompleted: WorkOptions<T>['onCompleted']
+  readonly #onDead: WorkOptions<T>['onDead']
+  #isStopping = false
+  /** Ends the wait for jobs, at a pause or a stop. */
+  #taking = new AbortController()
+  #isPaused = false
+  readonly #cutOff = Promise.withResolvers<void>()
+  readonly #running = new Set<LockedJob<T>>()
+  readonly #sharesSyncs: boolean
+  #unconfirmed = 0
+  /** Those of the unconfirmed acknowledgements that may wait at the broker. */
+  #sharing = 0
+  #stops = 0
+  #abortReason: { readonly reason: unknown } | null = null
+  #wake: (() => void) | null = null
+  #idle: PromiseWithResolvers<void> | null = null
+
+  constructor(source: JobSource<T>, handlers: Handlers<T>, options: WorkOptions<T>) {
+    this.#handlers = handlers
+    this.#handlerOf = handlerFinder(handlers)
+    checkOptions(options, ['concurrency', 'timeoutMs', 'sharedSyncs', 'signal', 'onError', ...functionNames], 'work()')
+    for (const name of functionNames) {
+      if (options[name] != null && typeof options[name] !== 'function') throw usageError(`${name} must be a function.`)
+    }
+    const { concurrency = 1, timeoutMs, signal, onError = source.onError } = options
+    this.#source = source
+    this.#backoff = options.backoff
+    this.concurrency = concurrency
+    this.#timeoutMs = timeoutMs === undefined ? null : durationMs('timeoutMs', timeoutMs, 1)
+    this.onError = onError
+    this.#onCompleted = options.onCompleted
+    this.#onDead = options.onDead
+    // A crash of the worker would lose the hooks of all its unconfirmed jobs.
+    this.#sharesSyncs = flag('sharedSyncs', options.sharedSyncs ?? true) && options.onCompleted === undefined
+    const running = Promise.race([runInTrace(undefined, () => this.#run(signal)), this.#cutOff.promise]).finally(
+      keepAlive(),
+    )
+    this.ended = running.catch(() => {})
+    // Without an `onError` listener, a fatal worker error becomes an unhandled rejection unless the program awaits
+    // `done`.
+    this.done = onError === undefined ? running.then() : running
+  }
+
+  get isBusy(): boolean {
+    return this.#isBusy()
+  }
+
+  get concurrency(): number {
+    return this.#concurrency
+  }
+
+  set concurrency(concurrency: number) {
+    this.#concurrency = wholeNumber('concurrency', concurrency, 1, takeMax)
+    this.#wake?.()
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
+  pause(): void {
+    this.#isPaused = true
+    this.#taking.abort()
+    this.#wake?.()
+  }
+
+  resume(): void {
+    if (!this.#isPaused) return
+    this.#isPaused = false
+    this.#taking = new AbortController()
+    this.#wake?.()
+  }
+
+  async idle(): Promise<void> {
+    if (!this.#isBusy()) return
+    this.#idle ??= Promise.withResolvers()
+    await this.#idle.promise
+  }
+
+  async stop(options: { readonly timeoutMs?: number } = {}): Promise<void> {
+    checkOptions(options, ['timeoutMs'], 'stop()')
+    this.#stops++
+    const { timeoutMs } = options
+    const timer = timeoutMs === undefined ? null : this.#limitStop(durationMs('timeoutMs', timeoutMs))
+    this.#isStopping = true
+    this.#taking.abort()
+    this.#wake?.()
+    await this.ended
+    timer?.cancel()
+  }
+
+  /** Each step starts the next one's timer, so that a handler which blocks the event loop takes no time from them. */
+  #limitStop(timeoutMs: number): Timer {
+    const { clock } = this.#source
+    let timer = clock.setTimer(timeoutMs, () => {
+      this.#abort(new TidelogError('TIMED_OUT', `The worker had ${timeoutMs} ms to stop.`))
+      timer = clock.setTimer(graceMs, () => {
+        for (const job of this.#running) this.#abandon(job, this.#isInterrupted(job), 0)
+        timer = clock.setTimer(lastAcknowledgementsMsMax, this.#cutOff.resolve)
+      })
+    })
+    return { cancel: () => timer.cancel() }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+
+  async #run(signal: AbortSignal | undefined): Promise<void> {
+    const onAbort = () => this.#abort(signal?.reason)
+    if (signal?.aborted === true) return
+    signal?.addEventListener('abort', onAbort)
+    try {
+      while (!this.#isStopping) await (!this.#isPaused && this.#freeSlots() > 0 ? this.#takeSome() : this.#change())
+    } catch (error) {
+      // The program has closed its broker or connection, so stop without an error.
+      if (isClosed(error)) return this.#abort(error)
+      if (this.onError !== undefined) this.#report(error)
+      throw error
+    } finally {
+      while (this.#isBusy()) await this.#change()
+      signal?.removeEventListener('abort', onAbort)
+    }
+  }
+
+  /**
+   * How many more jobs may start. If more than `concurrency` acknowledgements await the broker's confirmation, the
+   * excess occupies slots. So while acknowledgements stall, the worker does not keep running jobs that would be
+   * delivered again. Those that share a sync have more room, because the broker has them if this process crashes.
+   */
+  #freeSlots(): number {
+    const usual = 2 * this.#concurrency
+    const atBroker = this.#source.locks.isRetrying ? 0 : this.#sharing
+    const jobsMax = Math.max(usual, Math.min(usual + atBroker, sharingJobsMax))
+    return Math.min(this.#concurrency, jobsMax - this.#unconfirmed) - this.#running.size
+  }
+
+  /** Only while the worker can run further jobs meanwhile. With many slots, its jobs share syncs anyway. */
+  #mayShareSync(): boolean {
+    const hasRoom =
+      2 * this.#concurrency < sharingJobsMax && this.#unconfirmed + this.#running.size + 1 < sharingJobsMax
+    return this.#sharesSyncs && hasRoom && !this.#isStopping
+  }
+
+  #isBusy(): boolean {
+    return this.#running.size + this.#unconfirmed > 0
+  }
+
+  #change(): Promise<void> {
+    return new Promise(resolve => {
+      this.#wake = resolve
+    })
+  }
+
+  async #takeSome(): Promise<void> {
+    let locks: readonly JobLock[] = []
+    try {
+      // Request at least one job. The slot that was free before this call still runs no job, even if unconfirmed
+      // acknowledgements have piled up since.
+      locks = await this.#source.take(() => Math.max(this.#freeSlots(), 1), this.#taking.signal)
+    } catch (error) {
+      if (!isRetriable(error)) throw error
+      this.#report(error)
+    }
+    const suspect = locks.find(({ delivery }) => delivery.isSuspect)
+    if (suspect === undefined) return this.#startAll(locks)
+    for (const lock of locks) if (lock !== suspect) this.#giveBack(lock)
+    await this.#runAlone(suspect)
+  }
+
+  /** While the suspect runs, this worker holds no other lock that a crash could leave to run out. */
+  async #runAlone(suspect: JobLock): Promise<void> {
+    while (this.#isBusy() && !this.#isStopping && !this.#isPaused) await this.#change()
+    if (this.#isStopping) return this.#giveBack(suspect)
+    await this.#startAll([suspect])
+    while (this.#isBusy()) await this.#change()
+  }
+
+  /**
+   * Starts the jobs in order, in one iteration of the event loop if their handlers do not block it. Once they have
+   * blocked it for a tenth of the lock, acknowledgements and renewals go first. Each start is a task of its own, so that
+   * a handler which blocks after its first `await` of a settled promise is measured too.
+   */
+  async #startAll(locks: readonly JobLock[]): Promise<void> {
+    const { clock } = this.#source
+    await this.#source.locks.verify(locks)
+    for (let started = 0, rounds = 0; started < locks.length; rounds++) {
+      const { lockMs } = locks[started] as JobLock
+      if (rounds > 0) await this.#source.locks.catchUp(Math.min(lockMs / 4, 1_000))
+      const [beganMs, first] = [clock.monotonicMs(), started]
+      const startNext = () => {
+        // The first job after a pause waits less readily, or other code that blocks could keep it from ever starting.
+        const blockedMsMax = rounds > 0 && started === first ? lockMs / 2 : lockMs / 10
+        const lock = locks[started] as JobLock
+        if (clock.monotonicMs() - beganMs >= blockedMsMax && this.#isWanted(lock)) return
+        started++
+        this.#start(lock)
+      }
+      for (let left = locks.length - started; left > 0; left--) setImmediate(startNext)
+      await nextIteration()
+    }
+  }
+
+  /** The concurrency may have been lowered since the job was asked for. */
+  #isWanted(lock: JobLock): boolean {
+    return this.#abortReason === null && !this.#isPaused && !lock.isAborted && this.#running.size < this.#concurrency
+  }
+
+  #start(lock: JobLock): void {
+    if (!this.#isWanted(lock) || !this.#source.locks.isCertain(lock)) {
+      this.#giveBack(lock)
+      return
+    }
+    const handler = this.#handlerOf(lock.delivery)
+    if (handler === undefined) {
+      void this.#confirm(passOn(this.#source.topic, lock, this.#source.locks, this.#handlers))
+      return
+    }
+    const job = this.#source.open(lock, (error, job) => this.#report(error, job))
+    if (job !== null) void this.#handle(job, handler)
+  }
+
+  #giveBack(lock: JobLock): void {
+    void this.#confirm(this.#source.locks.giveBack(lock))
+  }
+
+  async #handle(job: LockedJob<T>, handler: Handler<T>): Promise<void> {
+    const { clock } = this.#source
+    let failure = null as Failure | null
+    let isInterrupted = false
+    const fail = (error: unknown) => {
+      isInterrupted = failure === null && this.#isInterrupted(job) && stemsFrom(error, job.abortReason)
+      const isKnown = failure === null ? isInterrupted && isCancelled(job) : stemsFrom(error, failure.error)
+      if (!isKnown) this.#report(error, job)
+      failure ??= { error }
+    }
+    const overrun = () => {
+      fail(new TidelogError('TIMED_OUT', `The handler ran for more than ${this.#timeoutMs} ms.`))
+      job.abort(failure?.error)
+      timer = clock.setTimer(graceMs, () => this.#abandon(job, false, this.#backoffMs(job, failure)))
+    }
+    let timer = this.#timeoutMs === null ? null : clock.setTimer(this.#timeoutMs, overrun)
+    this.#running.add(job)
+    try {
+      job.setResult(await runInTrace(job, () => handler(job)))
+    } catch (error) {
+      fail(error)
+    }
+    timer?.cancel()
+    if (!this.#running.delete(job)) return
+    if (failure !== null && isInterrupted) return this.#confirm(job.giveBack(failure), job, failure.error)
+    const shared = failure === null && this.#mayShareSync() ? job.acceptWithOthers() : null
+    if (shared !== null) this.#sharing++
+    await this.#confirm(
+      shared?.finally(() => this.#sharing--) ?? job.settle(failure, this.#backoffMs(job, failure)),
+      job,
+      failure?.error,
+    )
+  }
+
+  /** Whether the job's signal was aborted for a reason that is no fault of the job. */
+  #isInterrupted(job: LockedJob<T>): boolean {
+    return isCancelled(job) || (this.#abortReason !== null && job.abortReason === this.#abortReason.reason)
+  }
+
+  #backoffMs(job: LockedJob<T>, failure: Failure | null): number | undefined {
+    if (failure === null || !this.#backoff || job.hasOutcome) return undefined
+    try {
+      const waitMs = job.isLastAttempt ? undefined : this.#backoff.call(undefined, job, failure.error)
+      // Refuse -1, which in Bull means no further attempt. Here it would mean no wait, and use up all attempts at once.
+      if (waitMs === -1)
+        throw usageError('backoff returned -1, which is ignored. To end the retries, call job.reject().')
+      return waitMs == null ? undefined : durationMs('The result of backoff', waitMs)
+    } catch (fault) {
+      return void this.#report(fault, job)
+    }
+  }
+
+  /** Frees the job and its slot. Nothing can end the handler itself, which may still be running. */
+  #abandon(job: LockedJob<T>, isInterrupted: boolean, delayMs?: number): void {
+    if (this.#running.delete(job)) void this.#confirm(job.abandon(isInterrupted, delayMs), job)
+  }
+
+  /** Waits for an acknowledgement, and reports its failure unless the handler has `thrown` that already. */
+  async #confirm(acknowledged: Promise<unknown>, job?: LockedJob<T>, thrown?: unknown): Promise<void> {
+    this.#unconfirmed++
+    const hook = (this.#onCompleted ?? this.#onDead) && Promise.withResolvers<void>()
+    if (hook) noteHook(hook.promise)
+    this.#wake?.()
+    try {
+      await acknowledged
+    } catch (error) {
+      if (error !== thrown && !(isLockLost(error) && isLockLost(thrown))) this.#report(error, job)
+    }
+    // A hook counts as unconfirmed, so `stop` waits for it, and slow hooks cannot pile up.
+    if (hook && job?.end) {
+      const stops = this.#stops
+      const running = this.#runHook(job, job.end)
+      // A hook that has called `stop` would wait for itself.
+      if (stops === this.#stops) await running
+    }
+    hook?.resolve()
+    this.#unconfirmed--
+    this.#wake?.()
+    if (this.#isBusy()) return
+    this.#idle?.resolve()
+    this.#idle = null
+  }
+
+  async #runHook(job: Job<T>, { type, error, result }: JobEnd): Promise<void> {
+    const [hook, value] = type === 'accept' ? [this.#onCompleted, result] : [this.#onDead, error]
+    try {
+      if (hook && (type !== 'release' || job.isLastAttempt)) await runInTrace(job, () => hook(job, value))
+    } catch (fault) {
+      this.#report(fault, job)
+    }
+  }
+
+  #abort(reason: unknown): void {
+    this.#abortReason ??= { reason }
+    this.#isStopping = true
+    this.#taking.abort()
+    for (const job of this.#running) job.abort(reason)
+    this.#wake?.()
+  }
+
+  #report(error: unknown, job?: Job<T>): void {
+    reportError(this.onError, error, job)
+  }
+}
+
+/** An error is never swallowed: without a listener, or if the listener throws, it goes to standard error. */
+export function reportError<T>(listener: ErrorListener<T> | undefined, error: unknown, job?: Job<T>): void {
+  const what = job === undefined ? 'queue' : `job ${job.topic}-${job.partition}@${job.offset}, attempt ${job.attempt}`
+  const print = (error: unknown) => console.error(`tidelog ${what}:`, error)
+  try {
+    noteHook(Promise.resolve(runInTrace(job, () => (listener ?? print)(error, job))).catch(print))
+  } catch (fault) {
+    print(fault)
+  }
+}
+
+/** Whether the error is a signal's `reason` or has it among its causes, as when a handler ends because of an abort. */
+function stemsFrom(error: unknown, reason: unknown, depth = causesMax): boolean {
+  return error === reason || (depth > 0 && error != null && stemsFrom((error as Error).cause, reason, depth - 1))
+}
+
+const isLockLost = (error: unknown) => error instanceof TidelogError && error.code === 'LOCK_LOST'
+const isCancelled = ({ abortReason: reason }: { readonly abortReason: unknown }) =>
+  reason instanceof TidelogError && reason.code === 'CANCELLED'
