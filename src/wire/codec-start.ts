@@ -4,6 +4,7 @@
  * The broker therefore rejects the batch while the producer still has it. Problems that these bytes do not reveal are
  * not checked here.
  */
+import { xxHash32 } from '../base/xxhash32.ts'
 import type { Codec } from '../io/compute.ts'
 
 /** The longest prefix that is inspected: an LZ4 frame header with a content size. */
@@ -49,24 +50,6 @@ function whyNotLz4(start: Buffer): string | null {
   const checksum = (xxHash32(start.subarray(4, checksumAt)) >>> 8) & 0xff
   return start[checksumAt] === checksum ? null : 'the checksum of its frame descriptor is wrong'
 }
-
-/** xxHash32 of fewer than 16 bytes, with seed 0. */
-function xxHash32(bytes: Buffer): number {
-  const [prime1, prime2, prime3, prime4, prime5] = [0x9e3779b1, 0x85ebca77, 0xc2b2ae3d, 0x27d4eb2f, 0x165667b1]
-  let hash = (prime5 + bytes.length) | 0
-  let at = 0
-  for (; at + 4 <= bytes.length; at += 4) {
-    hash = Math.imul(rotateLeft(hash + Math.imul(bytes.readInt32LE(at), prime3), 17), prime4)
-  }
-  for (; at < bytes.length; at++) {
-    hash = Math.imul(rotateLeft(hash + Math.imul(bytes[at] as number, prime5), 11), prime1)
-  }
-  hash = Math.imul(hash ^ (hash >>> 15), prime2)
-  hash = Math.imul(hash ^ (hash >>> 13), prime3)
-  return (hash ^ (hash >>> 16)) >>> 0
-}
-
-const rotateLeft = (value: number, by: number) => (value << by) | (value >>> (32 - by))
 
 // Zstandard: RFC 8878.
 

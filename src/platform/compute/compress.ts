@@ -1,46 +1,13 @@
-/**
- * Compresses the records of a batch synchronously, for use in a worker thread. If a codec has several formats, it uses
- * the one that every Kafka client can read.
- */
-import { constants, gzipSync, zstdCompressSync } from 'node:zlib'
-import { unreachable } from '../../base/invariant.ts'
+/** Compresses the records of a batch synchronously with the native codecs, for use in a worker thread. */
 import type { Codec } from '../../io/compute.ts'
+import { compressWith, type Encoders } from '../codecs/compress-with.ts'
 import { nativeCodec } from './native-codecs.ts'
 
-/** Level -1 means the default level for gzip, but a fast level for zstd. Null selects the default for both. */
-export function compress(codec: Codec, level: number | null, bytes: Buffer): Buffer {
-  switch (codec) {
-    case 'none':
-      return bytes
-    case 'gzip':
-      return gzipSync(bytes, { level: level ?? constants.Z_DEFAULT_COMPRESSION })
-    case 'zstd':
-      return zstdCompressSync(bytes, { params: { [constants.ZSTD_c_compressionLevel]: level ?? zstdLevelDefault } })
-    case 'snappy':
-      return snapXerial(bytes)
-    case 'lz4':
-      // The frame's blocks are independent of each other, because Java clients cannot read dependent blocks.
-      return nativeCodec('lz4').compressFrameSync(bytes)
-    default:
-      return unreachable(codec)
-  }
+const encoders: Encoders = {
+  snappyBlock: bytes => nativeCodec('snappy').compressSync(bytes),
+  lz4Frame: bytes => nativeCodec('lz4').compressFrameSync(bytes),
 }
 
-const zstdLevelDefault = 3
-
-/** The header of xerial's snappy framing, which Java clients require: magic, version, oldest compatible version. */
-export const xerialHeader = Buffer.from([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0, 0, 0, 0, 1, 0, 0, 0, 1])
-/** The uncompressed size of one block, as Java's library writes it. */
-const xerialBlockBytes = 32 * 1024
-
-function snapXerial(bytes: Buffer): Buffer {
-  const { compressSync } = nativeCodec('snappy')
-  const chunks: Buffer[] = [xerialHeader]
-  for (let at = 0; at < bytes.length; at += xerialBlockBytes) {
-    const block = compressSync(bytes.subarray(at, at + xerialBlockBytes))
-    const length = Buffer.alloc(4)
-    length.writeInt32BE(block.length)
-    chunks.push(length, block)
-  }
-  return Buffer.concat(chunks)
-}
+/** A null level selects the codec's default. */
+export const compress = (codec: Codec, level: number | null, bytes: Buffer): Buffer =>
+  compressWith(encoders, codec, level, bytes)
