@@ -52,10 +52,13 @@ const folderOrders: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** Files beside the modules: the entry points for programs that embed tidelog. */
-const entryPoints: ReadonlySet<string> = new Set(['src/index.ts', 'src/testing.ts', 'src/queue.ts'])
+const entryPoints: ReadonlySet<string> = new Set(['src/index.ts', 'src/testing.ts', 'src/queue.ts', 'src/kafka.ts'])
 
 /** Modules that run in the simulator: everything they know of the world comes through io/. */
 const pureModules: ReadonlySet<string> = new Set(pure)
+
+/** The Kafka client without its driver for Node. The simulator runs it too. */
+const isClientCore = (path: string) => /^src\/clients\/(?:shared\/|kafka\/(?!node\/))/.test(path)
 
 /**
  * What pure modules may have of Node: things that compute, and nothing that a run could depend on; and what loads a package that may
@@ -183,6 +186,25 @@ describe('the code base', () => {
     assertNone('Each module imports only from those before it:', findings)
   })
 
+  it("lets the Kafka client's core import only base/, io/, wire/ and itself, and no package", () => {
+    const core = shipped.filter(({ path }) => isClientCore(path))
+    const findings = eachImport(core, (source, entry) => {
+      const target = targetOf(source, entry)
+      if (target === null) return isBuiltin(entry.specifier) ? null : `imports ${entry.specifier}`
+      return isClientCore(target) || /^src\/(?:base|io|wire)\//.test(target) ? null : `imports ${target}`
+    })
+    assertNone("The client's core gets everything else from its Host:", findings)
+  })
+
+  it("lets the simulator import no client but the Kafka client's core", () => {
+    const simulator = shipped.filter(({ path }) => moduleOf(path) === 'sim')
+    const findings = eachImport(simulator, (source, entry) => {
+      const target = targetOf(source, entry)
+      return target !== null && moduleOf(target) === 'clients' && !isClientCore(target) ? `imports ${target}` : null
+    })
+    assertNone('The rest of clients/ uses real sockets and timers:', findings)
+  })
+
   it('imports no test code from product code', () => {
     const findings = eachImport(shipped, (source, entry) => {
       const target = targetOf(source, entry)
@@ -276,9 +298,11 @@ describe('the code base', () => {
     assertNone(`Tests take fast-check from ${seeded}, which sets its seed:`, findings)
   })
 
-  it('uses no real clock, timer, randomness or I/O in the simulated modules', () => {
-    const pure = shipped.filter(({ path }) => pureModules.has(moduleOf(path) ?? ''))
-    const modules = eachImport(pure, ({ path }, { specifier }) => {
+  it('uses no real clock, timer, randomness or I/O in the simulated modules and the Kafka client’s core', () => {
+    const pure = shipped.filter(({ path }) => pureModules.has(moduleOf(path) ?? '') || isClientCore(path))
+    const modules = eachImport(pure, ({ path }, { specifier, isTypeOnly }) => {
+      // The client's public options include those of node:tls.
+      if (isTypeOnly && isClientCore(path)) return null
       const mayHash = moduleOf(path) === hashingModule && specifier === 'node:crypto'
       return isBuiltin(specifier) && !pureBuiltins.has(specifier) && !mayHash ? `imports ${specifier}` : null
     })
@@ -289,7 +313,10 @@ describe('the code base', () => {
         ),
       ),
     )
-    assertNone(`${[...pureModules].join(', ')} touch the world through io/ only:`, [...modules, ...globals])
+    assertNone(`${[...pureModules].join(', ')} and the client's core touch the world through io/ only:`, [
+      ...modules,
+      ...globals,
+    ])
   })
 
   it('has no source file over the line limit', () => {
