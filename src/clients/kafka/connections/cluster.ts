@@ -1,0 +1,175 @@
+/** The brokers of one cluster: connections to them, and the requests that any of them can answer. */
+import { BoundedMap } from '../../../base/bounded-map.ts'
+import type { TidelogError } from '../../../base/errors.ts'
+import type { Api } from '../../../wire/api-keys.ts'
+import type { Body } from '../../../wire/messages/schema.ts'
+import { KafkaError } from '../api/errors.ts'
+import { type Address, addressText, type Host } from '../api/host.ts'
+import { closedError } from '../core/failures.ts'
+import type { Settings } from '../core/settings.ts'
+import { brokerError } from './broker-errors.ts'
+import { Connection, type ConnectionDeps, type RequestBody } from './connection.ts'
+import { Login } from './login.ts'
+import { type Request, requests } from './requests.ts'
+
+export interface Broker extends Address {
+  /** Includes the node id, because several brokers may be behind one address. */
+  readonly key: string
+}
+
+export interface Leader {
+  readonly broker: Broker
+  /** -1 if the broker does not say. */
+  readonly epoch: number
+}
+
+export interface TopicMetadata {
+  /** Changes if the topic is created anew, also in another cluster at the same address. */
+  readonly id: string
+  /** One for each partition. */
+  readonly leaders: readonly (Leader | null)[]
+}
+
+export const brokerAt = ({ nodeId, host, port }: Address & { readonly nodeId: number }): Broker => ({
+  key: `${nodeId}@${addressText({ host, port })}`,
+  host,
+  port,
+})
+
+/** The most that metadata is old while it is in use. An added partition is noticed after this time. */
+export const metadataAgeMsMax = 30_000
+/** A broker whose connection failed is not asked for metadata during this time, unless all have failed. */
+const avoidMs = 30_000
+/** Lookups that are repeated this often do not help. Their broker may be cut off from the others. */
+const repeats = { countMax: 6, withinMs: 2000 }
+
+/** A broker serves a connection's requests in order. So each activity that makes it wait has a pool of its own. */
+export class ConnectionPool {
+  readonly #cluster: Cluster
+  readonly #open = new Map<string, Connection>()
+  #isClosed = false
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster
+  }
+
+  /** Throws `CLOSED`. */
+  to(broker: Broker): Connection {
+    if (this.#isClosed) throw closedError()
+    const known = this.#open.get(broker.key)
+    if (known !== undefined && !known.isStale) return known
+    for (const connection of this.#open.values()) if (connection.isStale) connection.close()
+    const connection = new Connection(this.#cluster, broker, error => {
+      this.#open.delete(broker.key)
+      if (error.code !== 'CLOSED') this.#cluster.noteFailure(broker)
+    })
+    this.#open.set(broker.key, connection)
+    return connection
+  }
+
+  /** Abandons the requests in flight. Later ones get new connections. */
+  reset(): void {
+    for (const connection of this.#open.values()) connection.close()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.reset()
+  }
+}
+
+export class Cluster implements ConnectionDeps {
+  readonly host: Host
+  readonly settings: Settings
+  readonly login: Login | null
+  /** For requests that a broker answers at once. */
+  readonly pool = new ConnectionPool(this)
+  hasReached = false
+  readonly #seeds: readonly Broker[]
+  readonly #misconfigured = new Set<Broker>()
+  readonly #failedMs = new BoundedMap<string, number>(1000)
+  #brokers: readonly Broker[] = []
+  #current: Broker
+  #lookupMs = Number.NEGATIVE_INFINITY
+  #repeats = 0
+
+  constructor(host: Host, settings: Settings) {
+    this.host = host
+    this.settings = settings
+    this.login = settings.credentials && new Login(host, settings.credentials, settings.hasTls)
+    this.#seeds = settings.seeds.map(address => brokerAt({ nodeId: -1, ...address }))
+    this.#current = this.#seeds[host.random.bytes(2).readUInt16BE() % this.#seeds.length] as Broker
+  }
+
+  noteFailure(broker: Broker): void {
+    this.#failedMs.set(addressText(broker), this.host.clock.monotonicMs())
+    if (addressText(broker) === addressText(this.#current)) this.moveOn()
+  }
+
+  /** Lets another broker answer from now on. The given addresses stay candidates, because all brokers may be replaced. */
+  moveOn(): void {
+    const all = [...this.#brokers, ...this.#seeds]
+    const next = all.findIndex(({ key }) => key === this.#current.key) + 1
+    const candidates = [...all.slice(next), ...all.slice(0, next)]
+    const sinceMs = this.host.clock.monotonicMs() - avoidMs
+    const isWell = (broker: Broker) => (this.#failedMs.get(addressText(broker)) ?? sinceMs) <= sinceMs
+    this.#current = candidates.find(isWell) ?? (candidates[0] as Broker)
+    this.#repeats = 0
+  }
+
+  /** Call for each lookup of a leader or coordinator. After several in a row, another broker is asked. */
+  noteLookup(): void {
+    const nowMs = this.host.clock.monotonicMs()
+    this.#repeats = nowMs - this.#lookupMs < repeats.withinMs ? this.#repeats + 1 : 0
+    this.#lookupMs = nowMs
+    if (this.#repeats >= repeats.countMax) this.moveOn()
+  }
+
+  /** Makes one attempt at any broker. */
+  async request<A extends Api>(
+    request: Request<A>,
+    body: RequestBody<A>,
+    pool = this.pool,
+  ): Promise<Body<A['response']>> {
+    const broker = this.#current
+    try {
+      const response = await pool.to(broker).request(request, body)
+      this.hasReached = true
+      return response
+    } catch (error) {
+      if (!(error instanceof KafkaError) || error.code !== 'CONFIG' || this.hasReached) throw error
+      // One wrong address among several does not stop the client.
+      if (this.#misconfigured.add(broker).size >= this.#seeds.length) throw error
+      if (broker === this.#current) this.moveOn()
+      throw new KafkaError('UNREACHABLE', error.message, error)
+    }
+  }
+
+  /** Makes one attempt. The result has an entry for each name, whatever the response lacks. */
+  async describe(names: readonly string[], mayCreate = false): Promise<Map<string, TopicMetadata | TidelogError>> {
+    this.noteLookup()
+    const asked = { topics: names.map(name => ({ name })), allowAutoTopicCreation: mayCreate }
+    const { brokers, topics, clusterId } = await this.request(requests.metadata, asked)
+    const byId = new Map(brokers.map(broker => [broker.nodeId, brokerAt(broker)]))
+    if (byId.size > 0) this.#brokers = [...byId.values()]
+    const byName = new Map(topics.map(topic => [topic.name, topic]))
+    const metadataOf = (name: string): TopicMetadata | TidelogError => {
+      const topic = byName.get(name)
+      if (topic === undefined || topic.errorCode !== 0 || topic.partitions.length === 0) {
+        return brokerError(`find the topic ${name}`, topic?.errorCode === 0 ? undefined : topic, { topic: name })
+      }
+      const byIndex = new Map(topic.partitions.map(partition => [partition.partitionIndex, partition]))
+      // A list with a gap has the wrong length, which would send keys to other partitions.
+      if (topic.partitions.some((_, index) => !byIndex.has(index))) {
+        return brokerError(`find a partition of ${name}`, undefined, { topic: name })
+      }
+      const leaders = topic.partitions.map((_, index) => {
+        const { leaderId, leaderEpoch } = byIndex.get(index)!
+        const broker = byId.get(leaderId)
+        return broker === undefined ? null : { broker, epoch: leaderEpoch }
+      })
+      return { id: `${clusterId} ${topic.topicId}`, leaders }
+    }
+    return new Map(names.map(name => [name, metadataOf(name)]))
+  }
+}

@@ -1,0 +1,140 @@
+/** The client's side of SASL: PLAIN (RFC 4616), SCRAM (RFC 5802) and OAUTHBEARER (RFC 7628). */
+import { printable } from '../../../base/printable.ts'
+import type { Api } from '../../../wire/api-keys.ts'
+import { kafkaErrorName, kafkaErrors } from '../../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../../wire/messages/schema.ts'
+import { KafkaError } from '../api/errors.ts'
+import type { HashName, Host } from '../api/host.ts'
+import { messageOf } from '../core/failures.ts'
+import { type Credentials, passwordMechanisms } from '../core/settings.ts'
+import { quoted } from './broker-errors.ts'
+import { type Request, requests } from './requests.ts'
+
+export type Send = <A extends Api>(request: Request<A>, body: Draft<A['request']>) => Promise<Body<A['response']>>
+type Step = (message: string) => Promise<string>
+type Password = Extract<Credentials, { user: string }>
+type Token = Extract<Credentials, { extensions: string[] }>
+
+/** Fewer iterations would make a recorded exchange easy to crack, and more would let a server stall the client. */
+const iterationsMin = 4096
+const iterationsMax = 1_000_000
+
+/** Logs in the connections of one client. */
+export class Login {
+  readonly #host: Host
+  readonly #credentials: Credentials
+  /** The mechanisms that the client may use, the one that it tries first. */
+  #mechanisms: readonly string[]
+  #hasSucceeded = false
+  #derived: { readonly from: string; readonly key: Promise<Buffer> } | null = null
+
+  constructor(host: Host, credentials: Credentials, hasTls: boolean) {
+    this.#host = host
+    this.#credentials = credentials
+    if (credentials.user === undefined) this.#mechanisms = ['OAUTHBEARER']
+    else if (credentials.mechanism !== undefined) this.#mechanisms = [credentials.mechanism]
+    // Without TLS, anyone on the path could ask for PLAIN and read the password.
+    else this.#mechanisms = passwordMechanisms.filter(name => hasTls || name !== 'PLAIN')
+  }
+
+  /** Returns how long the session lasts, or 0 for no limit. `broker` is its address, for errors. */
+  async run(send: Send, broker: string): Promise<number> {
+    const credentials = this.#credentials
+    const mechanism = this.#mechanisms[0] as string
+    const { errorCode, mechanisms: offered } = await send(requests.saslHandshake, { mechanism })
+    if (errorCode !== 0) throw this.#handshakeError(broker, mechanism, errorCode, offered)
+    let lifetimeMs = 0
+    const step: Step = async message => {
+      const response = await send(requests.saslAuthenticate, { authBytes: Buffer.from(message) })
+      if (response.errorCode !== 0) throw this.#refusal(broker, mechanism, offered, response)
+      lifetimeMs = response.sessionLifetimeMs
+      return response.authBytes.toString()
+    }
+    if (credentials.user === undefined) await this.#bearer(step, credentials, broker)
+    else if (mechanism === 'PLAIN') await step(`\0${credentials.user}\0${credentials.password}`)
+    else await this.#scram(step, credentials, mechanism === 'SCRAM-SHA-512' ? 'sha512' : 'sha256', broker)
+    this.#hasSucceeded = true
+    return lifetimeMs
+  }
+
+  #handshakeError(broker: string, mechanism: string, errorCode: number, offered: readonly string[]): KafkaError {
+    const details = { brokerError: kafkaErrorName(errorCode) }
+    if (errorCode !== kafkaErrors.UNSUPPORTED_SASL_MECHANISM) {
+      const message = `The listener at ${broker} has no SASL. Check the port, or leave out user, password and token.`
+      return new KafkaError('CONFIG', message, details)
+    }
+    const problem = `The broker at ${broker} does not offer ${mechanism}, only ${printable(offered.join(', ').slice(0, 200))}.`
+    const common = this.#mechanisms.find(name => name !== mechanism && offered.includes(name))
+    if (common !== undefined) {
+      // The broker closes this connection, and the next one uses the other mechanism.
+      this.#mechanisms = [common, ...this.#mechanisms.filter(name => name !== common)]
+      return new KafkaError('UNREACHABLE', problem, details)
+    }
+    const advice = offered.includes('PLAIN')
+      ? "PLAIN sends the password as it is: set mechanism: 'PLAIN' if the network is safe, or use TLS."
+      : 'Give the mechanism, or the kind of credentials, that it offers.'
+    return new KafkaError('CONFIG', `${problem} ${advice}`, details)
+  }
+
+  #refusal(
+    broker: string,
+    mechanism: string,
+    offered: readonly string[],
+    { errorCode, errorMessage }: { readonly errorCode: number; readonly errorMessage: string | null },
+  ): KafkaError {
+    const { user, token } = this.#credentials
+    const others = passwordMechanisms.filter(name => name !== mechanism && offered.includes(name))
+    const orElse = others.length === 0 ? '' : `, or set mechanism to the one that the user has: ${others.join(' or ')}`
+    const advice = user === undefined ? 'Check the token.' : `Check user and password${orElse}.`
+    // A function whose tokens have worked may have returned one just as it expired.
+    const mayPass = typeof token === 'function' && this.#hasSucceeded
+    const isDenied = errorCode === kafkaErrors.SASL_AUTHENTICATION_FAILED && !mayPass
+    const message = `The broker at ${broker} refused the login with ${mechanism}${quoted(errorMessage)}. ${advice}`
+    return new KafkaError(isDenied ? 'REFUSED' : 'UNREACHABLE', message, { brokerError: kafkaErrorName(errorCode) })
+  }
+
+  async #bearer(step: Step, { token, extensions }: Token, broker: string): Promise<void> {
+    let current: unknown
+    try {
+      current = typeof token === 'function' ? await token() : token
+    } catch (cause) {
+      throw new KafkaError('UNREACHABLE', `The token function failed: ${messageOf(cause)}`, { cause })
+    }
+    if (typeof current !== 'string' || !/^[\x21-\x7e]+$/.test(current.trim())) {
+      throw new KafkaError('CONFIG', 'The token must be a string without spaces, and without "Bearer" before it.')
+    }
+    const challenge = await step(['n,,', `auth=Bearer ${current.trim()}`, ...extensions, '', ''].join('\x01'))
+    if (challenge === '') return
+    // A challenge announces a refusal, which the broker sends once the client has acknowledged it.
+    await step('\x01')
+    throw new KafkaError('REFUSED', `The broker at ${broker} refused the token${quoted(challenge)}.`)
+  }
+
+  /** As in Kafka, the name and the password are used as UTF-8, without normalization. */
+  async #scram(step: Step, { user, password }: Password, hash: HashName, broker: string): Promise<void> {
+    const { hashes, random } = this.#host
+    const impostor = (problem: string) =>
+      new KafkaError('CONFIG', `The server at ${broker} ${problem}, so it may not be the broker. Check the address.`)
+    const nonce = random.bytes(18).toString('hex')
+    const first = `n=${user.replaceAll('=', '=3D').replaceAll(',', '=2C')},r=${nonce}`
+    const challenge = await step(`n,,${first}`)
+    const [, bothNonces = '', salt = '', count] = /^r=([^,]+),s=([^,]+),i=(\d+)(?:,|$)/.exec(challenge) ?? []
+    const iterations = Number(count)
+    if (!bothNonces.startsWith(nonce) || !(iterations >= iterationsMin && iterations <= iterationsMax)) {
+      throw impostor('sent an invalid SCRAM challenge')
+    }
+    const from = `${hash} ${iterations} ${salt}`
+    if (this.#derived?.from !== from) {
+      this.#derived = { from, key: hashes.derive(hash, password, Buffer.from(salt, 'base64'), iterations) }
+    }
+    const salted = await this.#derived.key
+    const last = `c=biws,r=${bothNonces}`
+    const exchange = `${first},${challenge},${last}`
+    const clientKey = hashes.hmac(hash, salted, 'Client Key')
+    const signature = hashes.hmac(hash, hashes.hash(hash, clientKey), exchange)
+    const proof = Buffer.from(clientKey.map((byte, at) => byte ^ (signature[at] as number)))
+    const [verifier] = (await step(`${last},p=${proof.toString('base64')}`)).split(',')
+    const expected = hashes.hmac(hash, hashes.hmac(hash, salted, 'Server Key'), exchange)
+    if (verifier !== `v=${expected.toString('base64')}`) throw impostor('did not prove that it knows the password')
+  }
+}

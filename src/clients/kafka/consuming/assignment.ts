@@ -1,0 +1,153 @@
+/** The partitions of one generation: fetched, handled and committed until the member gives them up. */
+import type { Timer } from '../../../io/clock.ts'
+import { KafkaError } from '../api/errors.ts'
+import type { PartitionStatus, Position } from '../api/types.ts'
+import { isPassing, retrying } from '../core/failures.ts'
+import type { TopicFormat } from '../core/topic-format.ts'
+import { unlessAborted } from '../core/waits.ts'
+import type { Generation } from '../groups/generation.ts'
+import { Cursor, type EpochOffset } from '../reading/cursor.ts'
+import type { Fetcher } from '../reading/fetcher.ts'
+import { Dispatcher, type DispatcherDeps } from './dispatcher.ts'
+import { PartitionWork } from './partition-work.ts'
+
+export interface AssignmentDeps extends Omit<DispatcherDeps, 'onIdle' | 'onProgress'> {
+  readonly fetcher: Fetcher
+  readonly formats: ReadonlyMap<string, TopicFormat>
+}
+
+const commitIntervalMs = 1000
+/** The wait before an unreadable batch is fetched again. Another replica may serve it then. */
+const unreadableMs = 5000
+
+export class Assignment {
+  readonly dispatcher: Dispatcher
+  readonly #deps: AssignmentDeps
+  readonly #generation: Generation
+  readonly #works = new Map<Cursor, PartitionWork>()
+  #commitTimer: Timer | null = null
+  #committing: Promise<void> | null = null
+
+  /** `offsets` has the committed offset of each of the generation's partitions. */
+  constructor(deps: AssignmentDeps, generation: Generation, offsets: readonly (EpochOffset | null)[]) {
+    const { reporter, fetcher, formats, settings } = deps
+    this.#deps = deps
+    this.#generation = generation
+    generation.partitions.forEach(({ topic, partition }, at) => {
+      const cursor = new Cursor(reporter, topic, partition, offsets[at] ?? 'earliest')
+      this.#works.set(
+        cursor,
+        new PartitionWork(cursor, formats.get(topic) as TopicFormat, settings, () => fetcher.take(cursor)),
+      )
+    })
+    const events = { onIdle: (work: PartitionWork) => this.#onIdle(work), onProgress: () => this.#commitSoon() }
+    this.dispatcher = new Dispatcher({ ...deps, ...events }, [...this.#works.values()])
+  }
+
+  get status(): PartitionStatus[] {
+    return Array.from(this.#works, ([{ topic, partition, endOffset, fetchedAtMs }, { position, committed }]) => {
+      const offset = position?.offset ?? null
+      const lag = offset === null || endOffset === null ? null : Math.max(endOffset - offset, 0)
+      return { topic, partition, offset, committed, lag, fetchedAtMs }
+    })
+  }
+
+  start(): void {
+    for (const cursor of this.#works.keys()) this.#deps.fetcher.add(cursor)
+    this.dispatcher.start()
+  }
+
+  onChange(cursor: Cursor): void {
+    const work = this.#works.get(cursor)
+    if (work === undefined) return
+    this.dispatcher.offer(work)
+    this.#commitSoon()
+  }
+
+  /** Returns whether a partition matches. */
+  seek(to: Position, topic: string | undefined, partition: number | undefined): boolean {
+    const isWanted = (cursor: Cursor) =>
+      (topic ?? cursor.topic) === cursor.topic && (partition ?? cursor.partition) === cursor.partition
+    const works = [...this.#works.values()].filter(({ cursor }) => isWanted(cursor))
+    for (const work of works) this.#move(work, to)
+    return works.length > 0
+  }
+
+  /** Commits the positions after the last handler has ended. Retries until the signal aborts. */
+  async commitLast(signal: AbortSignal): Promise<void> {
+    this.close()
+    await unlessAborted(this.#committing, signal)
+    await retrying(this.#deps.reporter, signal, () =>
+      // The offsets of a deleted topic are not worth a wait.
+      this.#commit().catch(error => (error.code === 'NOT_FOUND' ? undefined : Promise.reject(error))),
+    )
+  }
+
+  get hasUncommitted(): boolean {
+    return this.#commits().length > 0
+  }
+
+  close(): void {
+    this.#commitTimer?.cancel()
+    this.#commitTimer = { cancel() {} }
+  }
+
+  #move(work: PartitionWork, to: Position | EpochOffset): void {
+    work.seek(to)
+    work.cursor.activeMs = this.#deps.reporter.host.clock.monotonicMs()
+    this.#deps.fetcher.wake()
+    this.#commitSoon()
+  }
+
+  /** A cursor's problem waits for the tasks before it, because the position may go back. */
+  #onIdle(work: PartitionWork): void {
+    const { cursor } = work
+    const { reporter } = this.#deps
+    if (cursor.problem === null || !work.isDrained) return
+    const { error, resumeAt } = cursor.problem
+    this.#move(work, resumeAt ?? cursor.taken)
+    if (resumeAt === null) {
+      cursor.failures.retryAtMs = reporter.host.clock.monotonicMs() + unreadableMs
+      reporter.reportSparingly(error)
+      return
+    }
+    const where = resumeAt === 'earliest' ? 'the earliest record' : `offset ${resumeAt.offset}`
+    reporter.report(new KafkaError(error.code, `${error.message} The consumer goes on from ${where}.`, error))
+  }
+
+  #commitSoon(): void {
+    this.#commitTimer ??= this.#deps.reporter.host.clock.setTimer(commitIntervalMs, () => void this.#commitRegularly())
+  }
+
+  async #commitRegularly(): Promise<void> {
+    const timer = this.#commitTimer
+    if (this.#generation.over.aborted) return
+    this.#committing = this.#commit().catch(error => {
+      if (this.#generation.ending.aborted) return
+      if (isPassing(error)) this.#deps.reporter.reportSparingly(error)
+      else this.#generation.fail(error)
+    })
+    await this.#committing
+    if (this.#commitTimer !== timer) return
+    this.#commitTimer = null
+    if (this.hasUncommitted) this.#commitSoon()
+  }
+
+  #commits() {
+    return [...this.#works].flatMap(([{ topic, partition }, work]) => {
+      const { position, committed, isCommitUnknown } = work
+      if (position === null || (position.offset === committed && !isCommitUnknown)) return []
+      return { topic, partition, offset: position.offset, epoch: position.epoch, work }
+    })
+  }
+
+  async #commit(): Promise<void> {
+    const commits = this.#commits()
+    if (commits.length === 0) return
+    for (const { work } of commits) work.isCommitUnknown = true
+    await this.#generation.commit(commits, ({ work, offset }) => {
+      work.committed = offset
+      work.isCommitUnknown = false
+    })
+  }
+}

@@ -1,0 +1,229 @@
+/**
+ * A consumer's life in its group. For each generation:
+ *
+ *     join ──► committed offsets ──► onAssigned ──► handle and commit ──► let handlers end ──► commit ──► onRevoked
+ */
+import { backoffMs } from '../../../base/backoff.ts'
+import { TidelogError } from '../../../base/errors.ts'
+import { onAbort } from '../../../base/on-abort.ts'
+import type { Clock, Timer } from '../../../io/clock.ts'
+import { checkOptions, durationMs, usageError } from '../../shared/arguments.ts'
+import { KafkaError } from '../api/errors.ts'
+import type { Consumer, ConsumerStatus } from '../api/types.ts'
+import type { Cluster } from '../connections/cluster.ts'
+import { checkedPosition } from '../core/arguments.ts'
+import { isPassing, messageOf, type Reporter, retrying } from '../core/failures.ts'
+import { pause, unlessAborted, within } from '../core/waits.ts'
+import { ClassicMember } from '../groups/classic-member.ts'
+import { Coordinator } from '../groups/coordinator.ts'
+import type { Generation } from '../groups/generation.ts'
+import { commitEndsIfNew } from '../groups/latest-start.ts'
+import { Fetcher } from '../reading/fetcher.ts'
+import { Assignment, type AssignmentDeps } from './assignment.ts'
+
+export interface ConsumerDeps extends Omit<AssignmentDeps, 'fetcher' | 'isPaused'> {
+  readonly cluster: Cluster
+}
+
+/** How long the member keeps trying its last commit, and to leave the group. */
+const lastCommitMs = 8000
+const leaveMs = 2000
+const forEver = Number.POSITIVE_INFINITY
+
+export class GroupConsumer implements Consumer {
+  readonly done: Promise<void>
+  /** As `done`, but never rejects. */
+  readonly ended: Promise<void>
+  readonly #deps: ConsumerDeps
+  readonly #clock: Clock
+  readonly #reporter: Reporter
+  readonly #coordinator: Coordinator
+  readonly #member: ClassicMember
+  readonly #fetcher: Fetcher
+  /** The three moments of a stop: it begins, the handlers' time is over, and all time is over. */
+  readonly #stopping = new AbortController()
+  readonly #graceOver = new AbortController()
+  readonly #cutOff = new AbortController()
+  readonly #stopTimers: Timer[] = []
+  #assignment: Assignment | null = null
+  #failure: { readonly error: unknown } | null = null
+  #isPaused = false
+  #isStopped = false
+
+  constructor(deps: ConsumerDeps) {
+    const { cluster, reporter, settings, formats } = deps
+    const { group, sessionTimeoutMs, graceMs, isolation, signal } = settings
+    this.#deps = deps
+    this.#clock = cluster.host.clock
+    this.#reporter = reporter
+    this.#coordinator = new Coordinator(
+      cluster,
+      group,
+      Math.min(cluster.settings.requestTimeoutMs, sessionTimeoutMs / 2),
+    )
+    this.#member = new ClassicMember({
+      ...settings,
+      ...{ cluster, reporter, coordinator: this.#coordinator, topics: [...formats.keys()] },
+      // The handlers and `onRevoked` each get the grace time. A heartbeat may bring the news late.
+      rebalanceTimeoutMs: 2 * graceMs + lastCommitMs + sessionTimeoutMs,
+      onFatal: error => this.#fail(error),
+    })
+    this.#fetcher = new Fetcher(cluster, reporter, isolation, {
+      onChange: cursor => this.#assignment?.onChange(cursor),
+      onError: error => isPassing(error) || this.#fail(error),
+    })
+    const release = cluster.host.keepAlive()
+    const unsubscribe = signal && onAbort(signal, () => void this.stop())
+    if (signal?.aborted) this.#stopping.abort()
+    const running = this.#run().finally(() => {
+      unsubscribe?.()
+      release()
+    })
+    this.ended = running.catch(() => {})
+    // Without an `onError`, a consumer that has died must not leave a program that looks healthy.
+    this.done = reporter.listener === undefined ? running.then() : running
+  }
+
+  get status(): ConsumerStatus {
+    const active = this.#assignment === null ? 'joining' : 'consuming'
+    const state = this.#isStopped ? 'stopped' : this.#stopping.signal.aborted ? 'stopping' : active
+    return { state, partitions: this.#assignment?.status ?? [] }
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
+  pause(): void {
+    this.#isPaused = true
+  }
+
+  resume(): void {
+    this.#isPaused = false
+    this.#assignment?.dispatcher.dispatch()
+  }
+
+  seek(options: Parameters<Consumer['seek']>[0]): void {
+    checkOptions(options, ['to', 'topic', 'partition'], 'seek()')
+    if (this.#assignment?.seek(checkedPosition('to', options.to), options.topic, options.partition)) return
+    throw usageError(
+      'The consumer has no such partition now. Call seek() in onAssigned, for the partitions that it gets.',
+    )
+  }
+
+  stop(options: { readonly timeoutMs?: number } = {}): Promise<void> {
+    checkOptions(options, ['timeoutMs'], 'stop()')
+    const { graceMs } = this.#deps.settings
+    const timeoutMs = durationMs('timeoutMs', options.timeoutMs ?? graceMs + lastCommitMs + leaveMs)
+    if (this.#isStopped || (this.#stopping.signal.aborted && options.timeoutMs === undefined)) return this.ended
+    const expiry = new TidelogError('TIMED_OUT', `The consumer had ${timeoutMs} ms to stop.`)
+    // The last commit needs a part of the time.
+    const handlersMs = timeoutMs - Math.min(timeoutMs / 3, lastCommitMs + leaveMs)
+    this.#stopTimers.push(
+      this.#clock.setTimer(handlersMs, () => this.#graceOver.abort(expiry)),
+      this.#clock.setTimer(timeoutMs, () => this.#cutOff.abort(expiry)),
+    )
+    this.#stopping.abort()
+    return this.ended
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+
+  #fail(error: unknown): void {
+    if (this.#failure !== null) return
+    this.#failure = { error }
+    this.#fetcher.close()
+    void this.stop()
+  }
+
+  async #run(): Promise<void> {
+    const { cluster, settings, formats } = this.#deps
+    const stopping = this.#stopping.signal
+    try {
+      const deps = { cluster, coordinator: this.#coordinator, reporter: this.#reporter }
+      const commitEnds = () => commitEndsIfNew(deps, [...formats.keys()], settings.isolation)
+      if (settings.from === 'latest') await retrying(this.#reporter, stopping, commitEnds)
+      while (!stopping.aborted) await this.#serve(await this.#member.join(stopping))
+    } catch (error) {
+      if (!stopping.aborted) this.#fail(error)
+      // The coordinator may hold back its response to a join for a long time.
+      this.#coordinator.interrupt()
+    }
+    this.#fetcher.close()
+    // If this fails, the group waits for the session to end.
+    await within(this.#clock, leaveMs, [this.#cutOff.signal], signal => this.#member.leave(signal)).catch(() => {})
+    this.#coordinator.close()
+    this.#isStopped = true
+    for (const timer of this.#stopTimers) timer.cancel()
+    if (this.#failure === null) return
+    if (this.#reporter.listener !== undefined) this.#reporter.report(this.#failure.error)
+    throw this.#failure.error
+  }
+
+  async #serve(generation: Generation): Promise<void> {
+    await within(this.#clock, forEver, [generation.ending, this.#stopping.signal], async ending => {
+      try {
+        await this.#begin(generation, ending)
+        await pause(this.#clock, forEver, ending)
+      } catch (error) {
+        if (!ending.aborted) this.#fail(error)
+      }
+    })
+    if (this.#assignment !== null) await this.#giveUp(this.#assignment, generation)
+    generation.close()
+  }
+
+  async #begin(generation: Generation, ending: AbortSignal): Promise<void> {
+    const { partitions } = generation
+    const fetchOffsets = async () => (partitions.length === 0 ? [] : this.#coordinator.committed(partitions))
+    const offsets = await retrying(this.#reporter, ending, fetchOffsets)
+    const deps = { ...this.#deps, fetcher: this.#fetcher, isPaused: () => this.#isPaused }
+    const assignment = new Assignment(deps, generation, offsets)
+    this.#assignment = assignment
+    // The hook may load the positions from elsewhere, so no record is handled until it has succeeded.
+    for (let failures = 0; !(await this.#runHook('onAssigned', generation)); failures++) {
+      await pause(this.#clock, backoffMs(failures, 100, 30_000), ending)
+      ending.throwIfAborted()
+    }
+    if (!ending.aborted) assignment.start()
+  }
+
+  async #giveUp(assignment: Assignment, generation: Generation): Promise<void> {
+    const { graceMs, group } = this.#deps.settings
+    const { lost } = generation
+    this.#fetcher.clear()
+    await within(this.#clock, graceMs, [lost, this.#graceOver.signal], limit => assignment.dispatcher.drain(limit))
+    try {
+      if (!lost.aborted)
+        await within(this.#clock, lastCommitMs, [lost, this.#cutOff.signal], signal => assignment.commitLast(signal))
+    } catch (cause) {
+      const message = `The last commit in the group ${group} failed, so some records may be handled again. ${messageOf(cause)}`
+      if (!lost.aborted && assignment.hasUncommitted)
+        this.#reporter.report(new KafkaError('UNREACHABLE', message, { cause }))
+    }
+    assignment.close()
+    this.#assignment = null
+    await this.#runHook('onRevoked', generation)
+  }
+
+  /** Returns whether the hook succeeded. Once the partitions are to be given up, it has the grace time to end. */
+  async #runHook(name: 'onAssigned' | 'onRevoked', generation: Generation): Promise<boolean> {
+    const { onAssigned, onRevoked, graceMs } = this.#deps.settings
+    const { partitions, lost, ending } = generation
+    if (partitions.length === 0 || this.#deps.settings[name] === undefined) return true
+    const call = async () =>
+      name === 'onAssigned' ? onAssigned?.(partitions, this) : onRevoked?.(partitions, { isLost: lost.aborted })
+    try {
+      const running = call()
+      const signals = [ending, this.#stopping.signal]
+      await within(this.#clock, forEver, signals, signal => unlessAborted(running, signal)).catch(() => {})
+      await within(this.#clock, graceMs, [this.#cutOff.signal], signal => unlessAborted(running, signal))
+      return true
+    } catch (cause) {
+      this.#reporter.report(new KafkaError('JOB_FAILED', `${name} failed: ${messageOf(cause)}`, { cause }))
+      return false
+    }
+  }
+}

@@ -1,0 +1,240 @@
+/** Runs the tasks of one assignment within the limit on concurrency, and decides what becomes of those that fail. */
+import { backoffMs } from '../../../base/backoff.ts'
+import { TidelogError } from '../../../base/errors.ts'
+import type { KafkaRecord } from '../../../wire/records.ts'
+import { errorText } from '../../shared/error-text.ts'
+import { KafkaError } from '../api/errors.ts'
+import type { RecordPlace } from '../api/types.ts'
+import { messageOf, placeText, type Reporter } from '../core/failures.ts'
+import type { EncodedRecord } from '../core/topic-format.ts'
+import { coalesced, isThenable, pause, sliceMs } from '../core/waits.ts'
+import { type AnyHandler, RunningAttempt } from './attempt.ts'
+import type { ConsumeSettings } from './options.ts'
+import type { PartitionWork, Task } from './partition-work.ts'
+
+export interface DispatcherDeps {
+  readonly reporter: Reporter
+  readonly settings: ConsumeSettings
+  readonly handler: AnyHandler
+  readonly isPaused: () => boolean
+  /** Resolves when the broker has confirmed the record. */
+  readonly produce: (topic: string, record: EncodedRecord, signal: AbortSignal) => Promise<unknown>
+  /** The partition has no task to run. */
+  readonly onIdle: (work: PartitionWork) => void
+  /** A position may have moved. */
+  readonly onProgress: () => void
+}
+
+const backoffLimitsMs = { first: 100, max: 30_000 }
+/** The names that Kafka gives to the headers of a share group's dead letters. */
+const letterPrefix = '__dlq.errors.'
+
+export class Dispatcher {
+  readonly #deps: DispatcherDeps
+  readonly #works: readonly PartitionWork[]
+  /** The partitions that may have a task to run, in turn. */
+  readonly #line: PartitionWork[] = []
+  readonly #handling = new Set<RunningAttempt>()
+  /** The attempts to write a dead letter. They take no slot from the handlers. */
+  readonly #writing = new Set<RunningAttempt>()
+  readonly #continueSoon: () => void
+  readonly #drained = new AbortController()
+  #state: 'waiting' | 'running' | 'draining' | 'closed' = 'waiting'
+  #isDispatching = false
+  #sliceEndMs = 0
+
+  constructor(deps: DispatcherDeps, works: readonly PartitionWork[]) {
+    const { host } = deps.reporter
+    this.#deps = deps
+    this.#works = works
+    this.#continueSoon = coalesced(host, () => {
+      this.#sliceEndMs = host.clock.monotonicMs() + sliceMs
+      this.dispatch()
+    })
+  }
+
+  start(): void {
+    this.#state = 'running'
+    this.dispatch()
+  }
+
+  /** Call when a partition may have a task to run. */
+  offer(work: PartitionWork): void {
+    this.#list(work)
+    this.dispatch()
+  }
+
+  /** Lets the running handlers end, and those in the gaps between them. When the signal aborts, so do they. */
+  async drain(limit: AbortSignal): Promise<void> {
+    this.#state = 'draining'
+    for (const work of this.#works) {
+      work.cancelBackoffs()
+      this.#list(work)
+    }
+    if (!limit.aborted) this.dispatch()
+    const { clock } = this.#deps.reporter.host
+    await Promise.race([
+      pause(clock, Number.POSITIVE_INFINITY, limit),
+      pause(clock, Number.POSITIVE_INFINITY, this.#drained.signal),
+    ])
+    this.#state = 'closed'
+    const isLost = limit.reason?.code === 'LOCK_LOST'
+    const message = 'The consumer gives up the partition, and the time for running handlers is over.'
+    for (const attempt of [...this.#handling, ...this.#writing]) {
+      this.#end(attempt)
+      attempt.abort(isLost ? limit.reason : new TidelogError('CANCELLED', message))
+    }
+  }
+
+  dispatch(): void {
+    if (this.#isDispatching || this.#state === 'waiting' || this.#state === 'closed') return
+    const { reporter, settings, isPaused, onIdle } = this.#deps
+    this.#isDispatching = true
+    while (this.#line.length > 0 && this.#handling.size < settings.concurrency && !isPaused()) {
+      // Handlers that never wait for I/O would keep the heartbeats from running.
+      if (reporter.host.clock.monotonicMs() > this.#sliceEndMs) {
+        this.#isDispatching = false
+        this.#continueSoon()
+        return
+      }
+      const work = this.#line.shift() as PartitionWork
+      work.isListed = false
+      const task = this.#state === 'running' ? work.next() : work.nextInGap()
+      if (task !== null) this.#start(work, task)
+      else onIdle(work)
+    }
+    this.#isDispatching = false
+    if (this.#state === 'draining' && this.#handling.size + this.#writing.size === 0) this.#drained.abort()
+  }
+
+  #list(work: PartitionWork): void {
+    if (!work.isListed) this.#line.push(work)
+    work.isListed = true
+  }
+
+  #start(work: PartitionWork, task: Task): void {
+    const { reporter, settings, handler } = this.#deps
+    const attempt = new RunningAttempt(work, task)
+    this.#list(work)
+    work.running++
+    if (task.dead !== null) {
+      this.#writeDeadLetter(attempt, task.dead.error)
+      return
+    }
+    this.#handling.add(attempt)
+    task.attempts++
+    if (settings.timeoutMs !== null) {
+      attempt.timer = reporter.host.clock.setTimer(settings.timeoutMs, () => {
+        const place = placeOf(attempt)
+        const message = `The handler for ${placeText(place)} did not end within ${settings.timeoutMs} ms.`
+        const error = new KafkaError('TIMED_OUT', message, place)
+        attempt.abort(error)
+        this.#onFailure(attempt, error)
+      })
+    }
+    try {
+      const result = attempt.run(handler, settings)
+      if (!isThenable(result)) this.#onSuccess(attempt)
+      else
+        result.then(
+          () => this.#onSuccess(attempt),
+          error => this.#onFailure(attempt, error),
+        )
+    } catch (error) {
+      this.#onFailure(attempt, error)
+    }
+  }
+
+  /** Frees the attempt's slot. Returns whether its outcome counts. */
+  #end(attempt: RunningAttempt): boolean {
+    if (attempt.isOver) return false
+    attempt.isOver = true
+    attempt.timer?.cancel()
+    attempt.work.running--
+    if (!this.#handling.delete(attempt)) this.#writing.delete(attempt)
+    this.#list(attempt.work)
+    return !attempt.task.isDone
+  }
+
+  #onSuccess(attempt: RunningAttempt): void {
+    if (this.#end(attempt)) this.#finish(attempt)
+    this.dispatch()
+  }
+
+  #finish({ work, task }: RunningAttempt): void {
+    work.finish(task)
+    this.#deps.onProgress()
+  }
+
+  #onFailure(attempt: RunningAttempt, error: unknown): void {
+    const { work, task } = attempt
+    const { reporter, settings } = this.#deps
+    if (this.#end(attempt)) {
+      const isInvalid = !attempt.isDecoded && (error as KafkaError).code === 'INVALID_RECORD'
+      const isFinal = isInvalid || task.attempts >= settings.attempts
+      if (!isFinal || (settings.deadLetters === null && !settings.skipFailed)) this.#retryLater(attempt, error)
+      else if (task.records.length > 1) work.isolate(task)
+      else if (settings.skipFailed) this.#finish(attempt)
+      else {
+        task.dead = { error }
+        work.retry(task)
+      }
+      reporter.report(error, placeOf(attempt))
+    }
+    this.dispatch()
+  }
+
+  #retryLater(attempt: RunningAttempt, error: unknown): void {
+    const { work, task } = attempt
+    const { reporter, settings } = this.#deps
+    let waitMs = backoffMs(task.attempts - 1, backoffLimitsMs.first, backoffLimitsMs.max)
+    try {
+      const chosen = settings.backoff?.({ ...placeOf(attempt), attempt: task.attempts }, error)
+      if (Number.isFinite(chosen)) waitMs = Math.max(chosen as number, 0)
+    } catch (thrown) {
+      reporter.report(thrown)
+    }
+    if (!task.isDone) this.#backOff(work, task, waitMs)
+  }
+
+  #backOff(work: PartitionWork, task: Task, waitMs: number): void {
+    task.backoff = this.#deps.reporter.host.clock.setTimer(waitMs, () => {
+      work.retry(task)
+      this.offer(work)
+    })
+    if (this.#state !== 'running') task.backoff.cancel()
+  }
+
+  /** The record counts as handled only when the broker has confirmed its dead letter. Until then it is retried. */
+  #writeDeadLetter(attempt: RunningAttempt, cause: unknown): void {
+    const { reporter, settings, produce } = this.#deps
+    const { work, task } = attempt
+    const place = placeOf(attempt)
+    const { key, value, headers } = task.records[0] as KafkaRecord
+    const facts = { ...place, group: settings.group, 'delivery.count': task.attempts, message: errorText(cause) }
+    const letter: EncodedRecord = {
+      key,
+      value,
+      headers: [
+        ...headers.map(header => [header.key, header.value] as const),
+        ...Object.entries(facts).map(([name, fact]) => [letterPrefix + name, String(fact)] as const),
+      ],
+      timestampMs: Math.floor(reporter.host.clock.nowMs()),
+      partition: undefined,
+    }
+    const onFailure = (error: TidelogError) => {
+      if (this.#end(attempt)) {
+        this.#backOff(work, task, backoffMs(task.letterFailures++, 10 * backoffLimitsMs.first, backoffLimitsMs.max))
+        const message = `The record at ${placeText(place)} waits for its dead letter. ${messageOf(error)}`
+        reporter.report(new KafkaError(error.code, message, { ...place, cause: error }), place)
+      }
+      this.dispatch()
+    }
+    this.#writing.add(attempt)
+    produce(settings.deadLetters as string, letter, attempt.signal).then(() => this.#onSuccess(attempt), onFailure)
+  }
+}
+
+function placeOf({ work: { cursor }, task }: RunningAttempt): RecordPlace {
+  return { topic: cursor.topic, partition: cursor.partition, offset: task.offset }
+}

@@ -1,0 +1,60 @@
+/** Checks the options of `consume` and `consumeBatches`, and fills in the defaults. */
+import { checkOptions, durationMs, flag, nameOf, oneOf, usageError, wholeNumber } from '../../shared/arguments.ts'
+import type { ConsumeBatchesOptions, ConsumeOptions } from '../api/types.ts'
+import { checkFunctions, checkSignal, topicName } from '../core/arguments.ts'
+
+export type ConsumeSettings = ReturnType<typeof consumeSettingsOf>
+
+const functions = ['backoff', 'onAssigned', 'onRevoked', 'onError'] as const
+const names = [
+  ...['group', 'from', 'concurrency', 'attempts', 'deadLetters', 'skipFailed', 'timeoutMs', 'graceMs', 'isolation'],
+  ...['instanceId', 'sessionTimeoutMs', 'assignor', 'signal', ...functions],
+]
+const dayMs = 86_400_000
+
+export function consumeSettingsOf(
+  topics: readonly string[],
+  options: ConsumeOptions & ConsumeBatchesOptions,
+  inBatches: boolean,
+) {
+  const call = inBatches ? 'consumeBatches()' : 'consume()'
+  if (options === undefined) throw usageError(`${call} needs a group, as in { group: 'billing' }.`)
+  checkOptions(options, [...names, inBatches ? 'size' : 'order'], call)
+  checkFunctions(options, functions)
+  const { attempts, deadLetters: letters, timeoutMs, instanceId, backoff, onAssigned, onRevoked, onError } = options
+  const concurrency = wholeNumber('concurrency', options.concurrency ?? 1, 1, 10_000)
+  const deadLetters = letters === undefined ? null : topicName(typeof letters === 'string' ? letters : letters?.name)
+  const skipFailed = flag('skipFailed', options.skipFailed)
+  if (attempts !== undefined && deadLetters === null && !skipFailed) {
+    throw usageError('attempts needs deadLetters, a topic for the records that fail, or skipFailed: true to drop them.')
+  }
+  if (deadLetters !== null && skipFailed) throw usageError('Give either deadLetters or skipFailed.')
+  if (deadLetters !== null && topics.includes(deadLetters)) {
+    throw usageError(`deadLetters cannot be ${deadLetters}, because the consumer would read its own dead letters.`)
+  }
+  const order = inBatches || concurrency === 1 ? 'partition' : 'key'
+  return {
+    group: shortName('group', options.group),
+    from: oneOf('from', options.from ?? 'earliest', ['earliest', 'latest']),
+    concurrency,
+    order: oneOf('order', options.order ?? order, ['partition', 'key']),
+    /** Null for a handler of single records. */
+    size: inBatches ? wholeNumber('size', options.size ?? 500, 1, 100_000) : null,
+    attempts: attempts === undefined ? Number.POSITIVE_INFINITY : wholeNumber('attempts', attempts, 1),
+    deadLetters,
+    skipFailed,
+    timeoutMs: timeoutMs === undefined ? null : durationMs('timeoutMs', timeoutMs, 1),
+    graceMs: wholeNumber('graceMs', options.graceMs ?? 20_000, 0, dayMs),
+    isolation: oneOf('isolation', options.isolation ?? 'committed', ['committed', 'uncommitted']),
+    instanceId: instanceId === undefined ? null : shortName('static member', instanceId),
+    sessionTimeoutMs: wholeNumber('sessionTimeoutMs', options.sessionTimeoutMs ?? 30_000, 100, dayMs),
+    assignor: oneOf('assignor', options.assignor ?? 'range', ['range', 'roundrobin']),
+    signal: checkSignal(options.signal),
+    ...{ backoff, onAssigned, onRevoked, onError },
+  }
+}
+
+function shortName(what: string, name: unknown): string {
+  if (nameOf(what, name).length <= 1000) return name as string
+  throw usageError(`The name of a ${what} has at most 1,000 characters.`)
+}

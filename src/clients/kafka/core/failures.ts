@@ -1,0 +1,122 @@
+/** Which errors the client retries, how long it waits in between, and when it tells the program. */
+import { backoffMs } from '../../../base/backoff.ts'
+import { BoundedMap } from '../../../base/bounded-map.ts'
+import { asError, type ErrorCode, TidelogError } from '../../../base/errors.ts'
+import { type ErrorDetails, KafkaError } from '../api/errors.ts'
+import type { Host } from '../api/host.ts'
+import type { ErrorListener, RecordPlace } from '../api/types.ts'
+import { pause, unlessAborted } from './waits.ts'
+
+const passingCodes: ReadonlySet<ErrorCode> = new Set(['UNREACHABLE', 'NOT_FOUND', 'TIMED_OUT', 'OVERLOADED', 'CORRUPT'])
+/** A leader's move or a reconnect that ends sooner than this is not worth a report. */
+const quietMs = 1000
+const repeatMs = 30_000
+
+export const isPassing = (error: unknown): error is TidelogError =>
+  error instanceof TidelogError && passingCodes.has(error.code)
+
+/** Gives errors to an `onError`, or else to the host. */
+export class Reporter {
+  readonly host: Host
+  readonly listener: ErrorListener | undefined
+  readonly #reportedMs = new BoundedMap<string, number>(100)
+
+  constructor(host: Host, listener: ErrorListener | undefined) {
+    this.host = host
+    this.listener = listener
+  }
+
+  report(error: unknown, record?: RecordPlace): void {
+    const { host, listener } = this
+    if (listener !== undefined) {
+      // A listener that throws or rejects must not stop the client.
+      new Promise(resolve => resolve(listener(error, record))).catch(thrown => host.warn(thrown))
+    } else if (record === undefined || error instanceof KafkaError) host.warn(error)
+    else {
+      const message = `The handler failed for ${placeText(record)}: ${messageOf(error)}`
+      host.warn(new KafkaError('JOB_FAILED', message, { ...record, cause: error }))
+    }
+  }
+
+  /** For an error that many partitions or retries meet. */
+  reportSparingly(error: Error): void {
+    const nowMs = this.host.clock.monotonicMs()
+    if (nowMs - (this.#reportedMs.get(error.message) ?? Number.NEGATIVE_INFINITY) < repeatMs) return
+    this.#reportedMs.set(error.message, nowMs)
+    this.report(error)
+  }
+}
+
+export const placeText = ({ topic, partition, offset }: RecordPlace): string =>
+  `offset ${offset} of ${topic}-${partition}`
+
+export function messageOf(error: unknown): string {
+  try {
+    return asError(error).message
+  } catch {
+    return 'The error cannot be shown as text.'
+  }
+}
+
+/** The failures in a row of one activity. */
+export class Failures {
+  readonly #reporter: Reporter
+  last: TidelogError | null = null
+  /** The activity waits until then. */
+  retryAtMs = 0
+  #count = 0
+  #sinceMs = 0
+
+  constructor(reporter: Reporter) {
+    this.#reporter = reporter
+  }
+
+  get lastedMs(): number {
+    return this.#count === 0 ? 0 : this.#reporter.host.clock.monotonicMs() - this.#sinceMs
+  }
+
+  /** `beganMs` is when the failed attempt began, so that one long timeout is reported too. */
+  note(error: TidelogError, beganMs?: number): void {
+    const { clock, random } = this.#reporter.host
+    const nowMs = clock.monotonicMs()
+    if (this.#count === 0) this.#sinceMs = beganMs ?? nowMs
+    const jitter = 0.75 + random.bytes(1).readUInt8() / 512
+    this.retryAtMs = nowMs + backoffMs(this.#count++, 20, 1000) * jitter
+    this.last = error
+    if (this.lastedMs >= quietMs) this.#reporter.reportSparingly(error)
+  }
+
+  reset(): void {
+    this.#count = 0
+    this.last = null
+    this.retryAtMs = 0
+  }
+}
+
+/** Repeats `attempt` after passing errors. When the signal aborts, it rejects with the signal's reason. */
+export async function retrying<T>(reporter: Reporter, signal: AbortSignal, attempt: () => Promise<T>): Promise<T> {
+  const { clock } = reporter.host
+  const failures = new Failures(reporter)
+  while (!signal.aborted) {
+    const beganMs = clock.monotonicMs()
+    try {
+      return await unlessAborted(attempt(), signal)
+    } catch (error) {
+      if (signal.aborted) break
+      if (!isPassing(error)) throw error
+      failures.note(error, beganMs)
+    }
+    await pause(clock, failures.retryAtMs - clock.monotonicMs(), signal)
+  }
+  const { reason } = signal
+  throw reason?.code === 'TIMED_OUT' && failures.last !== null ? timedOut(reason.message, failures.last) : reason
+}
+
+/** The error for a deadline. It quotes the failure that the client was retrying, which names the cause. */
+export function timedOut(message: string, last: TidelogError | null, details: ErrorDetails = {}): KafkaError {
+  const { brokerError } = (last ?? {}) as ErrorDetails
+  const why = last?.message ?? 'The broker has not responded yet.'
+  return new KafkaError('TIMED_OUT', `${message} ${why}`, { brokerError, cause: last ?? undefined, ...details })
+}
+
+export const closedError = (): TidelogError => new TidelogError('CLOSED', 'The client is closed.')

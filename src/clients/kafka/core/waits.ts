@@ -1,0 +1,116 @@
+/** Waits on the host's clock that a signal can end. Each leaves no timer and no listener behind. */
+import { TidelogError } from '../../../base/errors.ts'
+import { onAbort } from '../../../base/on-abort.ts'
+import type { Clock, Timer } from '../../../io/clock.ts'
+import type { Host } from '../api/host.ts'
+
+export const isThenable = <T>(value: T | PromiseLike<T>): value is PromiseLike<T> =>
+  typeof (value as PromiseLike<T> | undefined)?.then === 'function'
+
+/** Resolves after `ms`, or when the signal aborts. */
+export function pause(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
+  return new Promise(resolve => {
+    if (signal.aborted) return resolve()
+    const end = () => {
+      timer?.cancel()
+      unsubscribe()
+      resolve()
+    }
+    const timer = Number.isFinite(ms) ? clock.setTimer(ms, end) : null
+    const unsubscribe = onAbort(signal, end)
+  })
+}
+
+/** Settles like `work`, unless the signal aborts first. It then rejects with the signal's reason. */
+export function unlessAborted<T>(work: T | PromiseLike<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const unsubscribe = onAbort(signal, () => reject(signal.reason))
+    if (signal.aborted) reject(signal.reason)
+    Promise.resolve(work).then(resolve, reject).finally(unsubscribe)
+  })
+}
+
+/** Runs `work` with a signal that aborts with any of `signals`, or with `TIMED_OUT` after `ms`. */
+export async function within<T>(
+  clock: Clock,
+  ms: number,
+  signals: readonly AbortSignal[],
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const any = new AbortController()
+  const expire = () => any.abort(new TidelogError('TIMED_OUT', `It did not end within ${ms} ms.`))
+  const timer = Number.isFinite(ms) ? clock.setTimer(ms, expire) : null
+  const subscriptions = signals.map(signal => onAbort(signal, () => any.abort(signal.reason)))
+  for (const signal of signals) if (signal.aborted) any.abort(signal.reason)
+  try {
+    return await work(any.signal)
+  } finally {
+    timer?.cancel()
+    for (const unsubscribe of subscriptions) unsubscribe()
+  }
+}
+
+/** One timer for the earliest of many times. The task looks for what is due, and sets the alarm again for the rest. */
+export class Alarm {
+  readonly #clock: Clock
+  readonly #task: () => void
+  #timer: Timer | null = null
+  #atMs = Number.POSITIVE_INFINITY
+
+  constructor(clock: Clock, task: () => void) {
+    this.#clock = clock
+    this.#task = task
+  }
+
+  setBy(atMs: number): void {
+    if (atMs >= this.#atMs) return
+    this.#timer?.cancel()
+    this.#atMs = atMs
+    this.#timer = this.#clock.setTimer(Math.max(Math.ceil(atMs - this.#clock.monotonicMs()), 0), () => {
+      this.clear()
+      this.#task()
+    })
+  }
+
+  clear(): void {
+    this.#timer?.cancel()
+    this.#timer = null
+    this.#atMs = Number.POSITIVE_INFINITY
+  }
+}
+
+/** Returns a function that runs `task` soon, once for all calls until then. */
+export function coalesced(host: Host, task: () => void): () => void {
+  let isDue = false
+  const run = () => {
+    isDue = false
+    task()
+  }
+  return () => {
+    if (!isDue) host.soon(run)
+    isDue = true
+  }
+}
+
+/** How long handlers and readers run before sockets and timers get a turn. Heartbeats depend on those. */
+export const sliceMs = 20
+
+/** Maps one item at a time into `results`, and returns a promise only if `map` does. */
+export function mapInOrder<T, R>(
+  items: readonly T[],
+  map: (item: T) => R | Promise<R>,
+  results: R[] = [],
+): R[] | Promise<R[]> {
+  for (const item of items) {
+    const result = map(item)
+    if (result instanceof Promise) return mapRest(items, map, results, result)
+    results.push(result)
+  }
+  return results
+}
+
+async function mapRest<T, R>(items: readonly T[], map: (item: T) => R | Promise<R>, results: R[], first: Promise<R>) {
+  results.push(await first)
+  for (const item of items.slice(results.length)) results.push(await map(item))
+  return results
+}

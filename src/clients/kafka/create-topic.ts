@@ -1,0 +1,57 @@
+/** `createTopic()`, the client's only administration. */
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import { checkOptions, flag, wholeNumber } from '../shared/arguments.ts'
+import type { CreateTopicOptions } from './api/types.ts'
+import { brokerError, noLeader } from './connections/broker-errors.ts'
+import { ConnectionPool } from './connections/cluster.ts'
+import { requests } from './connections/requests.ts'
+import { topicName } from './core/arguments.ts'
+import { retrying } from './core/failures.ts'
+import { within } from './core/waits.ts'
+import type { ReaderDeps } from './reading/reader.ts'
+
+export async function createTopic(
+  { cluster, reporter, closed }: ReaderDeps,
+  name: string,
+  options: CreateTopicOptions,
+): Promise<void> {
+  checkOptions(options, ['partitions', 'replicationFactor', 'configs', 'ifNotExists'], 'createTopic()')
+  const { partitions, replicationFactor, configs = {} } = options
+  const { host, settings } = cluster
+  const topic = {
+    name: topicName(name),
+    numPartitions: partitions === undefined ? -1 : wholeNumber('partitions', partitions, 1, 2 ** 31 - 1),
+    replicationFactor:
+      replicationFactor === undefined ? -1 : wholeNumber('replicationFactor', replicationFactor, 1, 32_767),
+    assignments: [],
+    configs: Object.entries(configs).map(([config, value]) => ({ name: config, value: String(value) })),
+  }
+  const body = { topics: [topic], timeoutMs: Math.ceil(settings.requestTimeoutMs * 0.9) }
+  let mayExist = flag('ifNotExists', options.ifNotExists)
+  // The broker responds only when the topic is created, and other requests must not wait for that.
+  const pool = new ConnectionPool(cluster)
+  const create = async () => {
+    await cluster.describe([])
+    const wasUncertain = mayExist
+    // If this attempt gets no clear response, the next one may find the topic that it created.
+    mayExist = true
+    const [result] = (await cluster.request(requests.createTopics, body, pool)).topics
+    if (result?.errorCode === 0 || (result?.errorCode === kafkaErrors.TOPIC_ALREADY_EXISTS && wasUncertain)) return
+    if (result?.errorCode === kafkaErrors.NOT_CONTROLLER) cluster.moveOn()
+    if (result !== undefined && result.errorCode !== kafkaErrors.REQUEST_TIMED_OUT) mayExist = wasUncertain
+    throw brokerError(`create the topic ${name}`, result, { topic: name })
+  }
+  const awaitLeaders = async () => {
+    const metadata = (await cluster.describe([name])).get(name)
+    if (metadata instanceof Error) throw metadata
+    if (metadata?.leaders.includes(null)) throw noLeader(name, metadata.leaders.indexOf(null))
+  }
+  const release = host.keepAlive()
+  await within(host.clock, settings.timeoutMs, [closed], async signal => {
+    await retrying(reporter, signal, create)
+    await retrying(reporter, signal, awaitLeaders)
+  }).finally(() => {
+    pool.close()
+    release()
+  })
+}

@@ -1,0 +1,162 @@
+/** Joins and leaves a group by the classic protocol, with eager assignment. As its leader, it assigns the partitions. */
+import { kafkaErrors } from '../../../wire/kafka-errors.ts'
+import type { Body } from '../../../wire/messages/schema.ts'
+import { KafkaError } from '../api/errors.ts'
+import type { TopicPartition } from '../api/types.ts'
+import { type Cluster, metadataAgeMsMax } from '../connections/cluster.ts'
+import { byTopic, requests } from '../connections/requests.ts'
+import { isPassing, retrying } from '../core/failures.ts'
+import { pause } from '../core/waits.ts'
+import { assign, assignment, decode, digestOf, encode, type Member, protocolNames, subscription } from './assignors.ts'
+import { Generation, type GenerationDeps } from './generation.ts'
+
+export interface MemberDeps extends GenerationDeps {
+  readonly cluster: Cluster
+  readonly topics: readonly string[]
+  readonly instanceId: string | null
+  readonly assignor: keyof typeof protocolNames
+  /** How long the member may take to give up its partitions. */
+  readonly rebalanceTimeoutMs: number
+}
+
+type Joined = Body<typeof requests.joinGroup.api.response>
+type Counts = ReadonlyMap<string, number>
+
+const protocolType = 'consumer'
+/** How often the leader asks for a topic that is missing. */
+const missingTopicMs = 1000
+/** These only tell a member to join again. */
+const routine: readonly number[] = [kafkaErrors.MEMBER_ID_REQUIRED, kafkaErrors.REBALANCE_IN_PROGRESS]
+/** More of them in a row count as a failure, so that the member backs off. */
+const routineMax = 3
+
+export class ClassicMember {
+  readonly #deps: MemberDeps
+  #memberId = ''
+  /** A coordinator rebalances when a member's subscription changes. Changing this forces that. */
+  #userData: Buffer | null = null
+  #hasJoined = false
+
+  constructor(deps: MemberDeps) {
+    this.#deps = deps
+  }
+
+  /** Retries until the member is in the group. */
+  join(signal: AbortSignal): Promise<Generation> {
+    return retrying(this.#deps.reporter, signal, async () => {
+      // A denial of a topic shows here, even if the member gets none of its partitions.
+      const counts = await this.#count(this.#deps.topics)
+      for (let rounds = 1; ; rounds++) {
+        const result = await this.#joinOnce(counts, signal)
+        if (result instanceof Generation) return result
+        if (result.errorCode === kafkaErrors.UNKNOWN_MEMBER_ID) this.#memberId = ''
+        if (!routine.includes(result.errorCode) || rounds > routineMax)
+          throw this.#deps.coordinator.errorOf('join', result)
+      }
+    })
+  }
+
+  /** A static member keeps its place, for its successor. */
+  async leave(signal: AbortSignal): Promise<void> {
+    const { coordinator, reporter, instanceId } = this.#deps
+    if (instanceId !== null || this.#memberId === '') return
+    const body = { groupId: coordinator.groupId, members: [{ memberId: this.#memberId }] }
+    await retrying(reporter, signal, async () => {
+      const response = await coordinator.request(requests.leaveGroup, body)
+      const hasLeft = response.errorCode === 0 || response.errorCode === kafkaErrors.UNKNOWN_MEMBER_ID
+      if (!hasLeft) throw coordinator.errorOf('leave', response)
+    })
+  }
+
+  async #joinOnce(ownCounts: Counts, signal: AbortSignal): Promise<Generation | { readonly errorCode: number }> {
+    const { cluster, coordinator, topics, instanceId, assignor, sessionTimeoutMs, rebalanceTimeoutMs } = this.#deps
+    const { groupId } = coordinator
+    // The coordinator may wait for the session of a member that has crashed. If it waits longer, the member asks again.
+    const waitMs = cluster.settings.requestTimeoutMs + sessionTimeoutMs
+    const metadata = encode(subscription, { version: 0, topics, userData: this.#userData })
+    const protocols = protocolNames[assignor].map(name => ({ name, metadata }))
+    const offer = {
+      groupId,
+      sessionTimeoutMs,
+      rebalanceTimeoutMs,
+      protocolType,
+      protocols,
+      groupInstanceId: instanceId,
+    }
+    signal.throwIfAborted()
+    const joined = await coordinator.request(requests.joinGroup, { ...offer, memberId: this.#memberId }, waitMs)
+    if (joined.errorCode === 0 || joined.errorCode === kafkaErrors.MEMBER_ID_REQUIRED) this.#memberId = joined.memberId
+    if (joined.errorCode !== 0) return joined
+    const { generationId, memberId, protocolName } = joined
+    const member = { generationId, memberId, groupInstanceId: instanceId }
+    const lead = joined.leader === memberId ? await this.#lead(joined) : null
+    const sync = { groupId, ...member, protocolType, protocolName, assignments: lead?.assignments ?? [] }
+    signal.throwIfAborted()
+    const synced = await coordinator.request(requests.syncGroup, sync, waitMs)
+    if (synced.errorCode !== 0) return synced
+    signal.throwIfAborted()
+    const share = decode(assignment, synced.assignment)
+    const isRestart = instanceId !== null && !this.#hasJoined
+    this.#hasJoined = true
+    // A static member gets its predecessor's share without a rebalance, even if its topics or their partitions differ.
+    if (isRestart && share?.userData?.length && !share.userData.equals(digestOf(topics, ownCounts))) {
+      this.#userData = cluster.host.random.bytes(8)
+      return { errorCode: kafkaErrors.REBALANCE_IN_PROGRESS }
+    }
+    const generation = new Generation(this.#deps, member, this.#usable(share?.topics ?? []))
+    if (lead !== null) this.#watch(generation, lead.topics, lead.counts).catch(error => generation.fail(error))
+    return generation
+  }
+
+  async #lead({ members: list, protocolName, skipAssignment }: Joined) {
+    const members: Member[] = list.map(one => ({ ...one, topics: decode(subscription, one.metadata)?.topics ?? [] }))
+    const topics = [...new Set([...this.#deps.topics, ...members.flatMap(member => member.topics)])]
+    const counts = await this.#count(topics)
+    const shares = assign(protocolName, members, counts)
+    const assignments = (skipAssignment ? [] : members).map(({ memberId, topics: wanted }) => {
+      const share = byTopic(
+        shares.get(memberId) ?? [],
+        ({ partition }: TopicPartition) => partition,
+        (topic, partitions) => ({ topic, partitions }),
+      )
+      return {
+        memberId,
+        assignment: encode(assignment, { version: 0, topics: share, userData: digestOf(wanted, counts) }),
+      }
+    })
+    return { topics, counts, assignments }
+  }
+
+  /** Only the leader can notice that a topic has appeared or grown. Its join makes the group rebalance. */
+  async #watch(generation: Generation, topics: readonly string[], assigned: Counts): Promise<void> {
+    const { reporter, cluster } = this.#deps
+    for (let counts = assigned; [...counts].every(([topic, count]) => count === assigned.get(topic)); ) {
+      await pause(cluster.host.clock, counts.size < topics.length ? missingTopicMs : metadataAgeMsMax, generation.over)
+      counts = await retrying(reporter, generation.over, () => this.#count(topics))
+    }
+    this.#userData = cluster.host.random.bytes(8)
+    generation.end()
+  }
+
+  /** Leaves out and reports the topics that the client cannot see. Only a denial of one of its own is fatal. */
+  async #count(topics: readonly string[]): Promise<Counts> {
+    const counts = new Map<string, number>()
+    for (const [name, topic] of await this.#deps.cluster.describe(topics)) {
+      if (!(topic instanceof Error)) counts.set(name, topic.leaders.length)
+      else if (isPassing(topic) || !this.#deps.topics.includes(name)) this.#deps.reporter.reportSparingly(topic)
+      else throw topic
+    }
+    return counts
+  }
+
+  /** A leader that runs kafkajs assigns its own topics to all members. */
+  #usable(share: Body<typeof assignment>['topics']): TopicPartition[] {
+    const { topics, reporter, coordinator } = this.#deps
+    return share.flatMap(({ topic, partitions }) => {
+      if (topics.includes(topic)) return [...new Set(partitions)].map(partition => ({ topic, partition }))
+      const problem = `The leader of the group ${coordinator.groupId} assigned ${topic} to this member, which does not consume it.`
+      reporter.reportSparingly(new KafkaError('USAGE', `${problem} Give all members the same topics.`, { topic }))
+      return []
+    })
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * The producer id and epoch with which partitions number their batches. A partition keeps its identity until it has to
+ * begin again at sequence 0. It then retires that identity, so that no partition gets it a second time. An idempotent
+ * producer raises its epoch without asking a broker (KIP-360).
+ */
+import type { TidelogError } from '../../../base/errors.ts'
+import { brokerError } from '../connections/broker-errors.ts'
+import type { Cluster } from '../connections/cluster.ts'
+import { requests } from '../connections/requests.ts'
+import { Failures, isPassing, type Reporter } from '../core/failures.ts'
+
+export interface Identity {
+  readonly producerId: number
+  readonly producerEpoch: number
+}
+
+const epochMax = 32_766
+/** The identity of a producer that is not idempotent. */
+export const anonymous: Identity = { producerId: -1, producerEpoch: -1 }
+
+export class ProducerIds {
+  readonly failures: Failures
+  current: Identity | null
+  readonly #cluster: Cluster
+  #isAsking = false
+
+  constructor(cluster: Cluster, reporter: Reporter) {
+    this.#cluster = cluster
+    this.failures = new Failures(reporter)
+    this.current = cluster.settings.isIdempotent ? null : anonymous
+  }
+
+  retire(identity: Identity): void {
+    if (identity !== this.current || identity === anonymous) return
+    const { producerId, producerEpoch } = identity
+    this.current = producerEpoch < epochMax ? { producerId, producerEpoch: producerEpoch + 1 } : null
+  }
+
+  /** For an id that the broker does not know, or that it may have given to another producer. */
+  discard(): void {
+    if (this.current !== anonymous) this.current = null
+  }
+
+  /** Makes one attempt to get an id, unless one is in flight. `onEnd` gets an error only if it is final. */
+  async ask(onEnd: (error: TidelogError | null) => void): Promise<void> {
+    if (this.#isAsking) return
+    this.#isAsking = true
+    let final: TidelogError | null = null
+    try {
+      const asked = { transactionalId: null, transactionTimeoutMs: 60_000 }
+      const { errorCode, producerId, producerEpoch } = await this.#cluster.request(requests.initProducerId, asked)
+      if (errorCode !== 0 || producerId < 0 || producerEpoch < 0) {
+        this.#cluster.moveOn()
+        throw brokerError('get a producer id', errorCode === 0 ? undefined : { errorCode })
+      }
+      this.current = { producerId, producerEpoch }
+      this.failures.reset()
+    } catch (error) {
+      if (isPassing(error)) this.failures.note(error)
+      else final = error as TidelogError
+    }
+    this.#isAsking = false
+    onEnd(final)
+  }
+}

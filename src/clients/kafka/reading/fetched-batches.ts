@@ -1,0 +1,106 @@
+/** Cuts the records of a Fetch response into verified batches, and decodes those. */
+import { ropeOf } from '../../../base/rope.ts'
+import { decompressedBytesMax } from '../../../io/compute.ts'
+import { readMarker } from '../../../wire/control-batch.ts'
+import { inFormat2, type MessageCodecs } from '../../../wire/old-messages.ts'
+import { ProtocolError } from '../../../wire/protocol-error.ts'
+import { WireReader } from '../../../wire/reader.ts'
+import {
+  type BatchHeader,
+  batchCrcMatches,
+  batchHeaderBytes,
+  batchPrefixBytes,
+  codecOfBatch,
+  controlBit,
+  readBatchBytes,
+  readBatchHeader,
+  transactionalBit,
+} from '../../../wire/record-batch.ts'
+import { type KafkaRecord, readRecord } from '../../../wire/records.ts'
+import { messageOf } from '../core/failures.ts'
+
+export interface FetchedBatch {
+  readonly header: BatchHeader
+  /** The offset after the batch. It comes from the header, because compaction may have removed the last records. */
+  readonly end: number
+  /** The bytes after the header. Null for a transaction's marker and for aborted records. */
+  readonly records: Buffer | null
+}
+
+export interface Aborted {
+  readonly producerId: number
+  readonly firstOffset: number
+}
+
+/** Small records and headers are many times larger as objects, so the bytes of a batch do not bound its memory. */
+const elementsMax = 1 << 22
+
+/**
+ * Returns the batches that end after `from`. Kafka cuts off the last batch at the fetch's limit, which is no problem.
+ * With a `problem`, the batches end before the one that cannot be read.
+ */
+export function splitBatches(
+  fetched: Buffer,
+  from: number,
+  aborted: readonly Aborted[],
+  codecs: MessageCodecs,
+): { batches: FetchedBatch[]; problem: string | null } {
+  const batches: FetchedBatch[] = []
+  const upcoming = aborted.toSorted((a, b) => b.firstOffset - a.firstOffset)
+  const aborting = new Set<number>()
+  try {
+    const { records, problem } = inFormat2(ropeOf(fetched), codecs)
+    const bytes = records.chunks.length === 1 ? (records.chunks[0] as Buffer) : Buffer.concat(records.chunks)
+    for (let at = 0, next = from; at + batchPrefixBytes <= bytes.length; ) {
+      const length = readBatchBytes(bytes, at)
+      if (length < batchHeaderBytes) throw new ProtocolError(`it states a length of ${length} bytes`)
+      if (at + length > bytes.length) break
+      const batch = bytes.subarray(at, at + length)
+      at += length
+      const header = verifiedHeader(batch)
+      const end = header.baseOffset + header.lastOffsetDelta + 1
+      if (batches.length > 0 && header.baseOffset < next) throw new ProtocolError('its offsets are out of order')
+      while ((upcoming.at(-1)?.firstOffset ?? end) < end) aborting.add((upcoming.pop() as Aborted).producerId)
+      const isControl = (header.attributes & controlBit) !== 0
+      const isAborted = (header.attributes & transactionalBit) !== 0 && aborting.has(header.producerId)
+      if (isControl && readMarker(header, ropeOf(batch))?.isCommit === false) aborting.delete(header.producerId)
+      if (end <= next) continue
+      batches.push({ header, end, records: isControl || isAborted ? null : batch.subarray(batchHeaderBytes) })
+      next = end
+    }
+    return { batches, problem }
+  } catch (error) {
+    return { batches, problem: messageOf(error) }
+  }
+}
+
+function verifiedHeader(batch: Buffer): BatchHeader {
+  const header = readBatchHeader(batch)
+  const { magic, baseOffset, lastOffsetDelta, recordCount } = header
+  if (magic !== 2) throw new ProtocolError(`it has the unknown format ${magic}`)
+  if (!batchCrcMatches(ropeOf(batch), header)) throw new ProtocolError('it has a wrong checksum')
+  const hasOffsets = baseOffset >= 0 && Number.isSafeInteger(baseOffset + lastOffsetDelta + 1)
+  if (!hasOffsets || recordCount < 0 || recordCount > lastOffsetDelta + 1) {
+    throw new ProtocolError('its header has impossible offsets')
+  }
+  return header
+}
+
+/** Returns the records at and after `from`. Throws unless the whole batch can be read. */
+export function recordsOf({ header, records }: FetchedBatch, from: number, codecs: MessageCodecs): KafkaRecord[] {
+  const all: KafkaRecord[] = []
+  if (records === null || header.recordCount === 0) return all
+  const codec = codecOfBatch(header)
+  if (codec === null) throw new ProtocolError('its compression is unknown')
+  const plain = codec === 'none' ? records : codecs.decompress(codec, records, 2 * decompressedBytesMax)
+  const reader = new WireReader(ropeOf(plain), elementsMax)
+  reader.claimElements(header.recordCount, 1)
+  for (let left = header.recordCount, last = -1; left > 0; left--) {
+    const record = readRecord(reader, header)
+    if (record.offset <= last) throw new ProtocolError('its records are out of order')
+    last = record.offset
+    if (record.offset >= from) all.push(record)
+  }
+  reader.finish()
+  return all
+}

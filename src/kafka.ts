@@ -1,0 +1,42 @@
+/**
+ * A client for any Kafka: it produces, reads, and consumes in groups. It loads none of the broker's code. See
+ * docs/kafka-client.md.
+ * @module tidelog/kafka
+ */
+// Pulls in Node's types, for TypeScript programs that do not include them.
+/// <reference types="node" preserve="true" />
+
+export { type ErrorCode, TidelogError } from './base/errors.ts'
+export { KafkaError, type Outcome, ProduceError } from './clients/kafka/api/errors.ts'
+export type {
+  AnyTopic,
+  Appended,
+  Attempt,
+  BatchHandler,
+  Bytes,
+  Codec,
+  CodecContext,
+  Compression,
+  ConnectOptions,
+  ConsumeBatchesOptions,
+  ConsumedRecord,
+  ConsumeOptions,
+  Consumer,
+  ConsumerStatus,
+  CreateTopicOptions,
+  Delivery,
+  ErrorListener,
+  Handler,
+  Kafka,
+  PartitionStatus,
+  Position,
+  ProduceOptions,
+  ProducerRecord,
+  ReadOptions,
+  RecordPlace,
+  StandardSchema,
+  Topic,
+  TopicOptions,
+  TopicPartition,
+} from './clients/kafka/api/types.ts'
+export { connect } from './clients/kafka/node/connect.ts'
