@@ -5,7 +5,7 @@
  */
 import type { QueueStore, QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
 import { type Clock, sleep, type Timer } from '../../io/clock.ts'
-import { coordinatorMoved } from '../../wire/moved-errors.ts'
+import { coordinatorMoved } from '../../wire/kafka-errors.ts'
 import { sharingJobsMax } from '../../wire/queue-frames.ts'
 
 export interface ChangeSource {

@@ -8,7 +8,7 @@ import type { Refused } from '../../engine/api/refusals.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Acknowledgement, AcknowledgeType, Taken } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { coordinatorMoved } from '../../wire/moved-errors.ts'
+import { coordinatorMoved } from '../../wire/kafka-errors.ts'
 import type {
   AcknowledgedRange,
   Acquired,

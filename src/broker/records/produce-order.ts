@@ -14,7 +14,7 @@ import type { AppendOutcome, BatchOrder, PartitionStore, Refused } from '../../e
 import { type Clock, sleep } from '../../io/clock.ts'
 import { isLaterSequence } from '../../log/producers/producers.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { coordinatorMoved } from '../../wire/moved-errors.ts'
+import { coordinatorMoved } from '../../wire/kafka-errors.ts'
 import { type BatchHeader, transactionalBit } from '../../wire/record-batch.ts'
 import { GroupCommitEligibility } from './group-commit-eligibility.ts'
 

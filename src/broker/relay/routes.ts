@@ -6,9 +6,8 @@ import type { NodeId } from '../../base/ids.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
-import { type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import { coordinatorMoved, type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
-import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import type { BrokerDeps, RequestContext } from '../request/context.ts'
 
 /**

@@ -1,6 +1,6 @@
 /** Decides which read failures are retried: those caused by broker restarts and leader changes. */
 import { exitCodes } from '../../base/errors.ts'
-import { coordinatorMoved, leaderMoved } from '../../wire/moved-errors.ts'
+import { coordinatorMoved, leaderMoved } from '../../wire/kafka-errors.ts'
 import { CliError, everyError, kafkaErrorName } from '../terminal/failure.ts'
 
 export const retryMs = 250

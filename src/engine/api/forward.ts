@@ -14,9 +14,8 @@ import { type Api, apis, commonVersionOf } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { kafkaErrorName, leaderMoved } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
-import { leaderMoved } from '../../wire/moved-errors.ts'
 import type { Storage } from './storage.ts'
 
 export interface ForwardDeps {

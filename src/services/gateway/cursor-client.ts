@@ -9,8 +9,7 @@ import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
-import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import { coordinatorMoved } from '../../wire/moved-errors.ts'
+import { coordinatorMoved, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { outcomeKinds, settleApi, type TakeKind, type Taken, takeApi, wantedKinds } from './take-messages.ts'
 
 export interface TextCursorClientDeps {

@@ -9,7 +9,7 @@ import type { DescribedGroup, GroupState, GroupType } from '../../coordinator/gr
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { hasErrorAmong } from '../../engine/api/forward.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'
-import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { coordinatorMoved, type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import {
   array,
   type Body,
@@ -24,7 +24,6 @@ import {
   struct,
   tagged,
 } from '../../wire/messages/schema.ts'
-import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import { errorOf, timeoutMs } from './requests.ts'
 
 export interface GroupView {

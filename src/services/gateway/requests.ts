@@ -15,9 +15,8 @@ import type { Route } from '../../engine/api/forward.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Api } from '../../wire/api-keys.ts'
-import { type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import { coordinatorMoved, type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
-import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import { denied, unknownTopic } from './outcomes.ts'
 
 export const timeoutMs = 30_000
