@@ -31,6 +31,10 @@ export const permissions = { DENY: 2, ALLOW: 3 } as const
 /** In a filter, matches any value. */
 export const any = 1
 
+/** The name of a code in one of these tables, or else the code itself. */
+export const nameOfCode = (codes: Readonly<Record<string, number>>, code: number): string =>
+  Object.keys(codes).find(name => codes[name] === code) ?? String(code)
+
 export const everywhere = '*'
 /** As a literal resource name, matches all resources of the type. */
 export const everyResource = '*'

@@ -9,6 +9,7 @@ import {
   type Acl,
   type AclFilter,
   any,
+  nameOfCode,
   operations,
   patternTypes,
   permissions,
@@ -130,16 +131,13 @@ async function change(context: RequestContext, removals: readonly Acl[], additio
   return refused(error, message)
 }
 
-const nameOf = (numbers: Readonly<Record<string, number>>, number: number) =>
-  Object.keys(numbers).find(name => numbers[name] === number) ?? String(number)
-
 const inWords = (acl: Acl) => ({
   principal: acl.principal,
   host: acl.host,
-  permission: nameOf(permissions, acl.permission),
-  operation: nameOf(operations, acl.operation),
-  resourceType: nameOf(resourceTypes, acl.resourceType),
-  patternType: nameOf(patternTypes, acl.patternType),
+  permission: nameOfCode(permissions, acl.permission),
+  operation: nameOfCode(operations, acl.operation),
+  resourceType: nameOfCode(resourceTypes, acl.resourceType),
+  patternType: nameOfCode(patternTypes, acl.patternType),
   resourceName: acl.resourceName,
 })
 

@@ -9,6 +9,7 @@ import {
   any,
   everyResource,
   everywhere,
+  nameOfCode,
   operations,
   patternTypes,
   permissions,
@@ -197,10 +198,7 @@ export function resourceText(row: ReturnType<typeof rowOf>): string {
   return row.pattern === 'prefixed' ? `${row.type} ${row.resource}…` : `${row.type} ${row.resource}`
 }
 
-function nameOf(table: Readonly<Record<string, number>>, number: number): string {
-  const name = Object.keys(table).find(each => table[each] === number)
-  return name === undefined ? String(number) : written(name)
-}
+const nameOf = (codes: Readonly<Record<string, number>>, code: number) => written(nameOfCode(codes, code))
 
 /** Parses a comma-separated list of operation names into Kafka's codes. */
 function numbersOf(words: string): number[] {

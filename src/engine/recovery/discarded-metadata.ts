@@ -8,7 +8,7 @@ import type { Metadata } from '../../cluster/metadata.ts'
 import type { User } from '../../cluster/security-state.ts'
 import type { Node } from '../../node/node.ts'
 import { generationOf } from '../../raft/generations.ts'
-import { type Acl, operations, patternTypes, permissions, resourceTypes } from '../../security/acl.ts'
+import { type Acl, nameOfCode, operations, patternTypes, permissions, resourceTypes } from '../../security/acl.ts'
 import { listOf } from './restored-node.ts'
 
 export interface DiscardedMetadataDeps {
@@ -87,9 +87,6 @@ const keysOf = ({ credentials }: User) =>
 const aclsOf = ({ security }: Metadata) => new Set([...security.acls.all()].map(describe))
 
 function describe({ permission, principal, operation, patternType, resourceType, resourceName, host }: Acl): string {
-  const resource = `${nameOf(patternTypes, patternType)} ${nameOf(resourceTypes, resourceType)} ${resourceName}`
-  return `[${nameOf(permissions, permission)} ${principal} ${nameOf(operations, operation)} on ${resource} from ${host}]`
+  const resource = `${nameOfCode(patternTypes, patternType)} ${nameOfCode(resourceTypes, resourceType)} ${resourceName}`
+  return `[${nameOfCode(permissions, permission)} ${principal} ${nameOfCode(operations, operation)} on ${resource} from ${host}]`
 }
-
-const nameOf = (codes: Readonly<Record<string, number>>, code: number) =>
-  Object.keys(codes).find(name => codes[name] === code) ?? String(code)
