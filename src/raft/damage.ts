@@ -12,7 +12,7 @@
 import type { Term } from '../base/ids.ts'
 import type { Damage } from './events.ts'
 import { lastTerm } from './log.ts'
-import { type Member, tally } from './membership.ts'
+import { type Member, tally, votersOf } from './membership.ts'
 import { membershipOf, type Raft } from './state.ts'
 import type { HardState } from './storage.ts'
 
@@ -36,7 +36,7 @@ export function answerOf(raft: Raft, isWilling: boolean): { isGranted: boolean; 
 /** Whether the voters who are not damaged are too few to elect this member, but every voter agrees. */
 export function isUnanimousOnly(raft: Raft): boolean {
   const membership = membershipOf(raft)
-  const voters = membership.filter(({ role }) => role === 'voter')
+  const voters = votersOf(membership)
   return tally(membership, raft.votes) !== 'won' && voters.length > 0 && voters.every(seat => agrees(raft, seat))
 }
 

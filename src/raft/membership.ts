@@ -46,6 +46,8 @@ export function isVoter(membership: Membership, member: Member): boolean {
   return membershipEntryOf(membership, member)?.role === 'voter'
 }
 
+export const votersOf = (membership: Membership): Membership => membership.filter(({ role }) => role === 'voter')
+
 /** The number of voters that form a majority. */
 export function majorityOf(membership: Membership): number {
   let voters = 0

@@ -17,6 +17,7 @@ import {
   type MemberWithRole,
   majorityOf,
   membershipEntryOf,
+  votersOf,
 } from '../../raft/membership.ts'
 import { mayStore, mayVote } from '../eligibility.ts'
 import { type Metadata, machineOf } from '../metadata.ts'
@@ -224,7 +225,7 @@ export function isSeated(metadata: Records, membership: Membership, nodeId: Node
  * Otherwise empty.
  */
 export function votersInTheWay(metadata: Records, membership: Membership): NodeId[] {
-  const voters = membership.filter(({ role }) => role === 'voter')
+  const voters = votersOf(membership)
   const gone = voters.filter(seat => isGone(metadata, seat))
   return voters.length - gone.length > majorityOf(membership) ? [] : gone.map(({ nodeId }) => nodeId)
 }

@@ -6,7 +6,7 @@ import type { NodeId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import type { Node } from '../../node/node.ts'
-import { isVoter, majorityOf, membershipEntryOf } from '../../raft/membership.ts'
+import { isVoter, majorityOf, membershipEntryOf, votersOf } from '../../raft/membership.ts'
 
 /**
  * How long a node may be without a controller before that is reported. Longer than an election, and long enough for the
@@ -95,7 +95,7 @@ function adviceOf({ raft, peer, connectedPeers }: Watched, isStateless: boolean)
     if (isStateless) return `this node has a new data directory and waits to be admitted. ${statelessAdvice}`
     return 'this node has a new data directory and can join only while there is a controller. If a majority of the disks is lost for good, run `tidelog cluster recover` against a node that still has its data'
   }
-  const voters = membership.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId)
+  const voters = votersOf(membership).map(({ nodeId }) => nodeId)
   const running = [peer, ...connectedPeers].filter(({ nodeId }) => voters.includes(nodeId))
   const replaced = running.filter(one => !isVoter(membership, one)).map(({ nodeId }) => nodeId)
   const needed = majorityOf(membership)

@@ -17,7 +17,7 @@ import { noDisk } from '../../cluster/peer-records.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
 import type { Node } from '../../node/node.ts'
-import { isVoter, majorityOf, membershipEntryOf } from '../../raft/membership.ts'
+import { isVoter, majorityOf, membershipEntryOf, votersOf } from '../../raft/membership.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { outdatedNodes, proposeAtLevel, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import {
@@ -146,7 +146,7 @@ export class DisasterRecovery implements RecoveryService {
     const survivors = surveys.filter(isKnown)
     const { membership, leader, damaged } = node.raft
     const voting = survivors.filter(one => isVoter(membership, one))
-    const hasAll = voting.length === membership.filter(({ role }) => role === 'voter').length
+    const hasAll = voting.length === votersOf(membership).length
     const canElect = hasAll || voting.filter(({ nodeId }) => !damaged.includes(nodeId)).length >= majorityOf(membership)
     if (leader !== null || canElect || logEnd !== this.#logEnd) {
       return refusalOf('a majority of the nodes is running, and elects a controller without help')
