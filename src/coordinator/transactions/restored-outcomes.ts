@@ -24,7 +24,7 @@ export class RestoredTransactionOutcomes {
   readonly #commits = new TransactionCommitHistory()
 
   /** A transaction that is ongoing below `tornEnd` must be aborted. After a restore from backups, it may go on. */
-  constructor(restoredEnd: () => Offset | null, tornEnd = restoredEnd) {
+  constructor(restoredEnd: () => Offset | null, tornEnd: () => Offset | null) {
     this.#restoredEnd = restoredEnd
     this.#tornEnd = tornEnd
   }
