@@ -4,8 +4,8 @@
  *
  * See also `election.ts` (elections), `replication.ts` and `follower.ts` (log replication at the leader and the
  * follower), `progress.ts` (the leader's view of a follower), `reads.ts`, `membership.ts`, `snapshot-sender.ts` and
- * `snapshot-receiver.ts`, `step-context.ts` (ordering of writes and messages), `damage.ts` (members with a
- * corrupt disk) and `generations.ts` (recovery after losing the majority).
+ * `snapshot-receiver.ts`, `step-context.ts` (ordering of writes and messages), `damage.ts` (members with a corrupt
+ * disk), `generations.ts` (recovery after losing the majority) and `newest-backup.ts` (the election after a restore).
  */
 import type { LogIndex, NodeId, Term } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'

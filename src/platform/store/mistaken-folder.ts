@@ -28,7 +28,10 @@ export function whyNotFolder(text: string): string | null {
   return mistakes.find(([pattern]) => pattern.test(text))?.[1] ?? null
 }
 
-/** Whether a cluster or a journal volume has objects in the folder. `store check` leaves a folder too, but none with a cluster's id. */
+/**
+ * Whether a cluster or a journal volume has objects in the folder. `store check` leaves a folder too, but none with a
+ * cluster's id.
+ */
 export function holdsStore(path: string): boolean {
   try {
     return readdirSync(path).some(name => /^[0-9a-f]{32}$/.test(name))

@@ -1,7 +1,7 @@
 /**
  * Decides how one partition continues after a restore from backups of different times
- * (docs/internals/decisions/0151-a-restore-rebuilds-each-chain-from-the-backups.md). It is pure, and has no case for any operation that ran
- * between the backups: it only compares the metadata with the replicas that the nodes offer.
+ * (docs/internals/decisions/0151-a-restore-rebuilds-each-chain-from-the-backups.md). It is pure, and has no case for
+ * any operation that ran between the backups: it only compares the metadata with the replicas that the nodes offer.
  *
  * The promise: whatever was acknowledged before the earliest backup stays, if any node has it. A gap that may break the
  * promise stays lost until an operator gives it up, and any other gap is given up at once.
