@@ -9,7 +9,7 @@ import { noLeader } from '../connections/broker-errors.ts'
 import type { Cluster } from '../connections/cluster.ts'
 import type { Reporter } from '../core/failures.ts'
 import { Cursor } from '../reading/cursor.ts'
-import { lookUp } from '../reading/offset-lookups.ts'
+import { listOffsets } from '../reading/offset-lookups.ts'
 import type { Coordinator } from './coordinator.ts'
 
 const groupHasMembers = ['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'REBALANCE_IN_PROGRESS']
@@ -38,7 +38,7 @@ export async function commitEndsIfNew(
   const lookups = Map.groupBy(asked, ({ broker }) => broker).entries()
   await Promise.all(
     lookups.map(async ([broker, some]) => {
-      const apply = await lookUp(cluster.pool.to(broker), some, Number(isolation === 'committed'))
+      const apply = await listOffsets(cluster.pool.to(broker), some, Number(isolation === 'committed'))
       for (const error of some.map(apply)) if (error !== null) throw error
     }),
   )

@@ -20,7 +20,15 @@ import { Failures, isPassing, type Reporter } from '../core/failures.ts'
 import { Alarm, coalesced } from '../core/waits.ts'
 import type { Cursor } from './cursor.ts'
 import { splitBatches } from './fetched-batches.ts'
-import { type Apply, type Asked, checkEpochs, lookUp, needsCheck, needsLookup, readError } from './offset-lookups.ts'
+import {
+  type Apply,
+  type Asked,
+  checkEpochs,
+  listOffsets,
+  needsCheck,
+  needsLookup,
+  readError,
+} from './offset-lookups.ts'
 
 export interface FetcherOwner {
   /** The cursor has batches, a problem, or a new position. */
@@ -140,7 +148,7 @@ export class Fetcher {
     for (const plan of plans.values()) {
       const { broker, lookups, checks, fetches } = plan
       if (lookups.length > 0)
-        void this.#run(lookups, async () => lookUp(pool.to(broker), lookups, this.#isolationLevel))
+        void this.#run(lookups, async () => listOffsets(pool.to(broker), lookups, this.#isolationLevel))
       if (checks.length > 0) void this.#run(checks, async () => checkEpochs(pool.to(broker), checks))
       if (fetches.length === 0) continue
       this.#fetching.add(broker.key)

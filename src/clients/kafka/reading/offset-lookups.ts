@@ -31,7 +31,7 @@ function timestampOf({ start, stopAt, endOffset }: Cursor): number {
   return endOffset === null ? listOffsetsTimes.latest : Math.max(start.getTime(), 0)
 }
 
-export function lookUp(connection: Connection, all: readonly Asked[], isolationLevel: number): Promise<Apply> {
+export function listOffsets(connection: Connection, all: readonly Asked[], isolationLevel: number): Promise<Apply> {
   const topics = byTopic(
     all,
     ({ cursor, leaderEpoch }: Asked) => ({
