@@ -20,6 +20,7 @@ import type { BrokerEvent } from './api/events.ts'
 import type { Topic } from './api/storage.ts'
 import { Partition } from './partition/partition.ts'
 import type { PartitionDeps } from './partition/state.ts'
+import { listOf } from './recovery/restored-node.ts'
 import { isTieredTopic } from './tiering/upload-queue.ts'
 
 export interface OpenTopicRegistryDeps {
@@ -262,7 +263,7 @@ export function reportUnknown(
     for (const { from, to } of held) topic.ranges.push(`${from} to ${to - 1} of partition ${partition.index}`)
   }
   for (const [topicId, { ranges, ...amount }] of topics)
-    onEvent?.({ event: 'topic unknown', topicId, ...amount, offsets: ranges.join(', ') })
+    onEvent?.({ event: 'topic unknown', topicId, ...amount, offsets: listOf(ranges) })
 }
 
 const takeoverMsMax = 5000

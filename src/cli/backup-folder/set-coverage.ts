@@ -1,6 +1,6 @@
 /** Compares the parts of a set with the newest metadata among them: which nodes and which segments do they lack? */
 import { systemCode, TidelogError } from '../../base/errors.ts'
-import { isDiskless, isGivenUp, isUploaded, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { isDiskless, isGivenUp, isRewritten, isUploaded, type PartitionId, type Segment } from '../../chain/segment.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { metadataAtStart } from '../../engine/recovery/metadata-at-start.ts'
 import { counted } from '../terminal/output.ts'
@@ -106,7 +106,7 @@ function neededSegments(metadata: Metadata): NamedSegment[] {
 function hasSegment({ identity, sealed, held }: Omit<PartContents, 'log'>, segment: Segment): boolean {
   const { id, replicas, complete, sealReason } = segment
   if (sealed.has(id)) return true
-  if (sealReason === 'compaction' || sealReason === 'merge') return false
+  if (isRewritten(segment) || sealReason === 'merge') return false
   if (complete !== null) return held.has(id) && complete.includes(identity.nodeId)
   return replicas.some(({ nodeId, diskId }) => nodeId === identity.nodeId && diskId === identity.diskId)
 }

@@ -96,7 +96,7 @@ const messages: Readonly<Record<string, string>> = {
   'compaction failed': 'a partition could not be compacted; it is tried again later',
   'producers expired': 'the state of inactive producers expired',
   'topic unknown': 'deleted the local data of a topic that the cluster does not have',
-  'transaction left open': 'ended a transaction that has no marker in the object store',
+  'transaction left open': 'ended a transaction that has no marker in the object store or in the restored backups',
   'hanging transaction': 'ended a transaction whose marker or coordinator state was lost',
 }
 

@@ -88,9 +88,12 @@ export function cover<P extends Piece>(input: CoverInput<P>): (P | Gap)[] {
   points.sort((a, b) => a - b)
   const beginning = Map.groupBy(pieces, ({ base }) => Math.max(base, start))
   const paths = new Map(points.map(at => [at, new Map<string, Path<P>>()]))
+  // Only a compacted piece depends on the ages of those before it. Without one, each age would be a path of its own.
+  const hasCompacted = pieces.some(piece => piece.compaction !== null)
   const offer = (at: number, path: Path<P>) => {
     const known = paths.get(at) as Map<string, Path<P>>
-    const key = `${path.oldest} ${path.oldestUnlisted} ${path.endsInTransaction} ${path.isCertain} ${path.reach} ${path.reachUnlisted}`
+    const ages = hasCompacted ? `${path.oldest} ${path.oldestUnlisted}` : path.oldestUnlisted < never
+    const key = `${ages} ${path.endsInTransaction} ${path.isCertain} ${path.reach} ${path.reachUnlisted}`
     const rival = known.get(key)
     if (rival === undefined || compare(path, rival) < 0) known.set(key, path)
   }
