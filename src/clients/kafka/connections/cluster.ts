@@ -1,6 +1,7 @@
 /** The brokers of one cluster: connections to them, and the requests that any of them can answer. */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import type { TidelogError } from '../../../base/errors.ts'
+import { noTopicId } from '../../../base/ids.ts'
 import type { Api } from '../../../wire/api-keys.ts'
 import type { Body } from '../../../wire/messages/schema.ts'
 import { KafkaError } from '../api/errors.ts'
@@ -24,11 +25,18 @@ export interface Leader {
 }
 
 export interface TopicMetadata {
-  /** Changes if the topic is created anew, also in another cluster at the same address. */
-  readonly id: string
+  /** Null if the broker does not say. */
+  readonly clusterId: string | null
+  readonly topicId: string | null
   /** One for each partition. */
   readonly leaders: readonly (Leader | null)[]
 }
+
+/** Whether the topic was created anew, perhaps in another cluster at the same address. An upgrade may add the ids. */
+export const isNewTopic = (former: TopicMetadata, current: TopicMetadata): boolean =>
+  (['clusterId', 'topicId'] as const).some(
+    id => former[id] !== null && current[id] !== null && former[id] !== current[id],
+  )
 
 export const brokerAt = ({ nodeId, host, port }: Address & { readonly nodeId: number }): Broker => ({
   key: `${nodeId}@${addressText({ host, port })}`,
@@ -168,7 +176,7 @@ export class Cluster implements ConnectionDeps {
         const broker = byId.get(leaderId)
         return broker === undefined ? null : { broker, epoch: leaderEpoch }
       })
-      return { id: `${clusterId} ${topic.topicId}`, leaders }
+      return { clusterId, topicId: topic.topicId === noTopicId ? null : topic.topicId, leaders }
     }
     return new Map(names.map(name => [name, metadataOf(name)]))
   }

@@ -4,9 +4,9 @@ import { KafkaError } from '../api/errors.ts'
 import type { PartitionStatus, Position } from '../api/types.ts'
 import { isPassing, retrying } from '../core/failures.ts'
 import type { TopicFormat } from '../core/topic-format.ts'
-import { unlessAborted } from '../core/waits.ts'
+import { pause, unlessAborted } from '../core/waits.ts'
 import type { Generation } from '../groups/generation.ts'
-import { Cursor, type EpochOffset } from '../reading/cursor.ts'
+import { Cursor, type EpochOffset, type Problem } from '../reading/cursor.ts'
 import type { Fetcher } from '../reading/fetcher.ts'
 import { Dispatcher, type DispatcherDeps } from './dispatcher.ts'
 import { PartitionWork } from './partition-work.ts'
@@ -19,12 +19,15 @@ export interface AssignmentDeps extends Omit<DispatcherDeps, 'onIdle' | 'onProgr
 const commitIntervalMs = 1000
 /** The wait before an unreadable batch is fetched again. Another replica may serve it then. */
 const unreadableMs = 5000
+/** How long the last commit waits for the offset of a seek to an end or a date. */
+const seekMs = { step: 20, max: 2000 }
 
 export class Assignment {
   readonly dispatcher: Dispatcher
   readonly #deps: AssignmentDeps
   readonly #generation: Generation
   readonly #works = new Map<Cursor, PartitionWork>()
+  readonly #sought = new Set<Cursor>()
   #commitTimer: Timer | null = null
   #committing: Promise<void> | null = null
 
@@ -52,14 +55,17 @@ export class Assignment {
     })
   }
 
-  start(): void {
+  /** No further handler starts once `ending` has aborted, except by `drain`. */
+  start(ending: AbortSignal): void {
     for (const cursor of this.#works.keys()) this.#deps.fetcher.add(cursor)
-    this.dispatcher.start()
+    this.dispatcher.start(ending)
   }
 
   onChange(cursor: Cursor): void {
     const work = this.#works.get(cursor)
     if (work === undefined) return
+    // The offsets of the deleted topic must not be committed for its successor, so this waits for no task.
+    if (cursor.problem?.resumeAt === 'new topic') this.#resume(work, cursor.problem)
     this.dispatcher.offer(work)
     this.#commitSoon()
   }
@@ -69,13 +75,20 @@ export class Assignment {
     const isWanted = (cursor: Cursor) =>
       (topic ?? cursor.topic) === cursor.topic && (partition ?? cursor.partition) === cursor.partition
     const works = [...this.#works.values()].filter(({ cursor }) => isWanted(cursor))
-    for (const work of works) this.#move(work, to)
+    for (const work of works) {
+      this.#move(work, to)
+      this.#sought.add(work.cursor)
+    }
     return works.length > 0
   }
 
   /** Commits the positions after the last handler has ended. Retries until the signal aborts. */
   async commitLast(signal: AbortSignal): Promise<void> {
     this.close()
+    const { clock } = this.#deps.reporter.host
+    const isSeeking = () => !signal.aborted && this.#sought.values().some(({ start }) => start !== null)
+    for (let waitedMs = 0; waitedMs < seekMs.max && isSeeking(); waitedMs += seekMs.step)
+      await pause(clock, seekMs.step, signal)
     await unlessAborted(this.#committing, signal)
     await retrying(this.#deps.reporter, signal, () =>
       // The offsets of a deleted topic are not worth a wait.
@@ -101,17 +114,21 @@ export class Assignment {
 
   /** A cursor's problem waits for the tasks before it, because the position may go back. */
   #onIdle(work: PartitionWork): void {
+    if (work.cursor.problem !== null && work.isDrained) this.#resume(work, work.cursor.problem)
+  }
+
+  #resume(work: PartitionWork, { error, resumeAt }: Problem): void {
     const { cursor } = work
     const { reporter } = this.#deps
-    if (cursor.problem === null || !work.isDrained) return
-    const { error, resumeAt } = cursor.problem
-    this.#move(work, resumeAt ?? cursor.taken)
+    // Until the earliest offset is known, commits name the position from before.
+    if (typeof resumeAt === 'string') work.seek(0)
+    this.#move(work, typeof resumeAt === 'string' ? 'earliest' : (resumeAt ?? cursor.taken))
     if (resumeAt === null) {
       cursor.failures.retryAtMs = reporter.host.clock.monotonicMs() + unreadableMs
       reporter.reportSparingly(error)
       return
     }
-    const where = resumeAt === 'earliest' ? 'the earliest record' : `offset ${resumeAt.offset}`
+    const where = typeof resumeAt === 'string' ? 'the earliest record' : `offset ${resumeAt.offset}`
     reporter.report(new KafkaError(error.code, `${error.message} The consumer goes on from ${where}.`, error))
   }
 

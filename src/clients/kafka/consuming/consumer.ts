@@ -187,13 +187,12 @@ export class GroupConsumer implements Consumer {
       await pause(this.#clock, backoffMs(failures, 100, 30_000), ending)
       ending.throwIfAborted()
     }
-    if (!ending.aborted) assignment.start()
+    if (!ending.aborted) assignment.start(ending)
   }
 
   async #giveUp(assignment: Assignment, generation: Generation): Promise<void> {
     const { graceMs, group } = this.#deps.settings
     const { lost } = generation
-    this.#fetcher.clear()
     await within(this.#clock, graceMs, [lost, this.#graceOver.signal], limit => assignment.dispatcher.drain(limit))
     try {
       if (!lost.aborted)
@@ -203,6 +202,7 @@ export class GroupConsumer implements Consumer {
       if (!lost.aborted && assignment.hasUncommitted)
         this.#reporter.report(new KafkaError('UNREACHABLE', message, { cause }))
     }
+    this.#fetcher.clear()
     assignment.close()
     this.#assignment = null
     await this.#runHook('onRevoked', generation)

@@ -1,6 +1,7 @@
 /** Runs the tasks of one assignment within the limit on concurrency, and decides what becomes of those that fail. */
 import { backoffMs } from '../../../base/backoff.ts'
 import { TidelogError } from '../../../base/errors.ts'
+import { onAbort } from '../../../base/on-abort.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { errorText } from '../../shared/error-text.ts'
 import { KafkaError } from '../api/errors.ts'
@@ -53,8 +54,11 @@ export class Dispatcher {
     })
   }
 
-  start(): void {
+  start(ending: AbortSignal): void {
     this.#state = 'running'
+    onAbort(ending, () => {
+      if (this.#state === 'running') this.#state = 'waiting'
+    })
     this.dispatch()
   }
 
@@ -87,10 +91,10 @@ export class Dispatcher {
   }
 
   dispatch(): void {
-    if (this.#isDispatching || this.#state === 'waiting' || this.#state === 'closed') return
+    if (this.#isDispatching) return
     const { reporter, settings, isPaused, onIdle } = this.#deps
     this.#isDispatching = true
-    while (this.#line.length > 0 && this.#handling.size < settings.concurrency && !isPaused()) {
+    while (this.#line.length > 0 && this.#handling.size < settings.concurrency && this.#isActive && !isPaused()) {
       // Handlers that never wait for I/O would keep the heartbeats from running.
       if (reporter.host.clock.monotonicMs() > this.#sliceEndMs) {
         this.#isDispatching = false
@@ -105,6 +109,10 @@ export class Dispatcher {
     }
     this.#isDispatching = false
     if (this.#state === 'draining' && this.#handling.size + this.#writing.size === 0) this.#drained.abort()
+  }
+
+  get #isActive(): boolean {
+    return this.#state === 'running' || this.#state === 'draining'
   }
 
   #list(work: PartitionWork): void {

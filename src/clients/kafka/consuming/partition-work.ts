@@ -61,6 +61,7 @@ export class PartitionWork {
   /** The records before this offset were in a batch that failed. Each gets a task of its own. */
   #singlesUntil = 0
   #newestStarted = -1
+  #beforeSeek: EpochOffset | null = null
 
   constructor(
     cursor: Cursor,
@@ -78,13 +79,13 @@ export class PartitionWork {
     this.#windowMax = this.#isByKey ? Math.max(100, 10 * concurrency) : 1
   }
 
-  /** The first offset that has not been handled. Null while the start is being looked up. */
+  /** The first offset that has not been handled. While an offset is being looked up, the position from before. */
   get position(): EpochOffset | null {
     const { start, taken } = this.cursor
     const record = this.#records[this.#at]
     if (this.#window.length > 0) return this.#window[0] as Task
     if (record !== undefined) return { offset: record.offset, epoch: taken.epoch }
-    return start === null ? taken : null
+    return start === null ? taken : this.#beforeSeek
   }
 
   /** Whether all that was fetched has been handled. */
@@ -150,6 +151,7 @@ export class PartitionWork {
   }
 
   seek(to: Position | EpochOffset): void {
+    this.#beforeSeek = this.position
     this.cancelBackoffs()
     for (const task of this.#window) task.isDone = true
     this.#window = []

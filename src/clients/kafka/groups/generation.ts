@@ -67,11 +67,13 @@ export class Generation {
     this.#over.abort()
   }
 
-  /** Makes one attempt, and calls `onStored` for each commit that succeeds. Throws the first error of the others. */
+  /** Makes one attempt, and calls `onStored` for each commit that succeeds. Throws if another fails. */
   async commit<C extends Commit>(commits: readonly C[], onStored: (commit: C) => void): Promise<void> {
     const errors = await this.#deps.coordinator.commit(this.#member, commits)
     for (const [at, commit] of commits.entries()) if (errors[at] === null) onStored(commit)
-    const error = errors.find(one => one !== null)
+    // A missing topic matters least.
+    const failed = errors.filter(one => one !== null)
+    const error = failed.find(one => one.code !== 'NOT_FOUND') ?? failed[0]
     if (error === undefined) return
     this.#heed(error)
     throw error

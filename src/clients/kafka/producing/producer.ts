@@ -11,7 +11,7 @@ import { partitionOfKey } from '../../../base/murmur2.ts'
 import { onAbort } from '../../../base/on-abort.ts'
 import { KafkaError, type ProduceError } from '../api/errors.ts'
 import type { Appended, ProduceOptions } from '../api/types.ts'
-import { type Cluster, metadataAgeMsMax, type TopicMetadata } from '../connections/cluster.ts'
+import { type Cluster, isNewTopic, metadataAgeMsMax, type TopicMetadata } from '../connections/cluster.ts'
 import { MetadataRefresher } from '../connections/metadata-refresher.ts'
 import { closedError, Failures, isPassing, messageOf, type Reporter, timedOut } from '../core/failures.ts'
 import type { EncodedRecord } from '../core/topic-format.ts'
@@ -315,9 +315,10 @@ export class Producer {
     topic.metadata = result
     topic.askedMs = askedMs
     topic.failures.reset()
-    if (former !== null && former.id !== result.id) this.#ids.discard()
+    const isNew = former !== null && isNewTopic(former, result)
+    if (isNew) this.#ids.discard()
     for (const [partition, queue] of topic.queues) {
-      if (former?.id !== result.id) queue.voidIdentity()
+      if (isNew) queue.voidIdentity()
       const [before, now] = [former?.leaders[partition], result.leaders[partition]]
       if (now != null && before?.broker.key !== now.broker.key) queue.failures.retryAtMs = 0
     }

@@ -16,7 +16,7 @@ export interface EpochOffset {
 export interface Problem {
   readonly error: KafkaError
   /** Where a consumer goes on. Null to fetch the same batch again. */
-  readonly resumeAt: 'earliest' | EpochOffset | null
+  readonly resumeAt: 'earliest' | 'new topic' | EpochOffset | null
 }
 
 export class Cursor {
@@ -40,7 +40,7 @@ export class Cursor {
   /** A response applies only if this has not changed since its request. */
   version = 0
   isBusy = false
-  /** True from `'earliest'` until the first batch. Records that are deleted meanwhile are no loss. */
+  /** True from `'earliest'` until the first response. Records that are deleted meanwhile are no loss. */
   isAtEarliest = false
   /** When the cursor last moved, in monotonic time. */
   activeMs = 0
@@ -85,7 +85,6 @@ export class Cursor {
     this.#next = 0
     for (const { header } of batches) this.bufferedBytes += header.bytes
     this.fetched = { offset: last.end, epoch: last.header.leaderEpoch }
-    this.isAtEarliest = false
   }
 
   /** Decodes the next batch, which may have no record to deliver. Null if there is none, or it cannot be read. */
@@ -114,7 +113,7 @@ export class Cursor {
     this.problem = { error: new KafkaError('CORRUPT', message, place), resumeAt: null }
   }
 
-  setOutOfRange(why: string, resumeAt: 'earliest' | EpochOffset): void {
+  setOutOfRange(why: string, resumeAt: NonNullable<Problem['resumeAt']>): void {
     const place = { topic: this.topic, partition: this.partition, offset: this.fetched.offset }
     this.problem = {
       error: new KafkaError('OUT_OF_RANGE', `Cannot read ${placeText(place)}: ${why}.`, place),

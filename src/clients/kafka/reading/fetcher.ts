@@ -4,6 +4,7 @@
  */
 import type { TidelogError } from '../../../base/errors.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
+import type { Draft } from '../../../wire/messages/schema.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import type { KafkaError } from '../api/errors.ts'
 import { brokerError, noLeader } from '../connections/broker-errors.ts'
@@ -11,11 +12,12 @@ import {
   type Broker,
   type Cluster,
   ConnectionPool,
+  isNewTopic,
   metadataAgeMsMax,
   type TopicMetadata,
 } from '../connections/cluster.ts'
 import { MetadataRefresher } from '../connections/metadata-refresher.ts'
-import { byTopic, indexed, requests } from '../connections/requests.ts'
+import { indexed, requests } from '../connections/requests.ts'
 import { Failures, isPassing, type Reporter } from '../core/failures.ts'
 import { Alarm, coalesced } from '../core/waits.ts'
 import type { Cursor } from './cursor.ts'
@@ -53,6 +55,8 @@ interface Plan {
   /** When the last of its cursors moved that cannot be fetched now. */
   leftOutMs: number
 }
+
+type FetchPartition = Draft<typeof requests.fetch.api.request>['topics'][number]['partitions'][number]
 
 const responseBytesMax = 8 << 20
 /** All cursors together are filled up to this, and each within `cursorBytes`. One more response may come on top. */
@@ -214,16 +218,13 @@ export class Fetcher {
     // A cursor that was left out cannot be fetched before this fetch ends. The more recently it moved, the sooner that is.
     const maxWaitMs = Math.round(Math.min(Math.max((nowMs - leftOutMs) / 2, waitMs.min), waitMs.max))
     const partitionMaxBytes = this.#cursorBytes
-    const topics = byTopic(
-      fetches,
-      ({ cursor: { partition, fetched }, leaderEpoch }: Asked) => ({
-        partition,
-        currentLeaderEpoch: leaderEpoch,
-        fetchOffset: fetched.offset,
-        partitionMaxBytes,
-      }),
-      (topic, partitions) => ({ topic, partitions }),
-    )
+    // Only neighbors share an entry, because a broker fills its response in the order of the request.
+    const topics: { topic: string; partitions: FetchPartition[] }[] = []
+    for (const { topic, cursor, leaderEpoch: currentLeaderEpoch } of fetches) {
+      if (topics.at(-1)?.topic !== topic) topics.push({ topic, partitions: [] })
+      const { partition, fetched } = cursor
+      topics.at(-1)?.partitions.push({ partition, currentLeaderEpoch, fetchOffset: fetched.offset, partitionMaxBytes })
+    }
     const body = { maxWaitMs, minBytes: 1, maxBytes: responseBytesMax, isolationLevel: this.#isolationLevel, topics }
     const response = await this.#pool.to(broker).request(requests.fetch, body, settings.requestTimeoutMs + maxWaitMs)
     if (response.errorCode !== 0) throw brokerError('fetch', response)
@@ -234,8 +235,7 @@ export class Fetcher {
     )
     const [monotonicMs, wallMs] = [host.clock.monotonicMs(), host.clock.nowMs()]
     // A broker sends the first batch of a response whole, whatever its size.
-    let mustAdvance = true
-    const hasRecords = fetches.some(({ cursor }) => partOf(cursor)?.records?.length)
+    const first = response.responses.flatMap(one => one.partitions).find(one => one.records?.length)
 
     return ({ cursor }) => {
       const part = partOf(cursor)
@@ -244,8 +244,9 @@ export class Fetcher {
       const { records, highWatermark, lastStableOffset, abortedTransactions } = part
       cursor.endOffset = this.#isolationLevel === 1 && lastStableOffset >= 0 ? lastStableOffset : highWatermark
       cursor.fetchedAtMs = wallMs
+      cursor.isAtEarliest = false
       // A broker that does not wait must not make the client spin.
-      if (!hasRecords && monotonicMs - nowMs < waitMs.min) cursor.failures.retryAtMs = nowMs + 2 * waitMs.min
+      if (first === undefined && monotonicMs - nowMs < waitMs.min) cursor.failures.retryAtMs = nowMs + 2 * waitMs.min
       if (!records?.length) return null
       // The copy keeps a partition that is not read from holding on to the whole response.
       const bytes = Buffer.concat(records.chunks)
@@ -253,8 +254,7 @@ export class Fetcher {
       const { batches, problem } = splitBatches(bytes, cursor.fetched.offset, aborted, host.codecs)
       cursor.push(batches)
       if (problem !== null) cursor.setUnreadable(problem)
-      else if (batches.length === 0 && mustAdvance) cursor.setUnreadable('the response has no whole batch for it')
-      mustAdvance = false
+      else if (batches.length === 0 && part === first) cursor.setUnreadable('the response has no whole batch for it')
       if (batches.length === 0) return null
       cursor.activeMs = monotonicMs
       // It goes last in the next fetch, so that each partition is the first at some time.
@@ -300,9 +300,9 @@ export class Fetcher {
       if (cursor.topic !== name || former === null) continue
       const [before, now] = [former.leaders[cursor.partition], result.leaders[cursor.partition]]
       if (now != null && before?.epoch !== now.epoch) cursor.failures.retryAtMs = 0
-      if (former.id === result.id || cursor.start !== null) continue
+      if (!isNewTopic(former, result) || cursor.start !== null) continue
       cursor.version++
-      cursor.setOutOfRange('the topic was deleted and created again', 'earliest')
+      cursor.setOutOfRange('the topic was deleted and created again', 'new topic')
       this.#owner.onChange(cursor)
     }
     this.#owner.onPartitions?.(name, result.leaders.length)
