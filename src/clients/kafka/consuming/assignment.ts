@@ -121,7 +121,7 @@ export class Assignment {
     const { cursor } = work
     const { reporter } = this.#deps
     // Until the earliest offset is known, commits name the position from before.
-    if (typeof resumeAt === 'string') work.seek(0)
+    if (resumeAt === 'new topic') work.seek(0)
     this.#move(work, typeof resumeAt === 'string' ? 'earliest' : (resumeAt ?? cursor.taken))
     if (resumeAt === null) {
       cursor.failures.retryAtMs = reporter.host.clock.monotonicMs() + unreadableMs
