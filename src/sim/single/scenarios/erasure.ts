@@ -85,13 +85,15 @@ async function eraseMarks(simulation: Simulation): Promise<void> {
 
 /**
  * Cuts the power during one of the next writes to a journal file that the running node has opened once more, and after
- * any write to a file that the journal has finished but not freed.
+ * any write to a file that the journal has finished but not freed. Slow checkpoints keep files in that state for longer.
  */
 function endWhileZeroing(simulation: Simulation): void {
   const { world, prng } = simulation
   const opened = new Set<string>()
   let left = prng.between(1, 4)
+  const isCheckpointSlow = left % 2 === 0
   world.faults.push(({ kind, path }) => {
+    if (isCheckpointSlow && path.startsWith('checkpoint') && kind.startsWith('write')) return { stallMs: 300 }
     if (!path.startsWith('journal/')) return null
     if (kind === 'open') opened.add(path)
     if (kind === 'close') opened.delete(path)
