@@ -11,6 +11,7 @@ const entries = {
   index: 'index',
   testing: 'testing',
   queue: 'queue',
+  kafka: 'kafka',
   'check-node': 'embed/check-node',
   main: 'cli/main',
   'compile-cache': 'cli/compile-cache',
@@ -86,7 +87,12 @@ await bundle({ names: Object.keys(entries), format: 'esm', ending: 'js' })
 
 // For loaders that cannot require an ES module, Jest above all. jose exists only as one, so it is included, with its license. The
 // worker threads are loaded by Node itself, and stay the ones above.
-await bundle({ names: ['index', 'testing', 'queue', 'check-node'], format: 'cjs', ending: 'cjs', bundled: ['jose'] })
+await bundle({
+  names: ['index', 'testing', 'queue', 'kafka', 'check-node'],
+  format: 'cjs',
+  ending: 'cjs',
+  bundled: ['jose'],
+})
 const jose = dirname(createRequire(import.meta.url).resolve('jose/package.json'))
 copyFileSync(join(jose, 'LICENSE.md'), join(root, 'dist', 'jose-LICENSE.md'))
 

@@ -14,7 +14,10 @@ const sections = index
       link: `/docs/${page}`,
     })),
   }))
-const entryPoints = ['tidelog', 'tidelog/testing', 'tidelog/queue'].map(text => ({ text, link: `/api/${text}/` }))
+const entryPoints = ['tidelog', 'tidelog/testing', 'tidelog/queue', 'tidelog/kafka'].map(text => ({
+  text,
+  link: `/api/${text}/`,
+}))
 
 /** The pages that the search covers. Contributors' pages are left out, because they would bury the manual's. */
 const searched = /^(?:docs\/)?[^/]+$|^(?:api|docs\/http|docs\/upgrading)\//

@@ -3,7 +3,7 @@
  * the computation. Short input is therefore processed in JavaScript, sixteen bytes per step. So is all input if the
  * native routine is not installed.
  */
-import { createRequire } from 'node:module'
+import nodeModule from 'node:module'
 
 const polynomial = 0x82f63b78
 const slices = 16
@@ -22,7 +22,9 @@ export function setLongCrc32c(routine: Crc32c): void {
 /** Returns null if the package has no native build for this machine or was installed without one. */
 function nativeCrc32c(): Crc32c | null {
   try {
-    return (createRequire(import.meta.url)('@node-rs/crc32') as typeof import('@node-rs/crc32')).crc32c
+    // webpack would follow a plain call into the native package, and fail to bundle a program that uses the client.
+    const load = nodeModule.createRequire.call(null, import.meta.url)
+    return (load('@node-rs/crc32') as typeof import('@node-rs/crc32')).crc32c
   } catch {
     return null
   }

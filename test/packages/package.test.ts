@@ -4,21 +4,16 @@
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
-import { cpSync, globSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import { missingRegistry, mustRun } from '../support/commands.ts'
+import { mustRun } from '../support/commands.ts'
+import { bundlers, missing, noOldest, oldestNode, packIn, runtimeEnv, runtimes } from '../support/packed-package.ts'
 import { startPostgres } from '../support/postgres.ts'
-import { repositoryIn } from '../support/repository.ts'
 import { root } from '../support/source.ts'
 import { type TempDir, tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { skipWithout } from '../support/tools.ts'
-
-const install = ['install', '--no-audit', '--no-fund', '--prefer-offline', '--loglevel=error']
-/** The oldest that the package promises to run under. */
-const oldestNode = `npm:node-${process.platform}-${process.arch}@22.22.0`
-const noOldest = process.platform === 'linux' ? false : 'for Linux'
 
 /** Every codec, in memory: what is packed here goes through the thread. */
 const useCodecs = `
@@ -58,14 +53,10 @@ const programs = {
   'require.cjs': `const { startBroker } = require('tidelog')
     if (typeof require('tidelog/testing').startCluster !== 'function') throw new Error('no startCluster')
     if (typeof require('tidelog/queue').connect !== 'function') throw new Error('no connect')
+    if (typeof require('tidelog/kafka').connect !== 'function') throw new Error('no Kafka client')
     startBroker({ http: true }).then(async broker => { ${askConsole}
       ${useCodecs}
       await broker.close() })`,
-}
-/** The official packages; each installs its program for this machine. */
-const runtimes = {
-  bun: { version: '1.5.0', words: ['--no-install'] },
-  deno: { version: '2.9.6', words: ['run', '--allow-all', '--no-remote'] },
 }
 const consumers = join(import.meta.dirname, 'consumers')
 /** The number of visits in `consumers/tour.cjs`. */
@@ -93,9 +84,6 @@ describe('the npm package', () => {
   let tarball: string
   /** An empty project, until the package is in it. */
   let project: string
-
-  /** Null when it is done, else why the test is skipped. */
-  const missing = (cwd: string, ...packages: string[]) => missingRegistry({ cwd }, 'npm', ...install, ...packages)
 
   /** What the examples need, installed once into `project`. */
   let runners: Promise<string | null> | null = null
@@ -135,11 +123,7 @@ describe('the npm package', () => {
   before(async () => {
     dir = await tempDir()
     project = newProject('project')
-    const checkout = join(dir.path, 'checkout')
-    await repositoryIn(checkout)
-    symlinkSync(join(root, 'node_modules'), join(checkout, 'node_modules'), 'junction')
-    await mustRun({ cwd: checkout }, 'npm', 'pack', '--loglevel=error', '--pack-destination', dir.path)
-    tarball = join(dir.path, readdirSync(dir.path).find(file => file.endsWith('.tgz')) ?? 'no package was made')
+    tarball = await packIn(dir.path)
   })
   after(() => dir[Symbol.asyncDispose]())
 
@@ -204,10 +188,15 @@ describe('the npm package', () => {
       `import { type EmbeddedBroker, openLog, startBroker } from 'tidelog'
        import { startCluster, type TestCluster } from 'tidelog/testing'
        import { connect, type Queue } from 'tidelog/queue'
+       import { connect as connectKafka, type Topic } from 'tidelog/kafka'
        const mail: Queue<{ to: string }> = await connect('http://localhost:8080').queue<{ to: string }>('mail')
        mail.work(job => job.value.to.length)
        // @ts-expect-error: the value of a job has the type of its queue.
        await mail.add({ value: 5 })
+       const orders: Topic<{ total: number }> = connectKafka('localhost:9092').topic<{ total: number }>('orders')
+       orders.consume(({ value }) => value?.total.toFixed(), { group: 'billing' })
+       // @ts-expect-error: the value of a record has the type of its topic.
+       await orders.produce({ value: 5 })
        const lines: Queue<string> = await (await startBroker()).queue('lines', { codec: 'string' })
        const cluster: TestCluster = await startCluster({ brokers: 3 })
        const writer: number = await cluster.writerOf('t', 0)
@@ -227,7 +216,7 @@ describe('the npm package', () => {
 
   it('works when bundled by esbuild or webpack, or else says to mark it as external', async t => {
     const cwd = newProject('bundlers')
-    const why = await missing(cwd, tarball, 'esbuild@0.28.2', 'webpack@5.114.4')
+    const why = await missing(cwd, tarball, ...bundlers)
     if (why !== null) return t.skip(why)
     cpSync(join(consumers, 'bundlers.mjs'), join(cwd, 'bundlers.mjs'))
     await mustRun({ cwd }, process.execPath, 'bundlers.mjs', join(dir.path, 'deployed'))
@@ -362,12 +351,7 @@ describe('the npm package', () => {
       const home = newProject(name)
       const why = (await missingRunners()) ?? (await missing(home, `${name}@${version}`))
       if (why !== null) return t.skip(why)
-      const env = {
-        DO_NOT_TRACK: '1',
-        BUN_RUNTIME_TRANSPILER_CACHE_PATH: '0',
-        DENO_NO_UPDATE_CHECK: '1',
-        DENO_DIR: home,
-      }
+      const env = runtimeEnv(home)
       const program = join(home, 'node_modules', '.bin', name)
       const output = await mustRun({ cwd: withConsumers('runtimes'), env }, program, ...words, 'runtime.mjs')
       assert.equal(output.match(/^done: /gm)?.length, tourLength, output)

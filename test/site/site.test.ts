@@ -70,8 +70,13 @@ it("the docs site lists every page of the manual in its navigation, and each fit
   }
 })
 
-it('the docs site has an API reference for tidelog, tidelog/testing and tidelog/queue', async () => {
-  const functions = { tidelog: 'startBroker', 'tidelog/testing': 'startCluster', 'tidelog/queue': 'connect' }
+it('the docs site has an API reference for each entry point', async () => {
+  const functions = {
+    tidelog: 'startBroker',
+    'tidelog/testing': 'startCluster',
+    'tidelog/queue': 'connect',
+    'tidelog/kafka': 'connect',
+  }
   for (const [entryPoint, name] of Object.entries(functions)) {
     await using tab = await open(`/api/${entryPoint}/`)
     await tab.page.getByRole('link', { name, exact: true }).click()
