@@ -6,11 +6,13 @@
  *   npm run sim -- --cluster --seeds 500                     the same over all scenarios of protocol cores
  *   npm run sim -- --nodes --seeds 100                       the same over all scenarios of whole nodes
  *   npm run sim -- --nodes --operators --seeds 100           only those with all features and operator actions
+ *   npm run sim -- --client --seeds 100                      whole nodes with the client tidelog/kafka
  *   npm run sim -- --year --seeds 3                          months of churn, in which nothing may keep growing
  *   … --within 4 --reach recoveries=300                      stop after 4 minutes; fail if the counter is lower
  *   npm run sim -- [--cluster|--nodes] --hunt 30             run fresh seeds for 30 minutes
  *   npm run sim -- --sweep 7                                 repeat a small run with a fault at every 7th disk call
  *   npm run sim -- [--cluster|--nodes|--year] --mutants      check that every planted bug is found
+ *   npm run sim -- --client --mutants                        the same for the bugs that are planted in the client
  *   … --mutants --scenario NAME                              only the planted bugs of one scenario
  *
  * If a run fails, it prints the command that reproduces the run and exits with status 1.
@@ -40,6 +42,7 @@ const { values } = parseArgs({
     cluster: { type: 'boolean', default: false },
     nodes: { type: 'boolean', default: false },
     operators: { type: 'boolean', default: false },
+    client: { type: 'boolean', default: false },
     year: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     seeds: { type: 'string' },
@@ -75,7 +78,7 @@ function main(): number | Promise<number> {
 
 function printHelp(): number {
   console.log(
-    'npm run sim -- --seed N [--scenario NAME] [--trace] | [--cluster|--nodes [--operators]|--year] --seeds COUNT [--from N] [--within MINUTES] [--reach NAME=COUNT]… | [--cluster|--nodes] --hunt MINUTES | --sweep STEP | [--cluster|--nodes|--year] --mutants',
+    'npm run sim -- --seed N [--scenario NAME] [--trace] | [--cluster|--nodes [--operators]|--client|--year] --seeds COUNT [--from N] [--within MINUTES] [--reach NAME=COUNT]… | [--cluster|--nodes|--client] --hunt MINUTES | --sweep STEP | [--cluster|--nodes|--client|--year] --mutants',
   )
   for (const [world, { scenarios }] of Object.entries(worlds)) {
     if (scenarios.length === 0) continue
@@ -97,6 +100,7 @@ async function repeat(seed: number): Promise<number> {
 function jobOf(seed: number): Job {
   if (values.scenario !== undefined) return jobNamed(seed, values.scenario)
   if (values.year) return worlds.year.job(seed)
+  if (values.client) return worlds.client.job(seed)
   if (values.operators) return worlds.operators.job(seed)
   return worlds[values.nodes ? 'nodes' : values.cluster ? 'cluster' : 'node'].job(seed)
 }

@@ -4,12 +4,14 @@
  * - `node`: one node's production code down to its journal, on a faulty disk.
  * - `cluster`: the Raft and segment chain cores on several nodes, with a faulty network, clocks and disks.
  * - `nodes`: several whole nodes, from Kafka requests down to their journals.
+ * - `client`: whole nodes with the client `tidelog/kafka`.
  * - `year`: whole nodes through a year of churn.
  */
 import type { ClusterScenario } from './cores/run.ts'
 import { runCluster } from './cores/run.ts'
 import { clusterScenarios } from './cores/scenarios/index.ts'
 import { type NodesScenario, runNodes } from './full/run.ts'
+import { clientScenarios } from './full/scenarios/client.ts'
 import { nodesScenarios } from './full/scenarios/index.ts'
 import { operatorScenarios } from './full/scenarios/operators.ts'
 import { openEngine } from './single/node.ts'
@@ -18,9 +20,9 @@ import { type SweepFault, sweepScenario } from './single/scenarios/sweep.ts'
 import { type RunReport, runScenario, type Scenario } from './single/simulation.ts'
 import { seasonScenarios, yearScenarios } from './year/scenarios.ts'
 
-export const wholeNodeScenarios = [...nodesScenarios, ...yearScenarios, ...seasonScenarios]
+export const wholeNodeScenarios = [...nodesScenarios, ...clientScenarios, ...yearScenarios, ...seasonScenarios]
 
-export type WorldName = 'node' | 'cluster' | 'nodes' | 'operators' | 'year'
+export type WorldName = 'node' | 'cluster' | 'nodes' | 'operators' | 'client' | 'year'
 
 export interface Job {
   readonly seed: number
@@ -44,6 +46,10 @@ export const worlds: Readonly<Record<WorldName, WorldOfScenarios>> = {
   operators: {
     scenarios: [],
     job: seed => nodesJob(seed, operatorScenarios[seed % operatorScenarios.length] as NodesScenario),
+  },
+  client: {
+    scenarios: clientScenarios,
+    job: seed => nodesJob(seed, clientScenarios[seed % clientScenarios.length] as NodesScenario),
   },
   year: {
     scenarios: [...yearScenarios, ...seasonScenarios],

@@ -16,7 +16,7 @@ import { formatError } from '../single/world.ts'
 import { SimulatedBucket } from '../testing/object-store.ts'
 import { Scheduler } from '../testing/scheduler.ts'
 import { Joiner } from './joiner.ts'
-import { Machine, type MachineDeps } from './machine.ts'
+import { Machine, type MachineDeps, type NodeIncarnation } from './machine.ts'
 import { drawPlan, type Plan, type ScenarioOptions } from './plan.ts'
 import { zones } from './relay/traffic.ts'
 
@@ -56,6 +56,7 @@ export class NodesCluster {
   /** Called with each event that a broker logs. */
   readonly eventListeners: ((nodeId: number, event: BrokerEvent) => void)[] = []
   readonly startListeners: ((nodeId: number) => void)[] = []
+  readonly endListeners: ((incarnation: NodeIncarnation) => void)[] = []
   /** While true, requests that go through `unlessPaused` wait. */
   isPaused = false
   #underWay = 0
@@ -103,6 +104,9 @@ export class NodesCluster {
       onBroken: (kind, text) => this.broken(kind, text),
       onStart: () => {
         for (const listener of this.startListeners) listener(nodeId)
+      },
+      onEnd: incarnation => {
+        for (const listener of this.endListeners) listener(incarnation)
       },
       onEvent: event => {
         for (const listener of this.eventListeners) listener(nodeId, event)

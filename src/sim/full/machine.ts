@@ -50,6 +50,8 @@ export interface MachineDeps {
   readonly configs: BrokerConfigs
   /** Called at each start, including an automatic restart. */
   readonly onStart?: () => void
+  /** Called when the process has ended. */
+  readonly onEnd?: (incarnation: NodeIncarnation) => void
   readonly onEvent: (event: BrokerEvent) => void
   /** Reports an anomaly. */
   readonly onBroken: (kind: string, text: string) => void
@@ -392,6 +394,7 @@ export class Machine {
     this.#deps.links.cut(this.nodeId)
     stop(incarnation)
     this.#deps.scheduler.note(how, `node ${this.nodeId}`, 0, 0)
+    this.#deps.onEnd?.(incarnation)
     for (const violation of incarnation.disk.violations) {
       this.#deps.onBroken('misuse of the disk', `node ${this.nodeId}: ${violation}`)
     }

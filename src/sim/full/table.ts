@@ -11,7 +11,7 @@ import {
 import { formatError } from '../single/world.ts'
 import type { Feature, NodesCluster } from './cluster.ts'
 
-const topic = 'table'
+export const tableTopic = 'table'
 /** How long a client waits for a response, or for the partition to have a leader. */
 const answerMs = 4_000
 const againMs = 20
@@ -30,7 +30,7 @@ export class Table implements Feature {
     const { prng } = cluster
     const { hasEverything = false } = cluster.plan.wishes
     const plan: CompactionPlan = {
-      topic,
+      topic: tableTopic,
       keys: prng.pick([1, 4, 30]),
       minLagMs: 0,
       deleteRetentionMs: prng.pick([0, 100, 1_000_000]),
@@ -54,7 +54,7 @@ export class Table implements Feature {
 
   async begin(): Promise<void> {
     const { prng } = this.#cluster
-    await this.#cluster.createTopic(topic, 1, this.#configs)
+    await this.#cluster.createTopic(tableTopic, 1, this.#configs)
     this.#clients.push(this.#oracle.write(prng.fork()), this.#oracle.read(prng.fork()))
   }
 
@@ -96,7 +96,7 @@ export class Table implements Feature {
 
   #chains() {
     return [...this.#cluster.machines.values()].map(({ incarnation }) => {
-      const topicId = incarnation?.engine?.topicByName(topic)?.id
+      const topicId = incarnation?.engine?.topicByName(tableTopic)?.id
       return topicId === undefined
         ? []
         : (incarnation?.engine?.node.metadata.partition({ topicId, index: 0 })?.chain ?? [])
@@ -129,7 +129,7 @@ export class Table implements Feature {
     const cluster = this.#cluster
     for (const { incarnation } of cluster.machines.values()) {
       const engine = incarnation?.isServing === true ? incarnation.engine : null
-      const store = engine?.topicByName(topic)?.partitions[0]
+      const store = engine?.topicByName(tableTopic)?.partitions[0]
       if (incarnation === null || engine === null || store?.isReady !== true) continue
       return {
         store,

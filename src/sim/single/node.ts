@@ -318,7 +318,7 @@ const schemaJobs: SchemaJobs = {
 }
 
 /** Only the codecs that are built into Node. */
-const codecs: Codecs = {
+export const codecs: Codecs = {
   decompress(codec, bytes, bytesMax) {
     if (codec === 'none') return bytes
     if (codec === 'gzip') return gunzipSync(bytes, { maxOutputLength: bytesMax })

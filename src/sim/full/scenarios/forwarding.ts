@@ -63,7 +63,7 @@ function plannedMoves(run: NodesRun): Promise<void> {
   })
 }
 
-async function moveLeaders(run: NodesRun): Promise<void> {
+export async function moveLeaders(run: NodesRun): Promise<void> {
   for (let left = 10; left > 0; left--) {
     moveLeader(run)
     await run.pass(50 * run.prng.float())

@@ -1,0 +1,126 @@
+/** A consumer group whose members are replaced, and whose oracle learns of commits and dead letters from the network. */
+import { flattenRope, ropeOf } from '../../../base/rope.ts'
+import { type Api, apis } from '../../../wire/api-keys.ts'
+import { decodeRequest, decodeResponse } from '../../../wire/exchange.ts'
+import { peekRequest } from '../../../wire/headers.ts'
+import { committedValues } from '../../transactions/records.ts'
+import { tableTopic } from '../table.ts'
+import { GroupOracle } from './group-oracle.ts'
+import { decompressed, partitionName } from './logs.ts'
+import { Member, type MemberPlan } from './member.ts'
+import type { ClientNetwork, Exchange } from './network.ts'
+import { kindOf } from './producer.ts'
+
+export const deadLetterTopic = 'dead'
+export const sessionTimeoutMs = 3000
+
+export class Group {
+  readonly name: string
+  readonly oracle: GroupOracle
+  /** The newest member of each slot. A static member's successor has the same instance id. */
+  readonly members: Member[] = []
+  readonly #network: ClientNetwork
+  readonly #topics: readonly string[]
+  readonly #from: 'earliest' | 'latest'
+  readonly #isStatic: boolean
+  /** With a limit on their time, handlers may use up the attempts of any record. */
+  readonly #timeoutMs: number | null
+  #started = 0
+
+  constructor(network: ClientNetwork, name: string, topics: readonly string[]) {
+    const { cluster, prng } = network
+    const { isCalm = false } = cluster.plan.wishes
+    this.#network = network
+    this.name = name
+    this.#topics = topics
+    this.#from = prng.chance(0.3) ? 'latest' : 'earliest'
+    this.#isStatic = prng.chance(0.3)
+    this.#timeoutMs = !isCalm && prng.chance(0.25) ? 500 : null
+    const rules = {
+      from: this.#from,
+      mayRepeat: !isCalm,
+      mayBeDead: (value: string) => this.#timeoutMs !== null || ['poison', 'invalid'].includes(kindOf(value)),
+      isCompacted: (partition: string) => partition.startsWith(tableTopic),
+    }
+    this.oracle = new GroupOracle(rules, (kind, text) => cluster.broken(kind, `${name}: ${text}`))
+    cluster.count(`client: groups from ${this.#from}`)
+    if (this.#isStatic) cluster.count('client: groups of static members')
+    network.exchangeListeners.push(exchange => this.#observe(exchange))
+    for (let slot = prng.between(1, 4); slot > 0; slot--) this.#start(slot - 1)
+  }
+
+  /** Replaces the members whose processes have ended, as a supervisor does. */
+  restartMembers(): void {
+    for (const [slot, { process }] of this.members.entries()) if (process.state === 'ended') this.#start(slot)
+  }
+
+  #start(slot: number): void {
+    const { cluster, prng } = this.#network
+    const { isCalm = false } = cluster.plan.wishes
+    const concurrency = prng.pick([1, 3, 10])
+    const batchSize = prng.chance(0.3) ? prng.pick([3, 50]) : null
+    const plan: MemberPlan = {
+      topics: this.#topics,
+      batchSize,
+      // It outlasts a session.
+      slowMs: isCalm ? 300 : prng.pick([300, 300, 1.5 * sessionTimeoutMs]),
+      options: {
+        group: this.name,
+        from: this.#from,
+        concurrency,
+        ...(batchSize === null ? { order: concurrency > 1 && prng.chance(0.8) ? 'key' : 'partition' } : {}),
+        attempts: 3,
+        deadLetters: deadLetterTopic,
+        backoff: () => (prng.chance(0.3) ? undefined : 50 * prng.float()),
+        graceMs: isCalm ? 5000 : prng.pick([100, 1500]),
+        sessionTimeoutMs,
+        assignor: prng.pick(['range', 'roundrobin'] as const),
+        ...(this.#timeoutMs === null ? {} : { timeoutMs: this.#timeoutMs }),
+        ...(this.#isStatic ? { instanceId: `instance-${slot}` } : {}),
+      },
+    }
+    this.members[slot] = new Member(this.#network, `${this.name}.${slot}.${++this.#started}`, plan, this.oracle)
+  }
+
+  #observe(exchange: Exchange): void {
+    const { connection, arrivedMs } = exchange
+    const { cluster } = this.#network
+    const [group, slot] = connection.owner.split('.')
+    if (group !== this.name) return
+    const commit = decoded(apis.offsetCommit, exchange)
+    for (const { name: topic, partitions } of commit?.request.topics ?? []) {
+      const results = commit?.response.topics.find(({ name }) => name === topic)?.partitions
+      for (const { partitionIndex: partition, committedOffset: offset } of partitions) {
+        const isAccepted = results?.find(result => result.partitionIndex === partition)?.errorCode === 0
+        cluster.count(`client: commits ${isAccepted ? 'accepted' : 'refused'}`)
+        if (!isAccepted) continue
+        const name = partitionName({ topic, partition })
+        cluster.scheduler.note(connection.owner, `has committed ${name}`, offset, 0)
+        this.oracle.committed({ partition: name, offset, atMs: arrivedMs })
+      }
+    }
+    // Members produce only dead letters, and that topic has one partition.
+    const produce = decoded(apis.produce, exchange)
+    if (produce?.response.responses[0]?.partitionResponses[0]?.errorCode === 0) {
+      const batch = flattenRope(produce.request.topicData[0]?.partitionData[0]?.records ?? ropeOf())
+      for (const { value } of committedValues(decompressed(batch), [], 0).found) {
+        cluster.count('client: dead letters')
+        this.oracle.deadLetter(value, cluster.scheduler.nowMs)
+      }
+    }
+    // As in Kafka, a join that its client has given up replaces the static member that has joined since.
+    const member = this.members[Number(slot)]
+    const isJoin = peekRequest(exchange.request).apiKey === apis.joinGroup.key
+    if (isJoin && connection.closedAtMs !== null && member !== undefined) member.mayBeFenced = this.#isStatic
+  }
+}
+
+/** Null if the exchange is of another API. */
+function decoded<A extends Api>(api: A, { request, response }: Exchange) {
+  const { apiKey, apiVersion } = peekRequest(request)
+  if (apiKey !== api.key) return null
+  return {
+    request: decodeRequest(api, apiVersion, request).body,
+    response: decodeResponse(api, apiVersion, response).body,
+  }
+}
