@@ -57,6 +57,10 @@ const table = {
   UNREACHABLE: exitCodes.unreachable,
   /** A record's value is not JSON, or its topic's schema rejects it. */
   INVALID_RECORD: exitCodes.runtime,
+  /** A consumer's group may have given its partitions to another member. */
+  PARTITIONS_LOST: exitCodes.runtime,
+  /** A consumer's handler or hook has thrown. */
+  HANDLER_FAILED: exitCodes.runtime,
   /** The client no longer holds the lock on a queue's job, so the job may be delivered again. */
   LOCK_LOST: exitCodes.runtime,
   /** The job whose result a program waits for is dead. */
