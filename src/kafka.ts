@@ -7,7 +7,7 @@
 /// <reference types="node" preserve="true" />
 
 export { type ErrorCode, TidelogError } from './base/errors.ts'
-export { KafkaError, type Outcome, ProduceError } from './clients/kafka/api/errors.ts'
+export { InvalidRecordError, KafkaError, type Outcome, ProduceError } from './clients/kafka/api/errors.ts'
 export type {
   AnyTopic,
   Appended,

@@ -16,6 +16,7 @@ import type {
   ProducerRecord,
   ReadOptions,
   TopicOptions,
+  TopicPartition,
 } from './api/types.ts'
 import { Cluster } from './connections/cluster.ts'
 import type { AnyHandler } from './consuming/attempt.ts'
@@ -62,6 +63,7 @@ export class KafkaClient implements Kafka {
     const destination = { name, compression, partitioner: options.partitioner, mayCreate: true }
     const topic = {
       name,
+      owns: (record: TopicPartition) => record.topic === name,
       produce: (records: Records, how?: ProduceOptions) => this.#produce(destination, format, records, how),
       read: (how: ReadOptions = {}) => readTopic(this.#deps, format, how),
       consume: (handler: AnyHandler, how: ConsumeOptions): Consumer => this.#consume([topic], handler, how, false),
@@ -142,7 +144,7 @@ export class KafkaClient implements Kafka {
     if (typeof handler !== 'function') throw usageError('The handler must be a function, and comes before the options.')
     const settings = consumeSettingsOf([...formats.keys()], options, inBatches)
     if (this.#closing !== null) throw closedError()
-    const reporter = settings.onError === undefined ? this.#deps.reporter : new Reporter(cluster.host, settings.onError)
+    const reporter = new Reporter(cluster.host, settings.onError ?? cluster.settings.onError)
     const consumer = new GroupConsumer({
       ...{ cluster, reporter, settings, formats, handler },
       produce: (name, record, signal) => {

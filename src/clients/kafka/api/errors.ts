@@ -26,6 +26,13 @@ export class KafkaError extends TidelogError {
   }
 }
 
+/** A handler or codec throws this for a record that no retry can help. The consumer then treats it as an invalid one. */
+export class InvalidRecordError extends TidelogError {
+  constructor(message: string, options: { readonly cause?: unknown } = {}) {
+    super('INVALID_RECORD', message, options.cause)
+  }
+}
+
 /** What became of one record of a failed call. An `unknown` record may be in the topic, or may still arrive there. */
 export type Outcome =
   | { readonly status: 'stored'; readonly partition: number; readonly offset: number }

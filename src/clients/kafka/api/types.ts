@@ -33,7 +33,7 @@ export interface ConnectOptions {
 }
 
 /** `record` names the record whose handler or decoding failed. For a batch it is the first. */
-export type ErrorListener = (error: unknown, record: RecordPlace | undefined) => void
+export type ErrorListener = (error: Error, record: RecordPlace | undefined) => void
 
 export interface TopicPartition {
   readonly topic: string
@@ -50,7 +50,7 @@ export interface Kafka extends AsyncDisposable {
   /** Like a topic's `consume`, for several topics in one group. */
   consume<Topics extends AnyTopic>(
     topics: readonly Topics[],
-    handler: Handler<ValueOf<Topics>, KeyOf<Topics>>,
+    handler: (record: DeliveryOf<Topics>) => unknown,
     options: ConsumeOptions,
   ): Consumer
   consumeBatches<Topics extends AnyTopic>(
@@ -76,7 +76,7 @@ export interface CreateTopicOptions {
 }
 
 export interface OpenTopic {
-  <Output, Input, Key = string>(
+  <Output, Key = string, Input = Output>(
     name: string,
     options: TopicOptions<unknown, Key> & { readonly schema: StandardSchema<Input, Output> },
   ): Topic<Output, Key, Input>
@@ -139,6 +139,13 @@ export interface Topic<Value = unknown, Key = string, Input = Value> {
   produce(record: ProducerRecord<Input, Key>, options?: ProduceOptions): Promise<Appended>
   /** Not atomic: after a rejection, the error's `outcomes` say which records are stored. */
   produce(records: readonly ProducerRecord<Input, Key>[], options?: ProduceOptions): Promise<Appended[]>
+  // The compiler explains a wrong record by the last signature, so that one has both forms.
+  produce(
+    records: ProducerRecord<Input, Key> | readonly ProducerRecord<Input, Key>[],
+    options?: ProduceOptions,
+  ): Promise<Appended | Appended[]>
+  /** Whether the record is of this topic. In a handler of several topics, it tells the compiler which. */
+  owns(record: TopicPartition): record is ConsumedRecord<Value, Key>
   /**
    * Reads without a group. Each partition's records come in order. The iteration throws `NOT_FOUND`, `OUT_OF_RANGE` if
    * records were deleted or truncated under it, `CORRUPT`, and `INVALID_RECORD`.
@@ -151,6 +158,7 @@ export interface Topic<Value = unknown, Key = string, Input = Value> {
 }
 
 export type AnyTopic = Pick<Topic<unknown, unknown>, 'name' | 'read'>
+export type DeliveryOf<T> = T extends unknown ? Delivery<ValueOf<T>, KeyOf<T>> : never
 export type ValueOf<T> = T extends Pick<Topic<infer Value, infer _>, 'read'> ? Value : never
 export type KeyOf<T> = T extends Pick<Topic<infer _, infer Key>, 'read'> ? Key : never
 
@@ -295,6 +303,8 @@ export interface Consumer extends AsyncDisposable {
 export interface ConsumerStatus {
   readonly state: 'joining' | 'consuming' | 'stopping' | 'stopped'
   readonly partitions: readonly PartitionStatus[]
+  /** The latest error that was worth a report, also if it has passed. `atMs` is in milliseconds since 1970. */
+  readonly lastError: { readonly error: Error; readonly atMs: number } | null
 }
 
 /** Null means not known yet. */
@@ -306,4 +316,6 @@ export interface PartitionStatus extends TopicPartition {
   readonly lag: number | null
   /** When the last fetch succeeded, in milliseconds since 1970. */
   readonly fetchedAtMs: number | null
+  /** Since when a record of the partition has been failing, in milliseconds since 1970. Null if none is. */
+  readonly failingSinceMs: number | null
 }

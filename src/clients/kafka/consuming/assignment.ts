@@ -48,11 +48,14 @@ export class Assignment {
   }
 
   get status(): PartitionStatus[] {
-    return Array.from(this.#works, ([{ topic, partition, endOffset, fetchedAtMs }, { position, committed }]) => {
-      const offset = position?.offset ?? null
-      const lag = offset === null || endOffset === null ? null : Math.max(endOffset - offset, 0)
-      return { topic, partition, offset, committed, lag, fetchedAtMs }
-    })
+    return Array.from(
+      this.#works,
+      ([{ topic, partition, endOffset, fetchedAtMs }, { position, committed, failingSinceMs }]) => {
+        const offset = position?.offset ?? null
+        const lag = offset === null || endOffset === null ? null : Math.max(endOffset - offset, 0)
+        return { topic, partition, offset, committed, lag, fetchedAtMs, failingSinceMs }
+      },
+    )
   }
 
   /** No further handler starts once `ending` has aborted, except by `drain`. */

@@ -87,7 +87,7 @@ export class GroupConsumer implements Consumer {
   get status(): ConsumerStatus {
     const active = this.#assignment === null ? 'joining' : 'consuming'
     const state = this.#isStopped ? 'stopped' : this.#stopping.signal.aborted ? 'stopping' : active
-    return { state, partitions: this.#assignment?.status ?? [] }
+    return { state, partitions: this.#assignment?.status ?? [], lastError: this.#reporter.last }
   }
 
   get isPaused(): boolean {
@@ -222,7 +222,7 @@ export class GroupConsumer implements Consumer {
       await within(this.#clock, graceMs, [this.#cutOff.signal], signal => unlessAborted(running, signal))
       return true
     } catch (cause) {
-      this.#reporter.report(new KafkaError('JOB_FAILED', `${name} failed: ${messageOf(cause)}`, { cause }))
+      this.#reporter.report(new KafkaError('HANDLER_FAILED', `${name} failed: ${messageOf(cause)}`, { cause }))
       return false
     }
   }

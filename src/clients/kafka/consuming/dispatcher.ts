@@ -4,7 +4,7 @@ import { TidelogError } from '../../../base/errors.ts'
 import { onAbort } from '../../../base/on-abort.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { errorText } from '../../shared/error-text.ts'
-import { KafkaError } from '../api/errors.ts'
+import { InvalidRecordError, KafkaError } from '../api/errors.ts'
 import type { RecordPlace } from '../api/types.ts'
 import { messageOf, placeText, type Reporter } from '../core/failures.ts'
 import type { EncodedRecord } from '../core/topic-format.ts'
@@ -82,7 +82,7 @@ export class Dispatcher {
       pause(clock, Number.POSITIVE_INFINITY, this.#drained.signal),
     ])
     this.#state = 'closed'
-    const isLost = limit.reason?.code === 'LOCK_LOST'
+    const isLost = limit.reason?.code === 'PARTITIONS_LOST'
     const message = 'The consumer gives up the partition, and the time for running handlers is over.'
     for (const attempt of [...this.#handling, ...this.#writing]) {
       this.#end(attempt)
@@ -178,16 +178,24 @@ export class Dispatcher {
     const { work, task } = attempt
     const { reporter, settings } = this.#deps
     if (this.#end(attempt)) {
-      const isInvalid = !attempt.isDecoded && (error as KafkaError).code === 'INVALID_RECORD'
+      // A handler's own `produce` may fail with that code too, which says nothing about this record.
+      const isInvalid = attempt.isDecoded
+        ? error instanceof InvalidRecordError
+        : (error as KafkaError).code === 'INVALID_RECORD'
+      task.failingSinceMs ??= reporter.host.clock.nowMs()
       const isFinal = isInvalid || task.attempts >= settings.attempts
-      if (!isFinal || (settings.deadLetters === null && !settings.skipFailed)) this.#retryLater(attempt, error)
+      const mustWait = settings.deadLetters === null && !settings.skipFailed
+      if (!isFinal || mustWait) this.#retryLater(attempt, error)
       else if (task.records.length > 1) work.isolate(task)
       else if (settings.skipFailed) this.#finish(attempt)
       else {
         task.dead = { error }
         work.retry(task)
       }
-      reporter.report(error, placeOf(attempt))
+      reporter.report(
+        isInvalid && !attempt.isDecoded && mustWait ? waiting(error as KafkaError) : error,
+        placeOf(attempt),
+      )
     }
     this.dispatch()
   }
@@ -242,6 +250,9 @@ export class Dispatcher {
     produce(settings.deadLetters as string, letter, attempt.signal).then(() => this.#onSuccess(attempt), onFailure)
   }
 }
+
+const waiting = (error: KafkaError) =>
+  new KafkaError(error.code, `${error.message} The record waits; to pass it, set deadLetters or skipFailed.`, error)
 
 function placeOf({ work: { cursor }, task }: RunningAttempt): RecordPlace {
   return { topic: cursor.topic, partition: cursor.partition, offset: task.offset }

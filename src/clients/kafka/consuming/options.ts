@@ -1,7 +1,7 @@
 /** Checks the options of `consume` and `consumeBatches`, and fills in the defaults. */
-import { checkOptions, durationMs, flag, nameOf, oneOf, usageError, wholeNumber } from '../../shared/arguments.ts'
+import { durationMs, flag, nameOf, oneOf, usageError, wholeNumber } from '../../shared/arguments.ts'
 import type { ConsumeBatchesOptions, ConsumeOptions } from '../api/types.ts'
-import { checkFunctions, checkSignal, topicName } from '../core/arguments.ts'
+import { checkFunctions, checkNames, checkSignal, topicName } from '../core/arguments.ts'
 
 export type ConsumeSettings = ReturnType<typeof consumeSettingsOf>
 
@@ -10,6 +10,11 @@ const names = [
   ...['group', 'from', 'concurrency', 'attempts', 'deadLetters', 'skipFailed', 'timeoutMs', 'graceMs', 'isolation'],
   ...['instanceId', 'sessionTimeoutMs', 'assignor', 'signal', ...functions],
 ]
+const foreignNames = {
+  groupId: 'group',
+  fromBeginning: "from: 'earliest' or 'latest'",
+  partitionsConsumedConcurrently: "concurrency, with order: 'partition'",
+}
 const dayMs = 86_400_000
 
 export function consumeSettingsOf(
@@ -19,7 +24,7 @@ export function consumeSettingsOf(
 ) {
   const call = inBatches ? 'consumeBatches()' : 'consume()'
   if (options === undefined) throw usageError(`${call} needs a group, as in { group: 'billing' }.`)
-  checkOptions(options, [...names, inBatches ? 'size' : 'order'], call)
+  checkNames(options, [...names, inBatches ? 'size' : 'order'], call, foreignNames)
   checkFunctions(options, functions)
   const { attempts, deadLetters: letters, timeoutMs, instanceId, backoff, onAssigned, onRevoked, onError } = options
   const concurrency = wholeNumber('concurrency', options.concurrency ?? 1, 1, 10_000)

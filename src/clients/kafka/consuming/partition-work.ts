@@ -21,6 +21,7 @@ export class Task implements EpochOffset {
   /** The next task with the same key. */
   successor: Task | null = null
   attempts = 0
+  failingSinceMs: number | null = null
   /** Set from a failed attempt until the next one is due. */
   backoff: Timer | null = null
   /** The error for which the record is to become a dead letter. */
@@ -86,6 +87,11 @@ export class PartitionWork {
     if (this.#window.length > 0) return this.#window[0] as Task
     if (record !== undefined) return { offset: record.offset, epoch: taken.epoch }
     return start === null ? taken : this.#beforeSeek
+  }
+
+  get failingSinceMs(): number | null {
+    const times = this.#window.flatMap(task => (task.isDone ? [] : (task.failingSinceMs ?? [])))
+    return times.length === 0 ? null : times.reduce((a, b) => Math.min(a, b))
   }
 
   /** Whether all that was fetched has been handled. */

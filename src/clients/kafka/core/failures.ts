@@ -4,7 +4,7 @@ import { BoundedMap } from '../../../base/bounded-map.ts'
 import { asError, type ErrorCode, TidelogError } from '../../../base/errors.ts'
 import { type ErrorDetails, KafkaError } from '../api/errors.ts'
 import type { Host } from '../api/host.ts'
-import type { ErrorListener, RecordPlace } from '../api/types.ts'
+import type { ConsumerStatus, ErrorListener, RecordPlace } from '../api/types.ts'
 import { pause, unlessAborted } from './waits.ts'
 
 const passingCodes: ReadonlySet<ErrorCode> = new Set(['UNREACHABLE', 'NOT_FOUND', 'TIMED_OUT', 'OVERLOADED', 'CORRUPT'])
@@ -19,6 +19,7 @@ export const isPassing = (error: unknown): error is TidelogError =>
 export class Reporter {
   readonly host: Host
   readonly listener: ErrorListener | undefined
+  last: ConsumerStatus['lastError'] = null
   readonly #reportedMs = new BoundedMap<string, number>(100)
 
   constructor(host: Host, listener: ErrorListener | undefined) {
@@ -26,21 +27,24 @@ export class Reporter {
     this.listener = listener
   }
 
-  report(error: unknown, record?: RecordPlace): void {
+  report(thrown: unknown, record?: RecordPlace): void {
     const { host, listener } = this
+    const error = errorOf(thrown)
+    this.last = { error, atMs: host.clock.nowMs() }
     if (listener !== undefined) {
       // A listener that throws or rejects must not stop the client.
-      new Promise(resolve => resolve(listener(error, record))).catch(thrown => host.warn(thrown))
+      new Promise(resolve => resolve(listener(error, record))).catch(failure => host.warn(failure))
     } else if (record === undefined || error instanceof KafkaError) host.warn(error)
     else {
       const message = `The handler failed for ${placeText(record)}: ${messageOf(error)}`
-      host.warn(new KafkaError('JOB_FAILED', message, { ...record, cause: error }))
+      host.warn(new KafkaError('HANDLER_FAILED', message, { ...record, cause: error }))
     }
   }
 
   /** For an error that many partitions or retries meet. */
   reportSparingly(error: Error): void {
     const nowMs = this.host.clock.monotonicMs()
+    this.last = { error, atMs: this.host.clock.nowMs() }
     if (nowMs - (this.#reportedMs.get(error.message) ?? Number.NEGATIVE_INFINITY) < repeatMs) return
     this.#reportedMs.set(error.message, nowMs)
     this.report(error)
@@ -50,13 +54,17 @@ export class Reporter {
 export const placeText = ({ topic, partition, offset }: RecordPlace): string =>
   `offset ${offset} of ${topic}-${partition}`
 
-export function messageOf(error: unknown): string {
+/** A handler can throw anything, even what cannot be turned into text. */
+function errorOf(thrown: unknown): Error {
   try {
-    return asError(error).message
+    const error = asError(thrown)
+    return error === thrown ? error : new Error(error.message, { cause: thrown })
   } catch {
-    return 'The error cannot be shown as text.'
+    return new Error('The error cannot be shown as text.', { cause: thrown })
   }
 }
+
+export const messageOf = (thrown: unknown): string => errorOf(thrown).message
 
 /** The failures in a row of one activity. */
 export class Failures {

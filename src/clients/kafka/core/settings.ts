@@ -1,9 +1,10 @@
 /** Checks the arguments of `connect()`, and fills in the defaults. */
 import { TidelogError } from '../../../base/errors.ts'
 import { codecs } from '../../../io/compute.ts'
-import { checkOptions, durationMs, oneOf, wholeNumber } from '../../shared/arguments.ts'
+import { durationMs, oneOf, wholeNumber } from '../../shared/arguments.ts'
 import type { Address } from '../api/host.ts'
 import type { ConnectOptions } from '../api/types.ts'
+import { checkNames } from './arguments.ts'
 
 export type Settings = ReturnType<typeof checked>
 
@@ -36,10 +37,7 @@ const wrong = (message: string) => new TidelogError('CONFIG', message)
 
 function checked(brokers: string | readonly string[], options: ConnectOptions) {
   const seeds = addressesOf(brokers)
-  for (const name in options) {
-    if (Object.hasOwn(foreignNames, name)) throw wrong(`connect() has no option ${name}; use ${foreignNames[name]}.`)
-  }
-  checkOptions(options, names, 'connect()')
+  checkNames(options, names, 'connect()', foreignNames)
   const { clientId = 'tidelog-kafka', tls = false, acks = 'all', onError } = options
   if (typeof clientId !== 'string' || Buffer.byteLength(clientId) > 1000) {
     throw wrong('clientId must be a string of at most 1,000 bytes.')

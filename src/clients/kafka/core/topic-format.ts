@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { TidelogError } from '../../../base/errors.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
-import { checkOptions, usageError, wholeNumber } from '../../shared/arguments.ts'
+import { usageError, wholeNumber } from '../../shared/arguments.ts'
 import { KafkaError } from '../api/errors.ts'
 import type {
   Bytes,
@@ -14,7 +14,7 @@ import type {
   StandardSchema,
   TopicOptions,
 } from '../api/types.ts'
-import { isDate } from './arguments.ts'
+import { checkNames, isDate } from './arguments.ts'
 import { messageOf, placeText } from './failures.ts'
 import { isThenable } from './waits.ts'
 
@@ -32,6 +32,7 @@ type Headers<Value> = CodecContext<Value>['headers']
 type Maybe<T> = T | Promise<T>
 
 const recordFields = ['key', 'value', 'headers', 'timestampMs', 'partition']
+const foreignFields = { timestamp: 'timestampMs', topic: 'only { key, value, headers } of a consumed record' }
 const issuesMax = 5
 
 const optionOf = ({ isKey }: CodecContext<unknown>) => (isKey ? 'keyCodec' : 'codec')
@@ -58,7 +59,7 @@ const builtIn = {
         const text = textOf(bytes, context)
         return JSON.parse(text.charCodeAt(0) === 0xfeff ? text.slice(1) : text)
       } catch (error) {
-        const advice = `If the topic has no JSON, open it with ${optionOf(context)}: 'string' or 'bytes'.`
+        const advice = `If no record of the topic is, choose another ${optionOf(context)}.`
         throw invalid(`The ${partOf(context)} is not JSON. ${advice}`, error)
       }
     },
@@ -66,9 +67,7 @@ const builtIn = {
   string: {
     encode(value, context) {
       if (typeof value === 'string') return value
-      throw usageError(
-        `The ${partOf(context)} must be a string, not ${typeof value}, or the topic needs a ${optionOf(context)}.`,
-      )
+      throw usageError(`The ${partOf(context)} must be a string, not ${typeof value}. Convert it, as with String().`)
     },
     decode: textOf,
   },
@@ -113,9 +112,10 @@ export class TopicFormat {
 
   /** `traced` are headers that the record gets unless it has its own of that name. */
   encode(record: ProducerRecord<unknown, unknown>, nowMs: number, traced: Headers<string>): Maybe<EncodedRecord> {
-    checkOptions(record, recordFields, 'A record')
+    checkNames(record, recordFields, 'A record', foreignFields)
     const { key = null, value, timestampMs = nowMs, partition } = record
     if (value === undefined) throw usageError('A record needs a value, as in { value: … }. For a tombstone, give null.')
+    if (isThenable(value) || isThenable(key)) throw usageError('A key or value is a promise. Await it first.')
     const time = isDate(timestampMs) ? timestampMs.getTime() : timestampMs
     wholeNumber('timestampMs', time, 0)
     if (partition !== undefined) wholeNumber('partition', partition, 0, 2 ** 31 - 1)
@@ -171,7 +171,12 @@ export class TopicFormat {
         const keys = Array.from(path, step => String(typeof step === 'object' ? step.key : step))
         return keys.length === 0 ? message : `${keys.join('.')}: ${message}`
       })
-      throw invalid(`The value does not match the schema of ${this.name}: ${issues.join('; ')}.`, result.issues)
+      const advice =
+        /\bdate\b/i.test(issues.join()) && this.#values === builtIn.json ? ' In JSON, a date is a string.' : ''
+      throw invalid(
+        `The value does not match the schema of ${this.name}: ${issues.join('; ')}.${advice}`,
+        result.issues,
+      )
     })
   }
 

@@ -35,7 +35,8 @@ export class ClassicMember {
   #memberId = ''
   /** A coordinator rebalances when a member's subscription changes. Changing this forces that. */
   #userData: Buffer | null = null
-  #hasJoined = false
+  /** The member id with which the member last got an assignment. */
+  #syncedId: string | null = null
 
   constructor(deps: MemberDeps) {
     this.#deps = deps
@@ -49,7 +50,10 @@ export class ClassicMember {
       for (let rounds = 1; ; rounds++) {
         const result = await this.#joinOnce(counts, signal)
         if (result instanceof Generation) return result
-        if (result.errorCode === kafkaErrors.UNKNOWN_MEMBER_ID) this.#memberId = ''
+        // A coordinator may store a static member's new id only with its assignment, so the next one may not know it.
+        const isForgotten = result.errorCode === kafkaErrors.FENCED_INSTANCE_ID && this.#memberId !== this.#syncedId
+        if (isForgotten || result.errorCode === kafkaErrors.UNKNOWN_MEMBER_ID) this.#memberId = ''
+        if (isForgotten && rounds <= routineMax) continue
         if (!routine.includes(result.errorCode) || rounds > routineMax)
           throw this.#deps.coordinator.errorOf('join', result)
       }
@@ -96,8 +100,8 @@ export class ClassicMember {
     if (synced.errorCode !== 0) return synced
     signal.throwIfAborted()
     const share = decode(assignment, synced.assignment)
-    const isRestart = instanceId !== null && !this.#hasJoined
-    this.#hasJoined = true
+    const isRestart = instanceId !== null && this.#syncedId === null
+    this.#syncedId = memberId
     // A static member gets its predecessor's share without a rebalance, even if its topics or their partitions differ.
     if (isRestart && share?.userData?.length && !share.userData.equals(digestOf(topics, ownCounts))) {
       this.#userData = cluster.host.random.bytes(8)

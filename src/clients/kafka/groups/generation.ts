@@ -110,8 +110,8 @@ export class Generation {
     const { coordinator, reporter } = this.#deps
     const message = `The consumer has lost its partitions in the group ${coordinator.groupId}: ${why}.`
     const advice = 'It joins again. If a handler blocks the event loop for that long, raise sessionTimeoutMs.'
-    if (willJoin) reporter.report(new KafkaError('LOCK_LOST', `${message} ${advice}`))
-    this.#lost.abort(new TidelogError('LOCK_LOST', message))
+    if (willJoin) reporter.report(new KafkaError('PARTITIONS_LOST', `${message} ${advice}`))
+    this.#lost.abort(new TidelogError('PARTITIONS_LOST', message))
     this.close()
   }
 }
