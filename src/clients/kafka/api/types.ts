@@ -75,18 +75,32 @@ export interface CreateTopicOptions {
   readonly ifNotExists?: boolean
 }
 
-export interface OpenTopic {
-  <Output, Key = string, Input = Output>(
+/** The types of a topic follow from its schema and its codecs, or else from the type arguments. */
+export type OpenTopic = TopicOpener<{ readonly keyCodec: 'bytes' }, Buffer> &
+  TopicOpener<{ readonly keyCodec: 'json' }, unknown> &
+  (<Value = unknown>(name: string) => Topic<Value>) &
+  TopicOpener<unknown, string>
+
+export interface TopicOpener<KeyOption, DefaultKey> {
+  <Output, Key = DefaultKey, Input = Output>(
     name: string,
-    options: TopicOptions<unknown, Key> & { readonly schema: StandardSchema<Input, Output> },
+    options: TopicOptions<unknown, Key> & KeyOption & { readonly schema: StandardSchema<Input, Output> },
   ): Topic<Output, Key, Input>
-  <Key = string>(name: string, options: TopicOptions<never, Key> & { readonly codec: 'string' }): Topic<string, Key>
-  <Key = string>(
+  <Value extends string = string, Key = DefaultKey>(
     name: string,
-    options: TopicOptions<never, Key> & { readonly codec: 'bytes' },
-  ): Topic<Buffer, Key, Uint8Array>
-  <Value = unknown, Key = string>(name: string, options?: TopicOptions<Value, Key>): Topic<Value, Key>
+    options: TopicOptions<never, Key> & KeyOption & { readonly codec: 'string' },
+  ): Topic<Value, Key>
+  <Value extends Buffer = Buffer, Key = DefaultKey>(
+    name: string,
+    options: TopicOptions<never, Key> & KeyOption & { readonly codec: 'bytes' },
+  ): Topic<Value, Key, Uint8Array>
+  <Value = unknown, Key = DefaultKey>(
+    name: string,
+    options: (TopicOptions<Value, Key> & KeyOption) | NoOptions<KeyOption>,
+  ): Topic<Value, Key>
 }
+
+type NoOptions<KeyOption> = unknown extends KeyOption ? undefined : never
 
 export interface TopicOptions<Value = unknown, Key = string> {
   /** `'json'` by default. */
