@@ -12,6 +12,7 @@ const entries = {
   testing: 'testing',
   queue: 'queue',
   kafka: 'kafka',
+  errors: 'base/errors',
   'check-node': 'embed/check-node',
   main: 'cli/main',
   'compile-cache': 'cli/compile-cache',
@@ -49,10 +50,19 @@ const privateNamesKept = {
 /** Stack traces and profiles show these names. */
 const keepNames = { function: true, class: true }
 
+/** Takes the errors from their own entry, so that all entry points have the same class `TidelogError`. */
+const sharedErrors = {
+  name: 'shared-errors',
+  async resolveId(name, importer) {
+    const isErrors = (await this.resolve(name, importer))?.id.endsWith(join('src', 'base', 'errors.ts'))
+    return isErrors ? { id: './errors.js', external: 'absolute' } : null
+  },
+}
+
 const root = fileURLToPath(new URL('..', import.meta.url))
 
 /** `bundled`: the packages that become part of the output. */
-function bundle({ names, format, ending, bundled = [] }) {
+function bundle({ names, format, ending, bundled = [], plugins = [] }) {
   return build({
     cwd: root,
     input: Object.fromEntries(names.map(name => [name, `./src/${entries[name]}.ts`])),
@@ -64,7 +74,7 @@ function bundle({ names, format, ending, bundled = [] }) {
       !isResolved && /^[^./]/.test(name) && !name.startsWith('@oxc-project/runtime/') && !bundled.includes(name),
     logLevel: 'warn',
     experimental: { attachDebugInfo: 'none' },
-    plugins: [inLatin1, unindented, format === 'esm' && privateNamesKept],
+    plugins: [inLatin1, unindented, format === 'esm' && privateNamesKept, ...plugins],
     output: {
       dir: 'dist',
       format,
@@ -83,7 +93,9 @@ function bundle({ names, format, ending, bundled = [] }) {
   })
 }
 
-await bundle({ names: Object.keys(entries), format: 'esm', ending: 'js' })
+await bundle({ names: Object.keys(entries).filter(name => name !== 'kafka'), format: 'esm', ending: 'js' })
+// Built with the broker, the Kafka client would be over 30 files, which take twice the time to import.
+await bundle({ names: ['kafka'], format: 'esm', ending: 'js', plugins: [sharedErrors] })
 
 // For loaders that cannot require an ES module, Jest above all. jose exists only as one, so it is included, with its license. The
 // worker threads are loaded by Node itself, and stay the ones above.
