@@ -88,6 +88,7 @@ export class Producer {
           error,
         ),
       admit: () => this.#admitAll(),
+      onClusterId: clusterId => this.#onClusterId(clusterId),
     })
     this.#deadlines = new Alarm(host.clock, () => this.#sweep())
     this.#retries = new Alarm(host.clock, this.#sender.wake)
@@ -256,7 +257,7 @@ export class Producer {
         const missing = `The topic ${topic.name} has no partition ${partition}; it has ${count}.`
         this.#leaveLine(topic, call, typeof partition === 'number' ? new KafkaError('NOT_FOUND', missing) : partition)
         // The call's earlier records have not been sent yet, unless it has waited for room.
-        this.#sweep()
+        if (call.queued > 0) this.#sweep()
         return true
       }
       const queue = topic.queues.get(partition) ?? this.#newQueue(topic, partition)
@@ -321,6 +322,15 @@ export class Producer {
       if (isNew) queue.voidIdentity()
       const [before, now] = [former?.leaders[partition], result.leaders[partition]]
       if (now != null && before?.broker.key !== now.broker.key) queue.failures.retryAtMs = 0
+    }
+  }
+
+  #onClusterId(clusterId: string | null): void {
+    for (const topic of this.#topics.values()) {
+      const { metadata, askedMs } = topic
+      if (metadata === null || !isNewTopic(metadata, { ...metadata, clusterId })) continue
+      // No leader is known in the new cluster, so the queues wait for its metadata.
+      this.#onMetadata(topic.name, { clusterId, topicId: null, leaders: metadata.leaders.map(() => null) }, askedMs)
     }
   }
 

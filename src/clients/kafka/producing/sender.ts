@@ -25,6 +25,8 @@ export interface SenderOwner {
   cancel(queues: Iterable<PartitionQueue>, error: TidelogError): void
   /** Called before each round of requests, when memory may have become free. */
   admit(): void
+  /** Called before a new connection carries a batch, unless none was sent yet. */
+  onClusterId(clusterId: string | null): void
 }
 
 interface Part {
@@ -58,6 +60,7 @@ export class Sender {
   readonly #inFlight = new Map<Connection, number>()
   /** The queues that wait for each connection that is not ready. */
   readonly #connecting = new Map<Connection, Set<PartitionQueue>>()
+  #hasSent = false
   #isClosed = false
 
   constructor(cluster: Cluster, ids: ProducerIds, owner: SenderOwner) {
@@ -96,7 +99,7 @@ export class Sender {
       const broker = batch && this.#brokerFor(queue, nowMs)
       if (batch === null || broker === null) continue
       const connection = this.#pool.to(broker)
-      if (!connection.isReady) this.#awaitConnection(connection, queue)
+      if (!connection.isReady || this.#connecting.has(connection)) this.#awaitConnection(connection, queue)
       else if ((this.#inFlight.get(connection) ?? 0) < (batch.isOpen ? requestsMax.open : requestsMax.full)) {
         const draft = drafts.get(connection) ?? { connection, parts: [], bytes: 0 }
         if (draft.bytes >= requestBytesMax) continue
@@ -155,6 +158,7 @@ export class Sender {
     }
     connection
       .whenReady()
+      .then(() => this.#checkCluster(connection))
       .catch(onFailure)
       .finally(() => {
         this.#connecting.delete(connection)
@@ -162,8 +166,16 @@ export class Sender {
       })
   }
 
+  /** Another cluster may have taken the address, and given the client's producer id to someone else. */
+  async #checkCluster(connection: Connection): Promise<void> {
+    if (!this.#hasSent) return
+    const { clusterId } = await connection.request(requests.metadata, { topics: [], allowAutoTopicCreation: false })
+    this.#owner.onClusterId(clusterId)
+  }
+
   #request({ connection, parts }: Draft): void {
     const { requestTimeoutMs, isIdempotent } = this.#cluster.settings
+    this.#hasSent = true
     this.#count(connection, 1)
     // These queues go last in the next round, so that a full request does not always leave out the same ones.
     for (const { queue } of parts) if (this.#busy.delete(queue)) this.#busy.add(queue)
