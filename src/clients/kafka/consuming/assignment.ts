@@ -124,7 +124,10 @@ export class Assignment {
     const { cursor } = work
     const { reporter } = this.#deps
     // Until the earliest offset is known, commits name the position from before.
-    if (resumeAt === 'new topic') work.seek(0)
+    if (resumeAt === 'new topic') {
+      work.seek(0)
+      work.committed = null
+    }
     this.#move(work, typeof resumeAt === 'string' ? 'earliest' : (resumeAt ?? cursor.taken))
     if (resumeAt === null) {
       cursor.failures.retryAtMs = reporter.host.clock.monotonicMs() + unreadableMs

@@ -60,6 +60,7 @@ export class Sender {
   readonly #inFlight = new Map<Connection, number>()
   /** The queues that wait for each connection that is not ready. */
   readonly #connecting = new Map<Connection, Set<PartitionQueue>>()
+  readonly #checked = new WeakSet<Connection>()
   #hasSent = false
   #isClosed = false
 
@@ -168,7 +169,9 @@ export class Sender {
 
   /** Another cluster may have taken the address, and given the client's producer id to someone else. */
   async #checkCluster(connection: Connection): Promise<void> {
-    if (!this.#hasSent) return
+    const isNeeded = this.#hasSent && !this.#checked.has(connection)
+    this.#checked.add(connection)
+    if (!isNeeded) return
     const { clusterId } = await connection.request(requests.metadata, { topics: [], allowAutoTopicCreation: false })
     this.#owner.onClusterId(clusterId)
   }

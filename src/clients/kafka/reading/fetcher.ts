@@ -162,9 +162,10 @@ export class Fetcher {
 
   #plan(cursor: Cursor, plans: Map<string, Plan>, nowMs: number): void {
     const { topic, partition, failures } = cursor
-    const leaders = this.#topics.get(topic)?.metadata?.leaders
-    if (leaders === undefined || cursor.isFinished) return
-    const leader = leaders[partition]
+    const known = this.#topics.get(topic)
+    // A topic that was missing may be a new one when it is back, and only metadata can tell.
+    if (known?.metadata == null || known.failures.last?.code === 'NOT_FOUND' || cursor.isFinished) return
+    const leader = known.metadata.leaders[partition]
     const mayAsk = !cursor.isBusy && cursor.problem === null && failures.retryAtMs <= nowMs
     const isDeposed = leader != null && leader.epoch >= 0 && leader.epoch < cursor.fetched.epoch
     if (isDeposed && failures.lastedMs >= oldEpochMsMax) cursor.fetched = { offset: cursor.fetched.offset, epoch: -1 }
@@ -277,9 +278,10 @@ export class Fetcher {
     if (cursor.failures.last === null) cursor.activeMs = this.#cluster.host.clock.monotonicMs()
     if (isPassing(error)) cursor.failures.note(error, beganMs)
     this.#refresher.refresh(cursor.topic)
-    // Only metadata can tell that a topic is missing. One broker may just not know it yet.
-    const isUnknownHere = error.code === 'NOT_FOUND'
-    this.#owner.onError(error, isUnknownHere ? 0 : cursor.failures.lastedMs)
+    const topic = this.#topics.get(cursor.topic)
+    // One broker may just not know the topic yet. The next metadata then ends this failure.
+    if (error.code === 'NOT_FOUND' && topic?.failures.last === null) topic.failures.note(error)
+    this.#owner.onError(error, error.code === 'NOT_FOUND' ? 0 : cursor.failures.lastedMs)
   }
 
   #onMetadata(name: string, result: TopicMetadata | TidelogError, askedMs: number): void {
