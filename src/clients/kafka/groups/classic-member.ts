@@ -22,8 +22,14 @@ export interface MemberDeps extends GenerationDeps {
 type Joined = Body<typeof requests.joinGroup.api.response>
 type Counts = ReadonlyMap<string, number>
 
+interface Watched {
+  readonly topics: readonly string[]
+  readonly counts: Counts
+  readonly digest?: Buffer
+}
+
 const protocolType = 'consumer'
-/** How often the leader asks for a topic that is missing. */
+/** How often a member asks for a topic that is missing. */
 const missingTopicMs = 1000
 /** These only tell a member to join again. */
 const routine: readonly number[] = [kafkaErrors.MEMBER_ID_REQUIRED, kafkaErrors.REBALANCE_IN_PROGRESS]
@@ -108,7 +114,9 @@ export class ClassicMember {
       return { errorCode: kafkaErrors.REBALANCE_IN_PROGRESS }
     }
     const generation = new Generation(this.#deps, member, this.#usable(share?.topics ?? []))
-    if (lead !== null) this.#watch(generation, lead.topics, lead.counts).catch(error => generation.fail(error))
+    // A follower also watches its topics, because a static leader may have restarted while they changed.
+    const watched = lead ?? (share?.userData?.length ? { topics, counts: ownCounts, digest: share.userData } : null)
+    if (watched !== null) this.#watch(generation, watched).catch(error => generation.fail(error))
     return generation
   }
 
@@ -131,10 +139,12 @@ export class ClassicMember {
     return { topics, counts, assignments }
   }
 
-  /** Only the leader can notice that a topic has appeared or grown. Its join makes the group rebalance. */
-  async #watch(generation: Generation, topics: readonly string[], assigned: Counts): Promise<void> {
+  /** Makes the group rebalance when a topic has appeared or grown, unless the share's digest already includes that. */
+  async #watch(generation: Generation, { topics, counts: before, digest }: Watched): Promise<void> {
     const { reporter, cluster } = this.#deps
-    for (let counts = assigned; [...counts].every(([topic, count]) => count === assigned.get(topic)); ) {
+    const isAssigned = (counts: Counts) =>
+      [...counts].every(([topic, count]) => count === before.get(topic)) || digest?.equals(digestOf(topics, counts))
+    for (let counts = before; isAssigned(counts); ) {
       await pause(cluster.host.clock, counts.size < topics.length ? missingTopicMs : metadataAgeMsMax, generation.over)
       counts = await retrying(reporter, generation.over, () => this.#count(topics))
     }
