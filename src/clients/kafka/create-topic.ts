@@ -34,8 +34,11 @@ export async function createTopic(
     await cluster.describe([])
     const wasUncertain = mayExist
     // If this attempt gets no clear response, the next one may find the topic that it created.
-    mayExist = true
-    const [result] = (await cluster.request(requests.createTopics, body, pool)).topics
+    const whenSent = () => {
+      mayExist = true
+      return body
+    }
+    const [result] = (await cluster.request(requests.createTopics, whenSent, pool)).topics
     if (result?.errorCode === 0 || (result?.errorCode === kafkaErrors.TOPIC_ALREADY_EXISTS && wasUncertain)) return
     if (result?.errorCode === kafkaErrors.NOT_CONTROLLER) cluster.moveOn()
     if (result !== undefined && result.errorCode !== kafkaErrors.REQUEST_TIMED_OUT) mayExist = wasUncertain

@@ -48,6 +48,8 @@ export class Batch {
   isInFlight = false
   /** Set for good once an attempt may have stored the batch. */
   isUnknown = false
+  /** False while each such attempt was told that the topic is missing. It can then only be in a deleted topic. */
+  mayBeInNewTopic = false
   isStored = false
   failure: Failure | null = null
   sequenceErrors = 0
@@ -114,7 +116,10 @@ export class PartitionQueue {
 
   /** The batch that may be sent now. */
   next(): Batch | null {
-    if (this.#isIdentityVoid && this.inFlight === 0) this.#renumber()
+    if (this.#isIdentityVoid && this.inFlight === 0) {
+      for (const batch of this.#batches) batch.isUnknown = batch.mayBeInNewTopic
+      this.#renumber()
+    }
     if (this.#hasFailed || this.#isIdentityVoid) return null
     const window = Math.min(this.#isKnown ? inFlightMax : 1, this.#batches.length)
     for (let at = 0; at < window; at++) {
@@ -156,6 +161,7 @@ export class PartitionQueue {
   fail(batch: Batch, failure: Failure): void {
     batch.failure = failure
     batch.isUnknown ||= failure.kind === 'unknown'
+    batch.mayBeInNewTopic ||= failure.kind === 'unknown' && failure.error.code !== 'NOT_FOUND'
     this.#hasFailed = true
     this.#land(batch)
   }
