@@ -23,6 +23,7 @@ import { parseArgs } from 'node:util'
 import { forEachConcurrently } from '../base/concurrently.ts'
 import { clusterMutants } from './cores/mutants/mutant-list.ts'
 import { findClusterMutant } from './cores/mutants/mutants.ts'
+import { clientMutants } from './full/mutants/client.ts'
 import { nodesMutants } from './full/mutants/index.ts'
 import { findNodesMutant } from './mutant-process.ts'
 import { mutants } from './single/mutant-list.ts'
@@ -163,8 +164,8 @@ function isReached(counts: Counts): boolean {
 
 function plant(): Promise<number> {
   const isWanted = ({ scenario }: Planted) => scenario === (values.scenario ?? scenario)
-  const ofNodes = values.year ? yearMutants : nodesMutants
-  if (values.nodes || values.year)
+  const ofNodes = values.year ? yearMutants : values.client ? clientMutants : nodesMutants
+  if (values.nodes || values.client || values.year)
     return plantAll(ofNodes.filter(isWanted), findNodesMutant, Math.min(availableParallelism(), searchesMax))
   if (values.cluster) return plantAll(clusterMutants.filter(isWanted), findClusterMutant)
   return plantAll(mutants.filter(isWanted), async (mutant, onSeed) => {
@@ -189,7 +190,9 @@ async function plantAll<M extends Planted>(
   concurrency = 1,
 ): Promise<number> {
   if (planted.length === 0) {
-    console.log(`no planted bug has the scenario ${values.scenario}; whole nodes need --nodes, and cores --cluster`)
+    console.log(
+      `no planted bug has the scenario ${values.scenario}; whole nodes need --nodes or --client, and cores --cluster`,
+    )
     return 1
   }
   let missed = 0

@@ -76,6 +76,15 @@ export function freezeProgram(workload: Workload): Promise<void> {
   return workload.run.prng.pick(workload.processes).freeze(drawMs(workload))
 }
 
+export async function pauseMember(workload: Workload): Promise<void> {
+  const { run, groups } = workload
+  const { process, consumer } = run.prng.pick(run.prng.pick(groups).members)
+  run.count('faults: pauses')
+  process.after(0, () => consumer.pause())
+  await run.sleep(1 + drawMs(workload))
+  process.after(0, () => consumer.resume())
+}
+
 /** Stops a member, or less often a producer, and starts its successor. */
 async function replace(workload: Workload, how: 'crashes' | 'hurried stops' | 'graceful stops'): Promise<void> {
   const { run, producers, groups } = workload
@@ -95,4 +104,4 @@ export const stopInHurry: ClientFault = workload => replace(workload, 'hurried s
 export const stopGracefully: ClientFault = workload => replace(workload, 'graceful stops')
 
 export const networkFaults = [resetConnections, loseResponses, delayRequests, cutOffProgram, silenceNode]
-export const programFaults = [crashProgram, stopInHurry, stopGracefully, freezeProgram, cutOffProgram]
+export const programFaults = [crashProgram, stopInHurry, stopGracefully, freezeProgram, cutOffProgram, pauseMember]

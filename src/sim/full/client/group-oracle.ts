@@ -16,6 +16,8 @@ export interface Delivered {
 
 export interface GroupRules {
   readonly from: 'earliest' | 'latest'
+  /** The values that were confirmed before the group's first member started. */
+  readonly older: ReadonlySet<string>
   /** False if nothing fails, and all members stop gracefully. */
   readonly mayRepeat: boolean
   /** Whether the record may end in the dead letters. */
@@ -50,6 +52,8 @@ export class GroupOracle {
   /** The records of one call of a handler. Only the first of a batch waits for earlier records. */
   started(records: readonly Delivered[], atMs: number): void {
     for (const [i, record] of records.entries()) {
+      if (this.#rules.from === 'latest' && this.#rules.older.has(record.value))
+        this.#broken('older than the group', placeOf(record))
       if (!this.#started.has(placeOf(record)))
         this.#started.set(placeOf(record), { ...record, atMs: i === 0 ? atMs : never })
     }

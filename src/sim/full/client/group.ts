@@ -9,6 +9,7 @@ import { GroupOracle } from './group-oracle.ts'
 import { decompressed, partitionName } from './logs.ts'
 import { Member, type MemberPlan } from './member.ts'
 import type { ClientNetwork, Exchange } from './network.ts'
+import type { Sent } from './produce-oracle.ts'
 import { kindOf } from './producer.ts'
 
 export const deadLetterTopic = 'dead'
@@ -19,6 +20,8 @@ export class Group {
   readonly oracle: GroupOracle
   /** The newest member of each slot. A static member's successor has the same instance id. */
   readonly members: Member[] = []
+  /** While this holds, a few handlers take long, even longer than a session. */
+  hasSlowHandlers = true
   readonly #network: ClientNetwork
   readonly #topics: readonly string[]
   readonly #from: 'earliest' | 'latest'
@@ -27,7 +30,7 @@ export class Group {
   readonly #timeoutMs: number | null
   #started = 0
 
-  constructor(network: ClientNetwork, name: string, topics: readonly string[]) {
+  constructor(network: ClientNetwork, name: string, topics: readonly string[], sent: readonly Sent[]) {
     const { cluster, prng } = network
     const { isCalm = false } = cluster.plan.wishes
     this.#network = network
@@ -38,6 +41,7 @@ export class Group {
     this.#timeoutMs = !isCalm && prng.chance(0.25) ? 500 : null
     const rules = {
       from: this.#from,
+      older: new Set(sent.filter(({ outcome }) => typeof outcome !== 'string').map(({ value }) => value)),
       mayRepeat: !isCalm,
       mayBeDead: (value: string) => this.#timeoutMs !== null || ['poison', 'invalid'].includes(kindOf(value)),
       isCompacted: (partition: string) => partition.startsWith(tableTopic),
@@ -59,11 +63,11 @@ export class Group {
     const { isCalm = false } = cluster.plan.wishes
     const concurrency = prng.pick([1, 3, 10])
     const batchSize = prng.chance(0.3) ? prng.pick([3, 50]) : null
+    const slowMs = isCalm ? 300 : prng.pick([300, 300, 1.5 * sessionTimeoutMs])
     const plan: MemberPlan = {
       topics: this.#topics,
       batchSize,
-      // It outlasts a session.
-      slowMs: isCalm ? 300 : prng.pick([300, 300, 1.5 * sessionTimeoutMs]),
+      drawMs: () => (this.hasSlowHandlers && prng.chance(0.01) ? slowMs : prng.pick([0, 2, 20])) * prng.float(),
       options: {
         group: this.name,
         from: this.#from,

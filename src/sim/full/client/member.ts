@@ -11,6 +11,7 @@ import type {
 import { formatError } from '../../single/world.ts'
 import type { NodesCluster } from '../cluster.ts'
 import { topicName } from '../run.ts'
+import { tableTopic } from '../table.ts'
 import type { Delivered, GroupOracle } from './group-oracle.ts'
 import { partitionName } from './logs.ts'
 import type { ClientNetwork } from './network.ts'
@@ -20,10 +21,10 @@ import { kindOf } from './producer.ts'
 export interface MemberPlan {
   readonly topics: readonly string[]
   readonly options: ConsumeOptions & { readonly concurrency: number; readonly graceMs: number }
+  /** Draws how long a handler takes. */
+  readonly drawMs: () => number
   /** Null to consume record by record. */
   readonly batchSize: number | null
-  /** How long a slow handler takes at most. */
-  readonly slowMs: number
 }
 
 /** Only the main topic has JSON. */
@@ -134,8 +135,9 @@ export class Member {
     this.#oracle.started(records, scheduler.nowMs)
     const running = { record, signal }
     this.#running.add(running)
-    const waitMs = prng.chance(0.01) ? this.#plan.slowMs : prng.pick([0, 2, 20])
-    if (waitMs > 0) await process.sleep(waitMs * prng.float())
+    // The compacted topic gets records faster than slow handlers could take them.
+    const waitMs = record.partition.startsWith(tableTopic) ? 0 : this.#plan.drawMs()
+    if (waitMs > 0) await process.sleep(waitMs)
     this.#running.delete(running)
     if (signal.aborted) this.#cluster.count('client: handlers aborted')
     const kinds = records.map(({ value }) => kindOf(value))
@@ -163,6 +165,7 @@ export class Member {
     const broken = (kind: string, why: string) => this.process.broken(kind, `${partition}@${offset} starts ${why}`)
     const active = this.#active
     if (this.#isStopped) broken('handled without assignment', 'after the consumer has stopped')
+    if (this.consumer.isPaused) broken('handled while paused', 'between pause and resume')
     if (lanes === undefined) broken('handled without assignment', 'while its partition is not assigned')
     if (active.length >= this.#plan.options.concurrency) broken('too many handlers', `beside ${active.length} others`)
     if (active.length > 0) this.#cluster.count('client: handlers started beside others')

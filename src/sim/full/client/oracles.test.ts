@@ -39,7 +39,13 @@ test("the producers' oracle reports each outcome that the log contradicts", () =
 function consumed(history: string, rules: Partial<GroupRules> = {}): string[] {
   const values = ['a', 'b', '', 'c']
   const kinds: string[] = []
-  const defaults = { from: 'earliest', mayRepeat: true, mayBeDead: () => true, isCompacted: () => false } as const
+  const defaults = {
+    from: 'earliest',
+    older: new Set(['a']),
+    mayRepeat: true,
+    mayBeDead: () => true,
+    isCompacted: () => false,
+  } as const
   const oracle = new GroupOracle({ ...defaults, ...rules }, kind => kinds.push(kind))
   for (const [atMs, step] of history.split(', ').entries()) {
     const [action, offset] = [step.split(' ')[0], Number(step.split(' ')[1])]
@@ -65,6 +71,7 @@ test("a group's oracle lets a commit pass a record only after its handler or its
 test("a group's oracle lets a group from 'latest' skip only what precedes its first position, and nothing of an added partition", () => {
   const rules = { from: 'latest' } as const
   assert.deepEqual(consumed('commit 1, handle 1, commit 2', rules), [])
+  assert.deepEqual(consumed('handle 0', rules), ['older than the group'])
   assert.deepEqual(consumed('start 1, commit 3', rules), ['commit passes a record'])
   assert.deepEqual(consumed('commit 0, add, commit 1', rules), ['commit passes a record'])
 })

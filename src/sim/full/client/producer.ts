@@ -1,6 +1,6 @@
 /** A program that produces: concurrent and bulk calls, some with a short deadline, a signal or a bad record. */
 import { type KafkaError, type Outcome, ProduceError } from '../../../clients/kafka/api/errors.ts'
-import type { ProducerRecord, Topic } from '../../../clients/kafka/api/types.ts'
+import type { Codec, ProducerRecord, Topic } from '../../../clients/kafka/api/types.ts'
 import { formatError } from '../../single/world.ts'
 import type { NodesCluster } from '../cluster.ts'
 import { topicName } from '../run.ts'
@@ -49,7 +49,15 @@ export class Producer {
       timeoutMs: longTimeoutMs,
       bufferBytes: prng.pick([4 * batchBytesMax, 1 << 20]),
     })
-    this.#topic = this.process.kafka.topic(topicName, { codec: 'string' })
+    // Later calls must wait for one whose codec is slow.
+    const slowCodec: Codec<string> = {
+      encode: value => (prng.chance(0.2) ? this.process.sleep(5 * prng.float()).then(() => value) : value),
+      decode: String,
+    }
+    const { kafka } = this.process
+    this.#topic = prng.chance(0.3)
+      ? kafka.topic(topicName, { codec: slowCodec })
+      : kafka.topic(topicName, { codec: 'string' })
     cluster.spawn(() => this.#run())
   }
 

@@ -17,8 +17,8 @@ import { checkProduced, type Sent } from './produce-oracle.ts'
 import { type Kind, Producer, refusingConfigs } from './producer.ts'
 import { Reader } from './reader.ts'
 
-/** The time for each step of the recovery. */
-const healedLimitMs = 30_000
+/** The time for each step of the recovery. The client's regular refresh of metadata must not be what ends a wait. */
+const healedLimitMs = 15_000
 export const transactionTimeoutMs = 4000
 /** A close without faults must need less. */
 export const closeMs = 10_000
@@ -81,7 +81,8 @@ export class Workload {
     if (run.isBroken) return
     for (let slot = prng.between(1, 3); slot > 0; slot--) this.#startProducer(slot - 1)
     await run.pass(1000 * prng.float())
-    for (let i = prng.between(1, 3); i > 0; i--) this.groups.push(new Group(network, `group-${i}`, this.#topics))
+    for (let i = prng.between(1, 3); i > 0; i--)
+      this.groups.push(new Group(network, `group-${i}`, this.#topics, this.#sent))
     this.#reader = new Reader(network, this.#topics, this.#sent)
   }
 
@@ -94,6 +95,7 @@ export class Workload {
   async finish(): Promise<void> {
     const { run, groups } = this
     const reader = this.#reader as Reader
+    for (const group of groups) group.hasSlowHandlers = false
     await this.#mustProduce()
     await this.#mustEnd('producers close', Promise.all(this.producers.map(producer => producer.close(closeMs))))
     this.#isStopping = true
@@ -170,8 +172,10 @@ export class Workload {
 
   async #mustCatchUp(kind: string, whyBehind: () => string | null): Promise<void> {
     const { run } = this
+    const beganMs = run.scheduler.nowMs
     if (!(await run.poll(() => whyBehind() === null, 100, healedLimitMs)) && !run.isBroken)
       run.broken(kind, `${healedLimitMs} ms after the faults, ${whyBehind()}`)
+    if (run.scheduler.nowMs - beganMs > healedLimitMs / 2) run.count('client: recoveries that took half of their time')
   }
 
   async #read(topics: readonly string[]): Promise<Logs> {
@@ -180,7 +184,7 @@ export class Workload {
 
   async #mustEnd<T>(what: string, work: Promise<T>): Promise<T | undefined> {
     const { run } = this
-    const ended = await run.complete(work, 2 * healedLimitMs)
+    const ended = await run.complete(work, 4 * healedLimitMs)
     if (ended === null && !run.isBroken) run.broken('stuck', `the run waits for ever until ${what}`)
     return ended?.value
   }

@@ -3,9 +3,10 @@ import { test } from 'node:test'
 import { whyNotPlanted } from '../../single/mutants.ts'
 import { wholeNodeScenarios } from '../../worlds.ts'
 import { yearMutants } from '../../year/mutants.ts'
+import { clientMutants } from './client.ts'
 import { nodesMutants } from './index.ts'
 
-const all = [...nodesMutants, ...yearMutants]
+const all = [...nodesMutants, ...clientMutants, ...yearMutants]
 
 test('every planted bug for the whole-node simulator still applies to the source', () => {
   const edits = all.flatMap(mutant => mutant.edits)

@@ -1,0 +1,100 @@
+/** Planted bugs in the client `tidelog/kafka`. */
+import type { Edit } from '../../single/mutant.ts'
+import type { NodesMutant } from './mutant.ts'
+
+const edit = (file: string, find: string, replace: string): Edit => ({
+  file: `src/clients/kafka/${file}`,
+  find,
+  replace,
+})
+const queue = 'producing/partition-queue.ts'
+const work = 'consuming/partition-work.ts'
+
+const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
+  {
+    name: 'a batch of unknown outcome gets new sequence numbers',
+    scenario: 'client-connections',
+    kinds: ['duplicate'],
+    edits: [edit(queue, '=> isStored || isUnknown', '=> isStored'), edit(queue, 'if (!isSequenceLost) return', '')],
+  },
+  {
+    name: 'a batch whose response is lost counts as not stored',
+    scenario: 'client-connections',
+    kinds: ['refused write is visible', 'duplicate'],
+    edits: [edit(queue, "||= failure.kind === 'unknown'", '= false')],
+  },
+  {
+    name: 'a refused record fails its whole batch',
+    scenario: 'client-calm',
+    kinds: ['good record fails'],
+    edits: [edit(queue, '!isContent || half === 0', 'true')],
+  },
+  {
+    name: 'a call overtakes one whose codec is slow',
+    scenario: 'client-calm',
+    kinds: ['out of order'],
+    edits: [
+      edit(
+        'producing/producer.ts',
+        'call.entries === null || call.cancelled !== null) return',
+        'call.entries === null || call.cancelled !== null) continue',
+      ),
+    ],
+  },
+  {
+    name: "close leaves the producer's timer",
+    scenario: 'client-members',
+    kinds: ['leak'],
+    edits: [edit('producing/producer.ts', 'this.#deadlines.clear()', '')],
+  },
+  {
+    name: 'a failed fetch refreshes no metadata',
+    scenario: 'client-connections',
+    kinds: ['stuck group', 'stuck reader'],
+    edits: [edit('reading/fetcher.ts', 'this.#refresher.refresh(cursor.topic)', '')],
+  },
+  {
+    name: 'aborted records are delivered',
+    scenario: 'client-transactions',
+    kinds: ['aborted read'],
+    edits: [edit('reading/fetched-batches.ts', 'isControl || isAborted', 'isControl')],
+  },
+  {
+    name: 'a read from the middle of a batch delivers its start',
+    scenario: 'client-members',
+    kinds: ['wrong read'],
+    edits: [edit('reading/fetched-batches.ts', 'record.offset >= from', 'true')],
+  },
+  {
+    name: 'a commit passes a record whose handler still runs',
+    scenario: 'client-members',
+    kinds: ['commit passes a record'],
+    edits: [edit(work, 'return this.#window[0] as Task', 'return this.#window.at(-1) as Task')],
+  },
+  {
+    name: 'a commit does not wait for the dead letter',
+    scenario: 'client-crashes',
+    kinds: ['commit passes a record'],
+    edits: [edit('consuming/dispatcher.ts', 'this.#writing.add(attempt)', 'this.#onSuccess(attempt)')],
+  },
+  {
+    name: 'records of one key run side by side',
+    scenario: 'client-members',
+    kinds: ['handled out of order'],
+    edits: [edit(work, 'if (predecessor === undefined)', 'if (true)')],
+  },
+  {
+    name: 'a member gives up its partitions without a commit',
+    scenario: 'client-calm',
+    kinds: ['handled twice'],
+    edits: [edit('consuming/consumer.ts', 'assignment.commitLast(signal)', 'Promise.resolve()')],
+  },
+  {
+    name: "a group's leader does not notice an added partition",
+    scenario: 'client-minutes',
+    kinds: ['stuck group'],
+    edits: [edit('groups/classic-member.ts', 'count === assigned.get(topic)', 'true')],
+  },
+]
+
+export const clientMutants: readonly NodesMutant[] = mutants.map(mutant => ({ ...mutant, seedsMax: 12 }))
