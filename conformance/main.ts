@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Command, CommanderError, InvalidArgumentError } from 'commander'
+import { Command, CommanderError, InvalidArgumentError, Option } from 'commander'
 import { root } from '../test/support/source.ts'
 import { runBatches } from './harness/batches.ts'
 import { type Broker, runningBroker, startKafka, startTidelog, startTidelogCluster } from './harness/broker.ts'
@@ -13,7 +13,7 @@ import { differencesOf, markdownOf, withTable } from './harness/table.ts'
 
 interface Flags {
   readonly against?: string
-  readonly kafka?: true
+  readonly kafka?: '3.6' | '4.4'
   readonly cluster?: true
   readonly stateless?: true
   readonly oneAddress?: true
@@ -41,7 +41,11 @@ function readWords(): { folders: readonly string[]; flags: Flags } {
     .description('Runs client libraries against a broker and prints what works.')
     .argument('[languages...]', `of ${known.join(', ')}; all where none is given, but connect and spring`)
     .option('--against <host:port>', 'a broker that runs already; nothing is restarted')
-    .option('--kafka', 'against Apache Kafka, started from its artifacts')
+    .addOption(
+      new Option('--kafka [release]', 'against Apache Kafka, started from its artifacts')
+        .choices(['3.6', '4.4'])
+        .preset('4.4'),
+    )
     .option('--cluster', 'against three nodes of tidelog, of which one is restarted now and then')
     .option('--stateless', 'against three stateless nodes, which lose their directories; one client of each language')
     .option('--one-address', 'against three nodes behind a load balancer; every scenario but those of share groups')
@@ -71,7 +75,7 @@ async function startBroker({ against, kafka, cluster, stateless, oneAddress }: F
   if (against !== undefined) return runningBroker(against)
   if (cluster || stateless || oneAddress)
     return await startTidelogCluster({ isStateless: stateless === true, hasOneAddress: oneAddress === true })
-  return kafka ? await startKafka() : await startTidelog()
+  return kafka ? await startKafka(kafka) : await startTidelog()
 }
 
 async function main(): Promise<number> {

@@ -1,4 +1,3 @@
-import java.io.FileReader;
 import java.io.IOException;
 import java.io.PrintStream;
 import java.io.Reader;
@@ -26,7 +25,7 @@ public final class ApacheKafka {
     String file = args[0];
     String clusterId = args[1];
     Properties properties = new Properties();
-    try (Reader reader = new FileReader(file)) {
+    try (Reader reader = Files.newBufferedReader(Path.of(file))) {
       properties.load(reader);
     }
     PrintStream out = System.out;

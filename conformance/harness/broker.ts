@@ -9,6 +9,8 @@ import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { Machines } from '../../test/support/machines.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { steadyPort, Tidelog } from '../../test/support/tidelog.ts'
+import { type LoginListener, loginListener } from '../apache-kafka/login-listener.ts'
+import { startApacheKafka } from '../apache-kafka/start.ts'
 import { startBalancer } from './balancer.ts'
 
 export interface Broker extends AsyncDisposable {
@@ -16,6 +18,8 @@ export interface Broker extends AsyncDisposable {
   readonly isCluster?: true
   /** Only where `port` is a load balancer: a listener that tells the nodes apart. The harness chooses there which node it kills. */
   readonly directPort?: number
+  /** Only Apache Kafka has it: a second listener, with TLS and logins. */
+  readonly loginListener?: LoginListener
   /** For people, `Apache Kafka 4.1.1`. */
   readonly title: string
   readonly host: string
@@ -29,16 +33,6 @@ export interface Broker extends AsyncDisposable {
   readonly restart: ((port?: number) => Promise<void>) | null
   /** What is wrong with it since it was last asked: silence, or errors in its log. Null where nothing is. */
   readonly complaint: () => Promise<string | null>
-}
-
-/** What the module of `apache-kafka/` gives. */
-interface ApacheKafka {
-  readonly host: string
-  readonly port: number
-  readonly version: string
-  readonly dataDir: string
-  stop(): Promise<void>
-  restart(): Promise<void>
 }
 
 /** Scenarios wait for compaction, and for the sessions of killed members to end. */
@@ -167,19 +161,21 @@ async function addSharedListener({ nodes }: Machines, port: number): Promise<Asy
   return await startBalancer(port, nodePorts)
 }
 
-export async function startKafka(): Promise<Broker> {
-  // Named at run time: the folder is a language's own, and this harness works without it.
-  const module = new URL('../apache-kafka/start.ts', import.meta.url).href
-  const { startApacheKafka } = (await import(module)) as {
-    startApacheKafka: (options: { configs: typeof set }) => Promise<ApacheKafka>
-  }
-  const kafka = await startApacheKafka({ configs: set })
+export async function startKafka(release: '3.6' | '4.4' = '4.4'): Promise<Broker> {
+  const dir = await tempDir()
+  const listener = await loginListener(dir.path)
+  const kafka = await startApacheKafka({
+    configs: { ...set, ...listener.configs },
+    securePort: listener.port,
+    ...(release === '3.6' && { release }),
+  })
   let restarting = Promise.resolve()
   return {
     kind: 'apache-kafka',
     title: `Apache Kafka ${kafka.version}`,
     host: kafka.host,
     port: kafka.port,
+    loginListener: listener,
     dataDir: kafka.dataDir,
     restart: () => {
       restarting = restarting.catch(() => undefined).then(() => kafka.restart())
@@ -189,7 +185,10 @@ export async function startKafka(): Promise<Broker> {
       await restarting.catch(() => undefined)
       return silenceOf(kafka.host, kafka.port)
     },
-    [Symbol.asyncDispose]: () => kafka.stop(),
+    [Symbol.asyncDispose]: async () => {
+      await kafka.stop()
+      await dir[Symbol.asyncDispose]()
+    },
   }
 }
 

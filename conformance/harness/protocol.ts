@@ -6,7 +6,7 @@
 export const codecs = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 export type Codec = (typeof codecs)[number]
 
-export type Assignor = 'range' | 'roundrobin' | 'cooperative-sticky'
+export type Assignor = 'range' | 'roundrobin' | 'cooperative-sticky' | 'default'
 
 /** The assignors of the broker, for members that use the consumer protocol. */
 export type RemoteAssignor = 'uniform' | 'range'
@@ -42,6 +42,8 @@ export interface SendOutcome {
   readonly key: string
   /** Null if the library has confirmed the record. */
   readonly error: string | null
+  /** The library says that the record is not in the log, and never will be. */
+  readonly isNotStored?: boolean
 }
 
 export interface ConsumedRecord {
@@ -57,6 +59,8 @@ export interface ReceivedRecord {
   readonly partition: number
   readonly offset: number
   readonly value: string | null
+  /** When the member got it, in milliseconds since 1970. */
+  readonly atMs?: number
 }
 
 export interface SharedRecord {
@@ -125,7 +129,7 @@ export interface Verbs {
     { acknowledged: number },
   ]
   openProducer: [{ readonly idempotent: boolean; readonly requestTimeoutMs: number }, Empty]
-  send: [{ readonly records: readonly SendRecord[] }, Empty]
+  send: [{ readonly records: readonly SendRecord[]; readonly deadlineMs?: number | undefined }, Empty]
   sent: [Empty, { outcomes: SendOutcome[] }]
   consume: [
     InPartition & {

@@ -100,9 +100,9 @@ export class Stage implements AsyncDisposable {
     return agent
   }
 
-  /** One more process of the client, at another broker than all the others. */
-  async elsewhere(bootstrap: string, security: Security): Promise<Agent> {
-    const agent = await Agent.start(this.client.program, this.client.folder, bootstrap, security)
+  /** One more process of the client, or of another client, at another address than all the others. */
+  async elsewhere(bootstrap: string, security: Security, client: Client = this.client): Promise<Agent> {
+    const agent = await Agent.start(client.program, client.folder, bootstrap, security)
     this.#others.push(agent)
     return agent
   }

@@ -113,7 +113,13 @@ export class Member {
     const last = messages.at(-1)
     if (last === undefined || isStale() || this.#isLeaving) return
     for (const { offset, value } of messages) {
-      this.#received.push({ topic, partition, offset: Number(offset), value: value?.toString() ?? null })
+      this.#received.push({
+        topic,
+        partition,
+        offset: Number(offset),
+        value: value?.toString() ?? null,
+        atMs: Date.now(),
+      })
     }
     const next = { topic, partition, offset: Number(last.offset) + 1 }
     this.#positions.set(`${topic}-${partition}`, next)

@@ -1,5 +1,6 @@
-/** JavaScript: both libraries are installed with the project itself, in the versions that package.json pins. */
+/** JavaScript: two libraries that are installed with the project, in the versions that package.json pins, and its own client. */
 import { readFileSync } from 'node:fs'
+import { version } from '../../src/platform/version.ts'
 import type { AgentProgram, Language } from '../harness/language.ts'
 
 const { devDependencies } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as {
@@ -20,5 +21,6 @@ export const language: Language = {
   agents: ({ source }) => [
     agent('kafkajs', 'kafkajs.ts', source),
     { ...agent('@platformatic/kafka', 'platformatic.ts', source), speaks: ['consumer'] },
+    { client: 'tidelog/kafka', version: version(), command: [process.execPath, `${source}/tidelog-kafka.ts`] },
   ],
 }

@@ -43,6 +43,7 @@ export const rangeAssigner: GroupPartitionsAssigner = (_current, members, topics
 const assigners: { readonly [A in Assignor]: GroupPartitionsAssigner } = {
   range: rangeAssigner,
   roundrobin: roundRobinAssigner,
+  default: roundRobinAssigner,
   'cooperative-sticky': cooperativeStickyAssigner,
 }
 

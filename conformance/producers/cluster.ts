@@ -8,7 +8,7 @@ import type { StoredBatch } from '../../test/support/stored-batches.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { program } from '../../test/support/tidelog.ts'
 import { eventually } from '../../test/support/waiting.ts'
-import { type KafkaCluster, startApacheKafka } from '../apache-kafka/start.ts'
+import { type KafkaCluster, type Outfit, startApacheKafka } from '../apache-kafka/start.ts'
 import { Network } from './network.ts'
 
 interface Node {
@@ -37,10 +37,11 @@ export class Cluster implements AsyncDisposable {
   readonly #proxyPorts: number[] = []
   readonly #nodes: Node[] = []
 
-  /** `broker` is `kafka`, or the path of a tidelog program. */
+  /** `broker` is `kafka`, `kafka-3.6`, or the path of a tidelog program. */
   async start(broker = program): Promise<void> {
     for (const at of [0, 1, 2]) this.#proxyPorts.push(await this.network.addProxy(() => this.#nodes[at]?.port))
-    await (broker === 'kafka' ? this.#startKafka() : this.#startTidelog(broker))
+    if (broker === 'kafka-3.6') await this.#startKafka({ release: '3.6' })
+    else await (broker === 'kafka' ? this.#startKafka({}) : this.#startTidelog(broker))
   }
 
   async #startTidelog(program: string): Promise<void> {
@@ -53,10 +54,13 @@ export class Cluster implements AsyncDisposable {
     await machines.whole()
   }
 
-  async #startKafka(): Promise<void> {
+  async #startKafka(outfit: Partial<Outfit>): Promise<void> {
     let cluster: KafkaCluster | null = null
     for (const [at, port] of this.#proxyPorts.entries()) {
-      const node = await startApacheKafka({ configs: configsOf(port) }, cluster && { cluster, nodeId: at + 1 })
+      const node = await startApacheKafka(
+        { ...outfit, configs: configsOf(port) },
+        cluster && { cluster, nodeId: at + 1 },
+      )
       cluster ??= node.cluster
       this.#stack.defer(node.stop)
       this.#nodes.push({ port: node.port, kill: () => process.kill(node.pid, 'SIGKILL'), start: node.restart })

@@ -20,11 +20,13 @@ import { type Finding, type History, judge } from './judge.ts'
 import { causesWithKafka, type Library, libraries } from './libraries.ts'
 import { Producer, requestTimeoutMs } from './producer.ts'
 
-const { TEST_SEED = '1', PRODUCERS_BROKER } = process.env
+const { TEST_SEED = '1', PRODUCERS_BROKER, PRODUCERS_CLIENT } = process.env
+const chosen = libraries.filter(({ client }) => client === (PRODUCERS_CLIENT ?? client))
 const cluster = new Cluster()
 
 before(async () => {
-  for (const folder of new Set(libraries.map(library => library.folder))) {
+  assert.ok(chosen.length > 0, `there is no library ${PRODUCERS_CLIENT}`)
+  for (const folder of new Set(chosen.map(library => library.folder))) {
     const { language, folders } = await loadLanguage(folder)
     assert.equal(reasonAgainst(language) ?? (await prepare(language, folders, Number.POSITIVE_INFINITY)), null)
   }
@@ -64,9 +66,9 @@ for (const name of faultNames) {
 async function withAllProducers(t: TestContext, script: (producer: Producer, prng: Prng) => Promise<string[]>) {
   await using agents = new AsyncDisposableStack()
   const opened = []
-  // One after the other, because twelve programs that start at once make each other's requests time out.
-  for (const library of libraries) {
-    for (const idempotent of [true, false]) {
+  // One after the other, because so many programs that start at once make each other's requests time out.
+  for (const library of chosen) {
+    for (const idempotent of library.plain === null ? [true] : [true, false]) {
       const producer = new Producer(cluster, agents.use(await startAgent(library)))
       await producer.open(idempotent)
       opened.push({ library, idempotent, producer })
@@ -79,7 +81,9 @@ async function withAllProducers(t: TestContext, script: (producer: Producer, prn
       await producer.waitFor(() => producer.pendingCount === 0, 2 * requestTimeoutMs)
       const histories = await producer.finish()
       const findings = histories.flatMap(judge)
-      const outcomes = [...producer.errors.values()].map(error => (error === null ? 'confirmed' : 'failed'))
+      const outcomes = [...producer.errors].map(([key, error]) =>
+        error === null ? 'confirmed' : producer.notStored.has(key) ? 'not stored' : 'failed',
+      )
       const results = tally([...outcomes, ...findings.map(({ cause }) => cause)])
       t.diagnostic(`${name}: ${results}, ${producer.pendingCount} pending; after ${tally(happened)}`)
       const allowed = causesWithKafka(library, idempotent, histories)

@@ -58,13 +58,17 @@ function holding(direction: Direction, heldMsMin: number, end: 'cut' | 'release'
   }
 }
 
-/** Four callers share the producer until `work` is done. A send has one or two partitions, and now and then many records. */
+/**
+ * Four callers share the producer until `work` is done. A send has one or two partitions, and now and then many records.
+ * Some have a deadline, which can pass while the records are queued, in flight, or waiting for a retry.
+ */
 export async function underLoad<T>(producer: Producer, prng: Prng, work: Promise<T>): Promise<T> {
   let isDone = false
   const call = async (own: Prng) => {
     while (!isDone) {
       const some = () => producer.records(own.pick([1, 1, 1, 2, 3, 20]), { partition: own.pick(partitions) })
-      await producer.send(own.chance(0.3) ? [...some(), ...some()] : some(), 500)
+      const deadlineMs = own.chance(0.3) ? own.pick([2, 20, 500, requestTimeoutMs + 200]) : undefined
+      await producer.send(own.chance(0.3) ? [...some(), ...some()] : some(), 500, deadlineMs)
       await sleep(own.between(0, 200))
     }
   }

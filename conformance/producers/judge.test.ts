@@ -12,14 +12,21 @@ const batch = (key: string, offset: number, sequence = -1, error = 'NONE') => ({
   sentAtMs: 0,
   response: { error, offset, atMs: 1 },
 })
-const causes = (attempts: Attempt[], log: ReturnType<typeof batch>[], confirmed = ['a']) =>
-  judge({ attempts, log, confirmed }).map(({ cause }) => cause)
+const causes = (attempts: Attempt[], log: ReturnType<typeof batch>[], confirmed = ['a'], notStored: string[] = []) =>
+  judge({ attempts, log, confirmed, notStored }).map(({ cause }) => cause)
 
 it('the checker blames the broker for a missing record only if the broker acknowledged it', () => {
   const refused = batch('a', -1, 0, 'NOT_LEADER_OR_FOLLOWER')
   assert.deepEqual(causes([refused], [], []), [])
   assert.deepEqual(causes([refused], []), ['lost without a successful response'])
   assert.deepEqual(causes([batch('a', 0)], [batch('b', 0)], []), ['lost by the broker'])
+})
+
+it('the checker finds a record in the log that the library reported as not stored', () => {
+  const unanswered = { ...batch('a', 0), response: null }
+  assert.deepEqual(causes([unanswered], [batch('a', 0)], [], ['a']), ['stored, but reported as not stored'])
+  assert.deepEqual(causes([unanswered], [batch('a', 0)], [], []), [])
+  assert.deepEqual(causes([unanswered], [], [], ['a']), [])
 })
 
 it('the checker blames a loss on the client if it reused a sequence number of the last five batches', () => {

@@ -20,6 +20,8 @@ export interface Attempt extends Batch {
 export interface History {
   /** The keys that the library confirmed to the application. */
   readonly confirmed: readonly string[]
+  /** The keys of which the library said that they are not stored. */
+  readonly notStored: readonly string[]
   readonly attempts: readonly Attempt[]
   readonly log: readonly (Batch & { readonly offset: number })[]
 }
@@ -31,7 +33,7 @@ export type ClientCause =
   | 'doubled by a retry without idempotence'
   | 'doubled with new sequence numbers'
 
-export type Cause = ClientCause | 'lost by the broker' | 'doubled by the broker'
+export type Cause = ClientCause | 'lost by the broker' | 'doubled by the broker' | 'stored, but reported as not stored'
 
 export interface Finding {
   readonly cause: Cause
@@ -47,8 +49,9 @@ const successes = ['NONE', 'DUPLICATE_SEQUENCE_NUMBER']
 
 export function judge(history: History): Finding[] {
   const [sent, stored, confirmed] = [byKey(history.attempts), byKey(history.log), new Set(history.confirmed)]
-  return [...new Set([...confirmed, ...sent.keys()])].flatMap(key => {
+  return [...new Set([...confirmed, ...history.notStored, ...sent.keys()])].flatMap((key): Finding[] => {
     const [attempts = [], copies] = [sent.get(key), stored.get(key)]
+    if (copies && history.notStored.includes(key)) return [{ cause: 'stored, but reported as not stored', key }]
     const cause = copies ? causeOfCopies(attempts, copies) : causeOfLoss(attempts, confirmed.has(key), history)
     return cause === null ? [] : [{ cause, key }]
   })

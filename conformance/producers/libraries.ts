@@ -7,7 +7,8 @@ export interface Library {
   readonly idempotent: readonly ClientCause[]
   /** Further causes once the broker has refused a record, after which an idempotent producer begins a new epoch. */
   readonly afterTooLarge?: readonly ClientCause[]
-  readonly plain: readonly ClientCause[]
+  /** Null if the library is always idempotent with `acks=all`. */
+  readonly plain: readonly ClientCause[] | null
 }
 
 const dropped = 'lost without a successful response'
@@ -17,6 +18,7 @@ const renumbered = 'doubled with new sequence numbers'
 
 /** Add a cause only after a run with `PRODUCERS_BROKER=kafka` has shown it. */
 export const libraries: readonly Library[] = [
+  { folder: 'javascript', client: 'tidelog/kafka', idempotent: [], plain: null },
   { folder: 'javascript', client: 'kafkajs', idempotent: [dropped, reused, renumbered], plain: [dropped, retried] },
   { folder: 'javascript', client: '@platformatic/kafka', idempotent: [reused, renumbered], plain: [retried] },
   { folder: 'c', client: 'librdkafka', idempotent: [], afterTooLarge: [renumbered], plain: [retried] },
@@ -30,7 +32,7 @@ export function causesWithKafka(
   idempotent: boolean,
   histories: readonly History[],
 ): readonly Cause[] {
-  if (!idempotent) return library.plain
+  if (!idempotent) return library.plain ?? []
   const { afterTooLarge = [] } = library
   const errors = histories.flatMap(({ attempts }) => attempts.map(({ response }) => response?.error))
   return [...library.idempotent, ...(errors.includes('MESSAGE_TOO_LARGE') ? afterTooLarge : [])]

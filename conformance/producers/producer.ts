@@ -17,6 +17,8 @@ export class Producer {
   readonly topic = newTopicName()
   /** The outcome of each record by its key: the error, or null if it was confirmed. */
   readonly errors = new Map<string, string | null>()
+  /** The keys of the failed records that the library says are not stored. */
+  readonly notStored = new Set<string>()
   readonly #records = new Map<string, SendRecord>()
   readonly #agent: Agent
   #lastRequest: Promise<unknown> = Promise.resolve()
@@ -46,8 +48,8 @@ export class Producer {
   }
 
   /** Waits for the outcome for at most `waitMs`, because it may depend on the caller's next step. */
-  async send(records: readonly SendRecord[], waitMs = 0): Promise<void> {
-    await this.#ask('send', { records })
+  async send(records: readonly SendRecord[], waitMs = 0, deadlineMs?: number): Promise<void> {
+    await this.#ask('send', { records, deadlineMs })
     await this.waitFor(() => records.every(({ key }) => this.errors.has(key)), waitMs)
   }
 
@@ -55,7 +57,10 @@ export class Producer {
   async waitFor(isTrue: () => boolean, waitMs: number): Promise<boolean> {
     for (const untilMs = performance.now() + waitMs; !isTrue() && performance.now() < untilMs; ) {
       await sleep(pollMs)
-      for (const { key, error } of (await this.#ask('sent', {})).outcomes) this.errors.set(key, error)
+      for (const { key, error, isNotStored } of (await this.#ask('sent', {})).outcomes) {
+        this.errors.set(key, error)
+        if (isNotStored) this.notStored.add(key)
+      }
     }
     return isTrue()
   }
@@ -81,10 +86,17 @@ export class Producer {
     await this.#agent.kill()
     const groups = Map.groupBy(this.#records.values(), ({ topic, partition }) => `${topic} ${partition}`)
     const histories = [...groups.values()].map(async records => {
-      const confirmed = records.map(({ key }) => key).filter(key => this.errors.get(key) === null)
+      const keys = records.map(({ key }) => key)
+      const confirmed = keys.filter(key => this.errors.get(key) === null)
+      const notStored = keys.filter(key => this.notStored.has(key))
       const attempts = this.attemptsOf(records)
       const stored = await this.cluster.read(records[0]!.topic, records[0]!.partition)
-      return { confirmed, attempts, log: stored.map(batch => ({ ...batchOf(batch), offset: batch.baseOffset })) }
+      return {
+        confirmed,
+        notStored,
+        attempts,
+        log: stored.map(batch => ({ ...batchOf(batch), offset: batch.baseOffset })),
+      }
     })
     return await Promise.all(histories)
   }

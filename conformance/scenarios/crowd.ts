@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Agent, AgentFailure, KafkaError } from '../harness/agent.ts'
 import { Difference } from '../harness/expect.ts'
-import type { Membership } from '../harness/protocol.ts'
+import type { Membership, ReceivedRecord } from '../harness/protocol.ts'
 
 export interface Member {
   readonly agent: Agent
@@ -29,6 +29,8 @@ export class Crowd {
   /** Of all members, whether they are still there or not: `partition@offset`. */
   readonly received = new Set<string>()
   readonly values = new Set<string>()
+  /** Each time that a member received a record, with the name of its library. */
+  readonly deliveries: (ReceivedRecord & { readonly client: string })[] = []
 
   constructor(group: string, topic: string, partitions: number) {
     this.group = group
@@ -104,7 +106,9 @@ export class Crowd {
 
   async #collectFrom({ agent, name }: Member): Promise<void> {
     const { records } = await askOf(name, agent.ask('received', { member: name }))
-    for (const { topic, partition, offset, value } of records) {
+    for (const record of records) {
+      const { topic, partition, offset, value } = record
+      this.deliveries.push({ ...record, client: agent.client })
       if (topic !== this.topic) throw new Difference(`${name} received a record of ${topic}`)
       this.received.add(`${partition}@${offset}`)
       if (value !== null) this.values.add(value)

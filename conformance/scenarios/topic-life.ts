@@ -14,7 +14,9 @@ export const topicLife: Scenario = {
     const agent = await stage.agent()
     const topic = unique('life')
     await agent.ask('createTopic', { topic, partitions: 2, configs: { 'retention.ms': '3600000' } })
-    same('the number of partitions', (await agent.ask('describeTopic', { topic })).partitions, 2)
+    await stage.step('describing the topic', async () => {
+      same('the number of partitions', (await agent.ask('describeTopic', { topic })).partitions, 2)
+    })
 
     await stage.step('what cannot be created', async () => {
       const create = (name: string, partitions: number, configs = {}) =>
@@ -73,11 +75,12 @@ export const topicLife: Scenario = {
       )
     })
 
-    await stage.step('deleting the topic', async () => {
+    const isDeleted = await stage.step('deleting the topic', async () => {
       await agent.ask('deleteTopic', { topic })
       await soon(() => refused('describing it', 'UNKNOWN_TOPIC_OR_PARTITION', agent.ask('describeTopic', { topic })))
       await refused('deleting it again', 'UNKNOWN_TOPIC_OR_PARTITION', agent.ask('deleteTopic', { topic }))
     })
+    if (!isDeleted) return
 
     await stage.step('making it anew', async () => {
       await agent.ask('createTopic', { topic, partitions: 1, configs: {} })

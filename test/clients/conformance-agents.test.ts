@@ -31,8 +31,8 @@ for (const program of language.agents(folders)) {
     const refused = broker.faults.once('Fetch', { error: 'NOT_LEADER_OR_FOLLOWER' })
     const counted = await agent.ask('countAll', { ...place, expected: count, timeoutMs: 30_000 })
     assert.deepEqual(counted, { received: count + 7, distinct: count })
-    // The other client reads everything in one fetch.
-    if (program.client === 'kafkajs') assert.equal(refused.met, 1)
+    // @platformatic/kafka reads everything in one fetch.
+    if (program.client !== '@platformatic/kafka') assert.equal(refused.met, 1)
   })
 }
 
@@ -54,6 +54,8 @@ const waysToProduce: Record<string, (agent: Agent) => Promise<unknown>> = {
 
 for (const program of language.agents(folders)) {
   for (const [verb, produce] of Object.entries(waysToProduce)) {
+    // That client has no transactions.
+    if (program.client === 'tidelog/kafka' && verb === 'writeInTransaction') continue
     it(`the ${program.client} test client's "${verb}" stores each record once while a partition moves`, async () => {
       await using cluster = await startCluster({ brokers: 3 })
       const { engine, faults, bootstrap } = cluster.broker(1)

@@ -73,7 +73,8 @@ final class Member implements ConsumerRebalanceListener {
     } else {
       int sessionMs = request.number("sessionTimeoutMs");
       settings.put("group.protocol", "classic");
-      settings.put("partition.assignment.strategy", assignor(request.text("assignor")).getName());
+      String assignor = request.text("assignor");
+      if (!assignor.equals("default")) settings.put("partition.assignment.strategy", assignor(assignor).getName());
       settings.put("session.timeout.ms", sessionMs);
       settings.put("heartbeat.interval.ms", sessionMs / 3);
     }
@@ -179,6 +180,7 @@ final class Member implements ConsumerRebalanceListener {
     shown.put("partition", record.partition());
     shown.put("offset", record.offset());
     shown.put("value", Reading.text(record.value()));
+    shown.put("atMs", System.currentTimeMillis());
     return shown;
   }
 

@@ -88,7 +88,8 @@ final class Writing {
     byte[] value = record.has("valueBytes") ? padded("", record.number("valueBytes")) : bytes(record.textOrNull("value"));
     Long timestamp = record.has("timestamp") ? record.longNumber("timestamp") : null;
     byte[] key = bytes(record.textOrNull("key"));
-    return new ProducerRecord<>(topic, record.number("partition"), timestamp, key, value, headers);
+    Integer partition = record.number("partition") < 0 ? null : record.number("partition");
+    return new ProducerRecord<>(topic, partition, timestamp, key, value, headers);
   }
 
   static byte[] padded(String start, int bytes) {
