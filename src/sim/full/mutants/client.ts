@@ -21,7 +21,7 @@ const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
     name: 'a batch whose response is lost counts as not stored',
     scenario: 'client-connections',
     kinds: ['refused write is visible', 'duplicate'],
-    edits: [edit(queue, "||= failure.kind === 'unknown'", '= false')],
+    edits: [edit(queue, "isUnknown ||= failure.kind === 'unknown'", 'isUnknown = false')],
   },
   {
     name: 'a refused record fails its whole batch',
@@ -93,8 +93,8 @@ const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
     name: "a group's leader does not notice an added partition",
     scenario: 'client-minutes',
     kinds: ['stuck group'],
-    edits: [edit('groups/classic-member.ts', 'count === assigned.get(topic)', 'true')],
+    edits: [edit('groups/classic-member.ts', 'before; isAssigned(counts)', 'before; true')],
   },
 ]
 
-export const clientMutants: readonly NodesMutant[] = mutants.map(mutant => ({ ...mutant, seedsMax: 12 }))
+export const clientMutants: readonly NodesMutant[] = mutants.map(mutant => ({ ...mutant, seedsMax: 20 }))

@@ -131,11 +131,13 @@ async function minutes(workload: Workload): Promise<void> {
   const lateMs = 130_000
   await run.pass(2000)
   for (let left = 4; left > 0; left--) run.spawn(() => delayRequests(workload, lateMs))
-  await addPartition(workload)
   await run.pass(5000)
   // A light load keeps these minutes cheap.
   for (const producer of workload.producers) producer.pauseMs *= 20
-  await run.pass(lateMs - 6000)
+  // The groups have settled by then, so no rebalance shows them the partition.
+  await run.pass(20_000)
+  await addPartition(workload)
+  await run.pass(lateMs - 26_000)
   for (const producer of workload.producers) producer.pauseMs /= 20
   await run.pass(3000)
 }
