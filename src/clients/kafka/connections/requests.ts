@@ -26,6 +26,7 @@ export const requests = {
   syncGroup: request(apis.syncGroup, 3, 5),
   heartbeat: request(apis.heartbeat, 3, 4),
   leaveGroup: request(apis.leaveGroup, 3, 5),
+  describeGroups: request(apis.describeGroups, 0, 5),
   offsetCommit: request(apis.offsetCommit, 7, 8),
   offsetFetch: request(apis.offsetFetch, 5, 7),
 } as const

@@ -1,5 +1,4 @@
 /** What the members of a classic consumer group exchange through the coordinator, and how its leader assigns partitions. */
-import { murmur2 } from '../../../base/murmur2.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import { readBody, writeBody } from '../../../wire/compile.ts'
 import {
@@ -91,10 +90,4 @@ export function assign(
     }
   }
   return shares
-}
-
-/** Identifies the topics and partition counts for which a member's share was computed. */
-export function digestOf(topics: readonly string[], counts: ReadonlyMap<string, number>): Buffer {
-  const text = topics.toSorted().map(topic => `${topic}:${counts.get(topic) ?? 0}`)
-  return Buffer.from(`tidelog ${murmur2(Buffer.from(text.join()))}`)
 }

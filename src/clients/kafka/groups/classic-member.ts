@@ -7,7 +7,7 @@ import { type Cluster, metadataAgeMsMax } from '../connections/cluster.ts'
 import { byTopic, requests } from '../connections/requests.ts'
 import { isPassing, retrying } from '../core/failures.ts'
 import { pause } from '../core/waits.ts'
-import { assign, assignment, decode, digestOf, encode, type Member, protocolNames, subscription } from './assignors.ts'
+import { assign, assignment, decode, encode, type Member, protocolNames, subscription } from './assignors.ts'
 import { Generation, type GenerationDeps } from './generation.ts'
 
 export interface MemberDeps extends GenerationDeps {
@@ -25,7 +25,6 @@ type Counts = ReadonlyMap<string, number>
 interface Watched {
   readonly topics: readonly string[]
   readonly counts: Counts
-  readonly digest?: Buffer
 }
 
 const protocolType = 'consumer'
@@ -104,19 +103,18 @@ export class ClassicMember {
     signal.throwIfAborted()
     const synced = await coordinator.request(requests.syncGroup, sync, waitMs)
     if (synced.errorCode !== 0) return synced
-    signal.throwIfAborted()
     const share = decode(assignment, synced.assignment)
     const isRestart = instanceId !== null && this.#syncedId === null
     this.#syncedId = memberId
     // A static member gets its predecessor's share without a rebalance, even if its topics or their partitions differ.
-    if (isRestart && share?.userData?.length && !share.userData.equals(digestOf(topics, ownCounts))) {
+    if (isRestart && !(await this.#isCurrent(share?.topics ?? [], ownCounts))) {
       this.#userData = cluster.host.random.bytes(8)
       return { errorCode: kafkaErrors.REBALANCE_IN_PROGRESS }
     }
+    signal.throwIfAborted()
     const generation = new Generation(this.#deps, member, this.#usable(share?.topics ?? []))
     // A follower also watches its topics, because a static leader may have restarted while they changed.
-    const watched = lead ?? (share?.userData?.length ? { topics, counts: ownCounts, digest: share.userData } : null)
-    if (watched !== null) this.#watch(generation, watched).catch(error => generation.fail(error))
+    this.#watch(generation, lead ?? { topics, counts: ownCounts }).catch(error => generation.fail(error))
     return generation
   }
 
@@ -125,26 +123,41 @@ export class ClassicMember {
     const topics = [...new Set([...this.#deps.topics, ...members.flatMap(member => member.topics)])]
     const counts = await this.#count(topics)
     const shares = assign(protocolName, members, counts)
-    const assignments = (skipAssignment ? [] : members).map(({ memberId, topics: wanted }) => {
+    const assignments = (skipAssignment ? [] : members).map(({ memberId }) => {
       const share = byTopic(
         shares.get(memberId) ?? [],
         ({ partition }: TopicPartition) => partition,
         (topic, partitions) => ({ topic, partitions }),
       )
+      // Kafka does not convert a group to KIP-848 whose assignments have user data.
       return {
         memberId,
-        assignment: encode(assignment, { version: 0, topics: share, userData: digestOf(wanted, counts) }),
+        assignment: encode(assignment, { version: 0, topics: share, userData: null }),
       }
     })
     return { topics, counts, assignments }
   }
 
-  /** Makes the group rebalance when a topic has appeared or grown, unless the share's digest already includes that. */
-  async #watch(generation: Generation, { topics, counts: before, digest }: Watched): Promise<void> {
+  /** Whether the share has only the member's topics, and each of their partitions has a member. False if in doubt. */
+  async #isCurrent(share: Body<typeof assignment>['topics'], counts: Counts): Promise<boolean> {
+    const { coordinator, topics } = this.#deps
+    const described = await coordinator
+      .request(requests.describeGroups, { groups: [coordinator.groupId] })
+      .catch(() => null)
+    const shares =
+      described?.groups[0]?.members.flatMap(one => decode(assignment, one.memberAssignment)?.topics ?? []) ?? []
+    const assigned = (name: string) =>
+      shares.flatMap(({ topic, partitions }) => (topic === name ? partitions : [])).length
+    return (
+      share.every(({ topic }) => topics.includes(topic)) &&
+      [...counts].every(([name, count]) => assigned(name) === count)
+    )
+  }
+
+  /** Makes the group rebalance when a topic has appeared or grown. */
+  async #watch(generation: Generation, { topics, counts: before }: Watched): Promise<void> {
     const { reporter, cluster } = this.#deps
-    const isAssigned = (counts: Counts) =>
-      [...counts].every(([topic, count]) => count === before.get(topic)) || digest?.equals(digestOf(topics, counts))
-    for (let counts = before; isAssigned(counts); ) {
+    for (let counts = before; [...counts].every(([topic, count]) => count === before.get(topic)); ) {
       await pause(cluster.host.clock, counts.size < topics.length ? missingTopicMs : metadataAgeMsMax, generation.over)
       counts = await retrying(reporter, generation.over, () => this.#count(topics))
     }
