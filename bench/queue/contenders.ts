@@ -37,7 +37,8 @@ const packages = { bullmq: '6.9.0', ioredis: '6.2.0' }
 
 /** The options of a worker that waits for a sync of each job. Releases up to 0.4.0 always do, and refuse the option. */
 export function unshared(checkout: string): { sharedSyncs?: boolean } {
-  const hasOption = readFileSync(join(checkout, 'src', 'client', 'worker.ts'), 'utf8').includes('sharedSyncs')
+  const worker = ['clients/queue', 'client'].map(folder => join(checkout, 'src', folder, 'worker.ts')).find(existsSync)
+  const hasOption = readFileSync(worker as string, 'utf8').includes('sharedSyncs')
   return hasOption ? { sharedSyncs: false } : {}
 }
 
