@@ -157,7 +157,8 @@ export class ClassicMember {
   /** Makes the group rebalance when a topic has appeared or grown. */
   async #watch(generation: Generation, { topics, counts: before }: Watched): Promise<void> {
     const { reporter, cluster } = this.#deps
-    for (let counts = before; [...counts].every(([topic, count]) => count === before.get(topic)); ) {
+    const isAssigned = (counts: Counts) => [...counts].every(([topic, count]) => count === before.get(topic))
+    for (let counts = before; isAssigned(counts); ) {
       await pause(cluster.host.clock, counts.size < topics.length ? missingTopicMs : metadataAgeMsMax, generation.over)
       counts = await retrying(reporter, generation.over, () => this.#count(topics))
     }

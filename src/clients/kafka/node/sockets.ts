@@ -1,6 +1,6 @@
 /** The client's TCP and TLS sockets, and what their errors mean for a user. */
 import { connect, isIP, type Socket } from 'node:net'
-import { type ConnectionOptions, connect as connectTls, createSecureContext } from 'node:tls'
+import type { ConnectionOptions } from 'node:tls'
 import { asError, TidelogError } from '../../../base/errors.ts'
 import type { Address, Host, SocketFailure } from '../api/host.ts'
 
@@ -47,6 +47,8 @@ function write(socket: Socket, chunks: readonly Buffer[]): void {
 }
 
 function tlsOpener(options: ConnectionOptions): (address: Address) => Socket {
+  // Importing it would add a fifth to the client's start, also without TLS.
+  const { connect: connectTls, createSecureContext } = process.getBuiltinModule('node:tls')
   for (const name of ['ca', 'cert', 'key'] as const) {
     if ([options[name]].flat().some(text => typeof text === 'string' && !text.includes('-----BEGIN'))) {
       throw new TidelogError('CONFIG', `tls.${name} must be the contents of a PEM file, not its path.`)

@@ -31,6 +31,8 @@ export class Call {
   /** Null while an asynchronous codec or validator works. Those before `queued` are in batches. */
   entries: readonly Entry[] | null = null
   queued = 0
+  /** Its place in the producer's `Bag`. */
+  slot = 0
   /** Why the call's remaining records are to be withdrawn. */
   cancelled: TidelogError | null = null
   readonly #results: (Appended | Failed | undefined)[]

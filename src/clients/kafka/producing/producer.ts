@@ -13,6 +13,7 @@ import { KafkaError, type ProduceError } from '../api/errors.ts'
 import type { Appended, ProduceOptions } from '../api/types.ts'
 import { type Cluster, isNewTopic, metadataAgeMsMax, type TopicMetadata } from '../connections/cluster.ts'
 import { MetadataRefresher } from '../connections/metadata-refresher.ts'
+import { Bag } from '../core/bag.ts'
 import { closedError, Failures, isPassing, messageOf, type Reporter, timedOut } from '../core/failures.ts'
 import type { EncodedRecord } from '../core/topic-format.ts'
 import { Alarm, coalesced } from '../core/waits.ts'
@@ -25,7 +26,7 @@ interface ProducedTopic {
   readonly name: string
   readonly queues: Map<number, PartitionQueue>
   /** The calls that have records in no queue yet, in their order. */
-  readonly line: Set<Call>
+  line: Set<Call>
   readonly failures: Failures
   metadata: TopicMetadata | null
   /** When the client asked for the latest metadata, or failed to get it. */
@@ -54,7 +55,7 @@ export class Producer {
   readonly #topics = new Map<string, ProducedTopic>()
   /** The topics whose lines are not empty. */
   readonly #waiting = new Set<ProducedTopic>()
-  readonly #calls = new Set<Call>()
+  readonly #calls = new Bag<Call>()
   readonly #deadlines: Alarm
   readonly #retries: Alarm
   readonly #sweepSoon: () => void
@@ -235,6 +236,8 @@ export class Producer {
     }
     this.#waiting.delete(topic)
     if (topic.line.size > 0) this.#waiting.add(topic)
+    // A set that lives long keeps deleted items from being collected young.
+    else topic.line = new Set()
   }
 
   /** Returns whether the call has left the line. */
