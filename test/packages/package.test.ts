@@ -158,11 +158,16 @@ describe('the npm package', () => {
     await startsAndStops(process.execPath, project)
   })
 
-  it('has a queue client that works as an ES module and as CommonJS, and loads no broker code', async t => {
+  it('has clients that work as ES modules and as CommonJS, and load no broker code', async t => {
     const why = await missing(project, tarball)
     if (why !== null) return t.skip(why)
-    const output = await mustRun({ cwd: withConsumers('queue') }, process.execPath, 'queue.cjs')
-    assert.deepEqual(output.trim().split('\n'), ['queue.js: hello', 'queue.cjs: hello'])
+    const output = await mustRun({ cwd: withConsumers('clients') }, process.execPath, 'clients.cjs')
+    assert.deepEqual(output.trim().split('\n'), [
+      'queue.js: hello',
+      'queue.cjs: hello',
+      'kafka.js: hello',
+      'kafka.cjs: hello',
+    ])
   })
 
   const noSendFile = process.platform === 'linux' ? skipWithout('cc') : 'needs Linux'

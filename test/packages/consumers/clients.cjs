@@ -1,8 +1,9 @@
-// `tidelog/queue` in both formats: what it loads is small and needs no package, and a job goes through it.
+// The two clients in both formats: what they load is small and needs no package, and a job and a record go through them.
 'use strict'
 
 const assert = require('node:assert/strict')
 const { readFileSync } = require('node:fs')
+const { isBuiltin } = require('node:module')
 const { dirname, join } = require('node:path')
 const { pathToFileURL } = require('node:url')
 
@@ -16,7 +17,7 @@ function bytesLoadedBy(entry) {
     bytes += code.length
     for (const [, name] of code.matchAll(/(?:\bfrom |^import |\brequire\()"([^"]+)"/gm)) {
       if (name.startsWith('./')) files.add(name.slice(2))
-      else assert.match(name, /^node:/)
+      else assert.ok(isBuiltin(name), name)
     }
   }
   return bytes
@@ -32,6 +33,14 @@ async function main() {
     await queue.add({ value: 'hello' })
     console.log(`${entry}: ${await new Promise(resolve => queue.work(job => resolve(job.value)))}`)
     await connection.close()
+  }
+  for (const entry of ['kafka.js', 'kafka.cjs']) {
+    assert.ok(bytesLoadedBy(entry) < 350_000, `${entry} loads ${bytesLoadedBy(entry)} bytes`)
+    const { connect, TidelogError } = await import(pathToFileURL(join(dist, entry)))
+    assert.equal(TidelogError, require(join(dist, entry.replace('kafka', 'index'))).TidelogError)
+    const topic = connect(broker.bootstrap).topic(entry)
+    await topic.produce({ value: 'hello' })
+    for await (const { value } of topic.read()) console.log(`${entry}: ${value}`)
   }
   await broker.close()
 }
