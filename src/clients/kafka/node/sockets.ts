@@ -1,5 +1,5 @@
 /** The client's TCP and TLS sockets, and what their errors mean for a user. */
-import { connect, isIP, type Socket } from 'node:net'
+import { connect, isIP, type OnReadOpts, type Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import { asError, TidelogError } from '../../../base/errors.ts'
 import type { Address, Host, SocketFailure } from '../api/host.ts'
@@ -8,10 +8,14 @@ import type { Address, Host, SocketFailure } from '../api/host.ts'
 const keepAliveMs = 60_000
 /** Smaller requests are joined into one write, which is one packet and one TLS record. */
 const joinedBytesMax = 16 << 10
+/** All sockets read into this, which spares a stream and an allocation for each read. */
+const buffer = Buffer.allocUnsafeSlow(256 << 10)
+
+type Open = (options: Address & { readonly onread: OnReadOpts }) => Socket
 
 /** Throws `CONFIG` for a key or certificate that cannot be used. */
 export function dialerFor(tls: boolean | ConnectionOptions): Host['dial'] {
-  const open = tls === false ? ({ host, port }: Address) => connect({ host, port }) : tlsOpener(tls === true ? {} : tls)
+  const open: Open = tls === false ? connect : tlsOpener(tls === true ? {} : tls)
   return (address, { onData, onClose }) => {
     let socket: Socket | null = null
     let isClosed = false
@@ -24,8 +28,13 @@ export function dialerFor(tls: boolean | ConnectionOptions): Host['dial'] {
       socket?.destroy()
     }
     try {
-      socket = open(address)
+      const callback = (length: number) => {
+        onData(buffer.subarray(0, length))
+        return true
+      }
+      socket = open({ host: address.host, port: address.port, onread: { buffer, callback } })
       socket.setNoDelay(true).setKeepAlive(true, keepAliveMs).unref()
+      // A runtime that ignores `onread` emits `data`.
       socket.on('data', onData).on('error', error => end(failureOf(error)))
       socket.on('close', () => end({ problem: 'it closed the connection' }))
     } catch (error) {
@@ -46,7 +55,7 @@ function write(socket: Socket, chunks: readonly Buffer[]): void {
   socket.uncork()
 }
 
-function tlsOpener(options: ConnectionOptions): (address: Address) => Socket {
+function tlsOpener(options: ConnectionOptions): Open {
   // Importing it would add a fifth to the client's start, also without TLS.
   const { connect: connectTls, createSecureContext } = process.getBuiltinModule('node:tls')
   for (const name of ['ca', 'cert', 'key'] as const) {
@@ -60,7 +69,7 @@ function tlsOpener(options: ConnectionOptions): (address: Address) => Socket {
     throw new TidelogError('CONFIG', `The key or certificate in tls cannot be used: ${asError(error).message}`, error)
   }
   // Node sends no server name by itself, and proxies route by it.
-  return ({ host, port }) => connectTls({ ...(isIP(host) === 0 && { servername: host }), ...options, host, port })
+  return to => connectTls({ ...(isIP(to.host) === 0 && { servername: to.host }), ...options, ...to })
 }
 
 const addressAdvice =

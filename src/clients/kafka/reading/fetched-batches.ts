@@ -1,5 +1,5 @@
 /** Cuts the records of a Fetch response into verified batches, and decodes those. */
-import { ropeOf } from '../../../base/rope.ts'
+import { flattenRope, type Rope, RopeCursor, ropeOf, sliceRope, startingWith } from '../../../base/rope.ts'
 import { decompressedBytesMax } from '../../../io/compute.ts'
 import { readMarker } from '../../../wire/control-batch.ts'
 import { inFormat2, type MessageCodecs } from '../../../wire/old-messages.ts'
@@ -24,7 +24,7 @@ export interface FetchedBatch {
   /** The offset after the batch. It comes from the header, because compaction may have removed the last records. */
   readonly end: number
   /** The bytes after the header. Null for a transaction's marker and for aborted records. */
-  readonly records: Buffer | null
+  readonly records: Rope | null
 }
 
 export interface Aborted {
@@ -40,7 +40,7 @@ const elementsMax = 1 << 22
  * With a `problem`, the batches end before the one that cannot be read.
  */
 export function splitBatches(
-  fetched: Buffer,
+  fetched: Rope,
   from: number,
   aborted: readonly Aborted[],
   codecs: MessageCodecs,
@@ -49,13 +49,13 @@ export function splitBatches(
   const upcoming = aborted.toSorted((a, b) => b.firstOffset - a.firstOffset)
   const aborting = new Set<number>()
   try {
-    const { records, problem } = inFormat2(ropeOf(fetched), codecs)
-    const bytes = records.chunks.length === 1 ? (records.chunks[0] as Buffer) : Buffer.concat(records.chunks)
-    for (let at = 0, next = from; at + batchPrefixBytes <= bytes.length; ) {
-      const length = readBatchBytes(bytes, at)
+    const { records, problem } = inFormat2(fetched, codecs)
+    const bytes = new RopeCursor(records)
+    for (let at = 0, next = from; at + batchPrefixBytes <= records.length; ) {
+      const length = readBatchBytes(bytes.startingAt(at, batchPrefixBytes), 0)
       if (length < batchHeaderBytes) throw new ProtocolError(`it states a length of ${length} bytes`)
-      if (at + length > bytes.length) break
-      const batch = bytes.subarray(at, at + length)
+      if (at + length > records.length) break
+      const batch = bytes.slice(at, at + length)
       at += length
       const header = verifiedHeader(batch)
       const end = header.baseOffset + header.lastOffsetDelta + 1
@@ -63,9 +63,9 @@ export function splitBatches(
       while ((upcoming.at(-1)?.firstOffset ?? end) < end) aborting.add((upcoming.pop() as Aborted).producerId)
       const isControl = (header.attributes & controlBit) !== 0
       const isAborted = (header.attributes & transactionalBit) !== 0 && aborting.has(header.producerId)
-      if (isControl && readMarker(header, ropeOf(batch))?.isCommit === false) aborting.delete(header.producerId)
+      if (isControl && readMarker(header, batch)?.isCommit === false) aborting.delete(header.producerId)
       if (end <= next) continue
-      batches.push({ header, end, records: isControl || isAborted ? null : batch.subarray(batchHeaderBytes) })
+      batches.push({ header, end, records: isControl || isAborted ? null : sliceRope(batch, batchHeaderBytes, length) })
       next = end
     }
     return { batches, problem }
@@ -74,11 +74,11 @@ export function splitBatches(
   }
 }
 
-function verifiedHeader(batch: Buffer): BatchHeader {
-  const header = readBatchHeader(batch)
+function verifiedHeader(batch: Rope): BatchHeader {
+  const header = readBatchHeader(startingWith(batch, batchHeaderBytes))
   const { magic, baseOffset, lastOffsetDelta, recordCount } = header
   if (magic !== 2) throw new ProtocolError(`it has the unknown format ${magic}`)
-  if (!batchCrcMatches(ropeOf(batch), header)) throw new ProtocolError('it has a wrong checksum')
+  if (!batchCrcMatches(batch, header)) throw new ProtocolError('it has a wrong checksum')
   const hasOffsets = baseOffset >= 0 && Number.isSafeInteger(baseOffset + lastOffsetDelta + 1)
   if (!hasOffsets || recordCount < 0 || recordCount > lastOffsetDelta + 1) {
     throw new ProtocolError('its header has impossible offsets')
@@ -92,8 +92,9 @@ export function recordsOf({ header, records }: FetchedBatch, from: number, codec
   if (records === null || header.recordCount === 0) return all
   const codec = codecOfBatch(header)
   if (codec === null) throw new ProtocolError('its compression is unknown')
-  const plain = codec === 'none' ? records : codecs.decompress(codec, records, 2 * decompressedBytesMax)
-  const reader = new WireReader(ropeOf(plain), elementsMax)
+  const plain =
+    codec === 'none' ? records : ropeOf(codecs.decompress(codec, flattenRope(records), 2 * decompressedBytesMax))
+  const reader = new WireReader(plain, elementsMax)
   reader.claimElements(header.recordCount, 1)
   for (let left = header.recordCount, last = -1; left > 0; left--) {
     const record = readRecord(reader, header)

@@ -3,6 +3,7 @@
  * fetched again when its reader has taken enough, so memory levels off behind a slow reader.
  */
 import type { TidelogError } from '../../../base/errors.ts'
+import { ropeOf } from '../../../base/rope.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import type { Draft } from '../../../wire/messages/schema.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
@@ -236,7 +237,9 @@ export class Fetcher {
     )
     const [monotonicMs, wallMs] = [host.clock.monotonicMs(), host.clock.nowMs()]
     // A broker sends the first batch of a response whole, whatever its size.
-    const first = response.responses.flatMap(one => one.partitions).find(one => one.records?.length)
+    const parts = response.responses.flatMap(one => one.partitions)
+    const first = parts.find(one => one.records?.length)
+    const responseBytes = parts.reduce((sum, one) => sum + (one.records?.length ?? 0), 0)
 
     return ({ cursor }) => {
       const part = partOf(cursor)
@@ -249,8 +252,8 @@ export class Fetcher {
       // A broker that does not wait must not make the client spin.
       if (first === undefined && monotonicMs - nowMs < waitMs.min) cursor.failures.retryAtMs = nowMs + 2 * waitMs.min
       if (!records?.length) return null
-      // The copy keeps a partition that is not read from holding on to the whole response.
-      const bytes = Buffer.concat(records.chunks)
+      // A small part is copied, or a partition that is not read would hold on to the whole response.
+      const bytes = 8 * records.length >= responseBytes ? records : ropeOf(Buffer.concat(records.chunks))
       const aborted = (this.#isolationLevel === 1 && abortedTransactions) || []
       const { batches, problem } = splitBatches(bytes, cursor.fetched.offset, aborted, host.codecs)
       cursor.push(batches)
