@@ -30,6 +30,8 @@ interface Commit {
   readonly partition: string
   readonly offset: number
   readonly atMs: number
+  /** False for the commit with which a consumer that has not joined yet starts a group at the latest offset. */
+  readonly isOfMember: boolean
 }
 
 export class GroupOracle {
@@ -105,7 +107,7 @@ export class GroupOracle {
       }
       const commits = this.#commitsOf(partition)
       const isFromLatest = this.#rules.from === 'latest' && !this.#added.has(partition)
-      const first = isFromLatest ? Math.min(...[...started, ...commits].map(({ offset }) => offset)) : 0
+      const first = isFromLatest ? startOf(started, commits) : 0
       const lanesDoneMs = new Map<string | null, number>()
       for (const { offset, value } of records.filter(record => record.offset >= first)) {
         const place = placeOf({ partition, offset })
@@ -130,6 +132,13 @@ export class GroupOracle {
   #commitsOf(partition: string): Commit[] {
     return this.#commits.filter(commit => commit.partition === partition)
   }
+}
+
+/** Consumers that start together may each commit the end that they found. Any of those may stand, until one is used. */
+function startOf(started: readonly Delivered[], commits: readonly Commit[]): number {
+  const offsets = (all: readonly { readonly offset: number }[]) => all.map(({ offset }) => offset)
+  const { used = [], ends = [] } = Object.groupBy(commits, ({ isOfMember }) => (isOfMember ? 'used' : 'ends'))
+  return Math.min(Math.max(0, ...offsets(ends)), ...offsets(started), ...offsets(used))
 }
 
 const never = Number.POSITIVE_INFINITY

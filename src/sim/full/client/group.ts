@@ -100,7 +100,7 @@ export class Group {
         if (!isAccepted) continue
         const name = partitionName({ topic, partition })
         cluster.scheduler.note(connection.owner, `has committed ${name}`, offset, 0)
-        this.oracle.committed({ partition: name, offset, atMs: arrivedMs })
+        this.oracle.committed({ partition: name, offset, atMs: arrivedMs, isOfMember: commit?.request.memberId !== '' })
       }
     }
     // Members produce only dead letters, and that topic has one partition.

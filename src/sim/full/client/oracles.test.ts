@@ -53,7 +53,8 @@ function consumed(history: string, rules: Partial<GroupRules> = {}): string[] {
     if (action === 'start' || action === 'handle') oracle.started([record], atMs)
     if (action === 'handle') oracle.finished(record, atMs)
     if (action === 'dead') oracle.deadLetter(record.value, atMs)
-    if (action === 'commit') oracle.committed({ partition: 't-0', offset, atMs })
+    if (action === 'commit' || action === 'begin')
+      oracle.committed({ partition: 't-0', offset, atMs, isOfMember: action === 'commit' })
     if (action === 'add') oracle.partitionAdded('t-0')
   }
   oracle.check(logOf(...values), new Set(['a', 'b']))
@@ -70,10 +71,11 @@ test("a group's oracle lets a commit pass a record only after its handler or its
 
 test("a group's oracle lets a group from 'latest' skip only what precedes its first position, and nothing of an added partition", () => {
   const rules = { from: 'latest' } as const
-  assert.deepEqual(consumed('commit 1, handle 1, commit 2', rules), [])
+  assert.deepEqual(consumed('begin 0, begin 1, handle 1, commit 2', rules), [])
+  assert.deepEqual(consumed('begin 1, commit 2', rules), ['commit passes a record'])
   assert.deepEqual(consumed('handle 0', rules), ['older than the group'])
-  assert.deepEqual(consumed('start 1, commit 3', rules), ['commit passes a record'])
-  assert.deepEqual(consumed('commit 0, add, commit 1', rules), ['commit passes a record'])
+  assert.deepEqual(consumed('begin 1, start 1, begin 3', rules), ['commit passes a record'])
+  assert.deepEqual(consumed('begin 0, add, begin 1', rules), ['commit passes a record'])
 })
 
 test("a group's oracle reports records that are out of order, aborted, or repeated in a calm run", () => {
