@@ -7,7 +7,13 @@
 /// <reference types="node" preserve="true" />
 
 export { type ErrorCode, TidelogError } from './base/errors.ts'
-export { InvalidRecordError, KafkaError, type Outcome, ProduceError } from './clients/kafka/api/errors.ts'
+export {
+  InvalidRecordError,
+  KafkaError,
+  type Outcome,
+  ProduceError,
+  TransactionError,
+} from './clients/kafka/api/errors.ts'
 export type {
   AnyTopic,
   Appended,
@@ -38,5 +44,7 @@ export type {
   Topic,
   TopicOptions,
   TopicPartition,
+  Transaction,
+  Transactional,
 } from './clients/kafka/api/types.ts'
 export { connect } from './clients/kafka/node/connect.ts'

@@ -59,6 +59,8 @@ const table = {
   INVALID_RECORD: exitCodes.runtime,
   /** A consumer's group may have given its partitions to another member. */
   PARTITIONS_LOST: exitCodes.runtime,
+  /** Another producer has taken the transactional id, or the coordinator has aborted a transaction by its timeout. */
+  FENCED: exitCodes.runtime,
   /** A consumer's handler or hook has thrown. */
   HANDLER_FAILED: exitCodes.runtime,
   /** The client no longer holds the lock on a queue's job, so the job may be delivered again. */

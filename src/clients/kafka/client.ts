@@ -17,6 +17,7 @@ import type {
   ReadOptions,
   TopicOptions,
   TopicPartition,
+  Transaction,
 } from './api/types.ts'
 import { Cluster } from './connections/cluster.ts'
 import type { AnyHandler } from './consuming/attempt.ts'
@@ -31,8 +32,15 @@ import { createTopic } from './create-topic.ts'
 import type { Destination } from './producing/call.ts'
 import { Producer } from './producing/producer.ts'
 import { type ReaderDeps, readTopic } from './reading/reader.ts'
+import { OpenTransaction } from './transactions/transaction.ts'
+import { Transactor } from './transactions/transactor.ts'
 
 type Records = ProducerRecord<unknown, unknown> | readonly ProducerRecord<unknown, unknown>[]
+
+interface OwnTopic {
+  readonly format: TopicFormat
+  readonly destination: Destination
+}
 
 const closeMsDefault = 30_000
 const produceOptions = ['timeoutMs', 'signal']
@@ -42,7 +50,8 @@ const only = (places: Appended[]) => places[0] as Appended
 export class KafkaClient implements Kafka {
   readonly #deps: ReaderDeps
   readonly #producer: Producer
-  readonly #formats = new WeakMap<AnyTopic, TopicFormat>()
+  readonly #transactor: Transactor | null
+  readonly #topics = new WeakMap<AnyTopic, OwnTopic>()
   readonly #consumers = new Set<GroupConsumer>()
   readonly #closed = new AbortController()
   #closing: Promise<void> | null = null
@@ -53,6 +62,8 @@ export class KafkaClient implements Kafka {
     const reporter = new Reporter(host, cluster.settings.onError)
     this.#deps = { cluster, reporter, closed: this.#closed.signal }
     this.#producer = new Producer(cluster, reporter)
+    const { transactionalId } = cluster.settings
+    this.#transactor = transactionalId === null ? null : new Transactor(cluster, reporter, transactionalId)
   }
 
   readonly topic = ((name: string, options: TopicOptions<unknown, unknown> = {}) => {
@@ -64,21 +75,28 @@ export class KafkaClient implements Kafka {
     const topic = {
       name,
       owns: (record: TopicPartition) => record.topic === name,
-      produce: (records: Records, how?: ProduceOptions) => this.#produce(destination, format, records, how),
+      produce: (records: Records, how?: ProduceOptions) =>
+        this.#produce(this.#producer, { destination, format }, records, how),
       read: (how: ReadOptions = {}) => readTopic(this.#deps, format, how),
       consume: (handler: AnyHandler, how: ConsumeOptions): Consumer => this.#consume([topic], handler, how, false),
       consumeBatches: (handler: AnyHandler, how: ConsumeOptions): Consumer =>
         this.#consume([topic], handler, how, true),
     }
-    this.#formats.set(topic, format)
+    this.#topics.set(topic, { format, destination })
     return topic
   }) as OpenTopic
 
-  readonly consume: Kafka['consume'] = (topics, handler, options) =>
-    this.#consume(topics, handler as AnyHandler, options, false)
+  readonly consume = ((topics: readonly AnyTopic[], handler: AnyHandler, options: ConsumeOptions) =>
+    this.#consume(topics, handler, options, false)) as Kafka['consume']
 
-  readonly consumeBatches: Kafka['consumeBatches'] = (topics, handler, options) =>
-    this.#consume(topics, handler as AnyHandler, options, true)
+  readonly consumeBatches = ((topics: readonly AnyTopic[], handler: AnyHandler, options: ConsumeOptions) =>
+    this.#consume(topics, handler, options, true)) as Kafka['consumeBatches']
+
+  readonly transaction: Kafka['transaction'] = async (callback, options = {}) => {
+    checkOptions(options, ['signal'], 'transaction()')
+    if (typeof callback !== 'function') throw usageError('transaction() needs a function, which gets the transaction.')
+    return this.#needTransactor().run(open => callback(this.#expose(open)), { signal: checkSignal(options.signal) })
+  }
 
   readonly createTopic = (name: string, options: CreateTopicOptions = {}): Promise<void> =>
     createTopic(this.#deps, name, options)
@@ -93,9 +111,26 @@ export class KafkaClient implements Kafka {
     return this.close()
   }
 
+  #needTransactor(): Transactor {
+    if (this.#transactor !== null) return this.#transactor
+    throw usageError(
+      'Transactions need the option transactionalId of connect(). Give each process its own, and keep it.',
+    )
+  }
+
+  #expose(open: OpenTransaction): Transaction {
+    const produce = (topic: AnyTopic, records: Records) =>
+      open.track(producer => {
+        const own = this.#topics.get(topic)
+        if (own !== undefined) return this.#produce(producer, own, records)
+        return Promise.reject(usageError("tx.produce() needs one of this connection's topics, and then the records."))
+      })
+    return { produce, signal: open.signal } as Transaction
+  }
+
   #produce(
-    destination: Destination,
-    format: TopicFormat,
+    producer: Producer,
+    { destination, format }: OwnTopic,
     given: Records,
     options: ProduceOptions = {},
   ): Promise<Appended | Appended[]> {
@@ -113,13 +148,7 @@ export class KafkaClient implements Kafka {
     const send = (traced: [string, string][]) => {
       const nowMs = Math.floor(this.#deps.cluster.host.clock.nowMs())
       const encode = () => mapInOrder(records, record => format.encode(record, nowMs, traced))
-      return this.#producer.produce<Appended | Appended[]>(
-        destination,
-        records.length,
-        encode,
-        checked,
-        isList ? all : only,
-      )
+      return producer.produce<Appended | Appended[]>(destination, records.length, encode, checked, isList ? all : only)
     }
     if (!isTracing()) return send([])
     const attributes = {
@@ -135,7 +164,7 @@ export class KafkaClient implements Kafka {
 
   #consume(topics: readonly AnyTopic[], handler: AnyHandler, options: ConsumeOptions, inBatches: boolean): Consumer {
     const { cluster } = this.#deps
-    const known = (Array.isArray(topics) ? topics : []).map(topic => this.#formats.get(topic))
+    const known = (Array.isArray(topics) ? topics : []).map(topic => this.#topics.get(topic)?.format)
     if (known.length === 0 || known.includes(undefined)) {
       throw usageError("The first argument must be a list of this connection's topics, as in [kafka.topic('orders')].")
     }
@@ -147,9 +176,13 @@ export class KafkaClient implements Kafka {
     const reporter = new Reporter(cluster.host, settings.onError ?? cluster.settings.onError)
     const consumer = new GroupConsumer({
       ...{ cluster, reporter, settings, formats, handler },
-      produce: (name, record, signal) => {
+      transactor: settings.transactional ? this.#needTransactor() : null,
+      expose: open => this.#expose(open),
+      produce: (name, record, via) => {
         const destination = { name, compression: cluster.settings.compression, mayCreate: false }
-        return this.#producer.produce(destination, 1, () => [record], { signal }, only)
+        const send = (producer: Producer, how: ProduceOptions = {}) =>
+          producer.produce(destination, 1, () => [record], how, only)
+        return via instanceof OpenTransaction ? via.track(send) : send(this.#producer, { signal: via })
       },
     })
     this.#consumers.add(consumer)
@@ -162,10 +195,11 @@ export class KafkaClient implements Kafka {
     const { cluster } = this.#deps
     const release = cluster.host.keepAlive()
     const stopped = Promise.all(Array.from(this.#consumers, consumer => consumer.stop({ timeoutMs })))
-    const flushed = stopped.then(() => this.#producer.flushed())
+    const flushed = stopped.then(() => this.#transactor?.flushed()).then(() => this.#producer.flushed())
     await within(cluster.host.clock, timeoutMs, [], signal => unlessAborted(flushed, signal)).catch(() => {})
     this.#closed.abort(closedError())
     this.#producer.close()
+    this.#transactor?.close()
     await stopped
     cluster.pool.close()
     release()

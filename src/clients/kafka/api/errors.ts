@@ -57,3 +57,14 @@ function summaryOf(outcomes: readonly Outcome[]): string {
   if (stored + unknown === 0) return 'No record of this call is stored.'
   return `Of ${outcomes.length} records, ${stored} are stored and ${unknown} more may be; see outcomes.`
 }
+
+/** The rejection of a transaction whose callback has not thrown an error of its own. */
+export class TransactionError extends KafkaError {
+  /** With `'unknown'`, the commit was sent, and may take effect now or later. Then all of the transaction does. */
+  readonly outcome: 'aborted' | 'unknown'
+
+  constructor(code: ErrorCode, message: string, outcome: 'aborted' | 'unknown', details: ErrorDetails) {
+    super(code, message, details)
+    this.outcome = outcome
+  }
+}

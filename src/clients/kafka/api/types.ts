@@ -28,6 +28,10 @@ export interface ConnectOptions {
   readonly timeoutMs?: number | undefined
   /** How long a broker may take to respond before the client reconnects. 30 s by default. */
   readonly requestTimeoutMs?: number | undefined
+  /** Needed for transactions. A later client with the same id aborts this one's transaction, and fences it. */
+  readonly transactionalId?: string | undefined
+  /** When the coordinator aborts an open transaction. The client does so itself after four fifths of it. 60 s by default. */
+  readonly transactionTimeoutMs?: number | undefined
   /** Gets the errors that the client retries, and those of consumers. By default they are warnings of the process. */
   readonly onError?: ErrorListener | undefined
 }
@@ -50,14 +54,32 @@ export interface Kafka extends AsyncDisposable {
   /** Like a topic's `consume`, for several topics in one group. */
   consume<Topics extends AnyTopic>(
     topics: readonly Topics[],
+    handler: (record: DeliveryOf<Topics> & Transactional) => unknown,
+    options: ConsumeOptions & { readonly transactional: true },
+  ): Consumer
+  consume<Topics extends AnyTopic>(
+    topics: readonly Topics[],
     handler: (record: DeliveryOf<Topics>) => unknown,
     options: ConsumeOptions,
+  ): Consumer
+  consumeBatches<Topics extends AnyTopic>(
+    topics: readonly Topics[],
+    handler: BatchHandler<ValueOf<Topics>, KeyOf<Topics>, Transactional>,
+    options: ConsumeBatchesOptions & { readonly transactional: true },
   ): Consumer
   consumeBatches<Topics extends AnyTopic>(
     topics: readonly Topics[],
     handler: BatchHandler<ValueOf<Topics>, KeyOf<Topics>>,
     options: ConsumeBatchesOptions,
   ): Consumer
+  /**
+   * Commits when the callback has returned and all its records are stored. Aborts, and rejects with the same error, if it
+   * throws. Any other failure is a `TransactionError`. Needs a `transactionalId`; concurrent calls take turns.
+   */
+  transaction<T>(
+    callback: (tx: Transaction) => T | PromiseLike<T>,
+    options?: { readonly signal?: AbortSignal },
+  ): Promise<T>
   /** Resolves when each partition has a leader. Rejects with `ALREADY_EXISTS`, unless `ifNotExists` is set. */
   createTopic(name: string, options?: CreateTopicOptions): Promise<void>
   /**
@@ -65,6 +87,26 @@ export interface Kafka extends AsyncDisposable {
    * and rejects the calls that are still pending then. It never rejects itself.
    */
   close(options?: { readonly timeoutMs?: number }): Promise<void>
+}
+
+export interface Transaction {
+  /** Like the topic's `produce`. The call need not be awaited; if it fails, so does the transaction. */
+  produce<Key, Input>(topic: Topic<unknown, Key, Input>, record: NoInfer<ProducerRecord<Input, Key>>): Promise<Appended>
+  produce<Key, Input>(
+    topic: Topic<unknown, Key, Input>,
+    records: NoInfer<readonly ProducerRecord<Input, Key>[]>,
+  ): Promise<Appended[]>
+  produce<Key, Input>(
+    topic: Topic<unknown, Key, Input>,
+    records: NoInfer<ProducerRecord<Input, Key> | readonly ProducerRecord<Input, Key>[]>,
+  ): Promise<Appended | Appended[]>
+  /** Aborts when the transaction can no longer commit. */
+  readonly signal: AbortSignal
+}
+
+export interface Transactional {
+  /** What the handler produces through this commits together with its offset. */
+  readonly tx: Transaction
 }
 
 export interface CreateTopicOptions {
@@ -166,8 +208,16 @@ export interface Topic<Value = unknown, Key = string, Input = Value> {
    */
   read(options?: ReadOptions): AsyncGenerator<ConsumedRecord<Value, Key>, void>
   /** Joins a group, and runs `handler` for each record at least once. */
+  consume(
+    handler: Handler<Value, Key, Transactional>,
+    options: ConsumeOptions & { readonly transactional: true },
+  ): Consumer
   consume(handler: Handler<Value, Key>, options: ConsumeOptions): Consumer
   /** Like `consume`, with consecutive records of one partition in each call. */
+  consumeBatches(
+    handler: BatchHandler<Value, Key, Transactional>,
+    options: ConsumeBatchesOptions & { readonly transactional: true },
+  ): Consumer
   consumeBatches(handler: BatchHandler<Value, Key>, options: ConsumeBatchesOptions): Consumer
 }
 
@@ -238,10 +288,10 @@ export interface Attempt {
 export interface Delivery<Value = unknown, Key = string> extends ConsumedRecord<Value, Key>, Attempt {}
 
 /** The record counts as handled when the handler returns. If it throws, the record is retried. */
-export type Handler<Value = unknown, Key = string> = (record: Delivery<Value, Key>) => unknown
-export type BatchHandler<Value = unknown, Key = string> = (
+export type Handler<Value = unknown, Key = string, More = unknown> = (record: Delivery<Value, Key> & More) => unknown
+export type BatchHandler<Value = unknown, Key = string, More = unknown> = (
   records: readonly ConsumedRecord<Value, Key>[],
-  batch: TopicPartition & Attempt,
+  batch: TopicPartition & Attempt & More,
 ) => unknown
 
 export interface ConsumeOptions {
@@ -273,8 +323,12 @@ export interface ConsumeOptions {
   readonly instanceId?: string
   /** How long after a crash the group waits for this member. 30 s by default. */
   readonly sessionTimeoutMs?: number
-  /** The assignor that this member votes for. It supports both. `'range'` by default. */
-  readonly assignor?: 'range' | 'roundrobin'
+  /** `'classic'` by default. With `'consumer'` (KIP-848, Kafka 4), a rebalance pauses only the members that it changes. */
+  readonly protocol?: 'classic' | 'consumer'
+  /** The member's vote. Classic: `'range'`, the default, or `'roundrobin'`. KIP-848: `'range'` or `'uniform'`. */
+  readonly assignor?: 'range' | 'roundrobin' | 'uniform'
+  /** Runs each call of the handler in a transaction, one at a time. Needs the connection's `transactionalId`. */
+  readonly transactional?: boolean
   /** Runs before any record of these partitions is handled, and may `seek`. If it throws, it is retried. */
   readonly onAssigned?: (partitions: readonly TopicPartition[], consumer: Consumer) => unknown
   /** Runs after the handlers have ended. With `isLost`, another member may already have the partitions. */

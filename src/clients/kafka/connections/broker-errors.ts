@@ -7,6 +7,11 @@ import { type ErrorDetails, KafkaError } from '../api/errors.ts'
 const refused = (advice = '') => ['REFUSED', advice] as const
 const tooLarge = ['TOO_LARGE', "Send smaller records, or raise the topic's max.message.bytes."] as const
 
+const fenced = [
+  'FENCED',
+  'Another client has the same transactionalId, or a transaction has timed out. Stop this one.',
+] as const
+
 /** The client retries every error that is not listed here, and a missing topic. */
 const known: Partial<Record<KafkaErrorName, readonly [ErrorCode, advice: string]>> = {
   UNKNOWN_TOPIC_OR_PARTITION: ['NOT_FOUND', 'Check the name of the topic, or create it.'],
@@ -25,6 +30,14 @@ const known: Partial<Record<KafkaErrorName, readonly [ErrorCode, advice: string]
   ),
   FENCED_INSTANCE_ID: refused('Another consumer has joined with the same instanceId. Give each its own.'),
   GROUP_ID_NOT_FOUND: refused('A group of another kind has this name. Choose another.'),
+  TRANSACTIONAL_ID_AUTHORIZATION_FAILED: refused('The user needs the ACL Write on the transactional id.'),
+  INVALID_TRANSACTION_TIMEOUT: refused("Choose a transactionTimeoutMs below the broker's transaction.max.timeout.ms."),
+  PRODUCER_FENCED: fenced,
+  INVALID_PRODUCER_ID_MAPPING: fenced,
+  INVALID_PRODUCER_EPOCH: fenced,
+  UNSUPPORTED_ASSIGNOR: refused("Choose one of the broker's group.consumer.assignors."),
+  INVALID_TXN_STATE: refused(),
+  TRANSACTION_ABORTABLE: refused(),
   INVALID_GROUP_ID: refused(),
   INVALID_RECORD: refused(),
   INVALID_TIMESTAMP: refused(),

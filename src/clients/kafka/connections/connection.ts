@@ -179,7 +179,10 @@ export class Connection {
     const version = Math.min(max, served?.maxVersion ?? -1)
     if (version >= Math.max(min, served?.minVersion ?? 0)) return version
     const problem = `The server at ${this.#broker} does not serve ${api.name} in a version from ${min} to ${max}.`
-    throw new KafkaError('CONFIG', `${problem} Use the client listener of a broker with the API of Kafka 2.4 or later.`)
+    throw new KafkaError(
+      'CONFIG',
+      `${problem} Use a broker's client listener. The client needs Kafka 2.4, for transactions 2.5, and for KIP-848 4.0.`,
+    )
   }
 
   #awaitOldest(): void {

@@ -27,8 +27,16 @@ export const requests = {
   heartbeat: request(apis.heartbeat, 3, 4),
   leaveGroup: request(apis.leaveGroup, 3, 5),
   describeGroups: request(apis.describeGroups, 0, 5),
-  offsetCommit: request(apis.offsetCommit, 7, 8),
+  offsetCommit: request(apis.offsetCommit, 7, 9),
   offsetFetch: request(apis.offsetFetch, 5, 7),
+  // Kafka 4.0.
+  consumerGroupHeartbeat: request(apis.consumerGroupHeartbeat, 1, 1),
+  // Kafka 2.5. These versions keep `transaction.version` 1, in which the client adds the partitions.
+  initTransactions: request(apis.initProducerId, 3, 4),
+  addPartitionsToTxn: request(apis.addPartitionsToTxn, 1, 3),
+  addOffsetsToTxn: request(apis.addOffsetsToTxn, 1, 3),
+  txnOffsetCommit: request(apis.txnOffsetCommit, 3, 3),
+  endTxn: request(apis.endTxn, 1, 3),
 } as const
 
 /** Groups items into the list of topics that most requests have. */

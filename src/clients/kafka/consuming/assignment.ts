@@ -8,10 +8,14 @@ import { pause, unlessAborted } from '../core/waits.ts'
 import type { Generation } from '../groups/generation.ts'
 import { Cursor, type EpochOffset, type Problem } from '../reading/cursor.ts'
 import type { Fetcher } from '../reading/fetcher.ts'
+import type { Transactor } from '../transactions/transactor.ts'
 import { Dispatcher, type DispatcherDeps } from './dispatcher.ts'
+import { ExactlyOnce, type WorkCommit } from './exactly-once.ts'
 import { PartitionWork } from './partition-work.ts'
 
-export interface AssignmentDeps extends Omit<DispatcherDeps, 'onIdle' | 'onProgress'> {
+export interface AssignmentDeps extends Omit<DispatcherDeps, 'onIdle' | 'onProgress' | 'exactlyOnce'> {
+  /** Null unless the consumer is transactional. */
+  readonly transactor: Transactor | null
   readonly fetcher: Fetcher
   readonly formats: ReadonlyMap<string, TopicFormat>
 }
@@ -26,6 +30,7 @@ export class Assignment {
   readonly dispatcher: Dispatcher
   readonly #deps: AssignmentDeps
   readonly #generation: Generation
+  readonly #exactlyOnce: ExactlyOnce | null
   readonly #works = new Map<Cursor, PartitionWork>()
   readonly #sought = new Set<Cursor>()
   #commitTimer: Timer | null = null
@@ -36,6 +41,7 @@ export class Assignment {
     const { reporter, fetcher, formats, settings } = deps
     this.#deps = deps
     this.#generation = generation
+    this.#exactlyOnce = deps.transactor && new ExactlyOnce(deps.transactor, generation)
     generation.partitions.forEach(({ topic, partition }, at) => {
       const cursor = new Cursor(reporter, topic, partition, offsets[at] ?? 'earliest')
       this.#works.set(
@@ -44,7 +50,7 @@ export class Assignment {
       )
     })
     const events = { onIdle: (work: PartitionWork) => this.#onIdle(work), onProgress: () => this.#commitSoon() }
-    this.dispatcher = new Dispatcher({ ...deps, ...events }, [...this.#works.values()])
+    this.dispatcher = new Dispatcher({ ...deps, ...events, exactlyOnce: this.#exactlyOnce }, [...this.#works.values()])
   }
 
   get status(): PartitionStatus[] {
@@ -156,7 +162,8 @@ export class Assignment {
     if (this.hasUncommitted) this.#commitSoon()
   }
 
-  #commits() {
+  #commits(): WorkCommit[] {
+    if (this.#exactlyOnce?.isRewinding) return []
     return [...this.#works].flatMap(([{ topic, partition }, work]) => {
       const { position, committed, isCommitUnknown } = work
       if (position === null || (position.offset === committed && !isCommitUnknown)) return []
@@ -167,6 +174,7 @@ export class Assignment {
   async #commit(): Promise<void> {
     const commits = this.#commits()
     if (commits.length === 0) return
+    if (this.#exactlyOnce !== null) return this.#exactlyOnce.commitPositions(() => this.#commits())
     for (const { work } of commits) work.isCommitUnknown = true
     await this.#generation.commit(commits, ({ work, offset }) => {
       work.committed = offset

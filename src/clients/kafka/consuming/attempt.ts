@@ -1,7 +1,7 @@
 /** One attempt at a task: decodes its records, and calls the program's handler in their trace. */
 import type { Timer } from '../../../io/clock.ts'
 import { isTracing, runInSpan, runInTrace } from '../../shared/tracing.ts'
-import type { BatchHandler, Delivery, Handler } from '../api/types.ts'
+import type { BatchHandler, Delivery, Handler, Transaction } from '../api/types.ts'
 import type { AnyRecord } from '../core/topic-format.ts'
 import { mapInOrder } from '../core/waits.ts'
 import type { ConsumeSettings } from './options.ts'
@@ -16,6 +16,7 @@ export class RunningAttempt {
   /** False until the handler is called. An error before that comes from a codec or the schema. */
   isDecoded = false
   isOver = false
+  tx: Transaction | undefined
   /** Made on first use, because it costs more than all else that the client does for a record. */
   #controller: AbortController | null = null
 
@@ -35,7 +36,8 @@ export class RunningAttempt {
   }
 
   /** Returns what the handler does, or a promise for it. */
-  run(handler: AnyHandler, settings: ConsumeSettings): unknown {
+  run(handler: AnyHandler, settings: ConsumeSettings, tx?: Transaction): unknown {
+    this.tx = tx
     const { work, task } = this
     const { format, cursor } = work
     const decoded: AnyRecord[] = []
@@ -62,7 +64,13 @@ export class RunningAttempt {
     const { topic, partition, offset, headers } = first
     const call = () => {
       if (size === null) return (handler as Handler<unknown, unknown>)(new DeliveredRecord(first, this))
-      const batch = { topic, partition, attempt: this.task.attempts, signal: this.signal }
+      const batch = {
+        topic,
+        partition,
+        attempt: this.task.attempts,
+        signal: this.signal,
+        ...(this.tx && { tx: this.tx }),
+      }
       return (handler as BatchHandler<unknown, unknown>)(records, batch)
     }
     if (!isTracing()) return call()
@@ -107,5 +115,9 @@ class DeliveredRecord implements Delivery<unknown, unknown> {
 
   get signal(): AbortSignal {
     return this.#running.signal
+  }
+
+  get tx(): Transaction | undefined {
+    return this.#running.tx
   }
 }

@@ -11,13 +11,15 @@ import { checkOptions, durationMs, usageError } from '../../shared/arguments.ts'
 import { KafkaError } from '../api/errors.ts'
 import type { Consumer, ConsumerStatus } from '../api/types.ts'
 import type { Cluster } from '../connections/cluster.ts'
+import { Coordinator } from '../connections/coordinator.ts'
 import { checkedPosition } from '../core/arguments.ts'
 import { isPassing, messageOf, type Reporter, retrying } from '../core/failures.ts'
 import { pause, unlessAborted, within } from '../core/waits.ts'
 import { ClassicMember } from '../groups/classic-member.ts'
-import { Coordinator } from '../groups/coordinator.ts'
-import type { Generation } from '../groups/generation.ts'
+import type { Generation, GroupMember } from '../groups/generation.ts'
+import { HeartbeatMember } from '../groups/heartbeat-member.ts'
 import { commitEndsIfNew } from '../groups/latest-start.ts'
+import { committedOffsets } from '../groups/offsets.ts'
 import { Fetcher } from '../reading/fetcher.ts'
 import { Assignment, type AssignmentDeps } from './assignment.ts'
 
@@ -38,7 +40,7 @@ export class GroupConsumer implements Consumer {
   readonly #clock: Clock
   readonly #reporter: Reporter
   readonly #coordinator: Coordinator
-  readonly #member: ClassicMember
+  readonly #member: GroupMember
   readonly #fetcher: Fetcher
   /** The three moments of a stop: it begins, the handlers' time is over, and all time is over. */
   readonly #stopping = new AbortController()
@@ -58,10 +60,11 @@ export class GroupConsumer implements Consumer {
     this.#reporter = reporter
     this.#coordinator = new Coordinator(
       cluster,
+      'group',
       group,
       Math.min(cluster.settings.requestTimeoutMs, sessionTimeoutMs / 2),
     )
-    this.#member = new ClassicMember({
+    this.#member = new (settings.protocol === 'classic' ? ClassicMember : HeartbeatMember)({
       ...settings,
       ...{ cluster, reporter, coordinator: this.#coordinator, topics: [...formats.keys()] },
       // The handlers and `onRevoked` each get the grace time. A heartbeat may bring the news late.
@@ -177,7 +180,10 @@ export class GroupConsumer implements Consumer {
 
   async #begin(generation: Generation, ending: AbortSignal): Promise<void> {
     const { partitions } = generation
-    const fetchOffsets = async () => (partitions.length === 0 ? [] : this.#coordinator.committed(partitions))
+    // An empty transaction ends the last one, also a predecessor's, whose offsets would keep the group's from being stable.
+    const { transactor } = this.#deps
+    if (transactor !== null) await retrying(this.#reporter, ending, () => transactor.run(() => {}, { signal: ending }))
+    const fetchOffsets = async () => (partitions.length === 0 ? [] : committedOffsets(this.#coordinator, partitions))
     const offsets = await retrying(this.#reporter, ending, fetchOffsets)
     const deps = { ...this.#deps, fetcher: this.#fetcher, isPaused: () => this.#isPaused }
     const assignment = new Assignment(deps, generation, offsets)

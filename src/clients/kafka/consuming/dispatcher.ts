@@ -5,11 +5,13 @@ import { onAbort } from '../../../base/on-abort.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { errorText } from '../../shared/error-text.ts'
 import { InvalidRecordError, KafkaError } from '../api/errors.ts'
-import type { RecordPlace } from '../api/types.ts'
+import type { RecordPlace, Transaction } from '../api/types.ts'
 import { messageOf, placeText, type Reporter } from '../core/failures.ts'
 import type { EncodedRecord } from '../core/topic-format.ts'
 import { coalesced, isThenable, pause, sliceMs } from '../core/waits.ts'
+import type { OpenTransaction } from '../transactions/transaction.ts'
 import { type AnyHandler, RunningAttempt } from './attempt.ts'
+import type { ExactlyOnce } from './exactly-once.ts'
 import type { ConsumeSettings } from './options.ts'
 import type { PartitionWork, Task } from './partition-work.ts'
 
@@ -19,7 +21,10 @@ export interface DispatcherDeps {
   readonly handler: AnyHandler
   readonly isPaused: () => boolean
   /** Resolves when the broker has confirmed the record. */
-  readonly produce: (topic: string, record: EncodedRecord, signal: AbortSignal) => Promise<unknown>
+  readonly produce: (topic: string, record: EncodedRecord, via: AbortSignal | OpenTransaction) => Promise<unknown>
+  /** The program's view of a transaction. */
+  readonly expose: (transaction: OpenTransaction) => Transaction
+  readonly exactlyOnce: ExactlyOnce | null
   /** The partition has no task to run. */
   readonly onIdle: (work: PartitionWork) => void
   /** A position may have moved. */
@@ -121,7 +126,7 @@ export class Dispatcher {
   }
 
   #start(work: PartitionWork, task: Task): void {
-    const { reporter, settings, handler } = this.#deps
+    const { reporter, settings, handler, exactlyOnce, expose } = this.#deps
     const attempt = new RunningAttempt(work, task)
     this.#list(work)
     work.running++
@@ -141,7 +146,10 @@ export class Dispatcher {
       })
     }
     try {
-      const result = attempt.run(handler, settings)
+      const result =
+        exactlyOnce === null
+          ? attempt.run(handler, settings)
+          : exactlyOnce.runAttempt(attempt, transaction => attempt.run(handler, settings, expose(transaction)))
       if (!isThenable(result)) this.#onSuccess(attempt)
       else
         result.then(
@@ -166,6 +174,7 @@ export class Dispatcher {
 
   #onSuccess(attempt: RunningAttempt): void {
     if (this.#end(attempt)) this.#finish(attempt)
+    else if (this.#deps.exactlyOnce !== null) this.#deps.onProgress()
     this.dispatch()
   }
 
@@ -181,7 +190,7 @@ export class Dispatcher {
       // A handler's own `produce` may fail with that code too, which says nothing about this record.
       const isInvalid = attempt.isDecoded
         ? error instanceof InvalidRecordError
-        : (error as KafkaError).code === 'INVALID_RECORD'
+        : error instanceof KafkaError && error.code === 'INVALID_RECORD'
       task.failingSinceMs ??= reporter.host.clock.nowMs()
       const isFinal = isInvalid || task.attempts >= settings.attempts
       const mustWait = settings.deadLetters === null && !settings.skipFailed
@@ -223,7 +232,7 @@ export class Dispatcher {
 
   /** The record counts as handled only when the broker has confirmed its dead letter. Until then it is retried. */
   #writeDeadLetter(attempt: RunningAttempt, cause: unknown): void {
-    const { reporter, settings, produce } = this.#deps
+    const { reporter, settings, produce, exactlyOnce } = this.#deps
     const { work, task } = attempt
     const place = placeOf(attempt)
     const { key, value, headers } = task.records[0] as KafkaRecord
@@ -247,7 +256,9 @@ export class Dispatcher {
       this.dispatch()
     }
     this.#writing.add(attempt)
-    produce(settings.deadLetters as string, letter, attempt.signal).then(() => this.#onSuccess(attempt), onFailure)
+    const write = (via: AbortSignal | OpenTransaction) => produce(settings.deadLetters as string, letter, via)
+    const writing = exactlyOnce === null ? write(attempt.signal) : exactlyOnce.runAttempt(attempt, write)
+    writing.then(() => this.#onSuccess(attempt), onFailure)
   }
 }
 

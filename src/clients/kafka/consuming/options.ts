@@ -1,14 +1,14 @@
 /** Checks the options of `consume` and `consumeBatches`, and fills in the defaults. */
-import { durationMs, flag, nameOf, oneOf, usageError, wholeNumber } from '../../shared/arguments.ts'
+import { durationMs, flag, oneOf, usageError, wholeNumber } from '../../shared/arguments.ts'
 import type { ConsumeBatchesOptions, ConsumeOptions } from '../api/types.ts'
-import { checkFunctions, checkNames, checkSignal, topicName } from '../core/arguments.ts'
+import { checkFunctions, checkNames, checkSignal, shortName, topicName } from '../core/arguments.ts'
 
 export type ConsumeSettings = ReturnType<typeof consumeSettingsOf>
 
 const functions = ['backoff', 'onAssigned', 'onRevoked', 'onError'] as const
 const names = [
   ...['group', 'from', 'concurrency', 'attempts', 'deadLetters', 'skipFailed', 'timeoutMs', 'graceMs', 'isolation'],
-  ...['instanceId', 'sessionTimeoutMs', 'assignor', 'signal', ...functions],
+  ...['instanceId', 'sessionTimeoutMs', 'protocol', 'assignor', 'transactional', 'signal', ...functions],
 ]
 const foreignNames = {
   groupId: 'group',
@@ -37,6 +37,19 @@ export function consumeSettingsOf(
   if (deadLetters !== null && topics.includes(deadLetters)) {
     throw usageError(`deadLetters cannot be ${deadLetters}, because the consumer would read its own dead letters.`)
   }
+  const protocol = oneOf('protocol', options.protocol ?? 'classic', ['classic', 'consumer'])
+  if (protocol === 'consumer' && options.sessionTimeoutMs !== undefined) {
+    throw usageError(
+      "With protocol: 'consumer', the group's config consumer.session.timeout.ms replaces sessionTimeoutMs.",
+    )
+  }
+  const assignors = protocol === 'classic' ? (['range', 'roundrobin'] as const) : (['range', 'uniform'] as const)
+  const transactional = flag('transactional', options.transactional)
+  if (transactional && (concurrency > 1 || options.order === 'key' || options.isolation === 'uncommitted')) {
+    throw usageError(
+      'A transactional consumer handles committed records in order, one call at a time. For speed, use consumeBatches.',
+    )
+  }
   const order = inBatches || concurrency === 1 ? 'partition' : 'key'
   return {
     group: shortName('group', options.group),
@@ -53,13 +66,10 @@ export function consumeSettingsOf(
     isolation: oneOf('isolation', options.isolation ?? 'committed', ['committed', 'uncommitted']),
     instanceId: instanceId === undefined ? null : shortName('static member', instanceId),
     sessionTimeoutMs: wholeNumber('sessionTimeoutMs', options.sessionTimeoutMs ?? 30_000, 100, dayMs),
-    assignor: oneOf('assignor', options.assignor ?? 'range', ['range', 'roundrobin']),
+    assignor: options.assignor === undefined ? null : oneOf('assignor', options.assignor, assignors),
+    protocol,
+    transactional,
     signal: checkSignal(options.signal),
     ...{ backoff, onAssigned, onRevoked, onError },
   }
-}
-
-function shortName(what: string, name: unknown): string {
-  if (nameOf(what, name).length <= 1000) return name as string
-  throw usageError(`The name of a ${what} has at most 1,000 characters.`)
 }

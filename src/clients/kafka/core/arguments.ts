@@ -1,5 +1,5 @@
 /** Checks of arguments that several calls of the client have. */
-import { checkOptions, usageError } from '../../shared/arguments.ts'
+import { checkOptions, nameOf, usageError } from '../../shared/arguments.ts'
 import type { Position } from '../api/types.ts'
 
 /** Not `instanceof`, because a test runner may give the program a realm of its own. */
@@ -41,4 +41,9 @@ export function topicName(name: unknown): string {
   if (typeof name === 'string' && /^[\w.-]{1,249}$/.test(name) && name !== '.' && name !== '..') return name
   const shown = typeof name === 'string' ? JSON.stringify(name.slice(0, 300)) : typeof name
   throw usageError(`The name of a topic has 1 to 249 letters, digits, dots, hyphens and underscores, unlike ${shown}.`)
+}
+
+export function shortName(what: string, name: unknown): string {
+  if (nameOf(what, name).length <= 1000) return name as string
+  throw usageError(`The name of a ${what} has at most 1,000 characters.`)
 }

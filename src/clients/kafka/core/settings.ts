@@ -4,7 +4,7 @@ import { codecs } from '../../../io/compute.ts'
 import { durationMs, oneOf, wholeNumber } from '../../shared/arguments.ts'
 import type { Address } from '../api/host.ts'
 import type { ConnectOptions } from '../api/types.ts'
-import { checkNames } from './arguments.ts'
+import { checkNames, shortName } from './arguments.ts'
 
 export type Settings = ReturnType<typeof checked>
 
@@ -13,7 +13,7 @@ export const passwordMechanisms = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN'] as
 
 const names = [
   ...['clientId', 'tls', 'user', 'password', 'mechanism', 'token', 'tokenExtensions', 'acks', 'compression'],
-  ...['bufferBytes', 'timeoutMs', 'requestTimeoutMs', 'onError'],
+  ...['bufferBytes', 'timeoutMs', 'requestTimeoutMs', 'transactionalId', 'transactionTimeoutMs', 'onError'],
 ] satisfies string[]
 
 /** Options of other clients, and what to use instead. */
@@ -47,7 +47,13 @@ function checked(brokers: string | readonly string[], options: ConnectOptions) {
   }
   if (acks !== 'all' && acks !== 1) throw wrong("acks must be 'all' or 1.")
   if (onError !== undefined && typeof onError !== 'function') throw wrong('onError must be a function.')
+  const { transactionalId = null, transactionTimeoutMs } = options
+  if (transactionalId === null && transactionTimeoutMs !== undefined)
+    throw wrong('transactionTimeoutMs needs a transactionalId.')
+  if (transactionalId !== null && acks !== 'all') throw wrong("Transactions need acks: 'all'.")
   return {
+    transactionalId: transactionalId === null ? null : shortName('transactional id', transactionalId),
+    transactionTimeoutMs: wholeNumber('transactionTimeoutMs', transactionTimeoutMs ?? 60_000, 100, 2 ** 31 - 1),
     seeds,
     clientId,
     hasTls: tls !== false,

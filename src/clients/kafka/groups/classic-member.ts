@@ -3,21 +3,12 @@ import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import type { Body } from '../../../wire/messages/schema.ts'
 import { KafkaError } from '../api/errors.ts'
 import type { TopicPartition } from '../api/types.ts'
-import { type Cluster, metadataAgeMsMax } from '../connections/cluster.ts'
+import { metadataAgeMsMax } from '../connections/cluster.ts'
 import { byTopic, requests } from '../connections/requests.ts'
 import { isPassing, retrying } from '../core/failures.ts'
 import { pause } from '../core/waits.ts'
 import { assign, assignment, decode, encode, type Member, protocolNames, subscription } from './assignors.ts'
-import { Generation, type GenerationDeps } from './generation.ts'
-
-export interface MemberDeps extends GenerationDeps {
-  readonly cluster: Cluster
-  readonly topics: readonly string[]
-  readonly instanceId: string | null
-  readonly assignor: keyof typeof protocolNames
-  /** How long the member may take to give up its partitions. */
-  readonly rebalanceTimeoutMs: number
-}
+import { Generation, type GroupMember, type MemberDeps } from './generation.ts'
 
 type Joined = Body<typeof requests.joinGroup.api.response>
 type Counts = ReadonlyMap<string, number>
@@ -27,6 +18,7 @@ interface Watched {
   readonly counts: Counts
 }
 
+const heartbeatMsMax = 3000
 const protocolType = 'consumer'
 /** How often a member asks for a topic that is missing. */
 const missingTopicMs = 1000
@@ -35,7 +27,7 @@ const routine: readonly number[] = [kafkaErrors.MEMBER_ID_REQUIRED, kafkaErrors.
 /** More of them in a row count as a failure, so that the member backs off. */
 const routineMax = 3
 
-export class ClassicMember {
+export class ClassicMember implements GroupMember {
   readonly #deps: MemberDeps
   #memberId = ''
   /** A coordinator rebalances when a member's subscription changes. Changing this forces that. */
@@ -69,7 +61,7 @@ export class ClassicMember {
   async leave(signal: AbortSignal): Promise<void> {
     const { coordinator, reporter, instanceId } = this.#deps
     if (instanceId !== null || this.#memberId === '') return
-    const body = { groupId: coordinator.groupId, members: [{ memberId: this.#memberId }] }
+    const body = { groupId: coordinator.key, members: [{ memberId: this.#memberId }] }
     await retrying(reporter, signal, async () => {
       const response = await coordinator.request(requests.leaveGroup, body)
       const hasLeft = response.errorCode === 0 || response.errorCode === kafkaErrors.UNKNOWN_MEMBER_ID
@@ -79,11 +71,11 @@ export class ClassicMember {
 
   async #joinOnce(ownCounts: Counts, signal: AbortSignal): Promise<Generation | { readonly errorCode: number }> {
     const { cluster, coordinator, topics, instanceId, assignor, sessionTimeoutMs, rebalanceTimeoutMs } = this.#deps
-    const { groupId } = coordinator
+    const groupId = coordinator.key
     // The coordinator may wait for the session of a member that has crashed. If it waits longer, the member asks again.
     const waitMs = cluster.settings.requestTimeoutMs + sessionTimeoutMs
     const metadata = encode(subscription, { version: 0, topics, userData: this.#userData })
-    const protocols = protocolNames[assignor].map(name => ({ name, metadata }))
+    const protocols = protocolNames[assignor === 'roundrobin' ? assignor : 'range'].map(name => ({ name, metadata }))
     const offer = {
       groupId,
       sessionTimeoutMs,
@@ -113,9 +105,28 @@ export class ClassicMember {
     }
     signal.throwIfAborted()
     const generation = new Generation(this.#deps, member, this.#usable(share?.topics ?? []))
+    this.#beat(generation).catch(error => generation.fail(error))
     // A follower also watches its topics, because a static leader may have restarted while they changed.
     this.#watch(generation, lead ?? { topics, counts: ownCounts }).catch(error => generation.fail(error))
     return generation
+  }
+
+  /** Heartbeats depend on no handler. */
+  async #beat(generation: Generation): Promise<void> {
+    const { coordinator, reporter, sessionTimeoutMs } = this.#deps
+    const { clock } = reporter.host
+    const beat = async () => {
+      const sentMs = clock.monotonicMs()
+      const response = await coordinator.request(requests.heartbeat, { groupId: coordinator.key, ...generation.member })
+      const error = response.errorCode === 0 ? null : coordinator.errorOf('stay in', response)
+      if (error !== null) generation.heed(error)
+      if (error !== null && error.brokerError !== 'REBALANCE_IN_PROGRESS') throw error
+      generation.renew(sentMs)
+    }
+    for (;;) {
+      await pause(clock, Math.min(sessionTimeoutMs / 10, heartbeatMsMax), generation.over)
+      await retrying(reporter, generation.over, beat)
+    }
   }
 
   async #lead({ members: list, protocolName, skipAssignment }: Joined) {
@@ -142,7 +153,7 @@ export class ClassicMember {
   async #isCurrent(share: Body<typeof assignment>['topics'], counts: Counts): Promise<boolean> {
     const { coordinator, topics } = this.#deps
     const described = await coordinator
-      .request(requests.describeGroups, { groups: [coordinator.groupId] })
+      .request(requests.describeGroups, { groups: [coordinator.key] })
       .catch(() => null)
     const shares =
       described?.groups[0]?.members.flatMap(one => decode(assignment, one.memberAssignment)?.topics ?? []) ?? []
@@ -182,7 +193,7 @@ export class ClassicMember {
     const { topics, reporter, coordinator } = this.#deps
     return share.flatMap(({ topic, partitions }) => {
       if (topics.includes(topic)) return [...new Set(partitions)].map(partition => ({ topic, partition }))
-      const problem = `The leader of the group ${coordinator.groupId} assigned ${topic} to this member, which does not consume it.`
+      const problem = `The leader of the group ${coordinator.key} assigned ${topic} to this member, which does not consume it.`
       reporter.reportSparingly(new KafkaError('USAGE', `${problem} Give all members the same topics.`, { topic }))
       return []
     })

@@ -1,40 +1,55 @@
-/** A member's time in one generation of a classic group. Its heartbeats depend on no handler. */
+/** A member's time with one set of partitions: a generation of a classic group, or one assignment under KIP-848. */
 import { TidelogError } from '../../../base/errors.ts'
 import { KafkaError } from '../api/errors.ts'
 import type { TopicPartition } from '../api/types.ts'
-import { requests } from '../connections/requests.ts'
-import { isPassing, type Reporter, retrying } from '../core/failures.ts'
-import { Alarm, pause } from '../core/waits.ts'
-import type { Commit, Committer, Coordinator } from './coordinator.ts'
+import type { Cluster } from '../connections/cluster.ts'
+import type { Coordinator } from '../connections/coordinator.ts'
+import { isPassing, type Reporter } from '../core/failures.ts'
+import { Alarm } from '../core/waits.ts'
+import { type Commit, type Committer, commitOffsets } from './offsets.ts'
 
-export interface GenerationDeps {
+export interface MemberDeps {
+  readonly cluster: Cluster
   readonly coordinator: Coordinator
   readonly reporter: Reporter
+  readonly topics: readonly string[]
+  readonly instanceId: string | null
+  readonly assignor: 'range' | 'roundrobin' | 'uniform' | null
   readonly sessionTimeoutMs: number
+  /** How long the member may take to give up its partitions. */
+  readonly rebalanceTimeoutMs: number
   /** Gets an error after which the member cannot go on. */
   onFatal(error: unknown): void
 }
 
-const heartbeatMsMax = 3000
-const losses = ['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'FENCED_INSTANCE_ID']
+/** What a consumer needs of a group protocol. Both calls retry until their signal aborts. */
+export interface GroupMember {
+  /** The previous generation must be closed. */
+  join(signal: AbortSignal): Promise<Generation>
+  leave(signal: AbortSignal): Promise<void>
+}
+
+const losses = ['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'FENCED_INSTANCE_ID', 'FENCED_MEMBER_EPOCH']
 
 export class Generation {
   readonly partitions: readonly TopicPartition[]
-  readonly #deps: GenerationDeps
-  readonly #member: Committer
+  readonly coordinator: Coordinator
+  readonly member: Committer
+  readonly #deps: MemberDeps
   readonly #ending = new AbortController()
   readonly #lost = new AbortController()
   readonly #over = new AbortController()
   readonly #session: Alarm
+  #sessionMs = 0
 
-  constructor(deps: GenerationDeps, member: Committer, partitions: readonly TopicPartition[]) {
+  constructor(deps: MemberDeps, member: Committer, partitions: readonly TopicPartition[]) {
     const { clock } = deps.reporter.host
     this.partitions = partitions
+    this.coordinator = deps.coordinator
+    this.member = member
     this.#deps = deps
-    this.#member = member
-    this.#session = new Alarm(clock, () => this.#lose(`no heartbeat succeeded for ${deps.sessionTimeoutMs} ms`))
-    this.#session.setBy(clock.monotonicMs() + deps.sessionTimeoutMs)
-    this.#beat().catch(error => this.fail(error))
+    this.#session = new Alarm(clock, () => this.#lose(`no heartbeat succeeded for ${this.#sessionMs} ms`))
+    this.renew(clock.monotonicMs())
   }
 
   /** Aborts when the member has to give up its partitions. It can still commit, unless they are lost. */
@@ -50,6 +65,14 @@ export class Generation {
   /** Aborts when the generation is lost or closed. */
   get over(): AbortSignal {
     return this.#over.signal
+  }
+
+  /** Call when a heartbeat that was sent at `sentMs` has succeeded. */
+  renew(sentMs: number, sessionMs = this.#deps.sessionTimeoutMs): void {
+    if (this.over.aborted) return
+    this.#sessionMs = sessionMs
+    this.#session.clear()
+    this.#session.setBy(sentMs + sessionMs)
   }
 
   end(): void {
@@ -69,36 +92,18 @@ export class Generation {
 
   /** Makes one attempt, and calls `onStored` for each commit that succeeds. Throws if another fails. */
   async commit<C extends Commit>(commits: readonly C[], onStored: (commit: C) => void): Promise<void> {
-    const errors = await this.#deps.coordinator.commit(this.#member, commits)
+    const errors = await commitOffsets(this.coordinator, this.member, commits)
     for (const [at, commit] of commits.entries()) if (errors[at] === null) onStored(commit)
     // A missing topic matters least.
     const failed = errors.filter(one => one !== null)
     const error = failed.find(one => one.code !== 'NOT_FOUND') ?? failed[0]
     if (error === undefined) return
-    this.#heed(error)
+    this.heed(error)
     throw error
   }
 
-  async #beat(): Promise<void> {
-    const { coordinator, reporter, sessionTimeoutMs } = this.#deps
-    const { clock } = reporter.host
-    const beat = async () => {
-      const sentMs = clock.monotonicMs()
-      const response = await coordinator.request(requests.heartbeat, { groupId: coordinator.groupId, ...this.#member })
-      const error = response.errorCode === 0 ? null : coordinator.errorOf('stay in', response)
-      if (error !== null) this.#heed(error)
-      if (error !== null && error.brokerError !== 'REBALANCE_IN_PROGRESS') throw error
-      if (this.over.aborted) return
-      this.#session.clear()
-      this.#session.setBy(sentMs + sessionTimeoutMs)
-    }
-    for (;;) {
-      await pause(clock, Math.min(sessionTimeoutMs / 10, heartbeatMsMax), this.over)
-      await retrying(reporter, this.over, beat)
-    }
-  }
-
-  #heed(error: KafkaError): void {
+  /** Acts on what an error of a heartbeat or a commit says about the membership. */
+  heed(error: KafkaError): void {
     if (this.over.aborted) return
     if (!isPassing(error)) this.fail(error)
     if (error.brokerError === 'REBALANCE_IN_PROGRESS') this.end()
@@ -107,10 +112,9 @@ export class Generation {
   }
 
   #lose(why: string, willJoin = true): void {
-    const { coordinator, reporter } = this.#deps
-    const message = `The consumer has lost its partitions in the group ${coordinator.groupId}: ${why}.`
+    const message = `The consumer has lost its partitions in the group ${this.coordinator.key}: ${why}.`
     const advice = 'It joins again. If a handler blocks the event loop for that long, raise sessionTimeoutMs.'
-    if (willJoin) reporter.report(new KafkaError('PARTITIONS_LOST', `${message} ${advice}`))
+    if (willJoin) this.#deps.reporter.report(new KafkaError('PARTITIONS_LOST', `${message} ${advice}`))
     this.#lost.abort(new TidelogError('PARTITIONS_LOST', message))
     this.close()
   }

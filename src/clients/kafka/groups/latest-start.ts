@@ -7,12 +7,13 @@
 import { KafkaError } from '../api/errors.ts'
 import { noLeader } from '../connections/broker-errors.ts'
 import type { Cluster } from '../connections/cluster.ts'
+import type { Coordinator } from '../connections/coordinator.ts'
 import type { Reporter } from '../core/failures.ts'
 import { Cursor } from '../reading/cursor.ts'
 import { listOffsets } from '../reading/offset-lookups.ts'
-import type { Coordinator } from './coordinator.ts'
+import { commitOffsets, hasOffsets } from './offsets.ts'
 
-const groupHasMembers = ['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'REBALANCE_IN_PROGRESS']
+const groupHasMembers = ['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'REBALANCE_IN_PROGRESS', 'STALE_MEMBER_EPOCH']
 
 /** Makes one attempt. */
 export async function commitEndsIfNew(
@@ -20,7 +21,7 @@ export async function commitEndsIfNew(
   topics: readonly string[],
   isolation: 'committed' | 'uncommitted',
 ): Promise<void> {
-  if (await coordinator.hasOffsets()) return
+  if (await hasOffsets(coordinator)) return
   const asked = [...(await cluster.describe(topics))].flatMap(([topic, metadata]) => {
     // All records of a topic that is created later are new.
     if (metadata instanceof KafkaError && metadata.code === 'NOT_FOUND') return []
@@ -43,8 +44,8 @@ export async function commitEndsIfNew(
     }),
   )
   // The lookups may have taken long enough for another member to come and go.
-  if (asked.length === 0 || (await coordinator.hasOffsets())) return
+  if (asked.length === 0 || (await hasOffsets(coordinator))) return
   const commits = asked.map(({ topic, cursor }) => ({ topic, partition: cursor.partition, ...cursor.taken }))
-  const errors = await coordinator.commit({ generationId: -1, memberId: '', groupInstanceId: null }, commits)
+  const errors = await commitOffsets(coordinator, { generationId: -1, memberId: '', groupInstanceId: null }, commits)
   for (const error of errors) if (error !== null && !groupHasMembers.includes(error.brokerError as string)) throw error
 }

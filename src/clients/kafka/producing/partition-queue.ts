@@ -8,6 +8,7 @@
 import type { TidelogError } from '../../../base/errors.ts'
 import type { Codecs } from '../../../io/compute.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
+import { readBatchHeader } from '../../../wire/record-batch.ts'
 import { KafkaError } from '../api/errors.ts'
 import type { Compression } from '../api/types.ts'
 import type { Broker } from '../connections/cluster.ts'
@@ -18,7 +19,7 @@ import { anonymous, type Identity, type ProducerIds } from './producer-ids.ts'
 
 export interface QueueDeps {
   readonly codecs: Codecs
-  readonly ids: Pick<ProducerIds, 'current' | 'retire' | 'discard'>
+  readonly ids: Pick<ProducerIds, 'current' | 'retire' | 'discard' | 'transactions'>
   readonly reporter: Reporter
   /** Called with the memory of records that have left the queue. */
   release(bytes: number): void
@@ -208,7 +209,12 @@ export class PartitionQueue {
     const { entries, compression: codec } = batch
     this.#identity ??= ids.current as Identity
     const { producerId, producerEpoch } = this.#identity
-    const numbers = { producerId, producerEpoch, baseSequence: this.#identity === anonymous ? -1 : this.#sequence }
+    const numbers = {
+      producerId,
+      producerEpoch,
+      transactional: ids.transactions !== null,
+      baseSequence: this.#identity === anonymous ? -1 : this.#sequence,
+    }
     const compress = (records: Buffer) => codecs.compress(codec, null, records)
     const bytes = buildBatch(entries, codec === 'none' ? numbers : { ...numbers, compression: { codec, compress } })
     this.#sequence = (this.#sequence + entries.length) % 2 ** 31
@@ -236,7 +242,14 @@ export class PartitionQueue {
       if (!isSequenceLost) return
       this.#deps.ids.discard()
     } else if (!oldest.isUnknown) this.#refuse(oldest, kind === 'content', error, causes)
-    this.#renumber(error)
+    const isUnused = kind === 'content' && !this.#batches.some(({ isStored, isUnknown }) => isStored || isUnknown)
+    if (!isUnused || this.#deps.ids.transactions === null) {
+      this.#renumber(error)
+      return
+    }
+    // A transaction cannot change its epoch, so the parts of a refused batch take that batch's sequence numbers.
+    this.#sequence = readBatchHeader(oldest.numbered as Buffer).baseSequence
+    for (const batch of this.#batches) batch.numbered = null
   }
 
   /** Fails the records that caused a refusal. If the broker does not name them, halves of the batch find them. */
@@ -275,7 +288,13 @@ export class PartitionQueue {
       batch.numbered = null
       batch.sequenceErrors = 0
     }
-    this.retire()
+    if (this.#deps.ids.transactions === null) this.retire()
+    else {
+      // Only the coordinator can give another epoch, after the abort that these failures cause.
+      const error =
+        cause ?? new KafkaError('REFUSED', `The transaction cannot go on in ${topic}.`, { topic, partition })
+      for (const batch of [...this.#batches]) this.#replace(batch, [], () => ({ status: 'not stored', error }))
+    }
     this.#isKnown = false
     this.#isIdentityVoid = false
   }

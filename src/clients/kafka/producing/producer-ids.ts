@@ -4,6 +4,7 @@
  * producer raises its epoch without asking a broker (KIP-360).
  */
 import type { TidelogError } from '../../../base/errors.ts'
+import type { TopicPartition } from '../api/types.ts'
 import { brokerError } from '../connections/broker-errors.ts'
 import type { Cluster } from '../connections/cluster.ts'
 import { requests } from '../connections/requests.ts'
@@ -14,20 +15,29 @@ export interface Identity {
   readonly producerEpoch: number
 }
 
+/** A transactional producer has its identity from its coordinator, and cannot change it. */
+export interface InTransactions {
+  readonly identity: Identity & { readonly transactionalId: string }
+  /** Whether the open transaction has the partition. If not, it adds it, and then wakes the producer. */
+  includes(partition: TopicPartition): boolean
+}
+
 const epochMax = 32_766
 /** The identity of a producer that is not idempotent. */
 export const anonymous: Identity = { producerId: -1, producerEpoch: -1 }
 
 export class ProducerIds {
   readonly failures: Failures
+  readonly transactions: InTransactions | null
   current: Identity | null
   readonly #cluster: Cluster
   #isAsking = false
 
-  constructor(cluster: Cluster, reporter: Reporter) {
+  constructor(cluster: Cluster, reporter: Reporter, transactions: InTransactions | null) {
     this.#cluster = cluster
     this.failures = new Failures(reporter)
-    this.current = cluster.settings.isIdempotent ? null : anonymous
+    this.transactions = transactions
+    this.current = transactions?.identity ?? (cluster.settings.isIdempotent ? null : anonymous)
   }
 
   retire(identity: Identity): void {
@@ -38,7 +48,7 @@ export class ProducerIds {
 
   /** For an id that the broker does not know, or that it may have given to another producer. */
   discard(): void {
-    if (this.current !== anonymous) this.current = null
+    if (this.current !== anonymous && this.transactions === null) this.current = null
   }
 
   /** Makes one attempt to get an id, unless one is in flight. `onEnd` gets an error only if it is final. */

@@ -19,7 +19,7 @@ import type { EncodedRecord } from '../core/topic-format.ts'
 import { Alarm, coalesced } from '../core/waits.ts'
 import { Call, type Destination, type Entry, entryOf, memoryOf } from './call.ts'
 import { PartitionQueue, type QueueDeps } from './partition-queue.ts'
-import { ProducerIds } from './producer-ids.ts'
+import { type InTransactions, ProducerIds } from './producer-ids.ts'
 import { Sender } from './sender.ts'
 
 interface ProducedTopic {
@@ -69,10 +69,10 @@ export class Producer {
   #onIdle: (() => void) | null = null
   #isClosed = false
 
-  constructor(cluster: Cluster, reporter: Reporter) {
+  constructor(cluster: Cluster, reporter: Reporter, transactions: InTransactions | null = null) {
     const { host } = cluster
     this.#cluster = cluster
-    this.#ids = new ProducerIds(cluster, reporter)
+    this.#ids = new ProducerIds(cluster, reporter, transactions)
     this.#queueDeps = {
       codecs: host.codecs,
       ids: this.#ids,
@@ -124,6 +124,14 @@ export class Producer {
       if (call.cancelled !== null) this.#dropRest(call)
       else this.#begin(call, encode)
     })
+  }
+
+  get isIdle(): boolean {
+    return this.#calls.size === 0
+  }
+
+  wake(): void {
+    this.#sender.wake()
   }
 
   /** Resolves when no call is open. */
@@ -185,7 +193,7 @@ export class Producer {
   }
 
   #topic(name: string, nowMs: number): ProducedTopic {
-    if (nowMs >= this.#forgetAtMs) this.#forgetIdleTopics(nowMs)
+    if (nowMs >= this.#forgetAtMs && this.#ids.transactions === null) this.#forgetIdleTopics(nowMs)
     let topic = this.#topics.get(name)
     if (topic === undefined) {
       const { reporter } = this.#queueDeps

@@ -121,6 +121,7 @@ export class Sender {
   #brokerFor(queue: PartitionQueue, nowMs: number): Broker | null {
     if (queue.inFlight > 0) return queue.broker
     const ids = this.#ids
+    if (ids.transactions?.includes(queue) === false) return null
     const retryAtMs = Math.max(queue.failures.retryAtMs, queue.hasIdentity ? 0 : ids.failures.retryAtMs)
     if (retryAtMs > nowMs) this.#alarm.setBy(retryAtMs)
     else if (!queue.hasIdentity) {
@@ -188,7 +189,13 @@ export class Sender {
       (name, partitionData) => ({ name, partitionData }),
     )
     // The broker gives up first, which keeps the connection.
-    const body = { acks: isIdempotent ? -1 : 1, timeoutMs: Math.ceil(requestTimeoutMs * 0.9), topicData }
+    const transactionalId = this.#ids.transactions?.identity.transactionalId ?? null
+    const body = {
+      transactionalId,
+      acks: isIdempotent ? -1 : 1,
+      timeoutMs: Math.ceil(requestTimeoutMs * 0.9),
+      topicData,
+    }
     connection.request(requests.produce, body).then(
       ({ responses }) => {
         const responseFor = indexed(

@@ -1,0 +1,182 @@
+/**
+ * A member of a group with the consumer protocol (KIP-848). The coordinator assigns, and heartbeats carry all changes.
+ * When its assignment changes, the member gives up all its partitions, commits, and only then confirms the new one.
+ */
+import type { TopicId } from '../../../base/ids.ts'
+import { onAbort } from '../../../base/on-abort.ts'
+import { kafkaErrors } from '../../../wire/kafka-errors.ts'
+import { KafkaError } from '../api/errors.ts'
+import type { TopicPartition } from '../api/types.ts'
+import { requests } from '../connections/requests.ts'
+import { isPassing, retrying } from '../core/failures.ts'
+import { pause, within } from '../core/waits.ts'
+import { Generation, type GroupMember, type MemberDeps } from './generation.ts'
+
+type Share = readonly { readonly topicId: TopicId; readonly partitions: readonly number[] }[]
+
+const epochs = { joining: 0, leaving: -1, leavingStatic: -2 }
+const intervalMs = { min: 100, max: 600_000 }
+const unknownMember: readonly number[] = [kafkaErrors.UNKNOWN_MEMBER_ID, kafkaErrors.FENCED_MEMBER_EPOCH]
+
+const textOf = (share: Share) =>
+  share
+    .flatMap(({ topicId, partitions }) => partitions.map(one => `${topicId} ${one}`))
+    .sort()
+    .join()
+
+export class HeartbeatMember implements GroupMember {
+  readonly #deps: MemberDeps
+  /** Commits read the epoch from here, because it rises while the assignment stays. */
+  readonly #self: { generationId: number; readonly memberId: string; readonly groupInstanceId: string | null }
+  readonly #left = new AbortController()
+  /** What the coordinator wants the member to have. Null until it has said so in this membership. */
+  #target: Share | null = null
+  /** What the member confirms in its heartbeats. */
+  #owned: Share = []
+  #generation: Generation | null = null
+  /** Aborts, and is replaced, when a response has arrived or a heartbeat is due early. */
+  #change = new AbortController()
+  #isDue = false
+  #heardMs = 0
+  #intervalMs = intervalMs.min
+  #isBeating = false
+  /** A response counts only if the member has not begun anew since its request. */
+  #memberships = 0
+
+  constructor(deps: MemberDeps) {
+    const memberId = deps.cluster.host.random.bytes(16).toString('base64url')
+    this.#deps = deps
+    this.#self = { generationId: epochs.joining, memberId, groupInstanceId: deps.instanceId }
+  }
+
+  join(signal: AbortSignal): Promise<Generation> {
+    const { reporter, onFatal } = this.#deps
+    return retrying(reporter, signal, async () => {
+      for (;;) {
+        const target = this.#target
+        // A denial of a topic shows here, before the member takes partitions from others.
+        const partitions = await this.#named(target ?? [])
+        signal.throwIfAborted()
+        if (!this.#isBeating) this.#beat().catch(error => this.#left.signal.aborted || onFatal(error))
+        if (target !== null && target === this.#target) return this.#begin(target, partitions)
+        while (this.#target === null && !signal.aborted) await this.#nextChange(Number.POSITIVE_INFINITY, signal)
+        signal.throwIfAborted()
+      }
+    })
+  }
+
+  /** A static member keeps its partitions for its successor. */
+  async leave(signal: AbortSignal): Promise<void> {
+    const { coordinator, reporter, instanceId } = this.#deps
+    this.#left.abort()
+    if (!this.#isBeating) return
+    const memberEpoch = instanceId === null ? epochs.leaving : epochs.leavingStatic
+    const body = { groupId: coordinator.key, memberId: this.#self.memberId, memberEpoch, instanceId }
+    await retrying(reporter, signal, async () => {
+      const response = await coordinator.request(requests.consumerGroupHeartbeat, body)
+      if (response.errorCode !== 0 && !unknownMember.includes(response.errorCode))
+        throw coordinator.errorOf('leave', response)
+    })
+  }
+
+  #begin(target: Share, partitions: readonly TopicPartition[]): Generation {
+    const generation = new Generation(this.#deps, this.#self, partitions)
+    generation.renew(this.#heardMs, this.#sessionMs)
+    onAbort(generation.lost, () => this.#beginAnew())
+    this.#generation = generation
+    this.#isDue ||= textOf(target) !== textOf(this.#owned)
+    this.#owned = target
+    this.#notify()
+    return generation
+  }
+
+  /** The coordinator does not tell its session timeout. Kafka's default is 45 s, and nine intervals. */
+  get #sessionMs(): number {
+    return Math.max(this.#deps.sessionTimeoutMs, 3 * this.#intervalMs)
+  }
+
+  #beginAnew(): void {
+    this.#self.generationId = epochs.joining
+    this.#target = null
+    this.#owned = []
+    this.#memberships++
+    this.#isDue = true
+    this.#notify()
+  }
+
+  async #beat(): Promise<void> {
+    const { reporter, cluster } = this.#deps
+    const left = this.#left.signal
+    this.#isBeating = true
+    for (;;) {
+      await retrying(reporter, left, () => this.#beatOnce())
+      const dueMs = cluster.host.clock.monotonicMs() + this.#intervalMs
+      for (
+        let ms = this.#intervalMs;
+        ms > 0 && !this.#isDue && !left.aborted;
+        ms = dueMs - cluster.host.clock.monotonicMs()
+      ) {
+        await this.#nextChange(ms, left)
+      }
+    }
+  }
+
+  /** Each heartbeat has all fields, so a lost request or response needs no special case. */
+  async #beatOnce(): Promise<void> {
+    const { coordinator, cluster, topics, instanceId, assignor, rebalanceTimeoutMs } = this.#deps
+    const [membership, sentMs] = [this.#memberships, cluster.host.clock.monotonicMs()]
+    this.#isDue = false
+    const response = await coordinator.request(requests.consumerGroupHeartbeat, {
+      ...{ groupId: coordinator.key, memberId: this.#self.memberId, memberEpoch: this.#self.generationId, instanceId },
+      ...{ rebalanceTimeoutMs, subscribedTopicNames: topics, serverAssignor: assignor, topicPartitions: this.#owned },
+    })
+    if (membership !== this.#memberships || this.#left.signal.aborted) return
+    if (response.errorCode !== 0) {
+      const error = coordinator.errorOf('stay in', response)
+      this.#generation?.heed(error)
+      if (unknownMember.includes(response.errorCode) && membership === this.#memberships) this.#beginAnew()
+      throw error
+    }
+    this.#self.generationId = response.memberEpoch
+    this.#heardMs = sentMs
+    this.#intervalMs = Math.min(Math.max(response.heartbeatIntervalMs, intervalMs.min), intervalMs.max)
+    this.#generation?.renew(sentMs, this.#sessionMs)
+    const share = response.assignment?.topicPartitions ?? this.#target ?? []
+    if (this.#target !== null && textOf(share) === textOf(this.#target)) return
+    this.#target = share
+    this.#generation?.end()
+    this.#notify()
+  }
+
+  /** Throws a passing error while metadata lacks one of the share's topics. */
+  async #named(share: Share): Promise<TopicPartition[]> {
+    const { cluster, topics, reporter, coordinator } = this.#deps
+    const names = new Map<string | null, string>()
+    for (const [name, topic] of await cluster.describe(topics)) {
+      if (!(topic instanceof Error)) names.set(topic.topicId, name)
+      else if (isPassing(topic)) reporter.reportSparingly(topic)
+      else throw topic
+    }
+    return share.flatMap(({ topicId, partitions }) =>
+      Array.from(new Set(partitions), partition => {
+        const topic = names.get(topicId)
+        if (topic !== undefined) return { topic, partition }
+        throw new KafkaError(
+          'UNREACHABLE',
+          `The group ${coordinator.key} has assigned a topic that the metadata lacks.`,
+        )
+      }),
+    )
+  }
+
+  #nextChange(ms: number, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#deps.cluster.host
+    return within(clock, Number.POSITIVE_INFINITY, [signal, this.#change.signal], any => pause(clock, ms, any))
+  }
+
+  #notify(): void {
+    const change = this.#change
+    this.#change = new AbortController()
+    change.abort()
+  }
+}
