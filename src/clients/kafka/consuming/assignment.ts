@@ -105,6 +105,11 @@ export class Assignment {
     )
   }
 
+  /** Whether a failed transaction has ended the assignment before any had committed. */
+  get wasInVain(): boolean {
+    return this.#exactlyOnce?.isRewinding === true && !this.#exactlyOnce.hasCommitted
+  }
+
   get hasUncommitted(): boolean {
     return this.#commits().length > 0
   }

@@ -49,6 +49,7 @@ export class GroupConsumer implements Consumer {
   readonly #stopTimers: Timer[] = []
   #assignment: Assignment | null = null
   #failure: { readonly error: unknown } | null = null
+  #rewinds = 0
   #isPaused = false
   #isStopped = false
 
@@ -174,7 +175,11 @@ export class GroupConsumer implements Consumer {
         if (!ending.aborted) this.#fail(error)
       }
     })
-    if (this.#assignment !== null) await this.#giveUp(this.#assignment, generation)
+    const assignment = this.#assignment
+    if (assignment !== null) await this.#giveUp(assignment, generation)
+    // A transaction that keeps failing must not make the group rebalance without a pause.
+    this.#rewinds = assignment?.wasInVain ? this.#rewinds + 1 : 0
+    if (this.#rewinds > 0) await pause(this.#clock, backoffMs(this.#rewinds - 1, 100, 10_000), this.#stopping.signal)
     generation.close()
   }
 

@@ -126,7 +126,7 @@ export class Dispatcher {
   }
 
   #start(work: PartitionWork, task: Task): void {
-    const { reporter, settings, handler, exactlyOnce, expose } = this.#deps
+    const { exactlyOnce, expose } = this.#deps
     const attempt = new RunningAttempt(work, task)
     this.#list(work)
     work.running++
@@ -136,20 +136,13 @@ export class Dispatcher {
     }
     this.#handling.add(attempt)
     task.attempts++
-    if (settings.timeoutMs !== null) {
-      attempt.timer = reporter.host.clock.setTimer(settings.timeoutMs, () => {
-        const place = placeOf(attempt)
-        const message = `The handler for ${placeText(place)} did not end within ${settings.timeoutMs} ms.`
-        const error = new KafkaError('TIMED_OUT', message, place)
-        attempt.abort(error)
-        this.#onFailure(attempt, error)
-      })
-    }
     try {
-      const result =
-        exactlyOnce === null
-          ? attempt.run(handler, settings)
-          : exactlyOnce.runAttempt(attempt, transaction => attempt.run(handler, settings, expose(transaction)))
+      const inTransaction = async (transaction: OpenTransaction) => {
+        await this.#runHandler(attempt, expose(transaction))
+        // The time of the transaction itself is not the handler's.
+        attempt.timer?.cancel()
+      }
+      const result = exactlyOnce === null ? this.#runHandler(attempt) : exactlyOnce.runAttempt(attempt, inTransaction)
       if (!isThenable(result)) this.#onSuccess(attempt)
       else
         result.then(
@@ -159,6 +152,20 @@ export class Dispatcher {
     } catch (error) {
       this.#onFailure(attempt, error)
     }
+  }
+
+  #runHandler(attempt: RunningAttempt, tx?: Transaction): unknown {
+    const { reporter, settings, handler } = this.#deps
+    if (settings.timeoutMs !== null) {
+      attempt.timer = reporter.host.clock.setTimer(settings.timeoutMs, () => {
+        const place = placeOf(attempt)
+        const message = `The handler for ${placeText(place)} did not end within ${settings.timeoutMs} ms.`
+        const error = new KafkaError('TIMED_OUT', message, place)
+        attempt.abort(error)
+        this.#onFailure(attempt, error)
+      })
+    }
+    return attempt.run(handler, settings, tx)
   }
 
   /** Frees the attempt's slot. Returns whether its outcome counts. */

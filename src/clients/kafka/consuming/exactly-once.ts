@@ -22,6 +22,7 @@ export interface WorkCommit extends Commit {
 export class ExactlyOnce {
   /** Once set, no position of this assignment is committed. */
   isRewinding = false
+  hasCommitted = false
   readonly #transactor: Transactor
   readonly #generation: Generation
 
@@ -36,10 +37,10 @@ export class ExactlyOnce {
     const { topic, partition } = work.cursor
     const commits = async (transaction: OpenTransaction) => {
       await body(transaction)
-      // After a seek in the handler, the position is the one that it asked for.
-      const after = task.isDone
-        ? work.position
-        : { offset: (task.records.at(-1) as KafkaRecord).offset + 1, epoch: task.epoch }
+      const end = { offset: (task.records.at(-1) as KafkaRecord).offset + 1, epoch: task.epoch }
+      // After a seek in the handler, the position is the one that it asked for, once that is known.
+      if (task.isDone) work.beforeSeek = end
+      const after = task.isDone ? work.position : end
       return after === null ? [] : [{ topic, partition, offset: after.offset, epoch: after.epoch, work }]
     }
     await this.#run(commits, attempt.signal, () => {
@@ -69,6 +70,7 @@ export class ExactlyOnce {
       if (ending === 'unknown' || (ending === 'aborted' && isOffsetsStep)) this.#rewind()
       if (ending !== 'committed') return
       for (const { work, offset } of commits) work.committed = offset
+      this.hasCommitted = true
       onCommitted()
     }
     const perform = async (transaction: OpenTransaction) => {
@@ -83,7 +85,7 @@ export class ExactlyOnce {
     try {
       await this.#transactor.run(perform, { signal, onEnd })
     } catch (error) {
-      if (error instanceof TransactionError && !(error.cause instanceof ProduceError)) this.#onFailure(error, signal)
+      if (error instanceof TransactionError && !isRecordsFault(error.cause)) this.#onFailure(error, signal)
       throw error
     }
   }
@@ -99,6 +101,13 @@ export class ExactlyOnce {
     this.#generation.end()
   }
 }
+
+/** An output record that was refused, and not one that an outage has kept from its partition. */
+const isRecordsFault = (cause: unknown) =>
+  cause instanceof ProduceError &&
+  ['USAGE', 'INVALID_RECORD', 'TOO_LARGE', 'NOT_FOUND', 'REFUSED'].includes(cause.code) &&
+  !/TXN|TRANSACTION/.test(cause.brokerError ?? '') &&
+  cause.outcomes.every(({ status }) => status !== 'unknown')
 
 const isDenial = ({ brokerError = '' }: TransactionError) =>
   /AUTHORIZATION_FAILED|AUTHENTICATION_FAILED|FENCED_INSTANCE_ID|INVALID_TRANSACTION_TIMEOUT/.test(brokerError)

@@ -46,6 +46,8 @@ export class PartitionWork {
   isCommitUnknown = false
   /** The number of its tasks that run, including those that a seek has dropped. */
   running = 0
+  /** The position while a seek's offset is being looked up. */
+  beforeSeek: EpochOffset | null = null
   /** Whether it is in the dispatcher's line. */
   isListed = false
   readonly #take: () => KafkaRecord[] | null
@@ -62,7 +64,6 @@ export class PartitionWork {
   /** The records before this offset were in a batch that failed. Each gets a task of its own. */
   #singlesUntil = 0
   #newestStarted = -1
-  #beforeSeek: EpochOffset | null = null
 
   constructor(
     cursor: Cursor,
@@ -86,7 +87,7 @@ export class PartitionWork {
     const record = this.#records[this.#at]
     if (this.#window.length > 0) return this.#window[0] as Task
     if (record !== undefined) return { offset: record.offset, epoch: taken.epoch }
-    return start === null ? taken : this.#beforeSeek
+    return start === null ? taken : this.beforeSeek
   }
 
   get failingSinceMs(): number | null {
@@ -157,7 +158,7 @@ export class PartitionWork {
   }
 
   seek(to: Position | EpochOffset): void {
-    this.#beforeSeek = this.position
+    this.beforeSeek = this.position
     this.cancelBackoffs()
     for (const task of this.#window) task.isDone = true
     this.#window = []

@@ -113,7 +113,7 @@ export class Generation {
 
   #lose(why: string, willJoin = true): void {
     const message = `The consumer has lost its partitions in the group ${this.coordinator.key}: ${why}.`
-    const advice = 'It joins again. If a handler blocks the event loop for that long, raise sessionTimeoutMs.'
+    const advice = 'It joins again. If a handler blocks the event loop for that long, raise the session timeout.'
     if (willJoin) this.#deps.reporter.report(new KafkaError('PARTITIONS_LOST', `${message} ${advice}`))
     this.#lost.abort(new TidelogError('PARTITIONS_LOST', message))
     this.close()

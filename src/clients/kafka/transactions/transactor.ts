@@ -6,7 +6,7 @@
  * It asks with its own id and epoch, and only once the last transaction has ended. A coordinator then refuses a producer
  * that has been replaced, and that producer stops for good, so it never fences its successor.
  */
-import type { TidelogError } from '../../../base/errors.ts'
+import { TidelogError } from '../../../base/errors.ts'
 import { onAbort } from '../../../base/on-abort.ts'
 import { KafkaError, TransactionError } from '../api/errors.ts'
 import type { Cluster } from '../connections/cluster.ts'
@@ -244,12 +244,11 @@ export class Transactor {
   }
 
   #errorOf(outcome: 'aborted' | 'unknown', what: string, cause: unknown): TransactionError {
-    const { code = 'CANCELLED', brokerError } = Object(cause) as Partial<KafkaError>
+    const { code = 'CANCELLED', brokerError } = (cause instanceof TidelogError ? cause : {}) as Partial<KafkaError>
     const waited =
       code === 'TIMED_OUT' && this.#reporter.last !== null
         ? ` The last error: ${this.#reporter.last.error.message}`
         : ''
-    const known = typeof code === 'string' ? code : 'CANCELLED'
-    return new TransactionError(known, `${what} ${messageOf(cause)}${waited}`, outcome, { brokerError, cause })
+    return new TransactionError(code, `${what} ${messageOf(cause)}${waited}`, outcome, { brokerError, cause })
   }
 }
