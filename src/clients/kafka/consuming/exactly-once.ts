@@ -43,7 +43,7 @@ export class ExactlyOnce {
       const after = task.isDone ? work.position : end
       return after === null ? [] : [{ topic, partition, offset: after.offset, epoch: after.epoch, work }]
     }
-    await this.#run(commits, attempt.signal, () => {
+    await this.#run(commits, attempt.signal, task.dead !== null, () => {
       // The dispatcher has given up on an attempt that timed out, and may already try its task again.
       if (attempt.isOver) this.#rewind()
       else if (!task.isDone) work.finish(task)
@@ -55,6 +55,7 @@ export class ExactlyOnce {
     return this.#run(
       async () => commits(),
       this.#generation.over,
+      false,
       () => {},
     )
   }
@@ -62,12 +63,17 @@ export class ExactlyOnce {
   async #run(
     body: (transaction: OpenTransaction) => Promise<readonly WorkCommit[]>,
     signal: AbortSignal,
+    isLetter: boolean,
     onCommitted: () => void,
   ): Promise<void> {
     let commits: readonly WorkCommit[] = []
     let isOffsetsStep = false
+    let open: OpenTransaction | null = null
+    const hasTimedOut = () => open?.signal.reason?.code === 'TIMED_OUT'
     const onEnd = (ending: Ending) => {
       if (ending === 'unknown' || (ending === 'aborted' && isOffsetsStep)) this.#rewind()
+      // A timeout counts against the record only if the handler was not waiting for a broker.
+      if (ending === 'aborted' && hasTimedOut() && open?.wasWaiting) this.#rewind()
       if (ending !== 'committed') return
       for (const { work, offset } of commits) work.committed = offset
       this.hasCommitted = true
@@ -75,6 +81,7 @@ export class ExactlyOnce {
     }
     const perform = async (transaction: OpenTransaction) => {
       if (this.isRewinding) throw new TidelogError('CANCELLED', "The consumer goes back to its group's offsets.")
+      open = transaction
       commits = await body(transaction)
       await transaction.seal()
       transaction.signal.throwIfAborted()
@@ -85,7 +92,11 @@ export class ExactlyOnce {
     try {
       await this.#transactor.run(perform, { signal, onEnd })
     } catch (error) {
-      if (error instanceof TransactionError && !isRecordsFault(error.cause)) this.#onFailure(error, signal)
+      if (!(error instanceof TransactionError)) throw error
+      const isHandlers = isRecordsFault(error.cause) || (hasTimedOut() && error.code === 'TIMED_OUT')
+      // A denied dead letter waits, as it does without transactions.
+      const mayWait = isLetter && error.brokerError === 'TOPIC_AUTHORIZATION_FAILED'
+      if (!isHandlers && !mayWait) this.#onFailure(error, signal)
       throw error
     }
   }
@@ -106,7 +117,7 @@ export class ExactlyOnce {
 const isRecordsFault = (cause: unknown) =>
   cause instanceof ProduceError &&
   ['USAGE', 'INVALID_RECORD', 'TOO_LARGE', 'NOT_FOUND', 'REFUSED'].includes(cause.code) &&
-  !/TXN|TRANSACTION/.test(cause.brokerError ?? '') &&
+  !/TXN|TRANSACTION|AUTH/.test(cause.brokerError ?? '') &&
   cause.outcomes.every(({ status }) => status !== 'unknown')
 
 const isDenial = ({ brokerError = '' }: TransactionError) =>

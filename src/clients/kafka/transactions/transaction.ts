@@ -16,6 +16,8 @@ const outdated = ['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'REBALANCE_IN_PROGR
 export class OpenTransaction {
   /** Whether the coordinator may know of the transaction. If not, there is nothing to end. */
   hasBegun = false
+  /** Whether a call was waiting for a broker when the transaction failed. */
+  wasWaiting = false
   readonly #coordinator: Coordinator
   readonly #reporter: Reporter
   readonly #identity: TransactionalProducer
@@ -43,6 +45,7 @@ export class OpenTransaction {
   }
 
   fail(error: unknown): void {
+    if (!this.signal.aborted) this.wasWaiting = this.#calls > 0
     this.#failed.abort(error)
   }
 
