@@ -229,6 +229,15 @@ describe('records that fail', () => {
     }),
   )
 
+  it(
+    'a handler that outlasts its transactions makes a dead letter, and other records go on',
+    rigged({ topics: { ...one.topics, t: 2 } }, async rig => {
+      await fill(rig, 2, 2)
+      copier(rig, { attempts: 2, deadLetters: 'dead' }, ({ value }) => value === 0 && never())
+      assert.deepEqual([sorted(await outputAt(rig, 2, 2)), await visible(rig, 'dead')], [[1, 1000, 1001], [0]])
+    }),
+  )
+
   const isOutput = ({ api, body }: Exchange) => api === apis.produce && JSON.stringify(body).includes('"out"')
   for (const [what, isDown, options] of [
     ...[apis.addPartitionsToTxn, apis.addOffsetsToTxn, apis.txnOffsetCommit, apis.endTxn].map(api => [
@@ -237,6 +246,7 @@ describe('records that fail', () => {
     ]),
     ["the output's leader", isOutput],
     ["the output's leader beyond the connection's timeoutMs", isOutput, { connection: { timeoutMs: 10_000 } }],
+    ["the output's leader beyond the handler's timeoutMs", isOutput, { timeoutMs: 5000 }],
     ["InitProducerId beyond the handler's timeoutMs", ({ api }) => api === apis.initProducerId, { timeoutMs: 5000 }],
   ] as [string, (exchange: Exchange) => boolean, CopierOptions?][]) {
     it(
@@ -269,6 +279,43 @@ describe('records that fail', () => {
       heal()
       assert.ok(started.length > 1 && started.length < 30, `the handler ran ${started.length} times`)
       assert.deepEqual(await outputAt(rig, 1), [0])
+    }),
+  )
+
+  it(
+    'a denial of the output topic rejects done, and makes no dead letter',
+    rigged(one, async rig => {
+      await append(rig, [0])
+      const errorCode = kafkaErrors.TOPIC_AUTHORIZATION_FAILED
+      const allow = rig.network.on(apis.metadata, async ({ forward }) => {
+        const response = await forward()
+        return {
+          ...response,
+          topics: response.topics.map(topic => (topic.name === 'out' ? { ...topic, errorCode } : topic)),
+        }
+      })
+      const { consumer } = copier(rig, { attempts: 1, deadLetters: 'dead' })
+      await assert.rejects(consumer.done, { code: 'REFUSED', brokerError: 'TOPIC_AUTHORIZATION_FAILED' })
+      allow()
+      assert.deepEqual([await visible(rig, 'dead'), await committed(rig)], [[], [-1]])
+    }),
+  )
+
+  it(
+    'a record waits while its dead letter is denied',
+    rigged(one, async rig => {
+      await append(rig, [0, 1, 2])
+      const resultsByPartition = [{ partitionIndex: 0, partitionErrorCode: kafkaErrors.TOPIC_AUTHORIZATION_FAILED }]
+      const allow = rig.network.on(apis.addPartitionsToTxn, ({ body }) =>
+        body.v3AndBelowTopics[0]?.name === 'dead'
+          ? { resultsByTopicV3AndBelow: [{ name: 'dead', resultsByPartition }] }
+          : undefined,
+      )
+      const { errors } = copier(rig, { attempts: 1, deadLetters: 'dead' }, failAt1)
+      assert.deepEqual(await outputAt(rig, 1), [0])
+      assert.match(errors.at(-1)?.message ?? '', /waits for its dead letter/)
+      allow()
+      assert.deepEqual([await outputAt(rig, 3), await visible(rig, 'dead')], [[0, 2], [1]])
     }),
   )
 
