@@ -37,7 +37,8 @@ export class ExactlyOnce {
     const { topic, partition } = work.cursor
     const commits = async (transaction: OpenTransaction) => {
       await body(transaction)
-      const end = { offset: (task.records.at(-1) as KafkaRecord).offset + 1, epoch: task.epoch }
+      // A batch may span leader epochs. With its first one, the next owner would take the rest for a truncated tail.
+      const end = { offset: (task.records.at(-1) as KafkaRecord).offset + 1, epoch: work.cursor.taken.epoch }
       // After a seek in the handler, the position is the one that it asked for, once that is known.
       if (task.isDone) work.beforeSeek = end
       const after = task.isDone ? work.position : end
