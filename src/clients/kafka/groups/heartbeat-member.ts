@@ -74,7 +74,7 @@ export class HeartbeatMember implements GroupMember {
     const body = { groupId: coordinator.key, memberId: this.#self.memberId, memberEpoch, instanceId }
     await retrying(reporter, signal, async () => {
       const response = await coordinator.request(requests.consumerGroupHeartbeat, body)
-      if (response.errorCode !== 0 && !unknownMember.includes(response.errorCode))
+      if (![0, kafkaErrors.GROUP_ID_NOT_FOUND, ...unknownMember].includes(response.errorCode))
         throw coordinator.errorOf('leave', response)
     })
   }
@@ -132,9 +132,12 @@ export class HeartbeatMember implements GroupMember {
     })
     if (membership !== this.#memberships || this.#left.signal.aborted) return
     if (response.errorCode !== 0) {
-      const error = coordinator.errorOf('stay in', response)
+      // Once this member has expired, the group may have gone back to the classic protocol. A join converts it again.
+      const isGone = response.errorCode === kafkaErrors.GROUP_ID_NOT_FOUND && this.#self.generationId !== epochs.joining
+      const errorCode = isGone ? kafkaErrors.UNKNOWN_MEMBER_ID : response.errorCode
+      const error = coordinator.errorOf('stay in', { ...response, errorCode })
       this.#generation?.heed(error)
-      if (unknownMember.includes(response.errorCode) && membership === this.#memberships) this.#beginAnew()
+      if (unknownMember.includes(errorCode) && membership === this.#memberships) this.#beginAnew()
       throw error
     }
     this.#self.generationId = response.memberEpoch
