@@ -7,6 +7,7 @@
  *   npm run sim -- --nodes --seeds 100                       the same over all scenarios of whole nodes
  *   npm run sim -- --nodes --operators --seeds 100           only those with all features and operator actions
  *   npm run sim -- --client --seeds 100                      whole nodes with the client tidelog/kafka
+ *   … --client --exactly-once, … --client --new-groups       its transactions; its groups with KIP-848
  *   npm run sim -- --year --seeds 3                          months of churn, in which nothing may keep growing
  *   … --within 4 --reach recoveries=300                      stop after 4 minutes; fail if the counter is lower
  *   npm run sim -- [--cluster|--nodes] --hunt 30             run fresh seeds for 30 minutes
@@ -44,6 +45,8 @@ const { values } = parseArgs({
     nodes: { type: 'boolean', default: false },
     operators: { type: 'boolean', default: false },
     client: { type: 'boolean', default: false },
+    'exactly-once': { type: 'boolean', default: false },
+    'new-groups': { type: 'boolean', default: false },
     year: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     seeds: { type: 'string' },
@@ -79,11 +82,13 @@ function main(): number | Promise<number> {
 
 function printHelp(): number {
   console.log(
-    'npm run sim -- --seed N [--scenario NAME] [--trace] | [--cluster|--nodes [--operators]|--client|--year] --seeds COUNT [--from N] [--within MINUTES] [--reach NAME=COUNT]… | [--cluster|--nodes|--client] --hunt MINUTES | --sweep STEP | [--cluster|--nodes|--client|--year] --mutants',
+    'npm run sim -- --seed N [--scenario NAME] [--trace] | [--cluster|--nodes [--operators]|--client [--exactly-once|--new-groups]|--year] --seeds COUNT [--from N] [--within MINUTES] [--reach NAME=COUNT]… | [--cluster|--nodes|--client] --hunt MINUTES | --sweep STEP | [--cluster|--nodes|--client|--year] --mutants',
   )
   for (const [world, { scenarios }] of Object.entries(worlds)) {
     if (scenarios.length === 0) continue
-    console.log(`\nscenarios of ${world === 'nodes' ? 'whole nodes' : `a ${world}`}:`)
+    console.log(
+      `\nscenarios of ${world === 'nodes' ? 'whole nodes' : world.includes('-') ? `a client, with --${world}` : `a ${world}`}:`,
+    )
     for (const { name, title } of scenarios) console.log(`  ${name.padEnd(46)} ${title}`)
   }
   return 0
@@ -101,6 +106,8 @@ async function repeat(seed: number): Promise<number> {
 function jobOf(seed: number): Job {
   if (values.scenario !== undefined) return jobNamed(seed, values.scenario)
   if (values.year) return worlds.year.job(seed)
+  if (values['exactly-once']) return worlds['exactly-once'].job(seed)
+  if (values['new-groups']) return worlds['new-groups'].job(seed)
   if (values.client) return worlds.client.job(seed)
   if (values.operators) return worlds.operators.job(seed)
   return worlds[values.nodes ? 'nodes' : values.cluster ? 'cluster' : 'node'].job(seed)

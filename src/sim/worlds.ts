@@ -5,13 +5,14 @@
  * - `cluster`: the Raft and segment chain cores on several nodes, with a faulty network, clocks and disks.
  * - `nodes`: several whole nodes, from Kafka requests down to their journals.
  * - `client`: whole nodes with the client `tidelog/kafka`.
+ * - `exactly-once`, `new-groups`: the same with its transactions, and with KIP-848.
  * - `year`: whole nodes through a year of churn.
  */
 import type { ClusterScenario } from './cores/run.ts'
 import { runCluster } from './cores/run.ts'
 import { clusterScenarios } from './cores/scenarios/index.ts'
 import { type NodesScenario, runNodes } from './full/run.ts'
-import { clientScenarios } from './full/scenarios/client.ts'
+import { clientScenarios, exactlyOnceScenarios, newGroupScenarios } from './full/scenarios/client.ts'
 import { nodesScenarios } from './full/scenarios/index.ts'
 import { operatorScenarios } from './full/scenarios/operators.ts'
 import { openEngine } from './single/node.ts'
@@ -20,9 +21,16 @@ import { type SweepFault, sweepScenario } from './single/scenarios/sweep.ts'
 import { type RunReport, runScenario, type Scenario } from './single/simulation.ts'
 import { seasonScenarios, yearScenarios } from './year/scenarios.ts'
 
-export const wholeNodeScenarios = [...nodesScenarios, ...clientScenarios, ...yearScenarios, ...seasonScenarios]
+export const wholeNodeScenarios = [
+  ...nodesScenarios,
+  ...clientScenarios,
+  ...exactlyOnceScenarios,
+  ...newGroupScenarios,
+  ...yearScenarios,
+  ...seasonScenarios,
+]
 
-export type WorldName = 'node' | 'cluster' | 'nodes' | 'operators' | 'client' | 'year'
+export type WorldName = 'node' | 'cluster' | 'nodes' | 'operators' | 'client' | 'exactly-once' | 'new-groups' | 'year'
 
 export interface Job {
   readonly seed: number
@@ -47,14 +55,18 @@ export const worlds: Readonly<Record<WorldName, WorldOfScenarios>> = {
     scenarios: [],
     job: seed => nodesJob(seed, operatorScenarios[seed % operatorScenarios.length] as NodesScenario),
   },
-  client: {
-    scenarios: clientScenarios,
-    job: seed => nodesJob(seed, clientScenarios[seed % clientScenarios.length] as NodesScenario),
-  },
+  client: inTurn(clientScenarios),
+  'exactly-once': inTurn(exactlyOnceScenarios),
+  'new-groups': inTurn(newGroupScenarios),
   year: {
     scenarios: [...yearScenarios, ...seasonScenarios],
     job: seed => nodesJob(seed, yearScenarios[seed % yearScenarios.length] as NodesScenario),
   },
+}
+
+/** Each scenario gets an equal share of the seeds. */
+function inTurn(all: readonly NodesScenario[]): WorldOfScenarios {
+  return { scenarios: all, job: seed => nodesJob(seed, all[seed % all.length] as NodesScenario) }
 }
 
 /** The run for a seed and a named scenario. */

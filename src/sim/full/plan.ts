@@ -19,6 +19,8 @@ export interface ScenarioOptions {
   readonly hasRacks?: boolean
   /** Adds consumer groups. */
   readonly hasGroups?: boolean
+  /** The protocols from which each consumer of `tidelog/kafka` draws. If omitted, all are classic. */
+  readonly groupProtocols?: readonly ('classic' | 'consumer')[]
   /** The nodes run with `--stateless`, which implies an object store. */
   readonly isStateless?: boolean
   /** Spreads the nodes over three zones, and configures each node's listener with its zone. */

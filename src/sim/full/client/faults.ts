@@ -2,18 +2,18 @@
  * What happens to the programs and their connections. Each function starts a fault, lets it last for a while, and ends
  * it. They only sleep, so they can run beside a fault of the nodes.
  */
-import { apis } from '../../../wire/api-keys.ts'
 import { sessionTimeoutMs } from './group.ts'
 import type { Connection, Silence } from './network.ts'
-import { closeMs, type Workload } from './workload.ts'
+import { closeMs, type Programs } from './programs.ts'
+import type { Workload } from './workload.ts'
 
-export type ClientFault = (workload: Workload) => Promise<void>
+export type ClientFault<P extends Programs = Workload> = (workload: P) => Promise<void>
 
 /** Some faults end before any timeout, and some outlast a request's and a session's. */
-const drawMs = ({ run }: Workload) =>
+export const drawMs = ({ run }: Programs) =>
   run.prng.pick([200, 2 * sessionTimeoutMs, 3 * sessionTimeoutMs]) * run.prng.float()
 
-async function silence(workload: Workload, what: string, selects: Silence, ms = drawMs(workload)): Promise<void> {
+async function silence(workload: Programs, what: string, selects: Silence, ms = drawMs(workload)): Promise<void> {
   const { run, network } = workload
   run.count(`faults: ${what}`)
   run.scheduler.note('silence', what, Math.round(ms), 0)
@@ -23,8 +23,8 @@ async function silence(workload: Workload, what: string, selects: Silence, ms = 
 }
 
 /** Waits briefly for a connection with a pending request of a random API. Random moments would find only fetches. */
-async function busyConnection({ run, network }: Workload): Promise<Connection | undefined> {
-  const { key } = run.prng.pick([apis.produce, apis.produce, apis.offsetCommit, apis.joinGroup, apis.fetch])
+async function busyConnection({ run, network, busyApis }: Programs): Promise<Connection | undefined> {
+  const { key } = run.prng.pick(busyApis)
   for (let left = 300; ; left--) {
     const open = [...network.connections].filter(({ closedAtMs }) => closedAtMs === null)
     const busy = open.filter(({ pending }) => left === 0 || pending.some(({ apiKey }) => apiKey === key))
@@ -33,7 +33,7 @@ async function busyConnection({ run, network }: Workload): Promise<Connection | 
   }
 }
 
-export async function resetConnections(workload: Workload): Promise<void> {
+export async function resetConnections(workload: Programs): Promise<void> {
   for (let left = workload.run.prng.between(1, 6); left > 0; left--) {
     const connection = await busyConnection(workload)
     workload.run.count('faults: resets')
@@ -44,25 +44,25 @@ export async function resetConnections(workload: Workload): Promise<void> {
 }
 
 /** The node executes the requests of one connection, and the client hears nothing. */
-export async function loseResponses(workload: Workload): Promise<void> {
+export async function loseResponses(workload: Programs): Promise<void> {
   const chosen = await busyConnection(workload)
   await silence(workload, 'lost responses', (one, direction) => one === chosen && direction === 'responses')
 }
 
 /** Holds back what one program sends on its present connections, so that it arrives after the program has gone on. */
-export function delayRequests(workload: Workload, ms = drawMs(workload)): Promise<void> {
+export function delayRequests(workload: Programs, ms = drawMs(workload)): Promise<void> {
   const { name } = workload.run.prng.pick(workload.processes)
   const chosen = new Set([...workload.network.connections].filter(({ owner }) => owner === name))
   return silence(workload, 'delayed requests', one => chosen.has(one), ms)
 }
 
-export function cutOffProgram(workload: Workload): Promise<void> {
+export function cutOffProgram(workload: Programs): Promise<void> {
   const { name } = workload.run.prng.pick(workload.processes)
   return silence(workload, 'programs cut off', ({ owner }) => owner === name)
 }
 
 /** In half of the cases the other nodes do not hear from the node either, as if it were frozen. */
-export function silenceNode(workload: Workload): Promise<void> {
+export function silenceNode(workload: Programs): Promise<void> {
   const { run } = workload
   const [nodeId = 1, ...others] = run.shuffledNodeIds()
   const ms = drawMs(workload)
@@ -71,7 +71,7 @@ export function silenceNode(workload: Workload): Promise<void> {
   return silence(workload, isFrozen ? 'frozen nodes' : 'unreachable nodes', one => one.nodeId === nodeId, ms)
 }
 
-export function freezeProgram(workload: Workload): Promise<void> {
+export function freezeProgram(workload: Programs): Promise<void> {
   workload.run.count('faults: frozen programs')
   return workload.run.prng.pick(workload.processes).freeze(drawMs(workload))
 }

@@ -1,19 +1,38 @@
 /** A consumer group whose members are replaced, and whose oracle learns of commits and dead letters from the network. */
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
-import { type Api, apis } from '../../../wire/api-keys.ts'
-import { decodeRequest, decodeResponse } from '../../../wire/exchange.ts'
+import type { ConsumeOptions } from '../../../clients/kafka/api/types.ts'
+import { apis } from '../../../wire/api-keys.ts'
 import { peekRequest } from '../../../wire/headers.ts'
 import { committedValues } from '../../transactions/records.ts'
 import { tableTopic } from '../table.ts'
 import { GroupOracle } from './group-oracle.ts'
 import { decompressed, partitionName } from './logs.ts'
 import { Member, type MemberPlan } from './member.ts'
-import type { ClientNetwork, Exchange } from './network.ts'
+import { type ClientNetwork, decoded, type Exchange } from './network.ts'
 import type { Sent } from './produce-oracle.ts'
 import { kindOf } from './producer.ts'
 
 export const deadLetterTopic = 'dead'
 export const sessionTimeoutMs = 3000
+
+/** With KIP-848, the brokers have the timeouts. */
+export const consumerProtocolConfigs = {
+  'group.consumer.min.session.timeout.ms': '1',
+  'group.consumer.session.timeout.ms': String(sessionTimeoutMs),
+  'group.consumer.min.heartbeat.interval.ms': '1',
+  'group.consumer.heartbeat.interval.ms': '400',
+  'group.consumer.assignment.interval.ms': '200',
+}
+
+/** Each member draws its own, so a group may mix the protocols, and change from one to the other. */
+export function drawProtocol({ cluster, prng }: ClientNetwork): Partial<ConsumeOptions> {
+  const { groupProtocols } = cluster.plan.wishes
+  const protocol = groupProtocols === undefined ? 'classic' : prng.pick(groupProtocols)
+  cluster.count(`client: members with the ${protocol} protocol`)
+  return protocol === 'classic'
+    ? { sessionTimeoutMs, assignor: prng.pick(['range', 'roundrobin'] as const) }
+    : { protocol, assignor: prng.pick(['range', 'uniform'] as const) }
+}
 
 export class Group {
   readonly name: string
@@ -77,8 +96,7 @@ export class Group {
         deadLetters: deadLetterTopic,
         backoff: () => (prng.chance(0.3) ? undefined : 50 * prng.float()),
         graceMs: isCalm ? 5000 : prng.pick([100, 1500]),
-        sessionTimeoutMs,
-        assignor: prng.pick(['range', 'roundrobin'] as const),
+        ...drawProtocol(this.#network),
         ...(this.#timeoutMs === null ? {} : { timeoutMs: this.#timeoutMs }),
         ...(this.#isStatic ? { instanceId: `instance-${slot}` } : {}),
       },
@@ -114,17 +132,9 @@ export class Group {
     }
     // As in Kafka, a join that its client has given up replaces the static member that has joined since.
     const member = this.members[Number(slot)]
-    const isJoin = peekRequest(exchange.request).apiKey === apis.joinGroup.key
+    const isJoin =
+      peekRequest(exchange.request).apiKey === apis.joinGroup.key ||
+      decoded(apis.consumerGroupHeartbeat, exchange)?.request.memberEpoch === 0
     if (isJoin && connection.closedAtMs !== null && member !== undefined) member.mayBeFenced = this.#isStatic
-  }
-}
-
-/** Null if the exchange is of another API. */
-function decoded<A extends Api>(api: A, { request, response }: Exchange) {
-  const { apiKey, apiVersion } = peekRequest(request)
-  if (apiKey !== api.key) return null
-  return {
-    request: decodeRequest(api, apiVersion, request).body,
-    response: decodeResponse(api, apiVersion, response).body,
   }
 }

@@ -6,6 +6,8 @@ import type { Prng } from '../../../base/prng.ts'
 import { type Rope, ropeOf } from '../../../base/rope.ts'
 import type { ConnectionContext } from '../../../broker/request/context.ts'
 import { type Address, addressText, type Socket, type SocketListener } from '../../../clients/kafka/api/host.ts'
+import type { Api } from '../../../wire/api-keys.ts'
+import { decodeRequest, decodeResponse } from '../../../wire/exchange.ts'
 import { type ArrivedFrame, FrameReader, frameLengthBytes } from '../../../wire/frame.ts'
 import { peekRequest } from '../../../wire/headers.ts'
 import { formatError } from '../../single/world.ts'
@@ -25,6 +27,16 @@ export interface Exchange {
   readonly response: Rope
 }
 
+/** Null if the exchange is of another API. */
+export function decoded<A extends Api>(api: A, { request, response }: Exchange) {
+  const { apiKey, apiVersion } = peekRequest(request)
+  if (apiKey !== api.key) return null
+  return {
+    request: decodeRequest(api, apiVersion, request).body,
+    response: decodeResponse(api, apiVersion, response).body,
+  }
+}
+
 /** A request counts as late if it arrives this long after its client closed the connection. */
 const lateMs = 1000
 
@@ -34,6 +46,8 @@ export class ClientNetwork {
   /** The connections that are open at either end. */
   readonly connections = new Set<Connection>()
   readonly exchangeListeners: ((exchange: Exchange) => void)[] = []
+  /** They also get the requests that a node never responds to. */
+  readonly arrivalListeners: ((connection: Connection, request: Rope) => void)[] = []
   readonly #silences = new Set<Silence>()
 
   constructor(cluster: NodesCluster) {
@@ -168,6 +182,7 @@ export class Connection implements Socket {
     if (lateByMs > lateMs) cluster.count(`network: requests ${lateByMs > 60_000 ? 'minutes' : 'seconds'} late`)
     // The log takes the frame's bytes.
     const request = ropeOf(Buffer.concat(frame.chunks as Buffer[]))
+    for (const listener of this.#network.arrivalListeners) listener(this, request)
     const pending: Connection['pending'][number] = { apiKey, send: null }
     this.pending.push(pending)
     const settle = (send: () => void) => {

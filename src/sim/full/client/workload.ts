@@ -2,44 +2,30 @@
  * The programs that use `tidelog/kafka` in a run, and their topics. After the faults they must catch up within a time
  * limit. Then they close, and the oracles compare what they saw with the logs.
  */
-import { formatError } from '../../single/world.ts'
+import { apis } from '../../../wire/api-keys.ts'
 import { startClients } from '../../transactions/clients.ts'
 import { inputTopic, outputTopic, TransactionWorkload } from '../../transactions/workload.ts'
 import { KafkaClient } from '../kafka-client.ts'
-import { type NodesRun, topicName } from '../run.ts'
+import { topicName } from '../run.ts'
 import { Table, tableTopic } from '../table.ts'
 import { groundAt } from '../transactions.ts'
 import { deadLetterTopic, Group } from './group.ts'
-import { type Logs, readLogs } from './logs.ts'
-import { ClientNetwork } from './network.ts'
 import type { ClientProcess } from './process.ts'
 import { checkProduced, type Sent } from './produce-oracle.ts'
 import { type Kind, Producer, refusingConfigs } from './producer.ts'
+import { closeMs, healedLimitMs, Programs } from './programs.ts'
 import { Reader } from './reader.ts'
 
-/** The time for each step of the recovery. The client's regular refresh of metadata must not be what ends a wait. */
-const healedLimitMs = 15_000
 export const transactionTimeoutMs = 4000
-/** A close without faults must need less. */
-export const closeMs = 10_000
 
-/** Runs the programs during `trouble`, which must end each fault that it starts. */
-export async function withClients(run: NodesRun, trouble: (workload: Workload) => Promise<void>): Promise<void> {
-  const onRejection = (error: unknown) => run.broken('unhandled rejection', formatError(error))
-  process.on('unhandledRejection', onRejection)
-  try {
-    const workload = new Workload(run)
-    await workload.begin()
-    if (!run.isBroken) await trouble(workload)
-    if (!run.isBroken) await workload.finish()
-  } finally {
-    process.off('unhandledRejection', onRejection)
-  }
-}
-
-export class Workload {
-  readonly run: NodesRun
-  readonly network: ClientNetwork
+export class Workload extends Programs {
+  readonly busyApis = [
+    apis.produce,
+    apis.produce,
+    apis.offsetCommit,
+    this.run.plan.wishes.groupProtocols === undefined ? apis.joinGroup : apis.consumerGroupHeartbeat,
+    apis.fetch,
+  ]
   readonly producers: Producer[] = []
   readonly groups: Group[] = []
   readonly #topics = [topicName]
@@ -49,11 +35,6 @@ export class Workload {
   #table: Table | null = null
   #producersStarted = 0
   #isStopping = false
-
-  constructor(run: NodesRun) {
-    this.run = run
-    this.network = new ClientNetwork(run)
-  }
 
   get processes(): ClientProcess[] {
     const programs = [...this.producers, ...this.groups.flatMap(({ members }) => members), this.#reader]
@@ -97,30 +78,30 @@ export class Workload {
     const reader = this.#reader as Reader
     for (const group of groups) group.hasSlowHandlers = false
     await this.#mustProduce()
-    await this.#mustEnd('producers close', Promise.all(this.producers.map(producer => producer.close(closeMs))))
+    await this.mustEnd('producers close', Promise.all(this.producers.map(producer => producer.close(closeMs))))
     this.#isStopping = true
     await this.#endTransactions()
     await this.#table?.finish()
     // Requests that the producers have given up may still be executed.
     await run.pass(2000)
-    const logs = await this.#read(this.#topics)
+    const logs = await this.read(this.#topics)
     if (run.isBroken) return
     checkProduced(topicName, this.#sent, logs, (kind, text) => run.broken(kind, text))
     for (const group of groups) {
-      await this.#mustCatchUp('stuck group', () => {
+      await this.mustCatchUp('stuck group', () => {
         group.restartMembers()
         const why = group.oracle.whyBehind(logs)
         return why && `${group.name}: ${why}; ${JSON.stringify(group.members.map(({ consumer }) => consumer.status))}`
       })
     }
-    await this.#mustCatchUp('stuck reader', () => reader.whyBehind(logs))
+    await this.mustCatchUp('stuck reader', () => reader.whyBehind(logs))
     if (run.isBroken) return
     const members = groups.flatMap(group => group.members).filter(({ process }) => process.state === 'running')
-    await this.#mustEnd(
+    await this.mustEnd(
       'consumers close',
       Promise.all([reader.close(closeMs), ...members.map(one => one.stop(closeMs))]),
     )
-    const deadLetters = [...(await this.#read([deadLetterTopic])).values()].flat()
+    const deadLetters = [...(await this.read([deadLetterTopic])).values()].flat()
     if (run.isBroken) return
     for (const { oracle } of groups) oracle.check(logs, new Set(deadLetters.map(({ value }) => value)))
     reader.check(logs)
@@ -152,7 +133,7 @@ export class Workload {
     const transactions = this.#transactions
     if (transactions === null) return
     await this.run.until(() => !transactions.isBusy, healedLimitMs)
-    await this.#mustEnd('transactions end', transactions.verify(healedLimitMs))
+    await this.mustEnd('transactions end', transactions.verify(healedLimitMs))
   }
 
   /** Each producer must get a new record confirmed in each partition, also in an added one. */
@@ -160,7 +141,7 @@ export class Workload {
     const { run } = this
     const sinceMs = run.scheduler.nowMs
     const partitions = [...(run.metadata?.topicNamed(topicName)?.partitions.keys() ?? [])]
-    await this.#mustCatchUp('stuck producer', () => {
+    await this.mustCatchUp('stuck producer', () => {
       this.restart()
       for (const { process, confirmedCallsMs } of this.producers) {
         const stuck = partitions.filter(partition => (confirmedCallsMs.get(partition) ?? -1) < sinceMs)
@@ -168,24 +149,5 @@ export class Workload {
       }
       return null
     })
-  }
-
-  async #mustCatchUp(kind: string, whyBehind: () => string | null): Promise<void> {
-    const { run } = this
-    const beganMs = run.scheduler.nowMs
-    if (!(await run.poll(() => whyBehind() === null, 100, healedLimitMs)) && !run.isBroken)
-      run.broken(kind, `${healedLimitMs} ms after the faults, ${whyBehind()}`)
-    if (run.scheduler.nowMs - beganMs > healedLimitMs / 2) run.count('client: recoveries that took half of their time')
-  }
-
-  async #read(topics: readonly string[]): Promise<Logs> {
-    return (await this.#mustEnd('the logs are read', readLogs(this.run, topics))) ?? new Map()
-  }
-
-  async #mustEnd<T>(what: string, work: Promise<T>): Promise<T | undefined> {
-    const { run } = this
-    const ended = await run.complete(work, 4 * healedLimitMs)
-    if (ended === null && !run.isBroken) run.broken('stuck', `the run waits for ever until ${what}`)
-    return ended?.value
   }
 }

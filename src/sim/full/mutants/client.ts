@@ -8,6 +8,8 @@ const edit = (file: string, find: string, replace: string): Edit => ({
   replace,
 })
 const queue = 'producing/partition-queue.ts'
+const transactor = 'transactions/transactor.ts'
+const exactlyOnce = 'consuming/exactly-once.ts'
 const work = 'consuming/partition-work.ts'
 
 const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
@@ -15,7 +17,10 @@ const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
     name: 'a batch of unknown outcome gets new sequence numbers',
     scenario: 'client-connections',
     kinds: ['duplicate'],
-    edits: [edit(queue, '=> isStored || isUnknown', '=> isStored'), edit(queue, 'if (!isSequenceLost) return', '')],
+    edits: [
+      edit(queue, '=> isStored || isUnknown)) {', '=> isStored)) {'),
+      edit(queue, 'if (!isSequenceLost) return', ''),
+    ],
   },
   {
     name: 'a batch whose response is lost counts as not stored',
@@ -94,6 +99,54 @@ const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
     scenario: 'client-minutes',
     kinds: ['stuck group'],
     edits: [edit('groups/classic-member.ts', 'before; isAssigned(counts)', 'before; true')],
+  },
+  {
+    name: 'a member confirms its new assignment before its last commit',
+    scenario: 'client-calm-848',
+    kinds: ['handled twice'],
+    edits: [
+      edit(
+        'groups/heartbeat-member.ts',
+        'this.#target = share',
+        'this.#target = this.#owned = share; this.#isDue = true',
+      ),
+    ],
+  },
+  {
+    name: 'a producer keeps its epoch after a repeated EndTxn',
+    scenario: 'client-once-late',
+    kinds: ['aborted transaction is visible', 'torn transaction', 'duplicate output'],
+    edits: [
+      edit(transactor, ' && epoch.failedConnections === failedConnections', ''),
+      edit(transactor, 'epoch.isSpent = true\n        throw error', 'throw error'),
+    ],
+  },
+  {
+    name: 'a consumer does not rewind after a commit of unknown outcome',
+    scenario: 'client-once-connections',
+    kinds: ['duplicate output'],
+    edits: [
+      edit(exactlyOnce, "ending === 'unknown' || ", ''),
+      edit(exactlyOnce, 'if (!isHandlers && ', "if (!isHandlers && error.outcome !== 'unknown' && "),
+    ],
+  },
+  {
+    name: 'a batch that spans leader epochs commits the first of them',
+    scenario: 'client-once-zombies',
+    kinds: ['duplicate output', 'wrong epoch'],
+    edits: [edit(exactlyOnce, 'epoch: work.cursor.taken.epoch', 'epoch: task.epoch')],
+  },
+  {
+    name: 'a commit whose response is lost counts as aborted',
+    scenario: 'client-once-connections',
+    kinds: ['aborted transaction is visible'],
+    edits: [edit(transactor, 'return end.wasRepeated', 'return false')],
+  },
+  {
+    name: 'a producer asks for a new epoch without its old one',
+    scenario: 'client-once-zombies',
+    kinds: ['zombie takes its id back'],
+    edits: [edit(transactor, ', ...former?.identity }', ' }')],
   },
 ]
 

@@ -1,10 +1,20 @@
 /**
- * Scenarios with the client `tidelog/kafka`. They are not among `nodesScenarios`, whose length decides which scenario a
- * seed runs.
+ * Scenarios with the client `tidelog/kafka`. The length of a list decides which scenario a seed runs, so these are
+ * separate lists, and not among `nodesScenarios`.
  */
+
+import {
+  delayIntoNextTransaction,
+  loseOutcome,
+  startZombie,
+  transactionalFaults,
+} from '../client/exactly-once/faults.ts'
+import { ExactlyOnceWorkload } from '../client/exactly-once/workload.ts'
 import { type ClientFault, delayRequests, networkFaults, programFaults, stopGracefully } from '../client/faults.ts'
+import { consumerProtocolConfigs } from '../client/group.ts'
 import { partitionName } from '../client/logs.ts'
-import { transactionTimeoutMs, type Workload, withClients } from '../client/workload.ts'
+import { type Programs, withPrograms } from '../client/programs.ts'
+import { transactionTimeoutMs, Workload } from '../client/workload.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault, crash, partitionNetwork, stop } from '../faults.ts'
 import { fillDisk, replaceDisks, skewClock } from '../operator.ts'
@@ -21,6 +31,8 @@ const allNodeFaults = [anyFault, anyFault, anyFault, moveLeaders, breakConnectio
 const kill: NodeFault = run => crash(run, nodeId => run.kill(nodeId))
 const cutPower: NodeFault = run => crash(run, nodeId => run.losePower(nodeId))
 const rest: NodeFault = run => run.pass(1000)
+const withClients = (run: NodesRun, trouble: (workload: Workload) => Promise<void>) =>
+  withPrograms(new Workload(run), trouble)
 
 export const clientScenarios: readonly NodesScenario[] = [
   {
@@ -90,11 +102,69 @@ export const clientScenarios: readonly NodesScenario[] = [
   },
 ]
 
+const ofConsumerProtocol = { configs: consumerProtocolConfigs, groupProtocols: ['consumer'] } as const
+const ofBothProtocols = { configs: consumerProtocolConfigs, groupProtocols: ['classic', 'consumer'] } as const
+
+/** Some of the scenarios above, with KIP-848. */
+export const newGroupScenarios: readonly NodesScenario[] = clientScenarios
+  .filter(({ name }) => /-(mixed|connections|members|calm|one-address|minutes)$/.test(name))
+  .flatMap(scenario => [
+    { ...scenario, ...ofConsumerProtocol, name: `${scenario.name}-848`, title: `${scenario.name} with KIP-848` },
+    {
+      ...scenario,
+      ...ofBothProtocols,
+      name: `${scenario.name}-both`,
+      title: `${scenario.name} with both protocols in a group`,
+    },
+  ])
+
+const exactlyOnce = (ofNodes: readonly NodeFault[], ofClients: readonly ClientFault<ExactlyOnceWorkload>[]) => ({
+  ...common,
+  ...ofBothProtocols,
+  run: (run: NodesRun) =>
+    withPrograms(new ExactlyOnceWorkload(run), workload => troubles(workload, ofNodes, ofClients)),
+})
+const allTransactionalFaults = [...networkFaults, ...transactionalFaults, delayIntoNextTransaction, loseOutcome]
+
+export const exactlyOnceScenarios: readonly NodesScenario[] = [
+  {
+    ...exactlyOnce(allNodeFaults, allTransactionalFaults),
+    name: 'client-once-mixed',
+    title: 'transactions and transactional consumers, while nodes, connections and programs fail at the same time',
+  },
+  {
+    ...exactlyOnce([kill, cutPower, stop, partitionNetwork], transactionalFaults),
+    name: 'client-once-crashes',
+    title: 'nodes and transactional programs crash and stop',
+  },
+  {
+    ...exactlyOnce([rest, moveLeaders], [...networkFaults, ...networkFaults.map(() => loseOutcome)]),
+    name: 'client-once-connections',
+    title: 'the requests and responses of transactions are lost, while leaders and coordinators move',
+  },
+  {
+    ...exactlyOnce([rest, rest, moveLeaders], [delayIntoNextTransaction]),
+    name: 'client-once-late',
+    title: "a request of a transaction arrives during its producer's next one",
+  },
+  {
+    ...exactlyOnce([rest], [...transactionalFaults, startZombie]),
+    name: 'client-once-zombies',
+    title: 'transactional programs crash, are frozen, and live on beside their successors',
+  },
+  {
+    ...exactlyOnce(allNodeFaults, allTransactionalFaults),
+    name: 'client-once-one-address',
+    title: 'transactions under all faults behind one address',
+    hasOneAddress: true,
+  },
+]
+
 /** Injects `count` faults into the nodes one after another, and meanwhile two series of faults into the clients. */
-async function troubles(
-  workload: Workload,
+async function troubles<P extends Programs>(
+  workload: P,
   ofNodes: readonly NodeFault[],
-  ofClients: readonly ClientFault[],
+  ofClients: readonly ClientFault<NoInfer<P>>[],
   count = 6,
 ): Promise<void> {
   const { run } = workload

@@ -1,0 +1,157 @@
+/**
+ * The processes that share one transactional id. A supervisor restarts the newest, and older ones may live on. The
+ * requests that brokers handle show whether a process fences another, and whether a fence has a cause.
+ */
+
+import type { Rope } from '../../../../base/rope.ts'
+import type { ConnectOptions } from '../../../../clients/kafka/api/types.ts'
+import { transactionTopicName } from '../../../../cluster/commands.ts'
+import { apis } from '../../../../wire/api-keys.ts'
+import { decodeRequest } from '../../../../wire/exchange.ts'
+import { peekRequest } from '../../../../wire/headers.ts'
+import { kafkaErrors } from '../../../../wire/kafka-errors.ts'
+import { type ClientNetwork, type Connection, decoded, type Exchange } from '../network.ts'
+import { ClientProcess } from '../process.ts'
+import { closeMs } from '../programs.ts'
+
+interface Life {
+  readonly process: ClientProcess
+  /** When a request first showed that the process has an epoch. */
+  hasEpochSinceMs: number
+  /** When its transaction began. Null if a coordinator has confirmed the end. */
+  openSinceMs: number | null
+  /** Its latest request to renew an epoch, and the coordinators' changes that all nodes knew of at the first attempt. */
+  renewal: { readonly epoch: number; readonly changes: number } | null
+  /** Why a coordinator may fence it. */
+  cause: string | null
+}
+
+/** Starts the program, which calls `onFenced` when it gets that error. */
+export type Program = (process: ClientProcess, onFenced: () => void) => void
+
+const adds: readonly number[] = [apis.addPartitionsToTxn.key, apis.addOffsetsToTxn.key]
+/** A broker's clock may differ from the true time by this much. */
+const slackMs = 200
+
+export class TransactionalId {
+  readonly name: string
+  readonly #network: ClientNetwork
+  readonly #program: Program
+  readonly #timeoutMs: number
+  readonly #lives: Life[] = []
+  readonly #lateRenewals = new WeakSet<Rope>()
+  readonly #firstRequests = new WeakSet<Rope>()
+  /** The highest epoch that a coordinator has given out, and to whom. */
+  #holder: { readonly life: Life; readonly epoch: number } | null = null
+
+  constructor(network: ClientNetwork, name: string, program: Program) {
+    this.name = name
+    this.#network = network
+    this.#program = program
+    // The longer timeout outlasts the recovery, so a successor must end what a crash has left open.
+    this.#timeoutMs = network.prng.pick([4000, 60_000])
+    network.arrivalListeners.push((connection, request) => this.#onArrival(connection, request))
+    network.exchangeListeners.push(exchange => this.#onExchange(exchange))
+    this.start()
+  }
+
+  get newest(): ClientProcess {
+    return (this.#lives.at(-1) as Life).process
+  }
+
+  get processes(): ClientProcess[] {
+    return this.#lives.map(({ process }) => process).filter(({ state }) => state !== 'ended')
+  }
+
+  /** Starts a process, whether or not its predecessor has ended. */
+  start(): void {
+    const options: ConnectOptions = {
+      transactionalId: this.name,
+      transactionTimeoutMs: this.#timeoutMs,
+      // With the shorter one, a single lost response makes the outcome of a commit unknown.
+      timeoutMs: this.#network.prng.pick([1000, 20_000]),
+    }
+    const process = new ClientProcess(this.#network, `${this.name}.${this.#lives.length + 1}`, options)
+    const life: Life = {
+      process,
+      hasEpochSinceMs: Number.POSITIVE_INFINITY,
+      openSinceMs: null,
+      renewal: null,
+      cause: null,
+    }
+    for (const older of this.#lives) older.cause = 'a successor'
+    this.#lives.push(life)
+    this.#program(process, () => this.#network.cluster.spawn(() => this.#onFenced(life)))
+  }
+
+  async #onFenced(life: Life): Promise<void> {
+    const { process } = life
+    if (process.state !== 'running') return
+    this.#noteEnd(life)
+    if (life.cause === null) process.broken('fenced without cause', 'it has no rival, and no transaction has timed out')
+    this.#network.cluster.count(`client: fenced by ${life.cause}`)
+    await process.close(closeMs)
+    if (process === this.newest) this.start()
+  }
+
+  #noteEnd(life: Life): void {
+    const { nowMs } = this.#network.cluster.scheduler
+    if (nowMs - (life.openSinceMs ?? nowMs) > this.#timeoutMs - slackMs) life.cause ??= 'a timeout'
+    life.openSinceMs = null
+  }
+
+  /** How often the coordinators have changed, as each node knows it. */
+  get #coordinatorChanges(): number[] {
+    return this.#network.cluster.engines.map(engine =>
+      (engine.topicByName(transactionTopicName)?.partitions ?? []).reduce((sum, one) => sum + one.leaderEpoch, 0),
+    )
+  }
+
+  #lifeOf({ owner }: Connection): Life | undefined {
+    return this.#lives.find(({ process }) => process.name === owner)
+  }
+
+  #onArrival(connection: Connection, request: Rope): void {
+    const { nowMs } = this.#network.cluster.scheduler
+    const { apiKey, apiVersion } = peekRequest(request)
+    const life = this.#lifeOf(connection)
+    if (life === undefined) return
+    if (adds.includes(apiKey)) {
+      life.hasEpochSinceMs = Math.min(life.hasEpochSinceMs, nowMs)
+      life.openSinceMs ??= nowMs
+    }
+    if (apiKey !== apis.initProducerId.key) return
+    const { producerId, producerEpoch: epoch } = decodeRequest(apis.initProducerId, apiVersion, request).body
+    if (producerId >= 0 && epoch === life.renewal?.epoch) {
+      // A new coordinator does not know the former epoch, so it cannot recognize a repeated renewal.
+      if (Math.max(...this.#coordinatorChanges) > life.renewal.changes) this.#lateRenewals.add(request)
+    } else if (producerId >= 0 && epoch > (life.renewal?.epoch ?? -1))
+      life.renewal = { epoch, changes: Math.min(...this.#coordinatorChanges) }
+    if (producerId >= 0 || (connection.closedAtMs ?? nowMs) > life.hasEpochSinceMs) return
+    // As on Kafka, a process's first request for an epoch fences all others, however late it arrives.
+    this.#firstRequests.add(request)
+    for (const one of this.#lives)
+      if (one !== life || connection.closedAtMs !== null) one.cause ??= 'a late first request'
+  }
+
+  #onExchange(exchange: Exchange): void {
+    const life = this.#lifeOf(exchange.connection)
+    if (life === undefined) return
+    if (decoded(apis.endTxn, exchange)?.response.errorCode === 0 && exchange.connection.closedAtMs === null)
+      this.#noteEnd(life)
+    const given = decoded(apis.initProducerId, exchange)?.response
+    if (given?.errorCode === kafkaErrors.PRODUCER_FENCED && this.#lateRenewals.has(exchange.request))
+      life.cause ??= 'a change of coordinator during a renewal'
+    const holder = this.#holder
+    if (given?.errorCode !== 0 || given.producerEpoch <= (holder?.epoch ?? -1)) return
+    const epoch = given.producerEpoch
+    this.#network.cluster.count('client: epochs taken')
+    if (
+      !this.#firstRequests.has(exchange.request) &&
+      holder !== null &&
+      this.#lives.indexOf(holder.life) > this.#lives.indexOf(life)
+    )
+      life.process.broken('zombie takes its id back', `it gets epoch ${epoch} after ${holder.life.process.name}`)
+    this.#holder = { life, epoch }
+  }
+}
