@@ -21,6 +21,11 @@ export const language: Language = {
   agents: ({ source }) => [
     agent('kafkajs', 'kafkajs.ts', source),
     { ...agent('@platformatic/kafka', 'platformatic.ts', source), speaks: ['consumer'] },
-    { client: 'tidelog/kafka', version: version(), command: [process.execPath, `${source}/tidelog-kafka.ts`] },
+    {
+      client: 'tidelog/kafka',
+      version: version(),
+      speaks: ['consumer'],
+      command: [process.execPath, `${source}/tidelog-kafka.ts`],
+    },
   ],
 }

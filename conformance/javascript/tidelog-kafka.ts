@@ -8,10 +8,12 @@ import {
   KafkaError,
   ProduceError,
   TidelogError,
+  type Transaction,
 } from '../../src/kafka.ts'
 import { version } from '../../src/platform/version.ts'
 import type { ConsumedRecord, Fields, Ok, ReceivedRecord, Security, SendOutcome } from '../harness/protocol.ts'
 import { BulkCount, bulkValue, CannotDo, type Handlers, serve } from './serve.ts'
+import { StepwiseTransactions, steppedMs } from './stepwise-transactions.ts'
 
 interface Member {
   readonly consumer: Consumer
@@ -21,6 +23,7 @@ interface Member {
 }
 
 const timeoutMs = 19_000
+const closeMs = 3_500
 const text = { codec: 'string' } as const
 const members: Member[] = []
 const outcomes: SendOutcome[] = []
@@ -29,6 +32,17 @@ let open: (options?: ConnectOptions) => Kafka
 let kafka: Kafka
 let unreplicated: Kafka
 let shared: Kafka
+
+type OpenTransaction = Awaited<ReturnType<typeof begin>>
+
+class Transactions extends StepwiseTransactions<null, Kafka, OpenTransaction> {
+  protected open = async (_: null, transactionalId: string) =>
+    open({ timeoutMs, transactionalId, transactionTimeoutMs: steppedMs })
+  protected begin = begin
+  protected send = (transaction: OpenTransaction, asked: Fields<'writeInTransaction'>) => transaction.write(asked)
+  protected shut = (client: Kafka) => client.close({ timeoutMs: closeMs })
+}
+const transactions = new Transactions()
 
 const handlers: Handlers = {
   hello({ bootstrap, security }) {
@@ -99,6 +113,10 @@ const handlers: Handlers = {
     for await (const { offset } of kafka.topic(topic, text).read({ partition, from: new Date(at) })) return { offset }
     return { offset: -1 }
   },
+  initTransactions: fields => transactions.init(null, fields),
+  writeInTransaction: fields => transactions.write(fields),
+  endTransaction: fields => transactions.end(fields),
+  transform,
   join,
   assignment({ member }) {
     const { consumer, rebalances } = memberOf(member)
@@ -158,7 +176,56 @@ async function consume(fields: Fields<'consume'>): Promise<Ok<'consume'>> {
   return { records }
 }
 
-function join({ group, topics, sessionTimeoutMs, instanceId, assignor }: Fields<'join'>): Ok<'join'> {
+/** A transaction ends when its callback does, so the callback waits until the harness asks for the end. */
+async function begin(client: Kafka) {
+  const begun = Promise.withResolvers<Transaction>()
+  const callback = Promise.withResolvers<void>()
+  const ended = client.transaction(tx => {
+    begun.resolve(tx)
+    return callback.promise
+  })
+  ended.catch(begun.reject)
+  const tx = await begun.promise
+  return {
+    write: ({ topic, records }: Fields<'writeInTransaction'>) => tx.produce(client.topic(topic, text), records),
+    commit() {
+      callback.resolve()
+      return ended
+    },
+    abort() {
+      const asked = new Error('the harness has asked for an abort')
+      callback.reject(asked)
+      return ended.catch(error => (error === asked ? null : Promise.reject(error)))
+    },
+  }
+}
+
+async function transform(fields: Fields<'transform'>): Promise<Ok<'transform'>> {
+  const { transactionalId, group, from, to, protocol } = fields
+  await using client = open({ transactionalId, transactionTimeoutMs: 10_000 })
+  const output = client.topic(to, text)
+  let transformed = 0
+  await client.topic(from, text).consumeBatches(
+    async (records, { tx, partition }) => {
+      await tx.produce(
+        output,
+        records.map(({ value }) => ({ partition, value: `${value}'` })),
+      )
+      transformed += records.length
+    },
+    {
+      group,
+      transactional: true,
+      signal: AbortSignal.timeout(fields.timeoutMs),
+      ...(protocol === 'consumer' ? { protocol } : { sessionTimeoutMs: 6_000 }),
+    },
+  ).done
+  return { transformed }
+}
+
+function join(fields: Fields<'join'>): Ok<'join'> {
+  const { group, topics, sessionTimeoutMs, instanceId, protocol, assignor } = fields
+  if ('pattern' in fields) throw new CannotDo('tidelog/kafka cannot subscribe to a pattern')
   if (assignor === 'cooperative-sticky') throw new CannotDo('tidelog/kafka has no cooperative rebalancing')
   const consumer = kafka.consume(
     topics.map(name => kafka.topic(name, text)),
@@ -166,8 +233,8 @@ function join({ group, topics, sessionTimeoutMs, instanceId, assignor }: Fields<
       member.received.push({ topic, partition, offset, value, atMs: Date.now() }),
     {
       group,
-      sessionTimeoutMs,
-      ...(assignor === 'roundrobin' && { assignor }),
+      ...(protocol === 'consumer' ? { protocol } : { sessionTimeoutMs }),
+      ...(assignor !== 'default' && { assignor }),
       ...(instanceId != null && { instanceId }),
       onAssigned: () => member.rebalances++,
     },
@@ -198,7 +265,7 @@ function codeOf(error: unknown): string | null {
 
 await serve({
   handlers,
-  absent: 'tidelog/kafka has no transactions, and no administration but createTopic',
+  absent: 'tidelog/kafka has no administration but createTopic',
   codeOf,
-  close: async () => void (await Promise.all(clients.map(client => client.close({ timeoutMs: 3_500 })))),
+  close: async () => void (await Promise.all(clients.map(client => client.close({ timeoutMs: closeMs })))),
 })

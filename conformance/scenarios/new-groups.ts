@@ -9,6 +9,7 @@ import { same } from '../harness/expect.ts'
 import type { NewProtocol } from '../harness/protocol.ts'
 import { unique } from '../harness/stage.ts'
 import { connectToCoordinator, coordinatorOf } from './coordinator.ts'
+import { serves } from './served.ts'
 
 const groupResource = 32
 const waitMs = 30_000
@@ -19,6 +20,8 @@ export type GroupConfigs = Readonly<Record<string, string | number>>
 export async function newGroup(broker: Broker, protocol: NewProtocol, more: GroupConfigs = {}): Promise<string> {
   if (protocol === 'share' && broker.directPort !== undefined)
     throw new Unsupported('share consumers need an address for each broker')
+  if (protocol === 'consumer' && !(await serves(broker, apis.consumerGroupHeartbeat)))
+    throw new Unsupported('the broker has no consumer protocol')
   const group = unique(`${protocol}-group`)
   await configureGroup(broker, group, {
     [`${protocol}.session.timeout.ms`]: 6_000,
@@ -50,7 +53,7 @@ export async function configureGroup(broker: Broker, group: string, values: Grou
 }
 
 /** Some libraries fall back to the classic protocol without a word. */
-export async function expectType(broker: Broker, group: string, type: NewProtocol): Promise<void> {
+export async function expectType(broker: Broker, group: string, type: NewProtocol | 'classic'): Promise<void> {
   const { groupType } = await eventually(waitMs, 'that the group is listed', async () => {
     await using client = await connectToCoordinator(broker, group)
     return (await client?.call(apis.listGroups, 5, {}))?.groups.find(({ groupId }) => groupId === group)

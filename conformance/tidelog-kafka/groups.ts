@@ -1,4 +1,4 @@
-/** Members of `tidelog/kafka` in one classic group with those of other libraries, while records flow. */
+/** Members of `tidelog/kafka` in one group with those of other libraries, while records flow. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Agent } from '../harness/agent.ts'
 import { holds, same } from '../harness/expect.ts'
@@ -6,6 +6,7 @@ import type { Assignor } from '../harness/protocol.ts'
 import { type Client, type Stage, unique } from '../harness/stage.ts'
 import { Crowd, type Member } from '../scenarios/crowd.ts'
 import { Feed } from '../scenarios/feed.ts'
+import { expectType, newGroup } from '../scenarios/new-groups.ts'
 import { java, ours } from './clients.ts'
 
 const partitions = 6
@@ -17,7 +18,7 @@ const settleMs = 60_000
  */
 export async function rollingDeploy(stage: Stage, other: Client, assignor: Assignor): Promise<void> {
   const [own, foreign] = [await stage.agent(), await stage.another(other)]
-  await underLoad(stage, async (crowd, settle) => {
+  await underLoad(stage, unique('deploy'), async (crowd, settle) => {
     const join = (agent: Agent) => settle(crowd.join(agent, { commit: true, assignor }))
     let members = [await join(foreign), await join(foreign)]
     for (const agent of [own, foreign]) {
@@ -31,11 +32,32 @@ export async function rollingDeploy(stage: Stage, other: Client, assignor: Assig
   })
 }
 
+/** Replaces two classic members of a library with ours that use KIP-848, and back. */
+export async function changeOfProtocol(stage: Stage, other: Client): Promise<void> {
+  const group = await newGroup(stage.broker, 'consumer')
+  const deploys = [
+    { agent: await stage.another(other), protocol: 'classic', assignor: 'range' },
+    { agent: await stage.agent(), protocol: 'consumer', assignor: 'uniform' },
+  ] as const
+  await underLoad(stage, group, async (crowd, settle) => {
+    const members: Member[] = []
+    for (const [i, { agent, ...membership }] of [...deploys, deploys[0]].entries()) {
+      for (const former of [members.shift(), members.shift()]) {
+        members.push(await settle(crowd.join(agent, { commit: true, ...membership })))
+        if (former !== undefined) await settle(crowd.leave(former))
+      }
+      // In tidelog, a group turns back into a classic one only when it is empty (docs/differences.md).
+      if (i < deploys.length || stage.broker.kind === 'apache-kafka')
+        await expectType(stage.broker, group, membership.protocol)
+    }
+  })
+}
+
 /** The first member is the group's leader, whose restart takes another path through the protocol than a follower's. */
 export async function staticMembers(stage: Stage): Promise<void> {
   const [own, foreign] = [await stage.agent(), await stage.another(java)]
   const assignmentOf = ({ agent, name }: Member) => agent.ask('assignment', { member: name })
-  await underLoad(stage, async (crowd, settle) => {
+  await underLoad(stage, unique('deploy'), async (crowd, settle) => {
     const join = (agent: Agent, instanceId: string) =>
       settle(crowd.join(agent, { commit: true, instanceId, sessionTimeoutMs: 15_000 }))
     const restarting = { leader: await join(own, 'leader'), follower: await join(own, 'follower') }
@@ -55,9 +77,13 @@ export async function staticMembers(stage: Stage): Promise<void> {
 type Settle = <T>(change: Promise<T>) => Promise<T>
 
 /** No record may be lost, and none may come again once a member of ours has handled it. */
-async function underLoad(stage: Stage, script: (crowd: Crowd, settle: Settle) => Promise<void>): Promise<void> {
+async function underLoad(
+  stage: Stage,
+  group: string,
+  script: (crowd: Crowd, settle: Settle) => Promise<void>,
+): Promise<void> {
   const feed = await Feed.open(stage, 'deploy', partitions)
-  const crowd = new Crowd(unique('deploy'), feed.topic, partitions)
+  const crowd = new Crowd(group, feed.topic, partitions)
   const settle: Settle = async change => {
     const result = await change
     await crowd.settle(settleMs)

@@ -7,7 +7,7 @@ import type { Language } from '../harness/language.ts'
 import { loadLanguage } from '../harness/prepare.ts'
 import { Stage } from '../harness/stage.ts'
 import { java, kafkajs, ours } from './clients.ts'
-import { rollingDeploy, staticMembers } from './groups.ts'
+import { changeOfProtocol, rollingDeploy, staticMembers } from './groups.ts'
 import { logins } from './logins.ts'
 import { emptiedBatches, keys, largeBatches, oldFormats, transactionalLog } from './records.ts'
 
@@ -17,6 +17,8 @@ const checks: Record<string, (stage: Stage) => Promise<void>> = {
   "a rolling deploy from and to Java's consumer, with RoundRobinAssignor": stage =>
     rollingDeploy(stage, java, 'roundrobin'),
   'a rolling deploy from and to kafkajs, with its default assignor': stage => rollingDeploy(stage, kafkajs, 'default'),
+  'a rolling deploy from its classic protocol to KIP-848 and back': stage => changeOfProtocol(stage, ours),
+  "a rolling deploy from Java's classic protocol to KIP-848 and back": stage => changeOfProtocol(stage, java),
   "static members restart beside Java's without a rebalance": staticMembers,
   "keys go to the same partitions as with Java's producer": keys,
   "a read from each offset of aborted and open transactions gives what Java's consumer gets": transactionalLog,
