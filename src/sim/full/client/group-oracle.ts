@@ -105,9 +105,12 @@ export class GroupOracle {
         const kind = value === undefined ? 'aborted read' : 'garbled read'
         this.#broken(kind, `${brief(record.value)} is not a committed record at ${placeOf(record)}`)
       }
-      const commits = this.#commitsOf(partition)
       const isFromLatest = this.#rules.from === 'latest' && !this.#added.has(partition)
-      const first = isFromLatest ? startOf(started, commits) : 0
+      const all = this.#commitsOf(partition)
+      const first = isFromLatest ? startOf(started, all) : 0
+      // Until the first delivery, one consumer's start may replace another's.
+      const usedMs = isFromLatest ? Math.min(...started.map(({ atMs }) => atMs)) : 0
+      const commits = all.filter(({ isOfMember, atMs }) => isOfMember || atMs >= usedMs)
       const lanesDoneMs = new Map<string | null, number>()
       for (const { offset, value } of records.filter(record => record.offset >= first)) {
         const place = placeOf({ partition, offset })

@@ -72,6 +72,7 @@ test("a group's oracle lets a commit pass a record only after its handler or its
 test("a group's oracle lets a group from 'latest' skip only what precedes its first position, and nothing of an added partition", () => {
   const rules = { from: 'latest' } as const
   assert.deepEqual(consumed('begin 0, begin 1, handle 1, commit 2', rules), [])
+  assert.deepEqual(consumed('begin 3, begin 1, handle 1, commit 2', rules), [])
   assert.deepEqual(consumed('begin 1, commit 2', rules), ['commit passes a record'])
   assert.deepEqual(consumed('handle 0', rules), ['older than the group'])
   assert.deepEqual(consumed('begin 1, start 1, begin 3', rules), ['commit passes a record'])
