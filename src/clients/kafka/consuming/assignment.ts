@@ -4,7 +4,7 @@ import { KafkaError } from '../api/errors.ts'
 import type { PartitionStatus, Position } from '../api/types.ts'
 import { isPassing, retrying } from '../core/failures.ts'
 import type { TopicFormat } from '../core/topic-format.ts'
-import { pause, unlessAborted } from '../core/waits.ts'
+import { pause, unlessAborted, within } from '../core/waits.ts'
 import type { Generation } from '../groups/generation.ts'
 import { Cursor, type EpochOffset, type Problem } from '../reading/cursor.ts'
 import type { Fetcher } from '../reading/fetcher.ts'
@@ -21,6 +21,7 @@ const commitIntervalMs = 1000
 const unreadableMs = 5000
 /** How long the last commit waits for the offset of a seek to an end or a date. */
 const seekMs = { step: 20, max: 2000 }
+const refreshMsMax = 500
 
 export class Assignment {
   readonly dispatcher: Dispatcher
@@ -92,6 +93,9 @@ export class Assignment {
     const isSeeking = () => !signal.aborted && this.#sought.values().some(({ start }) => start !== null)
     for (let waitedMs = 0; waitedMs < seekMs.max && isSeeking(); waitedMs += seekMs.step)
       await pause(clock, seekMs.step, signal)
+    // Commits name the topic, and a partition with a full buffer has no fetch that would notice a new one.
+    const refreshing = this.hasUncommitted ? this.#deps.fetcher.refresh() : null
+    await within(clock, refreshMsMax, [signal], limit => unlessAborted(refreshing, limit)).catch(() => {})
     await unlessAborted(this.#committing, signal)
     await retrying(this.#deps.reporter, signal, () =>
       // The offsets of a deleted topic are not worth a wait.
@@ -147,6 +151,7 @@ export class Assignment {
     if (this.#generation.over.aborted) return
     this.#committing = this.#commit().catch(error => {
       if (this.#generation.ending.aborted) return
+      if (error.code === 'NOT_FOUND') this.#deps.fetcher.refresh().catch(() => {})
       if (isPassing(error)) this.#deps.reporter.reportSparingly(error)
       else this.#generation.fail(error)
     })

@@ -104,6 +104,10 @@ export class ClassicMember {
     const synced = await coordinator.request(requests.syncGroup, sync, waitMs)
     if (synced.errorCode !== 0) return synced
     const share = decode(assignment, synced.assignment)
+    if (share === null && synced.assignment.length > 0) {
+      this.#userData = cluster.host.random.bytes(8)
+      throw new KafkaError('CORRUPT', `The leader of the group ${groupId} sent an assignment that cannot be read.`)
+    }
     const isRestart = instanceId !== null && this.#syncedId === null
     this.#syncedId = memberId
     // A static member gets its predecessor's share without a rebalance, even if its topics or their partitions differ.

@@ -53,6 +53,7 @@ export class Batch {
   isStored = false
   failure: Failure | null = null
   sequenceErrors = 0
+  sentMs = 0
 
   constructor(entries: Entry[], isOpen: boolean) {
     this.entries = entries
@@ -138,6 +139,7 @@ export class PartitionQueue {
       return null
     }
     batch.isInFlight = true
+    batch.sentMs = this.#deps.reporter.host.clock.monotonicMs()
     this.broker = broker
     this.inFlight++
     return batch.numbered
@@ -232,7 +234,7 @@ export class PartitionQueue {
     const { kind, error, causes } = oldest.failure as Failure
     const isSequenceLost = kind === 'sequence' && oldest.sequenceErrors++ >= sequenceRetries
     if (kind !== 'content' && kind !== 'refused') {
-      this.failures.note(error)
+      this.failures.note(error, oldest.sentMs)
       if (!isSequenceLost) return
       this.#deps.ids.discard()
     } else if (!oldest.isUnknown) this.#refuse(oldest, kind === 'content', error, causes)

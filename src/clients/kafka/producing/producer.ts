@@ -29,7 +29,7 @@ interface ProducedTopic {
   line: Set<Call>
   readonly failures: Failures
   metadata: TopicMetadata | null
-  /** When the client asked for the latest metadata, or failed to get it. */
+  /** When the client asked for the latest metadata that it got. */
   askedMs: number
   usedMs: number
   /** The partition of records without a key, and the round of requests for which it was chosen. */
@@ -229,7 +229,8 @@ export class Producer {
     const nowMs = this.#cluster.host.clock.monotonicMs()
     for (const call of topic.line) {
       if (call.entries === null || call.cancelled !== null) return
-      if (nowMs - topic.askedMs > metadataAgeMsMax) this.#refresher.refresh(topic.name)
+      if (nowMs - topic.askedMs > metadataAgeMsMax && topic.failures.retryAtMs <= nowMs)
+        this.#refresher.refresh(topic.name)
       if (!this.#admitCall(topic, call, call.entries, nowMs)) return
       topic.line.delete(call)
       if (isOneCall) break
@@ -326,6 +327,11 @@ export class Producer {
       const [before, now] = [former?.leaders[partition], result.leaders[partition]]
       if (now != null && before?.broker.key !== now.broker.key) queue.failures.retryAtMs = 0
     }
+    if (!isNew && former?.topicId !== null) return
+    const stranded = [...topic.queues.values()].filter(({ partition }) => partition >= result.leaders.length)
+    const calls = stranded.flatMap(queue => queue.calls())
+    const message = `The topic ${name} was created anew, with only ${result.leaders.length} partitions.`
+    if (calls.length > 0) this.#cancel(calls, new KafkaError('NOT_FOUND', message, { topic: name }))
   }
 
   #onClusterId(clusterId: string | null): void {

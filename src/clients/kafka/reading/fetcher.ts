@@ -113,6 +113,13 @@ export class Fetcher {
     this.watch(cursor.topic)
   }
 
+  /** Fetches the metadata of all topics now. A topic that was created anew then shows in its cursors. */
+  async refresh(): Promise<void> {
+    const askedMs = this.#cluster.host.clock.monotonicMs()
+    for (const [name, result] of await this.#cluster.describe([...this.#topics.keys()]))
+      this.#onMetadata(name, result, askedMs)
+  }
+
   /** Drops all cursors. The connections stay. */
   clear(): void {
     this.#cursors.clear()
