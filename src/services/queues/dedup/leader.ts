@@ -11,7 +11,6 @@
  * after its own append is durable, and only jobs that are certainly older, so no crash and no race loses the newest.
  */
 
-import { BoundedMap } from '../../../base/bounded-map.ts'
 import { isClosed } from '../../../base/errors.ts'
 import { withinBudget } from '../../../base/memory-budget.ts'
 import { ropeOf } from '../../../base/rope.ts'
@@ -33,7 +32,17 @@ import { type KafkaRecord, readRecords } from '../../../wire/records.ts'
 import type { RecordPlace } from '../../gateway/add-records.ts'
 import type { AddCache } from './add-cache.ts'
 import { AddCaches, type AddCachesDeps } from './add-caches.ts'
-import { idKeyIn, idKeysIn, indexesIn, indexesText, markedBatch, ruleIn } from './marks.ts'
+import { batchesIn } from './added-batches.ts'
+import {
+  idKeyIn,
+  idKeysIn,
+  indexesIn,
+  indexesText,
+  isReplacedBy,
+  markedBatch,
+  replacesHeader,
+  ruleIn,
+} from './marks.ts'
 import {
   type AppendOnceRequest,
   appendOnceApi,
@@ -64,6 +73,9 @@ interface Attempt {
   readonly stored: boolean[]
 }
 
+/** `at` is the position of its replacement in the batch. */
+type OlderJobAt = OlderJob & { readonly at: number }
+
 /** How far a request's time may be ahead of the clock of the node that accepts it. */
 export const aheadMsMax = 5_000
 /** The leader responds within this time. Its work goes on, and a later attempt waits for that. */
@@ -71,7 +83,6 @@ export const respondMs = 25_000
 const pendingBytesMax = 64 << 20
 const requestBytes = 2_048
 const yieldMs = 10
-const uncancelledMax = 10_000
 
 const refused = (error: KafkaErrorName, message: string) => failureOf(appendOnceApi, error, message)
 const notLeader = refused('NOT_LEADER_OR_FOLLOWER', 'A partition of the topic has no leader at the moment; try again.')
@@ -83,8 +94,6 @@ export class DeduplicatingLeader {
   readonly #deps: DeduplicatingLeaderDeps
   readonly #caches: AddCaches
   readonly #claims = new Map<string, Claim>()
-  /** The older jobs that a stored replacement has failed to cancel, for its retry. */
-  readonly #uncancelled = new BoundedMap<string, true>(uncancelledMax)
   #pendingBytes = 0
   /** The ids of the appends in flight, which count towards the limit. */
   #pendingIds = 0
@@ -200,9 +209,7 @@ export class DeduplicatingLeader {
   /** If a record is missing, the search of all partitions has waited for rival claims and for appends in doubt. */
   async #appendByRules(attempt: Attempt, cache: AddCache, groupId: string): Promise<PlacesResponse> {
     const { unfinished } = this.#deps
-    const { request, indexes, idKeys, rules, places, stored } = attempt
-    const keyOf = ({ at, partition, offset }: RecordPlace & { readonly at: number }) =>
-      `${request.topicId} ${request.token} ${indexes[at]} ${partition} ${offset}`
+    const { request, idKeys, rules, places, stored } = attempt
     const asked = [...rules.keys()].filter(at => asksQueue(rules[at]))
     const found = await unfinished.find(
       groupId,
@@ -210,21 +217,28 @@ export class DeduplicatingLeader {
       asked.map(at => idKeys[at] as string),
     )
     if (found.error !== 'NONE') return refused(found.error, found.message)
-    const older: (OlderJob & { readonly at: number })[] = []
+    const older: OlderJobAt[] = []
+    const isUncertain = ({ at, partition }: (typeof found.jobs)[number]) =>
+      partition !== request.partition && rules[asked[at] as number] !== 'skip'
+    const earlier = await storedRecords(
+      cache,
+      found.jobs.filter(isUncertain).flatMap(job => places[asked[job.at] as number] ?? []),
+    )
     for (const job of found.jobs) {
       const at = asked[job.at] as number
       const own = places[at] ?? null
-      // If an earlier attempt has stored the record, only that attempt or its own partition shows which jobs are older.
-      const isOlder = own === null || (job.partition === own.partition && job.offset < own.offset)
+      // If an earlier attempt has stored the record, only the record or its own partition shows which jobs are older.
+      const isOlder =
+        own === null ||
+        (job.partition === own.partition ? job.offset < own.offset : isReplacedBy(job, earlier.get(own.offset)))
       if (rules[at] === 'skip') keepOut(attempt, at, job)
-      else if (isOlder || this.#uncancelled.get(keyOf({ ...job, at })))
-        older.push({ ...job, at, isSuperseded: rules[at] === 'supersede' })
+      else if (isOlder) older.push({ ...job, at, isSuperseded: rules[at] === 'supersede' })
     }
     const more = Math.max(asked.filter(at => places[at] === null).length - older.length, 0)
     if (more > 0 && !unfinished.indexes.hasCapacityFor(this.#pendingUnfinished + more)) return this.#tooManyUnfinished()
     this.#pendingUnfinished += more
     try {
-      const refusal = places.includes(null) ? await this.#appendMissing(attempt, cache) : null
+      const refusal = places.includes(null) ? await this.#appendMissing(attempt, cache, older) : null
       if (refusal !== null) return refusal
     } finally {
       this.#pendingUnfinished -= more
@@ -232,14 +246,15 @@ export class DeduplicatingLeader {
     const cancelled = await unfinished.cancel(groupId, request.topicId, older)
     if (cancelled.error === 'NONE') return responseOf(places, stored)
     // All records are stored, so only the replacements fail.
-    for (const job of older) {
-      places[job.at] = null
-      this.#uncancelled.set(keyOf(job), true)
-    }
+    for (const job of older) places[job.at] = null
     return { ...responseOf(places, stored), ...coded(cancelled) }
   }
 
-  async #appendMissing({ request, indexes, idKeys, rules: idRules, places }: Attempt, cache: AddCache) {
+  async #appendMissing(
+    { request, indexes, idKeys, rules: idRules, places }: Attempt,
+    cache: AddCache,
+    older: readonly OlderJobAt[] = [],
+  ) {
     const { storage, clock } = this.#deps
     const { topicId, token } = request
     const { partition } = cache
@@ -253,7 +268,16 @@ export class DeduplicatingLeader {
     const { maxTimestamp } = readBatchHeader(request.batch)
     const isWhole = missing.length === places.length
     const mark = { token, indexes: isWhole ? request.indexes : indexesText(missing.map(at => indexes[at] as number)) }
-    const batch = isWhole ? request.batch : markedBatch(topicId, draftsAt(request.batch, missing), mark, maxTimestamp)
+    const elsewhere = Map.groupBy(
+      older.filter(job => job.partition !== partition.index),
+      job => job.at,
+    )
+    const build = (replaced?: typeof elsewhere) =>
+      markedBatch(topicId, draftsAt(request.batch, missing, replaced), mark, maxTimestamp)
+    const naming = elsewhere.size === 0 ? null : build(elsewhere)
+    // A job that only just fits is stored without those names.
+    const fits = naming !== null && naming.length <= topic.settings.maxMessageBytes
+    const batch = fits ? naming : isWhole ? request.batch : build()
     const from = partition.highWatermark
     const rules = rulesOf(topic, apis.produce.request.versions[1], clock.nowMs())
     this.#pendingIds += newIds
@@ -357,12 +381,31 @@ function keepOut({ places, stored }: Attempt, at: number, other: RecordPlace | n
 
 const recordsOf = (batch: Buffer) => readRecords(readBatchHeader(batch), ropeOf(batch.subarray(batchHeaderBytes)))
 
-function draftsAt(batch: Buffer, positions: readonly number[]) {
+function draftsAt(batch: Buffer, positions: readonly number[], replaced?: ReadonlyMap<number, readonly RecordPlace[]>) {
   const records = recordsOf(batch)
   return positions.map(at => {
     const { key, value, headers } = records[at] as KafkaRecord
-    return { key, value, headers: headers.map(header => [header.key, header.value] as const) }
+    const older = replaced?.get(at)
+    const own = headers.map(header => [header.key, header.value] as const)
+    return { key, value, headers: older === undefined ? own : [...own, replacesHeader(older)] }
   })
+}
+
+/** Reads the records of one request by their offsets. One that retention has deleted is left out. */
+async function storedRecords(
+  cache: AddCache,
+  places: readonly RecordPlace[],
+): Promise<Map<number, KafkaRecord | null>> {
+  const records = new Map<number, KafkaRecord | null>()
+  const offsets = places.map(({ offset }) => offset).sort((a, b) => a - b)
+  if (offsets.length === 0) return records
+  const range = { from: offsets[0] as number, to: (offsets.at(-1) as number) + 1 }
+  const nextWanted = (from: number) => offsets.find(offset => offset >= from) ?? range.to
+  for await (const batch of batchesIn(cache, range, ({ producerId }) => producerId < 0, nextWanted)) {
+    for (const offset of offsets)
+      if (offset >= batch.first && offset < batch.end) records.set(offset, batch.record(offset))
+  }
+  return records
 }
 
 const responseOf = (places: readonly (RecordPlace | null)[], stored: readonly boolean[] = []): PlacesResponse => ({

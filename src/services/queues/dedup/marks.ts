@@ -10,6 +10,7 @@ import { buildBatch } from '../../../wire/build-batch.ts'
 import { idHeader } from '../../../wire/queue-frames.ts'
 import { idRules } from '../../../wire/queue-operations.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
+import type { RecordPlace } from '../../gateway/add-records.ts'
 import { bytesToJson } from '../../gateway/json-bytes.ts'
 import type { NewRecord } from '../../gateway/new-records.ts'
 import { idKeyBytes } from './id-table.ts'
@@ -21,6 +22,10 @@ export const ruleHeader = 'tidelog-if-unfinished'
 const idBytesMax = 256
 /** An upper bound on the size of `addHeader`, apart from a few bytes for each record. */
 export const markBytes = 64
+
+const replacesPrefix = 'replaces '
+
+type Header = NonNullable<NewRecord['headers']>[number]
 
 export interface Mark {
   /** Names the request. */
@@ -34,7 +39,8 @@ export const tokenOf = (name: string): string => digestOf(name, 'base64url', 22)
 export function markedBatch(topicId: TopicId, records: readonly NewRecord[], mark: Mark, timestampMs: number): Buffer {
   const first = records[0] as NewRecord
   const value = Buffer.from(`${tagOf(topicId)} ${mark.token} ${mark.indexes}`, 'latin1')
-  const headers = [...(first.headers ?? []).filter(([name]) => name !== addHeader), [addHeader, value] as const]
+  const isKept = ([name, content]: Header) => name !== addHeader || content?.toString().startsWith(replacesPrefix)
+  const headers = [...(first.headers ?? []).filter(isKept), [addHeader, value] as const]
   return buildBatch(records.with(0, { ...first, headers }), { baseTimestamp: timestampMs })
 }
 
@@ -44,6 +50,20 @@ export function markIn(topicId: TopicId, first: KafkaRecord | null): Mark | null
   const [, tag, token = '', indexes = ''] = /^(\S+) ([\w-]{22}) ([\d,-]+)$/.exec(value?.toString('latin1') ?? '') ?? []
   return tag === tagOf(topicId) ? { token, indexes } : null
 }
+
+/** Names the jobs in other partitions that a replacement found before it was stored. Nothing else shows that they are older. */
+export const replacesHeader = (older: readonly RecordPlace[]): Header => [
+  addHeader,
+  Buffer.from(replacesPrefix + older.map(placeText).join()),
+]
+
+export const isReplacedBy = (job: RecordPlace, record: KafkaRecord | null | undefined): boolean =>
+  record?.headers.some(({ key, value }) => {
+    const text = key === addHeader ? String(value) : ''
+    return text.startsWith(replacesPrefix) && text.slice(replacesPrefix.length).split(',').includes(placeText(job))
+  }) === true
+
+const placeText = ({ partition, offset }: RecordPlace) => `${partition}@${offset}`
 
 /** A job's record as clients get it, without the mark. */
 export function contentToJson({ key, value, headers }: Pick<KafkaRecord, 'key' | 'value' | 'headers'>) {

@@ -218,14 +218,15 @@ describe('adding a job with the option `ifUnfinished`', () => {
     assert.deepEqual(valuesOf(await q.take()), ['2'])
   })
 
-  it('set to "replace" cancels the older job of another partition in a retry, but no newer one', async t => {
-    await using q = await open({}, { partitions: 2 })
+  it('set to "replace" cancels the older job of another partition in a retry at another leader, but no newer one', async t => {
+    await using q = await open({}, { nodes: 3, partitions: 2 })
     const once = { client: 'a client', sequence: 1, sinceMs: q.clock.nowMs(), partitions: 2, isRetry: true }
     const jobs = (value: string, partition: number) => ['a', 'b'].map(id => job(id, value, { ...replace, partition }))
     await q.put(...jobs('old', 0))
     t.mock.method(HandleSubsystem.prototype, 'cancel', async () => down, { times: 2 })
     const attempt = async () => (await q.until(q.send(jobs('new', 1), once))).refusal?.error
     assert.equal(await attempt(), down.error)
+    q.cluster.lead(topic, 1, q.partition(1).leader === 1 ? 2 : 1)
     await q.put(job('b', 'newest', { ...replace, partition: 0 }))
     assert.equal(await attempt(), undefined)
     const taken = [...(await q.take()), ...(await q.take())]
