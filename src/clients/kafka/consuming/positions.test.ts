@@ -170,13 +170,13 @@ describe('seek', () => {
   it(
     'a response that was asked for before a seek is not delivered',
     rigged(one, async rig => {
-      await append(rig, range(0, 5))
+      for (const value of range(0, 5)) await append(rig, [value])
       const asked = rig.network.once(apis.fetch, ({ forward }) => forward().finally(() => rig.sleep(1000)))
-      const { handled, consumer } = member(rig)
+      const { handled, consumer } = member(rig, { onAssigned: (_, own) => own.seek({ to: 3 }) })
       await asked
-      consumer.seek({ to: 3 })
+      consumer.seek({ to: 1 })
       await rig.sleep(3000)
-      assert.deepEqual(handled, [3, 4])
+      assert.deepEqual(handled, [1, 2, 3, 4])
     }),
   )
 
@@ -318,24 +318,29 @@ describe('a log that changes', () => {
     )
   }
 
-  it(
-    'an offset of a deleted topic is not committed to its successor',
-    rigged(one, async rig => {
-      await append(rig, range(0, 100))
-      const first = member(rig, {}, () => rig.sleep(1000))
-      await first.has(3)
-      await deleteTopic(rig)
-      await rig.sleep(2000)
-      await rig.createTopic('t')
-      await append(rig, range(1000, 1020))
-      await rig.sleep(3000)
-      await first.consumer.stop()
-      const second = member(rig)
-      await rig.sleep(2000)
-      const values = new Set([...first.handled, ...second.handled].filter(value => Number(value) >= 1000))
-      assert.deepEqual(sorted([...values]), range(1000, 1020))
-    }),
-  )
+  for (const [backlog, bytes] of [
+    ['a small backlog', 1],
+    ['a backlog that stops the fetching', 100_000],
+  ] as const) {
+    it(
+      `an offset of a deleted topic is not committed to its successor, with ${backlog}`,
+      rigged(one, async rig => {
+        for (const value of range(0, 100)) await append(rig, [{ value: `${value}`.padEnd(bytes) }])
+        const first = member(rig, {}, () => rig.sleep(1000))
+        await first.has(3)
+        await deleteTopic(rig)
+        await rig.sleep(2000)
+        await rig.createTopic('t')
+        await append(rig, range(1000, 1020))
+        await rig.sleep(3000)
+        await first.consumer.stop()
+        const second = member(rig)
+        await rig.sleep(2000)
+        const values = new Set([...first.handled, ...second.handled].filter(value => Number(value) >= 1000))
+        assert.deepEqual(sorted([...values]), range(1000, 1020))
+      }),
+    )
+  }
 
   it(
     'a topic id that comes and goes, as in an upgrade of Kafka, repeats nothing',
