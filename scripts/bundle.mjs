@@ -83,11 +83,11 @@ function bundle({ names, format, ending, bundled = [], plugins = [] }) {
       dynamicImportInCjs: false,
       keepNames: true,
       comments: false,
-      // Local variables get short names. The second copy of the broker, which only test runners load, is compressed too.
+      // Functions and classes keep their names. Only test runners load the second copy of the broker, so it needs no lines.
       minify: {
-        mangle: { toplevel: format === 'cjs', keepNames },
-        compress: format === 'cjs' && { keepNames },
-        codegen: { removeWhitespace: false },
+        mangle: { toplevel: true, keepNames },
+        compress: { keepNames },
+        codegen: { removeWhitespace: format === 'cjs' },
       },
     },
   })
