@@ -270,7 +270,7 @@ describe('dead letters', () => {
       await append(rig, [0, 1, 2])
       const { errors, onError } = errorLog()
       const { handled, has } = member(rig, { attempts: 1, deadLetters: 'dead', onError }, failAt(1))
-      await rig.until(() => errors.length === 2, 180_000)
+      await rig.until(() => errors.length === 2, 10_000)
       assert.match(errors[1]!.message, /offset 1 of t-0 waits for its dead letter.*UNKNOWN_TOPIC/)
       assert.deepEqual([handled, await committed(rig)], [[0], [1]])
       await rig.createTopic('dead')
