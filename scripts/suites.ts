@@ -23,6 +23,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/objects/{directory-cache,object-reader}.test.ts',
     'src/platform/{compute/decompress,schemas/json/format,tables/columns,tables/format}.test.ts',
     'src/wire/{frame,hostile,records}.test.ts',
+    'src/clients/kafka/connections/damaged-responses.test.ts',
   ],
   // Whole engines and clusters in the test's process, through minutes of virtual time or seconds of real time.
   integration: [
