@@ -26,7 +26,9 @@ const set = { 'offsets.topic.num.partitions': '1', 'group.initial.rebalance.dela
 
 /** The client's own errors are fine. Any other, such as a `TypeError`, is a bug, also as the cause of one of its own. */
 function checkError(error: unknown): void {
-  assert.ok(error instanceof TidelogError && error.code !== 'USAGE', error as Error)
+  assert.ok(error instanceof TidelogError, error as Error)
+  // A damaged assignment can name a topic as a misconfigured member would. Nothing else is the program's fault.
+  assert.ok(error.code !== 'USAGE' || /Give all members the same topics/.test(error.message), error)
   assert.ok(!(error.cause instanceof TypeError || error.cause instanceof RangeError), error)
 }
 
