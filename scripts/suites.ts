@@ -39,6 +39,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/engine/tiering/{cleaner,local-retention,scrub,uploader}.test.ts',
     'src/embed/{broker,clock,failed-start,queue,resets,stateless,users}.test.ts',
     'src/embed/{tables/table,reruns/under-faults}.test.ts',
+    'src/clients/kafka/{consuming,groups,reading}/*.test.ts',
     'src/broker/{access/tenants,queues/fairness,records/idle-partitions,relay/moving-groups}.test.ts',
     'src/coordinator/{groups/moving-groups,state/state-log}.test.ts',
     'src/engine/{engine-topics,health/cluster-view,health/failing-tasks,partition/time-lookup,replication-throttles}.test.ts',
