@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Codec, StandardSchema } from '../api/types.ts'
-import { collect, endOf, failureOf } from '../testing/produce.ts'
+import { collect } from '../testing/consumers.ts'
+import { endOf, failureOf } from '../testing/produce.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
 
 const one = { topics: { t: 1 } }

@@ -47,8 +47,11 @@ export function member(
   return { kafka, consumer, started, handled, errors, places, codes, share, joined, has }
 }
 
-export async function collect<T>(items: AsyncIterable<T>, map: (item: T) => unknown = item => item) {
-  const all: unknown[] = []
+export async function collect<T, R = T>(
+  items: AsyncIterable<T>,
+  map = (item: T): R | Promise<R> => item as unknown as R,
+) {
+  const all: R[] = []
   for await (const item of items) all.push(await map(item))
   return all
 }

@@ -11,13 +11,6 @@ type Produce = typeof apis.produce
 
 export const range = (length: number): number[] => Array.from({ length }, (_, at) => at)
 
-/** What `pick` takes from each record of a reader. */
-export async function collect<T, R>(records: AsyncIterable<T>, pick: (record: T) => R): Promise<R[]> {
-  const picked: R[] = []
-  for await (const record of records) picked.push(pick(record))
-  return picked
-}
-
 /** Answers each batch with this error, and stores none. */
 export const refusing =
   (error: KafkaErrorName): Hook<Produce> =>
