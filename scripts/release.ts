@@ -2,6 +2,7 @@
  * `npm run release [-- [--only SYSTEM-ARCH] FOLDER]` builds everything that would be published, and publishes nothing:
  *
  *     tidelog-VERSION.tgz                   the package, with the add-ons for Linux on both architectures
+ *     tidelog-kafka-VERSION.tgz             the Kafka client alone
  *     tidelog-queue-VERSION.tgz             the queue client alone
  *     tidelog-VERSION-SYSTEM-ARCH.tar.gz    the package with its dependencies and Node; a .zip for Windows
  *     tidelog-VERSION-py3-none-TAG.whl      the same for Python, with the pytest fixture
@@ -80,7 +81,8 @@ using work = mkdtempDisposableSync(join(tmpdir(), 'tidelog-release-'))
 const built = folder('built')
 run(root, process.execPath, 'scripts/prepare.cjs')
 const whole = packBroker()
-packQueueClient()
+packClient('kafka', 'A TypeScript client for any Kafka, without native code')
+packClient('queue', "The client for tidelog's job queues, without the broker")
 for (const platform of platforms) packArchive(platform)
 tar(join(root, 'deploy/helm'), 'tidelog', `tidelog-chart-${manifest.version}.tgz`)
 const sums = readdirSync(built).map(
@@ -105,10 +107,10 @@ function packBroker(): string {
   return stage
 }
 
-/** It has the very files that `tidelog/queue` loads. */
-function packQueueClient(): void {
+/** It has the very files that the main package's export of that name loads. */
+function packClient(client: 'kafka' | 'queue', description: string): void {
   const { version, license, type, engines, exports, dependencies } = manifest
-  const { types, ...programs } = exports['./queue']
+  const { types, ...programs } = exports[`./${client}`]
   const files = new Set<string>([types.default, ...Object.values(programs)].map(path => join(path)))
   for (const file of files) {
     for (const [, name = ''] of readFileSync(join(root, file), 'utf8').matchAll(
@@ -116,13 +118,13 @@ function packQueueClient(): void {
     ))
       files.add(join(dirname(file), file.endsWith('.d.ts') ? name.replace(/\.[jt]s$/, '.d.ts') : name))
   }
-  const stage = folder('queue', ['LICENSE', 'dist/types/package.json', ...files])
-  cpSync(join(root, 'src/clients/queue/README.md'), join(stage, 'README.md'))
+  const stage = folder(client, ['LICENSE', 'dist/types/package.json', ...files])
+  cpSync(join(root, `src/clients/${client}/README.md`), join(stage, 'README.md'))
   pack(stage, {
-    name: 'tidelog-queue',
-    description: "The client for tidelog's job queues, without the broker",
+    name: `tidelog-${client}`,
+    description,
     ...{ version, license, type, engines, main: programs.require, types: types.require },
-    exports: { '.': exports['./queue'], './package.json': './package.json' },
+    exports: { '.': exports[`./${client}`], './package.json': './package.json' },
     dependencies: { '@types/node': dependencies['@types/node'] },
   })
 }

@@ -115,7 +115,7 @@ describe('a release', { skip }, () => {
 
   it('has packages that pass publint and attw', async () => {
     const place = await projectWith('linters', 'publint@0.3.25', '@arethetypeswrong/cli@0.18.5')
-    for (const name of ['tidelog', 'tidelog-queue']) {
+    for (const name of ['tidelog', 'tidelog-kafka', 'tidelog-queue']) {
       await mustRun({ cwd: place.cwd }, 'node_modules/.bin/publint', 'run', '--strict', built(name))
       await mustRun({ cwd: place.cwd }, 'node_modules/.bin/attw', '--no-definitely-typed', built(name))
     }
@@ -155,6 +155,19 @@ describe('a release', { skip }, () => {
     const [program = ''] = programsOf(join(cwd, 'node_modules/tidelog-queue/README.md'))
     assert.equal(await node(program.replace('8080', String(broker.httpPort))), 'sent Welcome!\n')
     const required = ['--no-experimental-require-module', '-p', 'typeof require("tidelog-queue").connect']
+    assert.equal(await mustRun({ cwd }, process.execPath, ...required), 'function\n')
+  })
+
+  it('has a Kafka client that produces and consumes without the broker, install scripts or a native package', async () => {
+    const { cwd, node } = await projectWith('kafka', '--ignore-scripts', built('tidelog-kafka'))
+    assert.deepEqual(
+      readdirSync(join(cwd, 'node_modules')).filter(name => name[0] !== '.'),
+      ['@types', 'tidelog-kafka', 'undici-types'],
+    )
+    await using broker = await Tidelog.start({ dataDir: join(cwd, 'data') })
+    const [program = ''] = programsOf(join(cwd, 'node_modules/tidelog-kafka/README.md'))
+    assert.equal(await node(program.replace('9092', String(broker.port))), 'ada owes 3\n')
+    const required = ['--no-experimental-require-module', '-p', 'typeof require("tidelog-kafka").connect']
     assert.equal(await mustRun({ cwd }, process.execPath, ...required), 'function\n')
   })
 
