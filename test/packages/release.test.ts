@@ -87,7 +87,7 @@ describe('a release', { skip }, () => {
         (await mustRun({ cwd }, 'sha256sum', '--check', 'SHA256SUMS')).match(/: OK$/gm)?.length,
         readdirSync(cwd).length,
       ],
-      [13, 14],
+      [14, 15],
     )
   })
 
