@@ -7,11 +7,11 @@ const messageBytesMax = bytesMax / 2
 const causesMax = 8
 
 /** Takes whatever a handler can throw, and never throws itself. Other fields are left out, as they may hold secrets. */
-export function errorText(error: unknown): string {
+export function errorText(error: unknown, hasStack = true): string {
   try {
     const { name, message, stack } = Object(error) as Partial<Error>
     if (typeof message !== 'string') return cut(String(error), bytesMax)
-    const frames = typeof stack === 'string' ? framesOf(stack, message) : ''
+    const frames = hasStack && typeof stack === 'string' ? framesOf(stack, message) : ''
     const title = cut(name === undefined ? message : `${name}: ${message}`, messageBytesMax)
     return cut(title + causesOf(error) + frames, bytesMax)
   } catch {

@@ -142,7 +142,7 @@ describe('a connection', () => {
       rigged(one, async rig => {
         serveUpTo(rig, (served, min) => (served === api ? min - 1 : undefined))
         const error = await failureOf(rig.connect().topic('t').produce({ value: 1 }))
-        assert.match(`${error.code} ${error.message}`, /^CONFIG.*Kafka 2.4 or later\. The record is not stored/)
+        assert.match(`${error.code} ${error.message}`, /^CONFIG.*needs Kafka 2.4.* The record is not stored/)
       }),
     )
   }

@@ -243,7 +243,7 @@ export class Dispatcher {
     const { work, task } = attempt
     const place = placeOf(attempt)
     const { key, value, headers } = task.records[0] as KafkaRecord
-    const facts = { ...place, group: settings.group, 'delivery.count': task.attempts, message: errorText(cause) }
+    const facts = { ...place, group: settings.group, 'delivery.count': task.attempts, message: errorText(cause, false) }
     const letter: EncodedRecord = {
       key,
       value,

@@ -257,7 +257,12 @@ describe("a producer's identity", () => {
   it(
     'has sequence numbers that wrap at 2^31',
     rigged({}, async ({ host }) => {
-      const ids = { current: { producerId: 1, producerEpoch: 0 }, retire: () => {}, discard: () => {} }
+      const ids = {
+        current: { producerId: 1, producerEpoch: 0 },
+        transactions: null,
+        retire: () => {},
+        discard: () => {},
+      }
       const deps = { codecs: host.codecs, ids, reporter: new Reporter(host, undefined), release() {} }
       const queue = new PartitionQueue(deps, 't', 0)
       const sequences = [2 ** 31 - 2, 1, 5, 1].map(count => {

@@ -14,7 +14,7 @@ import { type ClientNetwork, type Connection, decoded, type Exchange } from '../
 import { ClientProcess } from '../process.ts'
 import { closeMs } from '../programs.ts'
 
-interface Life {
+interface Incarnation {
   readonly process: ClientProcess
   /** When a request first showed that the process has an epoch. */
   hasEpochSinceMs: number
@@ -38,11 +38,11 @@ export class TransactionalId {
   readonly #network: ClientNetwork
   readonly #program: Program
   readonly #timeoutMs: number
-  readonly #lives: Life[] = []
+  readonly #incarnations: Incarnation[] = []
   readonly #lateRenewals = new WeakSet<Rope>()
   readonly #firstRequests = new WeakSet<Rope>()
   /** The highest epoch that a coordinator has given out, and to whom. */
-  #holder: { readonly life: Life; readonly epoch: number } | null = null
+  #holder: { readonly incarnation: Incarnation; readonly epoch: number } | null = null
 
   constructor(network: ClientNetwork, name: string, program: Program) {
     this.name = name
@@ -56,11 +56,11 @@ export class TransactionalId {
   }
 
   get newest(): ClientProcess {
-    return (this.#lives.at(-1) as Life).process
+    return (this.#incarnations.at(-1) as Incarnation).process
   }
 
   get processes(): ClientProcess[] {
-    return this.#lives.map(({ process }) => process).filter(({ state }) => state !== 'ended')
+    return this.#incarnations.map(({ process }) => process).filter(({ state }) => state !== 'ended')
   }
 
   /** Starts a process, whether or not its predecessor has ended. */
@@ -71,33 +71,34 @@ export class TransactionalId {
       // With the shorter one, a single lost response makes the outcome of a commit unknown.
       timeoutMs: this.#network.prng.pick([1000, 20_000]),
     }
-    const process = new ClientProcess(this.#network, `${this.name}.${this.#lives.length + 1}`, options)
-    const life: Life = {
+    const process = new ClientProcess(this.#network, `${this.name}.${this.#incarnations.length + 1}`, options)
+    const incarnation: Incarnation = {
       process,
       hasEpochSinceMs: Number.POSITIVE_INFINITY,
       openSinceMs: null,
       renewal: null,
       cause: null,
     }
-    for (const older of this.#lives) older.cause = 'a successor'
-    this.#lives.push(life)
-    this.#program(process, () => this.#network.cluster.spawn(() => this.#onFenced(life)))
+    for (const older of this.#incarnations) older.cause = 'a successor'
+    this.#incarnations.push(incarnation)
+    this.#program(process, () => this.#network.cluster.spawn(() => this.#onFenced(incarnation)))
   }
 
-  async #onFenced(life: Life): Promise<void> {
-    const { process } = life
+  async #onFenced(incarnation: Incarnation): Promise<void> {
+    const { process } = incarnation
     if (process.state !== 'running') return
-    this.#noteEnd(life)
-    if (life.cause === null) process.broken('fenced without cause', 'it has no rival, and no transaction has timed out')
-    this.#network.cluster.count(`client: fenced by ${life.cause}`)
+    this.#noteEnd(incarnation)
+    if (incarnation.cause === null)
+      process.broken('fenced without cause', 'it has no rival, and no transaction has timed out')
+    this.#network.cluster.count(`client: fenced by ${incarnation.cause}`)
     await process.close(closeMs)
     if (process === this.newest) this.start()
   }
 
-  #noteEnd(life: Life): void {
+  #noteEnd(incarnation: Incarnation): void {
     const { nowMs } = this.#network.cluster.scheduler
-    if (nowMs - (life.openSinceMs ?? nowMs) > this.#timeoutMs - slackMs) life.cause ??= 'a timeout'
-    life.openSinceMs = null
+    if (nowMs - (incarnation.openSinceMs ?? nowMs) > this.#timeoutMs - slackMs) incarnation.cause ??= 'a timeout'
+    incarnation.openSinceMs = null
   }
 
   /** How often the coordinators have changed, as each node knows it. */
@@ -107,41 +108,41 @@ export class TransactionalId {
     )
   }
 
-  #lifeOf({ owner }: Connection): Life | undefined {
-    return this.#lives.find(({ process }) => process.name === owner)
+  #incarnationOf({ owner }: Connection): Incarnation | undefined {
+    return this.#incarnations.find(({ process }) => process.name === owner)
   }
 
   #onArrival(connection: Connection, request: Rope): void {
     const { nowMs } = this.#network.cluster.scheduler
     const { apiKey, apiVersion } = peekRequest(request)
-    const life = this.#lifeOf(connection)
-    if (life === undefined) return
+    const incarnation = this.#incarnationOf(connection)
+    if (incarnation === undefined) return
     if (adds.includes(apiKey)) {
-      life.hasEpochSinceMs = Math.min(life.hasEpochSinceMs, nowMs)
-      life.openSinceMs ??= nowMs
+      incarnation.hasEpochSinceMs = Math.min(incarnation.hasEpochSinceMs, nowMs)
+      incarnation.openSinceMs ??= nowMs
     }
     if (apiKey !== apis.initProducerId.key) return
     const { producerId, producerEpoch: epoch } = decodeRequest(apis.initProducerId, apiVersion, request).body
-    if (producerId >= 0 && epoch === life.renewal?.epoch) {
+    if (producerId >= 0 && epoch === incarnation.renewal?.epoch) {
       // A new coordinator does not know the former epoch, so it cannot recognize a repeated renewal.
-      if (Math.max(...this.#coordinatorChanges) > life.renewal.changes) this.#lateRenewals.add(request)
-    } else if (producerId >= 0 && epoch > (life.renewal?.epoch ?? -1))
-      life.renewal = { epoch, changes: Math.min(...this.#coordinatorChanges) }
-    if (producerId >= 0 || (connection.closedAtMs ?? nowMs) > life.hasEpochSinceMs) return
+      if (Math.max(...this.#coordinatorChanges) > incarnation.renewal.changes) this.#lateRenewals.add(request)
+    } else if (producerId >= 0 && epoch > (incarnation.renewal?.epoch ?? -1))
+      incarnation.renewal = { epoch, changes: Math.min(...this.#coordinatorChanges) }
+    if (producerId >= 0 || (connection.closedAtMs ?? nowMs) > incarnation.hasEpochSinceMs) return
     // As on Kafka, a process's first request for an epoch fences all others, however late it arrives.
     this.#firstRequests.add(request)
-    for (const one of this.#lives)
-      if (one !== life || connection.closedAtMs !== null) one.cause ??= 'a late first request'
+    for (const one of this.#incarnations)
+      if (one !== incarnation || connection.closedAtMs !== null) one.cause ??= 'a late first request'
   }
 
   #onExchange(exchange: Exchange): void {
-    const life = this.#lifeOf(exchange.connection)
-    if (life === undefined) return
+    const incarnation = this.#incarnationOf(exchange.connection)
+    if (incarnation === undefined) return
     if (decoded(apis.endTxn, exchange)?.response.errorCode === 0 && exchange.connection.closedAtMs === null)
-      this.#noteEnd(life)
+      this.#noteEnd(incarnation)
     const given = decoded(apis.initProducerId, exchange)?.response
     if (given?.errorCode === kafkaErrors.PRODUCER_FENCED && this.#lateRenewals.has(exchange.request))
-      life.cause ??= 'a change of coordinator during a renewal'
+      incarnation.cause ??= 'a change of coordinator during a renewal'
     const holder = this.#holder
     if (given?.errorCode !== 0 || given.producerEpoch <= (holder?.epoch ?? -1)) return
     const epoch = given.producerEpoch
@@ -149,9 +150,12 @@ export class TransactionalId {
     if (
       !this.#firstRequests.has(exchange.request) &&
       holder !== null &&
-      this.#lives.indexOf(holder.life) > this.#lives.indexOf(life)
+      this.#incarnations.indexOf(holder.incarnation) > this.#incarnations.indexOf(incarnation)
     )
-      life.process.broken('zombie takes its id back', `it gets epoch ${epoch} after ${holder.life.process.name}`)
-    this.#holder = { life, epoch }
+      incarnation.process.broken(
+        'zombie takes its id back',
+        `it gets epoch ${epoch} after ${holder.incarnation.process.name}`,
+      )
+    this.#holder = { incarnation, epoch }
   }
 }
