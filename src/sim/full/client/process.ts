@@ -74,10 +74,18 @@ export class ClientProcess {
 
   /** Requires that `call` settles within `limitMs`. A freeze extends the limit. */
   within<T>(limitMs: number, what: string, call: Promise<T>): Promise<T> {
+    // A timer that came due in a freeze still runs, although the call may settle just before it.
+    let isPending = true
     let timer = this.after(limitMs, () => {
-      timer = this.after(slackMs, () => this.broken('deadline missed', `${what} is pending after ${limitMs} ms`))
+      timer = this.after(
+        slackMs,
+        () => isPending && this.broken('deadline missed', `${what} is pending after ${limitMs} ms`),
+      )
     })
-    return call.finally(() => timer.cancel())
+    return call.finally(() => {
+      isPending = false
+      timer.cancel()
+    })
   }
 
   /** Call this while the program waits for the client. Without a keepAlive, Node.js would exit. */
