@@ -1,5 +1,5 @@
 /**
- * A client gets damaged responses while it produces, reads, consumes and creates topics. The rig fails a test that hangs,
+ * A client gets damaged responses while it produces, reads, consumes, runs transactions and creates topics. The rig fails a test that hangs,
  * spins or leaves something behind, and the runner one with an uncaught error or an unhandled rejection.
  */
 import assert from 'node:assert/strict'
@@ -56,7 +56,11 @@ async function run(rig: Rig, random: Prng, target: Api | null): Promise<number> 
   const errors: unknown[] = []
   const onError = (error: unknown) => errors.push(error)
   const login = hasLogin && { ...account, mechanism: 'SCRAM-SHA-256' as const }
-  const kafka = rig.connect({ timeoutMs, requestTimeoutMs: 1000, compression, onError, ...login })
+  const transactional =
+    target !== null && /Txn|InitProducerId/.test(target.name) && (target !== apis.initProducerId || random.chance(0.5))
+  const transactions = transactional && { transactionalId: 'x', transactionTimeoutMs: 2000 }
+  const group = target === apis.consumerGroupHeartbeat ? { protocol: 'consumer' as const } : { sessionTimeoutMs: 6000 }
+  const kafka = rig.connect({ timeoutMs, requestTimeoutMs: 1000, compression, onError, ...login, ...transactions })
   const topic = kafka.topic<string>('t')
   const toEach = (value: string) => range(2).map(partition => ({ value, partition }))
   const rate = target === null ? 0.15 : random.pick([0.3, 1])
@@ -76,7 +80,8 @@ async function run(rig: Rig, random: Prng, target: Api | null): Promise<number> 
     topic.consume(({ value }) => handled.add(value), {
       group: 'g',
       ...(instanceId && { instanceId }),
-      sessionTimeoutMs: 6000,
+      ...group,
+      transactional,
       graceMs: 1000,
       from: random.pick(['earliest', 'earliest', 'latest'] as const),
     })
@@ -86,6 +91,8 @@ async function run(rig: Rig, random: Prng, target: Api | null): Promise<number> 
     const reading = new AbortController()
     rig.clock.setTimer(timeoutMs, () => reading.abort())
     calls.push(inTime(topic.produce(toEach('early'))))
+    // Its turn, its callback and its commit each have a deadline of their own.
+    if (transactional) calls.push(kafka.transaction(tx => tx.produce(topic, toEach('early'))).catch(onError))
     if (round % 3 === 1) calls.push(inTime(collect(topic.read({ signal: reading.signal }), String)))
     if (round % 4 === 1) calls.push(inTime(kafka.createTopic(`new-${round}`)))
     if (round === 2) consumers.push(consume('static'))
@@ -131,7 +138,7 @@ async function run(rig: Rig, random: Prng, target: Api | null): Promise<number> 
   return count
 }
 
-for (const target of [null, ...Object.values(requests).map(({ api }) => api)]) {
+for (const target of [null, ...new Set(Object.values(requests).map(({ api }) => api))]) {
   it(`a client keeps its deadlines, recovers and closes after damaged responses to ${target?.name ?? 'all requests'}`, async () => {
     let count = 0
     const property = fc.asyncProperty(fc.noBias(fc.nat()), seed =>
