@@ -55,7 +55,8 @@ it('an exhausted producer epoch leads to a new producer id, as in Apache Kafka',
   const [host = '', port] = broker.bootstrap.split(':')
   const putForward: PutForward = async (transactionalId, producerId, producerEpoch) => {
     const at = { producerId, producerEpoch, state: 'Empty', previousProducerId: -1, nextProducerId: -1 } as const
-    const value = { ...at, timeoutMs: 60_000, partitions: new Map(), startMs: -1, updatedMs: Date.now(), version: 2 }
+    const times = { timeoutMs: 60_000, startMs: -1, updatedMs: Date.now() }
+    const value = { ...at, ...times, formerEpoch: -1, partitions: new Map(), version: 2 }
     const bytes = buildBatch([encodeTransactionRecord({ transactionalId, value })], { baseTimestamp: Date.now() })
     const [partition] = broker.engine.topicByName('__transaction_state')!.partitions
     const batch = { header: readBatchHeader(bytes)!, bytes: ropeOf(bytes) }

@@ -116,8 +116,7 @@ function decide(
   }
   const value = decided(stored, isCommit, raisesEpoch, context.at.nowMs, needsId ? freshId : null)
   const next = raisesEpoch ? identityAfter(value) : none
-  const formerEpoch = raisesEpoch ? stored.producerEpoch : context.transaction.formerEpoch
-  write(context, value, { of: 'end', request, answer: { error: 'NONE', ...next } }, formerEpoch)
+  write(context, value, { of: 'end', request, answer: { error: 'NONE', ...next } })
 }
 
 export function decided(
@@ -132,6 +131,7 @@ export function decided(
     ...stored,
     state: isCommit ? 'PrepareCommit' : 'PrepareAbort',
     producerEpoch: stored.producerEpoch + (raisesEpoch ? 1 : 0),
+    formerEpoch: raisesEpoch ? stored.producerEpoch : stored.formerEpoch,
     nextProducerId: nextProducerId ?? -1,
     startMs: stored.state === 'Ongoing' ? stored.startMs : nowMs,
     updatedMs: nowMs,

@@ -25,7 +25,7 @@ export function init(
     respondWithIdentity(context, request, 'INVALID_TRANSACTION_TIMEOUT')
   } else if (writing !== null || isDecided(transaction)) {
     respondWithIdentity(context, request, 'CONCURRENT_TRANSACTIONS')
-  } else if (stored !== null && present !== null && !isKnown(stored, transaction.formerEpoch, present)) {
+  } else if (stored !== null && present !== null && !isKnown(stored, present)) {
     respondWithIdentity(context, request, 'PRODUCER_FENCED')
   } else if (stored?.state === 'Ongoing') {
     // A request with an older epoch is stale here, not a retry: a producer that had missed the response with its new
@@ -45,8 +45,8 @@ export function init(
  * Whether the request has the current producer id and epoch, or the previous ones because the producer missed a
  * response.
  */
-function isKnown(stored: StoredTransaction, formerEpoch: number, present: ProducerIdentity): boolean {
-  const { producerId, producerEpoch } = present
+function isKnown(stored: StoredTransaction, { producerId, producerEpoch }: ProducerIdentity): boolean {
+  const { formerEpoch } = stored
   if (producerId === stored.producerId) return producerEpoch === stored.producerEpoch || producerEpoch === formerEpoch
   return producerId === stored.previousProducerId && isExhausted(producerEpoch) && producerEpoch === formerEpoch
 }
@@ -59,7 +59,6 @@ function begin(
   freshId: number | null,
   renewsId: boolean,
 ): void {
-  const { transaction, at } = context
   // A producer that missed the response with its new epoch gets that epoch again. The exception is the maximum epoch,
   // which is never given to a producer: it then gets a new producer id.
   const missedAnswer =
@@ -75,24 +74,20 @@ function begin(
     return
   }
   const next = identityOf(stored, isNewId ? freshId : null, missedAnswer)
+  const before = present === null || stored === null ? -1 : stored.producerEpoch
   const value: StoredTransaction = {
     ...next,
     state: 'Empty',
+    formerEpoch: missedAnswer ? stored.formerEpoch : before,
     previousProducerId: isNewId ? (stored?.producerId ?? -1) : (stored?.previousProducerId ?? -1),
     nextProducerId: -1,
     timeoutMs,
     partitions: noPartitions,
     startMs: -1,
-    updatedMs: at.nowMs,
+    updatedMs: context.at.nowMs,
     version: stored?.version ?? 0,
   }
-  const before = present === null || stored === null ? -1 : stored.producerEpoch
-  write(
-    context,
-    value,
-    { of: 'init', request, answer: { error: 'NONE', ...next } },
-    missedAnswer ? transaction.formerEpoch : before,
-  )
+  write(context, value, { of: 'init', request, answer: { error: 'NONE', ...next } })
 }
 
 function identityOf(stored: StoredTransaction | null, freshId: number | null, missedAnswer: boolean): ProducerIdentity {

@@ -10,8 +10,9 @@ it('the compact in-memory form of an idle transactional id keeps every field, fo
         ...{ state: idleStates[bits % idleStates.length]!, partitions: noPartitions },
         ...{ producerId: first, producerEpoch: first + 1, previousProducerId: first + 2, nextProducerId: first + 3 },
         ...{ timeoutMs: first + 4, startMs: first + 5, updatedMs: first + 6, version: first + 7 },
+        formerEpoch: first + 8,
       }
-      assert.deepEqual(unpackTransaction(packTransaction(stored, first + 8)), { stored, formerEpoch: first + 8 })
+      assert.deepEqual(unpackTransaction(packTransaction(stored)), stored)
     }
   }
 })

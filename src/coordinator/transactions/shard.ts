@@ -26,7 +26,7 @@ import type { RestoredTransactionOutcomes } from './restored-outcomes.ts'
 import { isBusy, isKept, newTransaction, type Transaction, type TransactionSettings } from './state.ts'
 import { nextDeadlineMs, stepTransaction } from './transaction.ts'
 import type { StoredTransaction, TransactionRecord } from './transaction-record.ts'
-import { expiryMs, formerEpochOf } from './writes.ts'
+import { expiryMs } from './writes.ts'
 
 export interface TransactionShardDeps {
   readonly clock: Clock
@@ -136,13 +136,14 @@ export class TransactionShard implements StateShard {
     if (kept !== undefined) return kept.transaction
     const transaction = newTransaction(transactionalId, this.#deps.settings)
     const packed = this.#packed.get(transactionalId)
-    return packed === undefined ? transaction : Object.assign(transaction, unpackTransaction(packed))
+    if (packed !== undefined) transaction.stored = unpackTransaction(packed)
+    return transaction
   }
 
   *transactions(): Generator<TransactionView> {
     for (const { transaction } of this.#kept.values()) yield transaction
     for (const [transactionalId, packed] of this.#packed.entries())
-      yield { transactionalId, stored: unpackTransaction(packed).stored, writing: null }
+      yield { transactionalId, stored: unpackTransaction(packed), writing: null }
   }
 
   /** Delivers an event to a transaction. Responses arrive through the `answer` callback, now or later. */
@@ -187,7 +188,7 @@ export class TransactionShard implements StateShard {
     if (this.#sweeps.isBusy) return
     const { clock } = this.#deps
     const nowMs = clock.nowMs()
-    const due = this.#packed.names(packed => this.#hasExpired(unpackTransaction(packed).stored, nowMs))
+    const due = this.#packed.names(packed => this.#hasExpired(unpackTransaction(packed), nowMs))
     this.#sweeps.add(due, transactionalId => {
       if (mayDeleteByAge(clock)) this.tell(transactionalId, { do: 'expire' })
     })
@@ -216,14 +217,14 @@ export class TransactionShard implements StateShard {
     if (value === null) return
     if (!idleStates.includes(value.state)) this.#keep(this.peek(transactionalId)).transaction.stored = value
     else if (!this.#hasExpired(value, deletionTimeMs(this.#deps.clock)))
-      this.#packed.set(transactionalId, packTransaction(value, formerEpochOf(value)))
+      this.#packed.set(transactionalId, packTransaction(value))
   }
 
   #step(transaction: Transaction, happening: UntimedTransactionEvent): void {
     const effects = stepTransaction(transaction, { at: momentOf(this.#deps.clock), ...happening } as TransactionEvent)
-    const { transactionalId, stored, formerEpoch } = transaction
+    const { transactionalId, stored } = transaction
     if (stored !== null && expiryMs(transaction) !== null) {
-      this.#packed.set(transactionalId, packTransaction(stored, formerEpoch))
+      this.#packed.set(transactionalId, packTransaction(stored))
       this.#forget(transaction)
     } else if (isKept(transaction)) {
       this.#packed.delete(transactionalId)

@@ -34,12 +34,6 @@ export interface Transaction {
   readonly transactionalId: string
   readonly settings: TransactionSettings
   stored: StoredTransaction | null
-  /**
-   * The producer's epoch before the last bump. A request with this epoch is a retry by a producer that missed a
-   * response. -1 after a new producer has taken over the id, and after a coordinator change unless `formerEpochOf` can
-   * derive it.
-   */
-  formerEpoch: number
   /** The write in flight. No other change starts until it completes. */
   writing: Write | null
   /** Partitions of a decided transaction that have no marker yet. */
@@ -53,7 +47,6 @@ export interface Transaction {
 
 export interface Write {
   readonly value: StoredTransaction | null
-  readonly formerEpoch: number
   readonly then: AfterWrite
 }
 
@@ -75,7 +68,6 @@ export function newTransaction(transactionalId: string, settings: TransactionSet
     transactionalId,
     settings,
     stored: null,
-    formerEpoch: -1,
     writing: null,
     unmarked: new Map(),
     deadlineMs: Number.POSITIVE_INFINITY,

@@ -31,17 +31,9 @@ export function respondWithIdentity(
 
 export const none: ProducerIdentity = { producerId: -1, producerEpoch: -1 }
 
-/**
- * Starts writing `value` to `__transaction_state`. Once it is durable, `formerEpoch` is kept as the producer's previous
- * epoch, by which retries are recognized.
- */
-export function write(
-  { transaction, effects }: StepContext,
-  value: StoredTransaction | null,
-  then: AfterWrite,
-  formerEpoch: number = transaction.formerEpoch,
-): void {
+/** Starts writing `value` to `__transaction_state`. */
+export function write({ transaction, effects }: StepContext, value: StoredTransaction | null, then: AfterWrite): void {
   invariant(transaction.writing === null, 'one write is under way at a time')
-  transaction.writing = { value, formerEpoch, then }
+  transaction.writing = { value, then }
   effects.push({ do: 'write', value })
 }

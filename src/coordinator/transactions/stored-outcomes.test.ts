@@ -6,7 +6,7 @@ import type { StoredTransaction } from './transaction-record.ts'
 import { encodeTransactionRecord } from './transactions-format.ts'
 
 const partitions = new Map([['t', new Set([0])]])
-const none = { previousProducerId: -1, nextProducerId: -1, timeoutMs: 60_000, partitions }
+const none = { formerEpoch: -1, previousProducerId: -1, nextProducerId: -1, timeoutMs: 60_000, partitions }
 
 /** A log with these changes of one transactional id. */
 function outcomesOf(...changes: readonly Omit<StoredTransaction, keyof typeof none>[]): StoredTransactionOutcomes {

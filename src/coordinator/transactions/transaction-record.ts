@@ -14,6 +14,11 @@ export type StoredState = Exclude<TransactionState, 'Dead'>
 
 export interface StoredTransaction extends ProducerIdentity {
   readonly state: StoredState
+  /**
+   * The producer's epoch before the last bump. An InitProducerId with this epoch is a retry by a producer that missed a
+   * response. -1 after a new producer has taken over the id.
+   */
+  readonly formerEpoch: number
   /** The previous producer id, whose epochs were exhausted; -1 for none. */
   readonly previousProducerId: number
   /** The next producer id, set while a transaction ends with the last epoch of the current id; -1 for none. */

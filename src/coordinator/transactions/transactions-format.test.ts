@@ -9,6 +9,7 @@ const running: StoredTransaction = {
   state: 'Ongoing',
   producerId: 7,
   producerEpoch: 3,
+  formerEpoch: -1,
   previousProducerId: -1,
   nextProducerId: -1,
   timeoutMs: 60_000,
@@ -29,12 +30,19 @@ test('a transaction record has the same bytes as in Kafka', () => {
   assert.equal(value?.toString('hex'), wanted.join(''))
 })
 
+test('the former epoch is a tagged field, which readers that do not know it skip', () => {
+  const bytesOf = (formerEpoch: number) =>
+    encodeTransactionRecord({ transactionalId: 'tx', value: { ...running, formerEpoch } }).value?.toString('hex') ?? ''
+  assert.equal(bytesOf(2), [bytesOf(-1).slice(0, -2), '01', '904e', '02', '0002'].join(''))
+})
+
 const ids = fc.constantFrom(-1, 0, 5)
 const stored: fc.Arbitrary<StoredTransaction> = fc.record(
   {
     state: fc.constantFrom('Ongoing', 'PrepareCommit', 'PrepareAbort', 'CompleteCommit', 'CompleteAbort'),
     producerId: fc.nat(),
     producerEpoch: fc.nat(32_767),
+    formerEpoch: fc.nat(32_766),
     previousProducerId: ids,
     nextProducerId: ids,
     timeoutMs: fc.nat(),
@@ -99,5 +107,9 @@ test('transaction records that Apache Kafka 4.3.1 wrote are decoded', () => {
       ['b', 'PrepareCommit 1/1 t-1 t-0 previous=1'],
       ['b', 'CompleteCommit 1/1 previous=1'],
     ],
+  )
+  assert.deepEqual(
+    found.map(record => 'value' in record && record.value?.formerEpoch),
+    [-1, -1, 0, 0],
   )
 })

@@ -25,6 +25,7 @@ import { WireReader } from '../../wire/reader.ts'
 import { WireWriter } from '../../wire/writer.ts'
 import type { KeyAndValue, UnknownRecord } from '../state/state-record.ts'
 import type { Partitions } from './partition-sets.ts'
+import { epochMax } from './state.ts'
 import type { StoredState, StoredTransaction, TransactionRecord } from './transaction-record.ts'
 
 const never = Number.POSITIVE_INFINITY
@@ -55,6 +56,8 @@ export const transactionLogValue = message({
     transactionLastUpdateTimestampMs: int64,
     transactionStartTimestampMs: int64,
     clientTransactionVersion: tagged(2, 1, int16, 0),
+    /** Only in tidelog. Kafka 4.4 keeps it in memory, and both it and release 0.8.0 skip the tag. */
+    formerEpoch: tagged(10_000, 1, int16, -1),
   },
 })
 
@@ -102,6 +105,7 @@ function encodeValue(value: StoredTransaction): Buffer {
     transactionLastUpdateTimestampMs: value.updatedMs,
     transactionStartTimestampMs: value.startMs,
     clientTransactionVersion: value.version,
+    formerEpoch: value.formerEpoch,
   })
 }
 
@@ -117,6 +121,7 @@ function decodeValue(bytes: Buffer): StoredTransaction {
     state,
     producerId: body.producerId,
     producerEpoch: body.producerEpoch,
+    formerEpoch: body.formerEpoch < 0 ? impliedFormerEpoch(state, body) : body.formerEpoch,
     previousProducerId: body.previousProducerId,
     nextProducerId: body.nextProducerId,
     timeoutMs: body.transactionTimeoutMs,
@@ -125,6 +130,12 @@ function decodeValue(bytes: Buffer): StoredTransaction {
     updatedMs: body.transactionLastUpdateTimestampMs,
     version: body.clientTransactionVersion,
   }
+}
+
+/** A record without the tag shows the former epoch only if its transaction has ended with an epoch bump. */
+function impliedFormerEpoch(state: StoredState, body: Body<typeof transactionLogValue>): number {
+  if (body.clientTransactionVersion < 2 || state === 'Empty' || state === 'Ongoing') return -1
+  return body.producerEpoch === 0 ? epochMax - 1 : body.producerEpoch - 1
 }
 
 const versionBytes = 2

@@ -9,7 +9,7 @@ import { decided, identityAfter } from './end.ts'
 import type { RequestNumber } from './events.ts'
 import { copyOf, noPartitions, takePartition } from './partition-sets.ts'
 import type { TopicPartition } from './requests.ts'
-import { type AfterWrite, epochMax, isDecided, type Transaction } from './state.ts'
+import { type AfterWrite, isDecided, type Transaction } from './state.ts'
 import { respond, respondWithIdentity, type StepContext, write } from './step-context.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
@@ -31,7 +31,6 @@ export function settle(context: StepContext, error: KafkaErrorName): void {
   }
   const before = transaction.stored
   transaction.stored = writing.value
-  transaction.formerEpoch = writing.formerEpoch
   transaction.isTorn = false
   if (before?.state !== 'Ongoing' || writing.value?.state !== 'Ongoing') startClock(context)
   // Respond to the client before sending markers, because a durable decision is final.
@@ -140,14 +139,13 @@ export function fence(
   news: TransactionNews,
 ): void {
   const value = decided(stored, false, true, context.at.nowMs, null)
-  write(context, value, { of: 'fence', request, news }, stored.producerEpoch)
+  write(context, value, { of: 'fence', request, news })
 }
 
 /** Resumes the transaction after the whole log has been replayed. */
 export function loaded(context: StepContext, isTorn: boolean): void {
   const { transaction, at } = context
   const { stored } = transaction
-  transaction.formerEpoch = formerEpochOf(stored)
   if (isDecided(transaction)) {
     mark(context)
   } else if (stored?.state === 'Ongoing') {
@@ -157,15 +155,6 @@ export function loaded(context: StepContext, isTorn: boolean): void {
     const leftMs = Math.min(Math.max(stored.startMs + stored.timeoutMs - at.nowMs, 0), stored.timeoutMs)
     transaction.deadlineMs = at.monotonicMs + (at.isInDoubt === true ? stored.timeoutMs : leftMs)
   }
-}
-
-/**
- * Derives the producer's previous epoch from the stored state, so that a new coordinator recognizes retries. It is
- * known only if the last transaction ended with an epoch bump and no InitProducerId followed. Otherwise returns -1.
- */
-export function formerEpochOf(stored: StoredTransaction | null): number {
-  if (stored === null || stored.version < 2 || stored.state === 'Empty' || stored.state === 'Ongoing') return -1
-  return stored.producerEpoch === 0 ? epochMax - 1 : stored.producerEpoch - 1
 }
 
 export function onTime(context: StepContext): void {

@@ -5,11 +5,9 @@
 
 import type { Rope } from '../../../../base/rope.ts'
 import type { ConnectOptions } from '../../../../clients/kafka/api/types.ts'
-import { transactionTopicName } from '../../../../cluster/commands.ts'
 import { apis } from '../../../../wire/api-keys.ts'
 import { decodeRequest } from '../../../../wire/exchange.ts'
 import { peekRequest } from '../../../../wire/headers.ts'
-import { kafkaErrors } from '../../../../wire/kafka-errors.ts'
 import { type ClientNetwork, type Connection, decoded, type Exchange } from '../network.ts'
 import { ClientProcess } from '../process.ts'
 import { closeMs } from '../programs.ts'
@@ -20,8 +18,6 @@ interface Incarnation {
   hasEpochSinceMs: number
   /** When its transaction began. Null if a coordinator has confirmed the end. */
   openSinceMs: number | null
-  /** Its latest request to renew an epoch, and the coordinators' changes that all nodes knew of at the first attempt. */
-  renewal: { readonly epoch: number; readonly changes: number } | null
   /** Why a coordinator may fence it. */
   cause: string | null
 }
@@ -39,7 +35,6 @@ export class TransactionalId {
   readonly #program: Program
   readonly #timeoutMs: number
   readonly #incarnations: Incarnation[] = []
-  readonly #lateRenewals = new WeakSet<Rope>()
   readonly #firstRequests = new WeakSet<Rope>()
   /** The highest epoch that a coordinator has given out, and to whom. */
   #holder: { readonly incarnation: Incarnation; readonly epoch: number } | null = null
@@ -76,7 +71,6 @@ export class TransactionalId {
       process,
       hasEpochSinceMs: Number.POSITIVE_INFINITY,
       openSinceMs: null,
-      renewal: null,
       cause: null,
     }
     for (const older of this.#incarnations) older.cause = 'a successor'
@@ -101,13 +95,6 @@ export class TransactionalId {
     incarnation.openSinceMs = null
   }
 
-  /** How often the coordinators have changed, as each node knows it. */
-  get #coordinatorChanges(): number[] {
-    return this.#network.cluster.engines.map(engine =>
-      (engine.topicByName(transactionTopicName)?.partitions ?? []).reduce((sum, one) => sum + one.leaderEpoch, 0),
-    )
-  }
-
   #incarnationOf({ owner }: Connection): Incarnation | undefined {
     return this.#incarnations.find(({ process }) => process.name === owner)
   }
@@ -122,12 +109,7 @@ export class TransactionalId {
       incarnation.openSinceMs ??= nowMs
     }
     if (apiKey !== apis.initProducerId.key) return
-    const { producerId, producerEpoch: epoch } = decodeRequest(apis.initProducerId, apiVersion, request).body
-    if (producerId >= 0 && epoch === incarnation.renewal?.epoch) {
-      // A new coordinator does not know the former epoch, so it cannot recognize a repeated renewal.
-      if (Math.max(...this.#coordinatorChanges) > incarnation.renewal.changes) this.#lateRenewals.add(request)
-    } else if (producerId >= 0 && epoch > (incarnation.renewal?.epoch ?? -1))
-      incarnation.renewal = { epoch, changes: Math.min(...this.#coordinatorChanges) }
+    const { producerId } = decodeRequest(apis.initProducerId, apiVersion, request).body
     if (producerId >= 0 || (connection.closedAtMs ?? nowMs) > incarnation.hasEpochSinceMs) return
     // As on Kafka, a process's first request for an epoch fences all others, however late it arrives.
     this.#firstRequests.add(request)
@@ -141,8 +123,6 @@ export class TransactionalId {
     if (decoded(apis.endTxn, exchange)?.response.errorCode === 0 && exchange.connection.closedAtMs === null)
       this.#noteEnd(incarnation)
     const given = decoded(apis.initProducerId, exchange)?.response
-    if (given?.errorCode === kafkaErrors.PRODUCER_FENCED && this.#lateRenewals.has(exchange.request))
-      incarnation.cause ??= 'a change of coordinator during a renewal'
     const holder = this.#holder
     if (given?.errorCode !== 0 || given.producerEpoch <= (holder?.epoch ?? -1)) return
     const epoch = given.producerEpoch
