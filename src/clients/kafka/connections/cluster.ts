@@ -93,8 +93,6 @@ export class Cluster implements ConnectionDeps {
   /** For requests that a broker answers at once. */
   readonly pool = new ConnectionPool(this)
   hasReached = false
-  /** Each may have left a request behind that still arrives. */
-  failedConnections = 0
   readonly #seeds: readonly Broker[]
   readonly #misconfigured = new Set<Broker>()
   readonly #failedMs = new BoundedMap<string, number>(1000)
@@ -112,7 +110,6 @@ export class Cluster implements ConnectionDeps {
   }
 
   noteFailure(broker: Broker): void {
-    this.failedConnections++
     this.#failedMs.set(addressText(broker), this.host.clock.monotonicMs())
     if (addressText(broker) === addressText(this.#current)) this.moveOn()
   }

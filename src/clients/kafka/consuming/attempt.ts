@@ -16,6 +16,8 @@ export class RunningAttempt {
   /** False until the handler is called. An error before that comes from a codec or the schema. */
   isDecoded = false
   isOver = false
+  /** Its transaction has aborted because a topic takes no records, which says nothing about this task. */
+  isOutputAtFault = false
   tx: Transaction | undefined
   /** Made on first use, because it costs more than all else that the client does for a record. */
   #controller: AbortController | null = null

@@ -147,7 +147,7 @@ export class Dispatcher {
       else
         result.then(
           () => this.#onSuccess(attempt),
-          error => this.#onFailure(attempt, error),
+          error => (attempt.isOutputAtFault ? this.#onWriteFailure(attempt, error) : this.#onFailure(attempt, error)),
         )
     } catch (error) {
       this.#onFailure(attempt, error)
@@ -240,7 +240,7 @@ export class Dispatcher {
   /** The record counts as handled only when the broker has confirmed its dead letter. Until then it is retried. */
   #writeDeadLetter(attempt: RunningAttempt, cause: unknown): void {
     const { reporter, settings, produce, exactlyOnce } = this.#deps
-    const { work, task } = attempt
+    const { task } = attempt
     const place = placeOf(attempt)
     const { key, value, headers } = task.records[0] as KafkaRecord
     const facts = { ...place, group: settings.group, 'delivery.count': task.attempts, message: errorText(cause, false) }
@@ -254,18 +254,29 @@ export class Dispatcher {
       timestampMs: Math.floor(reporter.host.clock.nowMs()),
       partition: undefined,
     }
-    const onFailure = (error: TidelogError) => {
-      if (this.#end(attempt)) {
-        this.#backOff(work, task, backoffMs(task.letterFailures++, 10 * backoffLimitsMs.first, backoffLimitsMs.max))
-        const message = `The record at ${placeText(place)} waits for its dead letter. ${messageOf(error)}`
-        reporter.report(new KafkaError(error.code, message, { ...place, cause: error }), place)
-      }
-      this.dispatch()
-    }
     this.#writing.add(attempt)
     const write = (via: AbortSignal | OpenTransaction) => produce(settings.deadLetters as string, letter, via)
     const writing = exactlyOnce === null ? write(attempt.signal) : exactlyOnce.runAttempt(attempt, write)
-    writing.then(() => this.#onSuccess(attempt), onFailure)
+    writing.then(
+      () => this.#onSuccess(attempt),
+      error => this.#onWriteFailure(attempt, error),
+    )
+  }
+
+  /** The task waits for a topic, however long that takes, and uses up none of its attempts. */
+  #onWriteFailure(attempt: RunningAttempt, error: TidelogError): void {
+    const { work, task } = attempt
+    const { reporter } = this.#deps
+    if (this.#end(attempt)) {
+      const place = placeOf(attempt)
+      if (task.dead === null) task.attempts--
+      task.failingSinceMs ??= reporter.host.clock.nowMs()
+      this.#backOff(work, task, backoffMs(task.writeFailures++, 10 * backoffLimitsMs.first, backoffLimitsMs.max))
+      const what = task.dead === null ? 'output' : 'dead letter'
+      const message = `The record at ${placeText(place)} waits for its ${what}. ${messageOf(error)}`
+      reporter.report(new KafkaError(error.code, message, { ...place, cause: error }), place)
+    }
+    this.dispatch()
   }
 }
 

@@ -230,6 +230,38 @@ describe('records that fail', () => {
   )
 
   it(
+    'a record waits while its output topic is missing, without a rebalance, and uses up no attempt',
+    rigged({ topics: { t: 1, dead: 1 }, set: { 'auto.create.topics.enable': 'false' } }, async rig => {
+      await append(rig, [0, 1])
+      const attempts: number[] = []
+      const options = { attempts: 1, deadLetters: 'dead' }
+      const { consumer, errors } = copier(rig, options, ({ attempt }) => attempts.push(attempt))
+      await rig.sleep(100_000)
+      const joins = rig.network.sent(apis.syncGroup).length
+      assert.deepEqual([await visible(rig, 'dead'), joins], [[], 1])
+      assert.ok(errors.some(({ message }) => /offset 0 of t-0 waits for its output.*topic out/.test(message)))
+      assert.equal(typeof consumer.status.partitions[0]?.failingSinceMs, 'number')
+      await rig.createTopic('out', 1)
+      assert.deepEqual([await outputAt(rig, 2), await visible(rig, 'dead'), attempts], [[0, 1], [], [1, 1]])
+    }),
+  )
+
+  it(
+    'a record waits while its output topic refuses all records',
+    rigged(one, async rig => {
+      await append(rig, [0, 1])
+      const partitionResponses = [{ index: 0, errorCode: kafkaErrors.UNSUPPORTED_COMPRESSION_TYPE, baseOffset: -1 }]
+      const heal = rig.network.on(apis.produce, ({ body }) =>
+        body.topicData[0]?.name === 'out' ? { responses: [{ name: 'out', partitionResponses }] } : undefined,
+      )
+      copier(rig, { attempts: 1, deadLetters: 'dead' })
+      await rig.sleep(20_000)
+      heal()
+      assert.deepEqual([await outputAt(rig, 2), await visible(rig, 'dead')], [[0, 1], []])
+    }),
+  )
+
+  it(
     'a handler that outlasts its transactions makes a dead letter, and other records go on',
     rigged({ topics: { ...one.topics, t: 2 } }, async rig => {
       await fill(rig, 2, 2)
@@ -256,8 +288,7 @@ describe('records that fail', () => {
         const { codes } = copier(rig, { attempts: 1, deadLetters: 'dead', ...options })
         await outputAt(rig, 1)
         // The next transaction needs a new epoch.
-        rig.network.cut()
-        await rig.sleep(1000)
+        await rig.sleep(300_000)
         const heal = rig.network.onAny(exchange => (isDown(exchange) ? 'cut' : undefined))
         await append(rig, [1, 2])
         await rig.sleep(55_000)

@@ -1,17 +1,17 @@
 /**
  * Commits the offsets of one assignment in transactions, together with their output.
  *
- * A certain abort leaves the position where it was, so the task is simply tried again. After any other failure the
- * position in memory may be wrong. The assignment then commits nothing more, and the member joins again, which rewinds
- * it to the group's stable offsets.
+ * An abort by the handler or its output leaves the position where it was, so the task is simply tried again. After any
+ * other failure the position in memory may be wrong. The assignment then commits nothing more, and the member joins
+ * again, which rewinds it to the group's stable offsets.
  */
 import { TidelogError } from '../../../base/errors.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
-import { ProduceError, TransactionError } from '../api/errors.ts'
 import type { Generation } from '../groups/generation.ts'
 import type { Commit } from '../groups/offsets.ts'
+import type { Fault } from '../transactions/faults.ts'
 import type { OpenTransaction } from '../transactions/transaction.ts'
-import type { Ending, Transactor } from '../transactions/transactor.ts'
+import type { Transactor } from '../transactions/transactor.ts'
 import type { RunningAttempt } from './attempt.ts'
 import type { PartitionWork } from './partition-work.ts'
 
@@ -32,7 +32,7 @@ export class ExactlyOnce {
   }
 
   /** Runs the attempt in a transaction that also commits the offset after its task. */
-  async runAttempt(attempt: RunningAttempt, body: (transaction: OpenTransaction) => unknown): Promise<void> {
+  runAttempt(attempt: RunningAttempt, body: (transaction: OpenTransaction) => unknown): Promise<void> {
     const { work, task } = attempt
     const { topic, partition } = work.cursor
     const commits = async (transaction: OpenTransaction) => {
@@ -44,68 +44,49 @@ export class ExactlyOnce {
       const after = task.isDone ? work.position : end
       return after === null ? [] : [{ topic, partition, offset: after.offset, epoch: after.epoch, work }]
     }
-    await this.#run(commits, attempt.signal, task.dead !== null, () => {
-      // The dispatcher has given up on an attempt that timed out, and may already try its task again.
-      if (attempt.isOver) this.#rewind()
-      else if (!task.isDone) work.finish(task)
-    })
+    return this.#run(commits, attempt)
   }
 
   /** Commits positions that have moved without output. They are read in the transaction, when no other is open. */
   commitPositions(commits: () => readonly WorkCommit[]): Promise<void> {
-    return this.#run(
-      async () => commits(),
-      this.#generation.over,
-      false,
-      () => {},
-    )
+    return this.#run(async () => commits(), null)
   }
 
-  async #run(
+  #run(
     body: (transaction: OpenTransaction) => Promise<readonly WorkCommit[]>,
-    signal: AbortSignal,
-    isLetter: boolean,
-    onCommitted: () => void,
+    attempt: RunningAttempt | null,
   ): Promise<void> {
     let commits: readonly WorkCommit[] = []
-    let isOffsetsStep = false
-    let open: OpenTransaction | null = null
-    const hasTimedOut = () => open?.signal.reason?.code === 'TIMED_OUT'
-    const onEnd = (ending: Ending) => {
-      if (ending === 'unknown' || (ending === 'aborted' && isOffsetsStep)) this.#rewind()
-      // A timeout counts against the record only if the handler was not waiting for a broker.
-      if (ending === 'aborted' && hasTimedOut() && open?.wasWaiting) this.#rewind()
-      if (ending !== 'committed') return
-      for (const { work, offset } of commits) work.committed = offset
-      this.hasCommitted = true
-      onCommitted()
-    }
     const perform = async (transaction: OpenTransaction) => {
       if (this.isRewinding) throw new TidelogError('CANCELLED', "The consumer goes back to its group's offsets.")
-      open = transaction
       commits = await body(transaction)
       await transaction.seal()
       transaction.signal.throwIfAborted()
-      isOffsetsStep = true
       if (commits.length > 0)
         await transaction.commitOffsets(this.#generation, commits).catch(error => transaction.fail(error))
     }
-    try {
-      await this.#transactor.run(perform, { signal, onEnd })
-    } catch (error) {
-      if (!(error instanceof TransactionError)) throw error
-      const isHandlers = isRecordsFault(error.cause) || (hasTimedOut() && error.code === 'TIMED_OUT')
-      // A denied dead letter waits, as it does without transactions.
-      const mayWait = isLetter && error.brokerError === 'TOPIC_AUTHORIZATION_FAILED'
-      if (!isHandlers && !mayWait) this.#onFailure(error, signal)
-      throw error
-    }
+    const onEnd = (fault: Fault | null, error: unknown) =>
+      fault === null ? this.#onCommit(commits, attempt) : this.#onFault(fault, error, attempt)
+    return this.#transactor.run(perform, { signal: attempt?.signal ?? this.#generation.over, onEnd })
   }
 
-  /** A failure of the transaction itself must not count against the record, or an outage would make dead letters. */
-  #onFailure(error: TransactionError, signal: AbortSignal): void {
-    if (error.code === 'FENCED' || error.code === 'CONFIG' || isDenial(error)) this.#generation.fail(error)
-    if (error.cause !== signal.reason || error.code === 'FENCED') this.#rewind()
+  #onCommit(commits: readonly WorkCommit[], attempt: RunningAttempt | null): void {
+    for (const { work, offset } of commits) work.committed = offset
+    this.hasCommitted = true
+    // The dispatcher has given up on an attempt that timed out, and may already try its task again.
+    if (attempt?.isOver) this.#rewind()
+    else if (attempt?.task.isDone === false) attempt.work.finish(attempt.task)
+  }
+
+  /** Only the handler's own fault may count against the record, or an outage would make dead letters. */
+  #onFault(fault: Fault, error: unknown, attempt: RunningAttempt | null): void {
+    if (fault === 'callback') return
+    // A denied dead letter waits, as it does without transactions.
+    const mayWait = fault === 'output' || (fault === 'denial' && attempt?.task.dead != null)
+    if (!mayWait && fault !== 'transaction') this.#generation.fail(error)
+    // The dispatcher has already counted an attempt that timed out, which only a rewind undoes.
+    if (mayWait && attempt?.isOver === false) attempt.isOutputAtFault = true
+    else this.#rewind()
   }
 
   #rewind(): void {
@@ -113,13 +94,3 @@ export class ExactlyOnce {
     this.#generation.end()
   }
 }
-
-/** An output record that was refused, and not one that an outage has kept from its partition. */
-const isRecordsFault = (cause: unknown) =>
-  cause instanceof ProduceError &&
-  ['USAGE', 'INVALID_RECORD', 'TOO_LARGE', 'NOT_FOUND', 'REFUSED'].includes(cause.code) &&
-  !/TXN|TRANSACTION|AUTH/.test(cause.brokerError ?? '') &&
-  cause.outcomes.every(({ status }) => status !== 'unknown')
-
-const isDenial = ({ brokerError = '' }: TransactionError) =>
-  /AUTHORIZATION_FAILED|AUTHENTICATION_FAILED|FENCED_INSTANCE_ID|INVALID_TRANSACTION_TIMEOUT/.test(brokerError)

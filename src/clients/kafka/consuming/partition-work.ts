@@ -26,7 +26,8 @@ export class Task implements EpochOffset {
   backoff: Timer | null = null
   /** The error for which the record is to become a dead letter. */
   dead: { readonly error: unknown } | null = null
-  letterFailures = 0
+  /** How often its output or its dead letter could not be written. */
+  writeFailures = 0
   /** Also set by a seek, after which the outcome of a running task no longer counts. */
   isDone = false
 

@@ -165,6 +165,7 @@ export class PartitionQueue {
     batch.failure = failure
     batch.isUnknown ||= failure.kind === 'unknown'
     batch.mayBeInNewTopic ||= failure.kind === 'unknown' && failure.error.code !== 'NOT_FOUND'
+    if (failure.kind === 'unknown') this.#deps.ids.transactions?.onUncertain()
     this.#hasFailed = true
     this.#land(batch)
   }

@@ -20,6 +20,8 @@ export interface InTransactions {
   readonly identity: Identity & { readonly transactionalId: string }
   /** Whether the open transaction has the partition. If not, it adds it, and then wakes the producer. */
   includes(partition: TopicPartition): boolean
+  /** An attempt to send a batch had no certain outcome, so its request may still arrive. */
+  onUncertain(): void
 }
 
 const epochMax = 32_766

@@ -10,6 +10,30 @@ import { coalesced } from '../core/waits.ts'
 import { type Commit, type Committer, commitOffsets, type TransactionalProducer } from '../groups/offsets.ts'
 import type { Producer } from '../producing/producer.ts'
 
+export interface Epoch {
+  readonly identity: TransactionalProducer
+  readonly producer: Producer
+  readonly takenMs: number
+  /** The requests to coordinators that have no response yet. */
+  requests: number
+  /** Whether a request with this epoch may still arrive, or the producer's sequence numbers have a gap. */
+  isSpent: boolean
+}
+
+/** Makes one attempt. After most errors the request may be on its way, also from a broker that has passed it on. */
+export async function attemptIn(epoch: Epoch, attempt: () => Promise<void>): Promise<void> {
+  epoch.requests++
+  try {
+    await attempt()
+  } catch (error) {
+    // Kafka answers so as a matter of routine, while it writes the markers of the last transaction.
+    epoch.isSpent ||= (error as KafkaError).brokerError !== 'CONCURRENT_TRANSACTIONS'
+    throw error
+  } finally {
+    epoch.requests--
+  }
+}
+
 /** The group has gone on without the member, so a retry cannot help. */
 const outdated = ['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'REBALANCE_IN_PROGRESS']
 
@@ -18,10 +42,10 @@ export class OpenTransaction {
   hasBegun = false
   /** Whether a call was waiting for a broker when the transaction failed. */
   wasWaiting = false
+  hasOffsets = false
   readonly #coordinator: Coordinator
   readonly #reporter: Reporter
-  readonly #identity: TransactionalProducer
-  readonly #producer: Producer
+  readonly #epoch: Epoch
   readonly #failed = new AbortController()
   /** Each partition by its name, and whether the coordinator has confirmed it. */
   readonly #partitions = new Map<string, boolean>()
@@ -31,11 +55,10 @@ export class OpenTransaction {
   #onIdle: (() => void) | null = null
   #isSealed = false
 
-  constructor(coordinator: Coordinator, reporter: Reporter, identity: TransactionalProducer, producer: Producer) {
+  constructor(coordinator: Coordinator, reporter: Reporter, epoch: Epoch) {
     this.#coordinator = coordinator
     this.#reporter = reporter
-    this.#identity = identity
-    this.#producer = producer
+    this.#epoch = epoch
     this.#addSoon = coalesced(reporter.host, () => void this.#addPartitions().catch(error => this.fail(error)))
   }
 
@@ -56,10 +79,15 @@ export class OpenTransaction {
         new TidelogError('USAGE', 'The transaction has ended. Produce before its callback returns.'),
       )
     }
-    const result = this.signal.aborted ? Promise.reject(this.signal.reason) : call(this.#producer)
+    const isLate = this.signal.aborted
+    const result = isLate ? Promise.reject(this.signal.reason) : call(this.#epoch.producer)
     this.#calls++
     result
-      .catch(error => this.fail(error))
+      .catch(error => {
+        // No batch is numbered or sent before the transaction has begun.
+        this.#epoch.isSpent ||= this.hasBegun && !isLate
+        this.fail(error)
+      })
       .finally(() => {
         if (--this.#calls === 0) this.#onIdle?.()
       })
@@ -88,14 +116,15 @@ export class OpenTransaction {
     group: { readonly coordinator: Coordinator; readonly member: Committer },
     commits: readonly Commit[],
   ): Promise<void> {
-    await retrying(this.#reporter, this.signal, async () => {
-      this.hasBegun = true
-      const body = { ...this.#identity, groupId: group.coordinator.key }
+    const { identity } = this.#epoch
+    this.hasOffsets = true
+    await this.#retrying(async () => {
+      const body = { ...identity, groupId: group.coordinator.key }
       const response = await this.#coordinator.request(requests.addOffsetsToTxn, body)
       if (response.errorCode !== 0) throw this.#coordinator.errorOf('add offsets to', response)
     })
-    await retrying(this.#reporter, this.signal, async () => {
-      const errors = await commitOffsets(group.coordinator, group.member, commits, this.#identity)
+    await this.#retrying(async () => {
+      const errors = await commitOffsets(group.coordinator, group.member, commits, identity)
       const error = errors.find(one => one !== null)
       if (error === undefined) return
       if (outdated.includes(error.brokerError as string) || error.code === 'NOT_FOUND') this.fail(error)
@@ -104,7 +133,7 @@ export class OpenTransaction {
   }
 
   async #addPartitions(): Promise<void> {
-    const { transactionalId, producerId, producerEpoch } = this.#identity
+    const { transactionalId, producerId, producerEpoch } = this.#epoch.identity
     const wanted = this.#wanted.splice(0)
     const body = {
       v3AndBelowTransactionalId: transactionalId,
@@ -116,8 +145,7 @@ export class OpenTransaction {
         (name, partitions) => ({ name, partitions }),
       ),
     }
-    await retrying(this.#reporter, this.signal, async () => {
-      this.hasBegun = true
+    await this.#retrying(async () => {
       const response = await this.#coordinator.request(requests.addPartitionsToTxn, body)
       const partOf = indexed(
         response.resultsByTopicV3AndBelow,
@@ -138,6 +166,13 @@ export class OpenTransaction {
       if (failure !== null) throw failure
     })
     for (const { topic, partition } of wanted) this.#partitions.set(`${topic}/${partition}`, true)
-    this.#producer.wake()
+    this.#epoch.producer.wake()
+  }
+
+  #retrying(attempt: () => Promise<void>): Promise<void> {
+    return retrying(this.#reporter, this.signal, () => {
+      this.hasBegun = true
+      return attemptIn(this.#epoch, attempt)
+    })
   }
 }

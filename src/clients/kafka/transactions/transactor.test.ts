@@ -39,7 +39,8 @@ function holdBack<A extends Api>(rig: Rig, api: A): Promise<Exchange<A>> {
   })
 }
 
-const epochsAskedWith = (rig: Rig) => rig.network.sent(apis.initProducerId).map(({ body }) => body.producerEpoch)
+const epochsAskedWith = (rig: Rig) =>
+  rig.network.sent(apis.initProducerId).flatMap(({ body }) => (body.transactionalId === null ? [] : body.producerEpoch))
 const ends = (rig: Rig) => rig.network.sent(apis.endTxn).map(({ body }) => body.committed)
 
 describe('a transaction', () => {
@@ -282,6 +283,40 @@ describe('lost and late requests', () => {
     }),
   )
 
+  it(
+    'a producer keeps its epoch through aborts, busy coordinators and closed connections that leave no request behind',
+    rigged(one, async rig => {
+      const { t, send } = producer(rig)
+      const abort = (value: number) =>
+        assert.rejects(
+          send(value, () => Promise.reject(failure)),
+          failure,
+        )
+      await abort(0)
+      rig.network.cut()
+      await rig.sleep(1000)
+      const resultsByPartition = [{ partitionIndex: 0, partitionErrorCode: kafkaErrors.CONCURRENT_TRANSACTIONS }]
+      const busy = { resultsByTopicV3AndBelow: [{ name: 't', resultsByPartition }] }
+      await Promise.all([rig.network.once(apis.addPartitionsToTxn, () => busy), send(1)])
+      await abort(2)
+      await Promise.all([rig.network.once(apis.produce, lose), t.produce({ value: 3 })])
+      await send(4)
+      assert.deepEqual([await visible(rig), epochsAskedWith(rig)], [[1, 3, 4], [-1]])
+    }),
+  )
+
+  for (const api of [apis.addPartitionsToTxn, apis.produce, apis.endTxn]) {
+    it(
+      `a producer takes one new epoch after a transaction in which it has repeated ${api.name}`,
+      rigged(one, async rig => {
+        const { send } = producer(rig)
+        await Promise.all([holdBack(rig, api), send(0), send(1), send(2)])
+        const epochs = rig.network.sent(apis.endTxn).map(({ body }) => body.producerEpoch)
+        assert.deepEqual([await visible(rig), epochs.slice(-3)], [range(0, 3), [0, 1, 1]])
+      }),
+    )
+  }
+
   for (const isCommit of [true, false]) {
     it(
       `a late ${isCommit ? 'commit' : 'abort'} does not end the next transaction`,
@@ -370,10 +405,10 @@ describe('two clients with one transactionalId', () => {
           .then(() => old.send(0)),
     ],
     [
-      'after an abort',
+      'before it renews its epoch',
       (old, takeOver) =>
         old
-          .send(0, () => Promise.reject(failure))
+          .send(0, tx => Promise.race([tx.produce(old.t, { value: 0 }), Promise.reject(failure)]))
           .catch(takeOver)
           .then(() => old.send(0)),
     ],

@@ -2,7 +2,7 @@
  * Runs the transactions of one transactional id, one at a time.
  *
  * A request that the client has abandoned may still arrive, and would then join or end a later transaction. So the
- * producer takes a new epoch after every abort, and after every transaction in which a request may have been abandoned.
+ * producer takes a new epoch after every transaction in which a request or a call failed, or was still open at the abort.
  * It asks with its own id and epoch, and only once the last transaction has ended. A coordinator then refuses a producer
  * that has been replaced, and that producer stops for good, so it never fences its successor.
  */
@@ -14,26 +14,15 @@ import { Coordinator } from '../connections/coordinator.ts'
 import { requests } from '../connections/requests.ts'
 import { closedError, isPassing, messageOf, type Reporter, retrying } from '../core/failures.ts'
 import { unlessAborted, within } from '../core/waits.ts'
-import type { TransactionalProducer } from '../groups/offsets.ts'
 import { Producer } from '../producing/producer.ts'
-import { OpenTransaction } from './transaction.ts'
-
-export type Ending = 'committed' | 'aborted' | 'unknown'
+import { type Fault, faultOf } from './faults.ts'
+import { attemptIn, type Epoch, OpenTransaction } from './transaction.ts'
 
 export interface RunOptions {
   /** Aborts the transaction, unless its commit has been sent. */
   readonly signal?: AbortSignal | undefined
-  /** Called before the next transaction begins. */
-  readonly onEnd?: (ending: Ending) => void
-}
-
-interface Epoch {
-  readonly identity: TransactionalProducer
-  readonly producer: Producer
-  readonly takenMs: number
-  /** The cluster's count of failed connections before the epoch was asked for. */
-  readonly failedConnections: number
-  isSpent: boolean
+  /** Called before the next transaction begins. The fault is null after a commit. */
+  readonly onEnd?: (fault: Fault | null, error?: unknown) => void
 }
 
 /** An old epoch is renewed, because the coordinator forgets an idle id, and the producer remembers each topic. */
@@ -42,6 +31,7 @@ const epochMsMax = 300_000
 const abortWaitMs = 5000
 /** The client aborts before the coordinator would, because a coordinator's abort fences the producer. */
 const timeoutShare = 0.8
+const wasAborted = 'The transaction was aborted.'
 
 export class Transactor {
   readonly #cluster: Cluster
@@ -79,21 +69,30 @@ export class Transactor {
     const signals = signal === undefined ? [this.#closed.signal] : [this.#closed.signal, signal]
     const turn = Promise.withResolvers<void>()
     const release = host.keepAlive()
-    let ending: Ending = 'aborted'
+    const failure = (error: TransactionError, open: OpenTransaction | null = null) => {
+      onEnd?.(faultOf(error, open), error)
+      return error
+    }
     if (this.#turns.push(turn.resolve) === 1) turn.resolve()
     try {
       const epoch = await within(host.clock, settings.timeoutMs, signals, async limit => {
         await unlessAborted(turn.promise, limit)
         return this.#prepare(limit)
-      }).catch(cause => Promise.reject(this.#errorOf('aborted', 'The transaction could not begin.', cause)))
-      const transaction = new OpenTransaction(this.#coordinator, this.#reporter, epoch.identity, epoch.producer)
-      const result = await this.#perform(epoch, transaction, body, signals)
-      const failure = transaction.hasBegun ? await this.#commit(epoch) : null
-      ending = failure?.outcome ?? 'committed'
-      if (failure !== null) throw failure
+      }).catch(cause => Promise.reject(failure(this.#errorOf('aborted', 'The transaction could not begin.', cause))))
+      const open = new OpenTransaction(this.#coordinator, this.#reporter, epoch)
+      const result = await this.#perform(open, body, signals).catch(async thrown => {
+        const isCallbacks = !open.signal.aborted || thrown !== open.signal.reason
+        open.fail(thrown)
+        await this.#abort(epoch, open)
+        if (!isCallbacks) throw failure(this.#errorOf('aborted', wasAborted, this.#fenced ?? thrown), open)
+        onEnd?.('callback', thrown)
+        throw thrown
+      })
+      const refusal = open.hasBegun ? await this.#commit(epoch) : null
+      if (refusal !== null) throw failure(refusal)
+      onEnd?.(null)
       return result
     } finally {
-      onEnd?.(ending)
       this.#turns.splice(this.#turns.indexOf(turn.resolve), 1)
       this.#turns[0]?.()
       release()
@@ -119,9 +118,7 @@ export class Transactor {
     await unlessAborted(this.#background, limit)
     if (this.#fenced !== null) throw this.#fenced
     const epoch = this.#epoch
-    const { host, failedConnections } = this.#cluster
-    const isYoung = epoch !== null && host.clock.monotonicMs() - epoch.takenMs < epochMsMax
-    if (isYoung && !epoch.isSpent && epoch.failedConnections === failedConnections) return epoch
+    if (epoch?.isSpent === false && this.#cluster.host.clock.monotonicMs() - epoch.takenMs < epochMsMax) return epoch
     const taking = this.#takeEpoch()
     this.#background = taking.catch(() => {})
     return unlessAborted(taking, limit)
@@ -145,51 +142,39 @@ export class Transactor {
     const producer = new Producer(cluster, this.#reporter, {
       identity,
       includes: place => this.#open?.includes(place) ?? false,
+      onUncertain: () => (epoch.isSpent = true),
     })
-    const { failedConnections } = cluster
-    this.#epoch = { identity, producer, takenMs: cluster.host.clock.monotonicMs(), failedConnections, isSpent: false }
-    return this.#epoch
+    const epoch: Epoch = { identity, producer, takenMs: cluster.host.clock.monotonicMs(), requests: 0, isSpent: false }
+    this.#epoch = epoch
+    return epoch
   }
 
-  /** Runs the callback, and waits for its records. Aborts the transaction if anything fails. */
-  async #perform<T>(
-    epoch: Epoch,
-    transaction: OpenTransaction,
+  /** Runs the callback, and waits for its records. */
+  #perform<T>(
+    open: OpenTransaction,
     body: (transaction: OpenTransaction) => T | PromiseLike<T>,
     signals: readonly AbortSignal[],
   ): Promise<T> {
     const { host, settings } = this.#cluster
-    const limitMs = Math.ceil(settings.transactionTimeoutMs * timeoutShare)
-    const overdue = `It was open for ${limitMs} ms, which is near its transactionTimeoutMs.`
-    const timer = host.clock.setTimer(limitMs, () => transaction.fail(new KafkaError('TIMED_OUT', overdue)))
-    const subscriptions = signals.map(signal => onAbort(signal, () => transaction.fail(signal.reason)))
-    for (const signal of signals) if (signal.aborted) transaction.fail(signal.reason)
-    this.#open = transaction
-    try {
-      transaction.signal.throwIfAborted()
-      const result = await unlessAborted(body(transaction), transaction.signal)
-      await unlessAborted(transaction.seal(), transaction.signal)
+    return within(host.clock, Math.ceil(settings.transactionTimeoutMs * timeoutShare), signals, async limit => {
+      const interrupt = () => {
+        const overdue = `${messageOf(limit.reason)} That is near its transactionTimeoutMs.`
+        open.fail(signals.some(one => one.aborted) ? limit.reason : new KafkaError('TIMED_OUT', overdue))
+      }
+      if (limit.aborted) interrupt()
+      else onAbort(limit, interrupt)
+      open.signal.throwIfAborted()
+      this.#open = open
+      const result = await unlessAborted(body(open), open.signal)
+      await unlessAborted(open.seal(), open.signal)
       return result
-    } catch (thrown) {
-      const isOwn = transaction.signal.aborted && thrown === transaction.signal.reason
-      const error = isOwn ? this.#errorOf('aborted', 'The transaction was aborted.', thrown) : thrown
-      transaction.fail(error)
-      await this.#abort(epoch, transaction)
-      throw isOwn && this.#fenced !== null
-        ? this.#errorOf('aborted', 'The transaction was aborted.', this.#fenced)
-        : error
-    } finally {
-      timer.cancel()
-      for (const unsubscribe of subscriptions) unsubscribe()
-      this.#open = null
-    }
+    }).finally(() => (this.#open = null))
   }
 
-  async #abort(epoch: Epoch, transaction: OpenTransaction): Promise<void> {
-    if (!transaction.hasBegun && epoch.producer.isIdle) return
-    epoch.isSpent = true
-    epoch.producer.close()
-    if (!transaction.hasBegun) return
+  async #abort(epoch: Epoch, open: OpenTransaction): Promise<void> {
+    epoch.isSpent ||= epoch.requests > 0 || !epoch.producer.isIdle
+    if (epoch.isSpent) epoch.producer.close()
+    if (!open.hasBegun) return
     this.#background = this.#end(epoch, false)
     const { clock } = this.#cluster.host
     await within(clock, abortWaitMs, [], limit => unlessAborted(this.#background, limit)).catch(() => {})
@@ -208,21 +193,21 @@ export class Transactor {
     epoch.isSpent = true
     return end.wasRepeated
       ? this.#errorOf('unknown', unknown, end.cause)
-      : this.#errorOf('aborted', 'The transaction was aborted.', end.cause)
+      : this.#errorOf('aborted', wasAborted, end.cause)
   }
 
   /** Repeats the request until the coordinator accepts or refuses it. Never rejects. */
   async #end(epoch: Epoch, committed: boolean): Promise<{ readonly cause: unknown; readonly wasRepeated: boolean }> {
     let wasRepeated = false
-    const send = async (isCommit: boolean) => {
-      const response = await this.#coordinator.request(requests.endTxn, { ...epoch.identity, committed: isCommit })
-      if (response.errorCode !== 0) throw this.#coordinator.errorOf(isCommit ? 'commit' : 'abort', response)
-    }
+    const send = (isCommit: boolean) =>
+      attemptIn(epoch, async () => {
+        const response = await this.#coordinator.request(requests.endTxn, { ...epoch.identity, committed: isCommit })
+        if (response.errorCode !== 0) throw this.#coordinator.errorOf(isCommit ? 'commit' : 'abort', response)
+      })
     const attempt = () =>
       send(committed).catch((error: KafkaError) => {
         // Only a refusal by the coordinator shows that this attempt has decided nothing.
         wasRepeated ||= error.brokerError === undefined || isPassing(error)
-        epoch.isSpent = true
         throw error
       })
     try {

@@ -116,19 +116,13 @@ const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
     name: 'a producer keeps its epoch after a repeated EndTxn',
     scenario: 'client-once-late',
     kinds: ['aborted transaction is visible', 'torn transaction', 'duplicate output'],
-    edits: [
-      edit(transactor, ' && epoch.failedConnections === failedConnections', ''),
-      edit(transactor, 'epoch.isSpent = true\n        throw error', 'throw error'),
-    ],
+    edits: [edit(transactor, '      attemptIn(epoch, async', '      attemptIn({ ...epoch }, async')],
   },
   {
     name: 'a consumer does not rewind after a commit of unknown outcome',
     scenario: 'client-once-connections',
     kinds: ['duplicate output'],
-    edits: [
-      edit(exactlyOnce, "ending === 'unknown' || ", ''),
-      edit(exactlyOnce, 'if (!isHandlers && ', "if (!isHandlers && error.outcome !== 'unknown' && "),
-    ],
+    edits: [edit(exactlyOnce, "if (fault === 'callback')", "if (fault === 'callback' || error.outcome === 'unknown')")],
   },
   {
     name: 'a batch that spans leader epochs commits the first of them',
