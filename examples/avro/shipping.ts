@@ -1,6 +1,10 @@
-/** An example service that reads orders and writes shipments, both in Avro. */
-import { SchemaRegistry, SchemaType } from '@kafkajs/confluent-schema-registry'
-import kafkajs from 'kafkajs'
+/** An example service that reads orders and writes one shipment for each, both in Avro. */
+import { SchemaRegistryClient } from '@confluentinc/schemaregistry'
+import { connect } from 'tidelog/kafka'
+import { avro } from './avro.ts'
+
+export type Order = { id: string; express?: boolean }
+export type Shipment = { order: string; by: 'ROAD' | 'AIR' }
 
 const shipmentSchema = JSON.stringify({
   type: 'record',
@@ -12,26 +16,17 @@ const shipmentSchema = JSON.stringify({
 })
 
 export async function startShipping(broker: string, schemaRegistry: string) {
-  const registry = new SchemaRegistry({ host: schemaRegistry })
-  const { id } = await registry.register(
-    { type: SchemaType.AVRO, schema: shipmentSchema },
-    { subject: 'shipments-value' },
-  )
-  const kafka = new kafkajs.Kafka({ clientId: 'shipping', brokers: [broker], logLevel: kafkajs.logLevel.NOTHING })
-  const producer = kafka.producer({ idempotent: true })
-  const consumer = kafka.consumer({ groupId: 'shipping' })
-  await Promise.all([producer.connect(), consumer.connect()])
-  await consumer.subscribe({ topics: ['orders'], fromBeginning: true })
-  // Kafka may deliver an order again. To survive a crash too, use a transaction, as the example exactly-once does.
-  const shipped = new Map<number, number>()
-  await consumer.run({
-    async eachMessage({ partition, message }) {
-      if (message.value === null || Number(message.offset) <= (shipped.get(partition) ?? -1)) return
-      const order: { id: string; express?: boolean } = await registry.decode(message.value)
-      const value = await registry.encode(id, { order: order.id, by: order.express ? 'AIR' : 'ROAD' })
-      await producer.send({ topic: 'shipments', messages: [{ key: order.id, value }] })
-      shipped.set(partition, Number(message.offset))
+  const registry = new SchemaRegistryClient({ baseURLs: [schemaRegistry] })
+  const useSchemaId = await registry.register('shipments-value', { schema: shipmentSchema })
+  const kafka = connect(broker, { clientId: 'shipping', transactionalId: 'shipping-0' })
+  const orders = kafka.topic('orders', { codec: avro<Order>(registry) })
+  const shipments = kafka.topic('shipments', { codec: avro<Shipment>(registry, { useSchemaId }) })
+  orders.consume(
+    async ({ value: order, tx }) => {
+      if (order === null) return
+      await tx.produce(shipments, { key: order.id, value: { order: order.id, by: order.express ? 'AIR' : 'ROAD' } })
     },
-  })
-  return { stop: () => consumer.disconnect().then(() => producer.disconnect()) }
+    { group: 'shipping', transactional: true, deadLetters: 'orders.dead' },
+  )
+  return { stop: () => kafka.close() }
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, it } from 'node:test'
 import { type EmbeddedBroker, startBroker } from 'tidelog'
-import { type Access, pay } from './payments.ts'
+import { pay } from './payments.ts'
 
 let broker: EmbeddedBroker
 before(async () => {
@@ -12,20 +12,20 @@ before(async () => {
 })
 after(() => broker.close())
 
-const as = (username: string, password: string): Access => ({
-  brokers: [broker.bootstrap],
-  ssl: { ...broker.tlsFor() },
-  sasl: { mechanism: 'scram-sha-512', username, password },
-})
+const as = (user: string, password: string) => ({ tls: broker.tlsFor(), user, password })
 
 it('writes a payment when an ACL allows it', async () => {
-  await pay(as('payments', 'secret'), 'ada', 3)
+  await pay(broker.bootstrap, as('payments', 'secret'), 'ada', 3)
   const paid: string[] = []
   for await (const { key, value } of broker.read('payments')) paid.push(`${key} ${value}`)
   assert.deepEqual(paid, ['ada 3'])
 })
 
 it('reports an error when no ACL allows it', async () => {
-  await assert.rejects(pay(as('reports', 'hidden'), 'ada', 3), /not authorized/i)
-  await assert.rejects(pay(as('payments', 'guess'), 'ada', 3), /credentials/i)
+  await assert.rejects(pay(broker.bootstrap, as('reports', 'hidden'), 'ada', 3), {
+    brokerError: 'TOPIC_AUTHORIZATION_FAILED',
+  })
+  await assert.rejects(pay(broker.bootstrap, as('payments', 'guess'), 'ada', 3), {
+    brokerError: 'SASL_AUTHENTICATION_FAILED',
+  })
 })

@@ -1,15 +1,11 @@
 /** An example service that writes payments to a broker that requires authentication. */
-import kafkajs, { type KafkaConfig } from 'kafkajs'
+import { type ConnectOptions, connect } from 'tidelog/kafka'
 
-export type Access = Pick<KafkaConfig, 'brokers' | 'sasl' | 'ssl'>
-
-export async function pay(access: Access, account: string, amount: number): Promise<void> {
-  const kafka = new kafkajs.Kafka({ ...access, logLevel: kafkajs.logLevel.NOTHING, retry: { retries: 0 } })
-  const producer = kafka.producer()
+export async function pay(broker: string, access: ConnectOptions, account: string, amount: number): Promise<void> {
+  const kafka = connect(broker, access)
   try {
-    await producer.connect()
-    await producer.send({ topic: 'payments', messages: [{ key: account, value: String(amount) }] })
+    await kafka.topic<number>('payments').produce({ key: account, value: amount })
   } finally {
-    await producer.disconnect()
+    await kafka.close()
   }
 }

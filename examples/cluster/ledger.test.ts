@@ -6,12 +6,12 @@ import { startLedger } from './ledger.ts'
 
 describe('the ledger', () => {
   let cluster: TestCluster
-  let ledger: Awaited<ReturnType<typeof startLedger>>
+  let ledger: ReturnType<typeof startLedger>
 
   before(async () => {
     cluster = await startCluster({ brokers: 3 })
     await cluster.createTopic('bookings')
-    ledger = await startLedger(cluster.brokers)
+    ledger = startLedger(cluster.brokers)
   })
   after(async () => {
     await ledger.stop()

@@ -2,7 +2,20 @@
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, describe, it } from 'node:test'
 import { type EmbeddedBroker, startBroker } from 'tidelog'
+import { connect } from 'tidelog/kafka'
+import { underFaults } from 'tidelog/testing'
 import { startInvoicing } from './invoicing.ts'
+
+async function createTopics(broker: EmbeddedBroker) {
+  await broker.createTopic('orders')
+  await broker.createTopic('invoices')
+}
+
+/** Waits until the service has handled all orders, and gives the invoices of committed transactions. */
+async function invoicesOf(broker: EmbeddedBroker): Promise<string[]> {
+  await broker.waitForLag('invoicing', 0, { timeoutMs: 30_000 })
+  return Array.fromAsync(broker.read('invoices', { isolation: 'committed' }), ({ value }) => String(value))
+}
 
 describe('invoicing', () => {
   let broker: EmbeddedBroker
@@ -13,54 +26,38 @@ describe('invoicing', () => {
   after(() => broker.close())
   beforeEach(async () => {
     await broker.reset()
-    await broker.createTopic('orders')
-    await broker.createTopic('invoices')
+    await createTopics(broker)
   })
 
-  const order = (names: string[]) =>
-    broker.produce(
-      'orders',
-      names.map(value => ({ value })),
-    )
-
-  /** All invoices up to the last one, except those of aborted transactions. */
-  async function invoicesUpTo(last: string): Promise<string[]> {
-    const found: string[] = []
-    for await (const { value } of broker.read('invoices', { isolation: 'committed', until: 'never' })) {
-      found.push(String(value))
-      if (found.at(-1) === last) break
-    }
-    return found
-  }
-
-  it('writes an invoice for each order', async () => {
-    await order(['tea', 'bread'])
-    const service = await startInvoicing(broker.bootstrap)
-    assert.deepEqual(await invoicesUpTo('invoice for bread'), ['invoice for tea', 'invoice for bread'])
-    await service.stop()
-  })
-
-  it('writes no duplicate when a commit fails or another process takes over', async () => {
-    await order(['tea'])
-    const fault = broker.faults.once('EndTxn', { error: 'COORDINATOR_NOT_AVAILABLE', clientId: 'invoicing' })
-    const first = await startInvoicing(broker.bootstrap)
-    assert.deepEqual(await invoicesUpTo('invoice for tea'), ['invoice for tea'])
+  it('writes no duplicate when the response to a commit is lost', async t => {
+    const fault = broker.faults.once('EndTxn', { loseResponse: true })
+    t.after(startInvoicing(broker.bootstrap, 'invoicing-0').stop)
+    await broker.produce('orders', { value: 'tea' })
+    assert.deepEqual(await invoicesOf(broker), ['invoice for tea'])
+    await broker.produce('orders', { value: 'bread' })
+    assert.deepEqual(await invoicesOf(broker), ['invoice for tea', 'invoice for bread'])
     assert.equal(fault.met, 1)
-    await first.stop()
-    await order(['bread'])
-    const second = await startInvoicing(broker.bootstrap)
-    assert.deepEqual(await invoicesUpTo('invoice for bread'), ['invoice for tea', 'invoice for bread'])
-    await second.stop()
   })
 
-  it('recovers when the connection breaks during a coordinator lookup', async () => {
-    const service = await startInvoicing(broker.bootstrap)
-    await order(['tea'])
-    assert.deepEqual(await invoicesUpTo('invoice for tea'), ['invoice for tea'])
-    const fault = broker.faults.once('FindCoordinator', { drop: true, clientId: 'invoicing' })
-    await order(['bread'])
-    assert.deepEqual(await invoicesUpTo('invoice for bread'), ['invoice for tea', 'invoice for bread'])
-    assert.equal(fault.met, 1)
-    await service.stop()
+  it('aborts the invoice that its previous process has not committed', async t => {
+    await broker.produce('orders', { value: 'tea' })
+    const previous = connect(broker.bootstrap, { transactionalId: 'invoicing-0' })
+    t.after(() => previous.close())
+    const interrupted = previous.transaction(async tx => {
+      await tx.produce(previous.topic('invoices', { codec: 'string' }), { value: 'invoice for tea' })
+      t.after(startInvoicing(broker.bootstrap, 'invoicing-0').stop)
+      await invoicesOf(broker)
+    })
+    await assert.rejects(interrupted, { code: 'FENCED' })
+    assert.deepEqual(await invoicesOf(broker), ['invoice for tea'])
+  })
+})
+
+it('writes one invoice for each order, whichever fault it meets', async () => {
+  await underFaults(async broker => {
+    await createTopics(broker)
+    await broker.produce('orders', [{ value: 'tea' }, { value: 'bread' }])
+    const service = startInvoicing(broker.bootstrap, 'invoicing-0')
+    assert.deepEqual(await invoicesOf(broker).finally(service.stop), ['invoice for tea', 'invoice for bread'])
   })
 })

@@ -1,19 +1,17 @@
 /** An example service that sends an email for every order. */
-import kafkajs from 'kafkajs'
+import { connect } from 'tidelog/kafka'
 
-export async function startMailer(broker, send) {
-  const kafka = new kafkajs.Kafka({ clientId: 'mailer', brokers: [broker], logLevel: kafkajs.logLevel.NOTHING })
-  const consumer = kafka.consumer({ groupId: 'mailer' })
-  await consumer.connect()
-  await consumer.subscribe({ topics: ['orders'], fromBeginning: true })
+export function startMailer(broker, send) {
+  const kafka = connect(broker, { clientId: 'mailer' })
   // Kafka may deliver a record again. A real service keeps these offsets in its database.
   const mailed = new Map()
-  await consumer.run({
-    async eachMessage({ partition, message }) {
-      if (Number(message.offset) <= (mailed.get(partition) ?? -1)) return
-      await send(`to ${message.key}: ${message.value}`)
-      mailed.set(partition, Number(message.offset))
+  kafka.topic('orders', { codec: 'string' }).consume(
+    async ({ partition, offset, key, value }) => {
+      if (offset <= (mailed.get(partition) ?? -1)) return
+      await send(`to ${key}: ${value}`)
+      mailed.set(partition, offset)
     },
-  })
-  return { stop: () => consumer.disconnect() }
+    { group: 'mailer' },
+  )
+  return { stop: () => kafka.close() }
 }

@@ -17,7 +17,7 @@ afterAll(() => broker.close())
 
 async function mailsFor(broker, ...orders) {
   const mails = []
-  const mailer = await startMailer(broker.bootstrap, mail => mails.push(mail))
+  const mailer = startMailer(broker.bootstrap, mail => mails.push(mail))
   await broker.produce('orders', orders)
   await broker.waitForLag('mailer', 0, { timeoutMs: 30_000 }).finally(mailer.stop)
   return mails

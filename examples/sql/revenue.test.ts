@@ -1,8 +1,8 @@
 /** Writes orders in Avro to a topic, and queries the topic's table with SQL. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { AvroSerializer, SchemaRegistryClient, SerdeType } from '@confluentinc/schemaregistry'
 import { DuckDBConnection, listValue } from '@duckdb/node-api'
-import { SchemaRegistry, SchemaType } from '@kafkajs/confluent-schema-registry'
 import { startBroker } from 'tidelog'
 
 const schema = JSON.stringify({
@@ -25,14 +25,15 @@ test('the revenue of each customer', async t => {
   const broker = await startBroker({ tables: true, http: true })
   t.after(() => broker.close())
   await broker.createTopic('orders', { partitions: 3, configs: { 'tidelog.table': true } })
-  const registry = new SchemaRegistry({ host: broker.schemaRegistry })
-  const { id } = await registry.register({ type: SchemaType.AVRO, schema }, { subject: 'orders-value' })
+  const registry = new SchemaRegistryClient({ baseURLs: [broker.schemaRegistry] })
+  const useSchemaId = await registry.register('orders-value', { schema })
+  const serializer = new AvroSerializer(registry, SerdeType.VALUE, { useSchemaId })
   for (const order of [
     { customer: 'ada', cents: 1200 },
     { customer: 'bob', cents: 500 },
     { customer: 'ada', cents: 300 },
   ])
-    await broker.produce('orders', { key: order.customer, value: await registry.encode(id, order) })
+    await broker.produce('orders', { key: order.customer, value: await serializer.serialize('orders', order) })
 
   const { files } = await broker.waitForTable('orders')
   const database = await DuckDBConnection.create()

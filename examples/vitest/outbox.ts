@@ -1,19 +1,11 @@
-/** An example program that publishes events, and retries after retriable errors. */
-import { Producer, stringSerializers } from '@platformatic/kafka'
+/** An example program that publishes events. The client retries after retriable errors, and stores each event once. */
+import { connect } from 'tidelog/kafka'
 
 export async function publish(broker: string, events: readonly { id: string; what: string }[]) {
-  const producer = new Producer({
-    clientId: 'outbox',
-    bootstrapBrokers: [broker],
-    serializers: stringSerializers,
-    // Without this, the retry after a lost response would store the events twice.
-    idempotent: true,
-    retries: 5,
-    retryDelay: 20,
-  })
+  const kafka = connect(broker, { clientId: 'outbox' })
   try {
-    await producer.send({ messages: events.map(({ id, what }) => ({ topic: 'events', key: id, value: what })) })
+    await kafka.topic('events', { codec: 'string' }).produce(events.map(({ id, what }) => ({ key: id, value: what })))
   } finally {
-    await producer.close()
+    await kafka.close()
   }
 }

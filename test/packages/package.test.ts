@@ -343,6 +343,8 @@ describe('the npm package', () => {
     if (why !== null) return t.skip(why)
     const cwd = join(project, 'nestjs')
     cpSync(join(root, 'examples', 'nestjs'), cwd, { recursive: true })
+    // No test imports main.ts.
+    await mustRun({ cwd }, process.execPath, '../node_modules/typescript/bin/tsc', '--noEmit', '--strict')
     const jest = ['../node_modules/jest/bin/jest.js', patience]
     for (const program of [process.execPath, node]) assert.match(await mustRun({ cwd }, program, ...jest), /5 passed/)
     // As NestJS 10 has it: TypeScript's old resolution, which reads no `exports`, and ts-jest checks the types.

@@ -1,22 +1,19 @@
 import { Inject, Injectable } from '@nestjs/common'
-import type { ClientKafka } from '@nestjs/microservices'
-import { lastValueFrom } from 'rxjs'
+import type { Kafka } from 'tidelog/kafka'
+import { KAFKA } from './kafka'
 
 export interface Order {
-  customer: string
+  id: string
   amount: number
 }
 
 @Injectable()
 export class OrdersService {
-  @Inject('KAFKA') private readonly kafka!: ClientKafka
+  @Inject(KAFKA) private readonly kafka!: Kafka
 
-  totalOf(amount: number): number {
+  /** Kafka may deliver an order again. Its invoice then has the same key, by which readers recognise the repeat. */
+  async invoice({ id, amount }: Order): Promise<void> {
     const shipping = amount < 50 ? 5 : 0
-    return amount + shipping
-  }
-
-  async invoice({ customer, amount }: Order): Promise<void> {
-    await lastValueFrom(this.kafka.emit('invoices', { key: customer, value: { total: this.totalOf(amount) } }))
+    await this.kafka.topic('invoices').produce({ key: id, value: { total: amount + shipping } })
   }
 }
