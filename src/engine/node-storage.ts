@@ -21,6 +21,7 @@ import type {
   Topic,
   TopicSpec,
 } from './api/storage.ts'
+import { CatchUps } from './catch-ups.ts'
 import { NodeList } from './node-list.ts'
 import type { OpenTopicRegistry } from './open-topics.ts'
 import { quorumOf } from './quorum.ts'
@@ -40,6 +41,7 @@ export abstract class NodeStorage {
   readonly holds: Holds = { retention: new Map(), compaction: new Map() }
   protected readonly nodeList = new NodeList()
   readonly #listeners = new Set<(changed: ChangedTopics) => void>()
+  readonly #catchUps = new CatchUps(() => this.node.catchUp())
   protected others: RemoteReplicas | null = null
 
   /** Null without an object store. */
@@ -103,7 +105,7 @@ export abstract class NodeStorage {
   async catchUp(): Promise<boolean> {
     // Even the Raft leader must catch up: it applies an entry only after its own disk write, so other nodes may be
     // ahead of it.
-    return this.node.isAlone || this.node.catchUp()
+    return this.node.isAlone || this.#catchUps.run()
   }
 
   onChange(listener: (changed: ChangedTopics) => void): () => void {

@@ -7,7 +7,7 @@
  * in 9+, and the earliest offset pending upload in 11+.
  */
 
-import { forEachConcurrently } from '../../base/concurrently.ts'
+import { forEachConcurrently, Slots } from '../../base/concurrently.ts'
 import { type LeaderEpoch, noTopicId, type Offset } from '../../base/ids.ts'
 import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { FoundRecord, PartitionStore } from '../../engine/api/storage.ts'
@@ -20,7 +20,7 @@ import {
   listOffsetsTimes,
 } from '../../wire/messages/list-offsets.ts'
 import { accessRules } from '../access/api-permissions.ts'
-import type { RequestContext } from '../request/context.ts'
+import { type ConnectionContext, isOfClient, type RequestContext } from '../request/context.ts'
 import { confirmedFinder, findTopic, type PartitionFinder } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
 
@@ -35,8 +35,12 @@ interface Listed {
   readonly leaderEpoch: number
 }
 
-/** The most lookups of one request that run at once. A lookup by time may wait for a file or the object store. */
+/**
+ * The most lookups that run at once, for a request and for a client's connection. A lookup by time may wait for a file
+ * or the object store.
+ */
 const lookupsMax = 16
+const searchSlots = new WeakMap<ConnectionContext, Slots>()
 const readCommitted = 1
 const nothing: Listed = { error: 'NONE', offset: -1, timestamp: -1, leaderEpoch: -1 }
 
@@ -95,7 +99,7 @@ function* lookupsOf(
       const { error, leaderEpoch, offset, timestamp } =
         typeof partition === 'string'
           ? failure(partition)
-          : await list(partition, asked, isolationLevel === readCommitted, context.version)
+          : await list(partition, asked, isolationLevel === readCommitted, context)
       const epoch = context.version >= 4 ? { leaderEpoch } : {}
       listed[place] = { partitionIndex, errorCode: kafkaErrors[error], offset, timestamp, ...epoch }
     }
@@ -106,7 +110,7 @@ async function list(
   partition: PartitionStore,
   { timestamp }: AskedPartition,
   isCommitted: boolean,
-  version: number,
+  { version, connection }: RequestContext,
 ): Promise<Listed> {
   if (timestamp < 0 && version < (firstVersionOf.get(timestamp) ?? Number.POSITIVE_INFINITY)) {
     return failure('UNSUPPORTED_VERSION')
@@ -127,16 +131,21 @@ async function list(
     case listOffsetsTimes.earliestPendingUpload:
       return firstNotStored(partition)
     case listOffsetsTimes.maxTimestamp:
-      return find(partition.findMaxTimestamp(), end)
+      return find(() => partition.findMaxTimestamp(), end, connection)
     default:
-      return find(partition.findByTime(timestamp), end)
+      return find(() => partition.findByTime(timestamp), end, connection)
   }
 }
 
-/** Awaits a lookup, and ignores a record at or after `end`, which the consumer may not see yet. */
-async function find(pending: Promise<FoundRecord | null>, end: Offset): Promise<Listed> {
+/** Runs a search, and ignores a record at or after `end`, which the consumer may not see yet. */
+async function find(
+  search: () => Promise<FoundRecord | null>,
+  end: Offset,
+  connection: ConnectionContext,
+): Promise<Listed> {
+  if (isOfClient(connection) && !searchSlots.has(connection)) searchSlots.set(connection, new Slots(lookupsMax))
   try {
-    const record = await pending
+    const record = await (searchSlots.get(connection)?.use(search) ?? search())
     return found(record !== null && record.offset < end ? record : null)
   } catch (error) {
     if (isWorthARetry(error)) return failure('KAFKA_STORAGE_ERROR')

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import fc from '../../base/testing/fast-check.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { batchOf, clientOf, errorIn, settle, type TestClient, testBroker } from '../testing/test-broker.ts'
+import { TestCluster } from '../testing/test-cluster.ts'
 import { peerConnection } from './context.ts'
 import { type Overlap, overlaps, RequestOrder, RequestOrders } from './request-order.ts'
 
@@ -17,13 +18,14 @@ const produce = async ({ ask }: TestClient, value: string) =>
 const metadata = ({ ask }: TestClient) => ask(apis.metadata, 12, { topics: [] })
 
 test('the requests of a connection start in order, and run concurrently only if their APIs allow it', async () => {
-  const overlap = fc.constantFrom<Overlap>('ordered', 'pipelined', 'waits', 'polls')
+  const overlap = fc.constantFrom<Overlap>('ordered', 'pipelined', 'reads', 'waits', 'polls')
   const request = fc.record({ overlap, arrives: fc.nat(6), takes: fc.nat(12), news: fc.option(fc.nat(12)) })
   const waitsFor = {
-    ordered: ['ordered', 'pipelined'],
-    pipelined: ['ordered'],
-    waits: ['ordered', 'pipelined'],
-    polls: ['ordered'],
+    ordered: ['ordered', 'pipelined', 'reads'],
+    pipelined: ['ordered', 'reads'],
+    reads: ['ordered', 'pipelined'],
+    waits: ['ordered', 'pipelined', 'reads'],
+    polls: ['ordered', 'reads'],
   }
   const steps = async (count: number) => {
     for (let i = 0; i < count; i++) await null
@@ -118,6 +120,49 @@ test("a connection's produces and fetches run concurrently, but ListOffsets wait
   partition.release()
   assert.equal((await listed).topics[0]?.partitions[0]?.offset, 2)
   assert.deepEqual(await Promise.all([...pipelined, later]), ['NONE', 'NONE', 'NONE'])
+})
+
+test("a connection's lookups wait for the quorum together, and a later produce waits for them", async t => {
+  const all = await TestCluster.open(3)
+  const node = all.node(1)
+  const { ask, storage } = node
+  const assignments = [{ partitionIndex: 0, brokerIds: [1, 2, 3] }]
+  const topics = [{ name: 't', numPartitions: -1, replicationFactor: -1, assignments, configs: [] }]
+  await ask(apis.createTopics, 7, { topics, timeoutMs: 30_000 })
+  const round = Promise.withResolvers<boolean>()
+  const catchUps = t.mock.method(storage, 'catchUp', () => round.promise).mock
+  const latest = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: -1 }] }]
+  const lookups = Array.from({ length: 40 }, () => ({
+    listed: ask(apis.listOffsets, 5, { replicaId: -1, topics: latest }),
+    end: ask(apis.offsetForLeaderEpoch, 4, {
+      topics: [{ topic: 't', partitions: [{ partition: 0, leaderEpoch: 0 }] }],
+    }),
+    committed: ask(apis.offsetFetch, 7, { groupId: 'g', topics: [{ name: 't', partitionIndexes: [0] }] }),
+  }))
+  const later = produce(node, 'a')
+  await settle()
+  assert.equal(catchUps.callCount(), 120)
+  round.resolve(true)
+  assert.equal(await later, 'NONE')
+  for (const { listed, end, committed } of lookups) {
+    assert.equal((await listed).topics[0]?.partitions[0]?.offset, 0)
+    assert.equal((await end).topics[0]?.partitions[0]?.endOffset, 0)
+    await committed
+  }
+})
+
+test("a connection's overlapping requests search at most 16 partitions by time at once", async t => {
+  const { ask, storage } = await testBroker()
+  await storage.add('t')
+  const found = Promise.withResolvers<null>()
+  const searches = t.mock.method(storage.topicByName('t')!.partitions[0]!, 'findByTime', () => found.promise).mock
+  const topics = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: 1 }] }]
+  const listing = Array.from({ length: 40 }, () => ask(apis.listOffsets, 5, { replicaId: -1, topics }))
+  await settle()
+  assert.equal(searches.callCount(), 16)
+  found.resolve(null)
+  await Promise.all(listing)
+  assert.equal(searches.callCount(), 40)
 })
 
 test('a pipelined batch is refused if an earlier batch for its partition got a retriable error', async () => {

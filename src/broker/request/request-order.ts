@@ -9,17 +9,21 @@
 import type { Api } from '../../wire/api-keys.ts'
 import { type ConnectionContext, isOfClient, peerConnection } from './context.ts'
 
-/**
- * | | waits for | holds back |
- * |---|---|---|
- * | `ordered` | `ordered`, `pipelined` | all |
- * | `pipelined` | `ordered` | `ordered`, `waits` |
- * | `waits` | `ordered`, `pipelined` | none |
- * | `polls` | `ordered` | none |
- */
-export type Overlap = 'ordered' | 'pipelined' | 'waits' | 'polls'
+export type Overlap = 'ordered' | 'pipelined' | 'reads' | 'waits' | 'polls'
 
-/** The handlers of these APIs do what must follow request order before their first `await`, or queue it themselves. */
+/** The kinds of earlier requests that must end before a request starts. */
+const waitsFor: Readonly<Record<Overlap, readonly Overlap[]>> = {
+  ordered: ['ordered', 'pipelined', 'reads'],
+  pipelined: ['ordered', 'reads'],
+  reads: ['ordered', 'pipelined'],
+  waits: ['ordered', 'pipelined', 'reads'],
+  polls: ['ordered', 'reads'],
+}
+
+/**
+ * The handlers of `reads` change nothing, and wait for a round trip to the quorum. The others do what must follow
+ * request order before their first `await`, or queue it themselves.
+ */
 export const overlaps: ReadonlyMap<string, Overlap> = new Map([
   ['Produce', 'pipelined'],
   ['OffsetCommit', 'pipelined'],
@@ -27,6 +31,9 @@ export const overlaps: ReadonlyMap<string, Overlap> = new Map([
   ['ShareAcknowledge', 'pipelined'],
   ['CopyBatches', 'pipelined'],
   ['CopyOffsets', 'pipelined'],
+  ['ListOffsets', 'reads'],
+  ['OffsetFetch', 'reads'],
+  ['OffsetForLeaderEpoch', 'reads'],
   ['JoinGroup', 'waits'],
   ['SyncGroup', 'waits'],
   ['Fetch', 'polls'],
@@ -72,7 +79,8 @@ export class RequestOrder {
   readonly #waiting: Waiting[] = []
   /** The running requests that hold others back. */
   #running = 0
-  #isAlone = false
+  /** Their kind. They all have the same, because each of these kinds waits for the others. */
+  #runningKind: Overlap = 'ordered'
   #isStarting = false
 
   get hasWaiting(): boolean {
@@ -102,14 +110,14 @@ export class RequestOrder {
   end(overlap: Overlap): void {
     if (overlap === 'waits' || overlap === 'polls') return
     this.#running--
-    this.#isAlone = false
     this.#next()
   }
 
   #admit(overlap: Overlap): boolean {
-    if (overlap === 'ordered' || overlap === 'waits' ? this.#running > 0 : this.#isAlone) return false
-    if (overlap === 'ordered' || overlap === 'pipelined') this.#running++
-    this.#isAlone = overlap === 'ordered'
+    if (this.#running > 0 && waitsFor[overlap].includes(this.#runningKind)) return false
+    if (overlap === 'waits' || overlap === 'polls') return true
+    this.#running++
+    this.#runningKind = overlap
     return true
   }
 

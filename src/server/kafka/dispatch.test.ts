@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { ropeOf } from '../../base/rope.ts'
+import { ropeOf, sliceRope } from '../../base/rope.ts'
 import type { Broker } from '../../broker/broker.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { encodeRequest } from '../../wire/exchange.ts'
@@ -20,10 +20,25 @@ describe('the Kafka listener', () => {
     assert.deepEqual(special, [
       ['Produce', 'small'],
       ['Fetch', 'large'],
+      ['ListOffsets', 'small'],
       ['JoinGroup', 'held'],
       ['SyncGroup', 'held'],
+      ['OffsetForLeaderEpoch', 'small'],
       ['ShareFetch', 'large'],
     ])
+  })
+
+  it('expects a small response to OffsetFetch only if the request names a few partitions', () => {
+    const named = (length: number) => [{ name: 't', partitionIndexes: Array.from({ length }, (_, index) => index) }]
+    const sizeOf = (version: number, topics: ReturnType<typeof named> | null) => {
+      const body = version < 8 ? { groupId: 'g', topics } : { groups: [{ groupId: 'g', topics }] }
+      const frame = encodeRequest(apis.offsetFetch, version, { correlationId: 1, clientId: null }, body)
+      return service.answerSize(sliceRope(frame, 4, frame.length))
+    }
+    for (const version of [2, 7, 9]) {
+      const sizes = [named(1), named(4), named(5), named(1000), null].map(topics => sizeOf(version, topics))
+      assert.deepEqual(sizes, ['small', 'small', 'medium', 'medium', 'medium'])
+    }
   })
 
   it('assumes a medium-sized response for an unknown API key', () => {

@@ -5,7 +5,8 @@
 import type { Rope } from '../../base/rope.ts'
 import type { Broker } from '../../broker/broker.ts'
 import { recoverClusterApi } from '../../engine/api/recovery-requests.ts'
-import { apis } from '../../wire/api-keys.ts'
+import { apis, servesVersion } from '../../wire/api-keys.ts'
+import { decodeRequest } from '../../wire/exchange.ts'
 import { peekRequest } from '../../wire/headers.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { ResponseSize } from '../net/connection-limits.ts'
@@ -13,22 +14,51 @@ import type { Service } from '../net/service.ts'
 
 /**
  * The response size class of each API. A fetch returns up to `fetch.max.bytes`, so a connection runs one at a time. A
- * produce response has a few bytes for each partition, and producers pipeline. JoinGroup and SyncGroup wait for the
- * group's other members, and the coordinator bounds their memory. Other responses at worst list all topics.
+ * response to a produce or a lookup has a few bytes for each partition, and clients pipeline these. JoinGroup and
+ * SyncGroup wait for the group's other members, and the coordinator bounds their memory. Other responses at worst list
+ * all topics.
  */
 const answerSizes: ReadonlyMap<number, ResponseSize> = new Map([
   [apis.produce.key, 'small'],
+  [apis.listOffsets.key, 'small'],
+  [apis.offsetForLeaderEpoch.key, 'small'],
   [apis.fetch.key, 'large'],
   [apis.shareFetch.key, 'large'],
   [apis.joinGroup.key, 'held'],
   [apis.syncGroup.key, 'held'],
 ])
 
+/** Each committed offset may have 4 KiB of metadata. */
+const fewOffsetsMax = 4
+const fewOffsetsBytesMax = 1024
+
 /** Creates the service of a Kafka listener. It calls `broker` for each request to get the current broker. */
 export function kafkaService(broker: () => Broker): Service & { answerSize(frame: Rope): ResponseSize } {
   return {
-    answerSize: (frame: Rope) => answerSizes.get(peekRequest(frame).apiKey) ?? 'medium',
+    answerSize(frame: Rope) {
+      const { apiKey, apiVersion } = peekRequest(frame)
+      if (apiKey === apis.offsetFetch.key && namesFewOffsets(frame, apiVersion)) return 'small'
+      return answerSizes.get(apiKey) ?? 'medium'
+    },
     answer: (frame, connection) => broker().handle(frame, connection),
+  }
+}
+
+/** Whether an OffsetFetch has a small response. A short request can also ask for all offsets of a group. */
+function namesFewOffsets(frame: Rope, version: number): boolean {
+  if (frame.length > fewOffsetsBytesMax || !servesVersion(apis.offsetFetch, version)) return false
+  try {
+    const { body } = decodeRequest(apis.offsetFetch, version, frame)
+    let offsets = 0
+    for (const { topics } of version >= 8 ? body.groups : [body]) {
+      if (topics === null) return false
+      for (const { partitionIndexes } of topics) offsets += partitionIndexes.length
+    }
+    return offsets <= fewOffsetsMax
+  } catch (error) {
+    // The broker reports a malformed request.
+    if (error instanceof ProtocolError) return false
+    throw error
   }
 }
 

@@ -14,6 +14,7 @@ import { lateRequestMutants } from './late-requests.ts'
 import { leavingMutants } from './leaving.ts'
 import { linkMutants } from './links.ts'
 import type { NodesMutant } from './mutant.ts'
+import { pipelinedLookupMutants } from './pipelined-lookups.ts'
 import { queueMutants } from './queues.ts'
 import { rackMutants } from './racks.ts'
 import { refusedDiskMutants } from './refused-disks.ts'
@@ -286,6 +287,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   ...forwardingMutants,
   ...leavingMutants,
   ...lateRequestMutants,
+  ...pipelinedLookupMutants,
   ...queueMutants,
   ...idlePartitionMutants,
   ...addMutants,

@@ -17,6 +17,7 @@ import { linkScenarios } from './links.ts'
 import { longOutage } from './long-outage.ts'
 import { lossScenarios } from './losses.ts'
 import { operatorScenarios } from './operators.ts'
+import { pipelinedLookupScenarios } from './pipelined-lookups.ts'
 import { queueScenarios } from './queues.ts'
 import { rackScenarios } from './racks.ts'
 import { refusedDiskScenarios } from './refused-disks.ts'
@@ -146,6 +147,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   hungDisks,
   erasure,
   ...staggeredBackupScenarios,
+  ...pipelinedLookupScenarios,
 ]
 
 /** Injects a fault a random number of times, with a pause before each. */
