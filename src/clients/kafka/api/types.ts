@@ -331,7 +331,7 @@ export interface ConsumeOptions {
   readonly transactional?: boolean
   /** Runs before any record of these partitions is handled, and may `seek`. If it throws, it is retried. */
   readonly onAssigned?: (partitions: readonly TopicPartition[], consumer: Consumer) => unknown
-  /** Runs after the handlers have ended. With `isLost`, another member may already have the partitions. */
+  /** Runs after the handlers of these partitions have ended. With `isLost`, another member may already have the partitions. */
   readonly onRevoked?: (partitions: readonly TopicPartition[], how: { readonly isLost: boolean }) => unknown
   /** Replaces the connection's. */
   readonly onError?: ErrorListener

@@ -1,7 +1,8 @@
 /** The partitions of one generation: fetched, handled and committed until the member gives them up. */
+import { onAbort } from '../../../base/on-abort.ts'
 import type { Timer } from '../../../io/clock.ts'
 import { KafkaError } from '../api/errors.ts'
-import type { PartitionStatus, Position } from '../api/types.ts'
+import type { PartitionStatus, Position, TopicPartition } from '../api/types.ts'
 import { isPassing, retrying } from '../core/failures.ts'
 import type { TopicFormat } from '../core/topic-format.ts'
 import { pause, unlessAborted, within } from '../core/waits.ts'
@@ -27,6 +28,8 @@ const unreadableMs = 5000
 const seekMs = { step: 20, max: 2000 }
 const refreshMsMax = 500
 
+const nameOf = ({ topic, partition }: TopicPartition) => `${topic}/${partition}`
+
 export class Assignment {
   readonly dispatcher: Dispatcher
   readonly #deps: AssignmentDeps
@@ -37,21 +40,14 @@ export class Assignment {
   #commitTimer: Timer | null = null
   #committing: Promise<void> | null = null
 
-  /** `offsets` has the committed offset of each of the generation's partitions. */
-  constructor(deps: AssignmentDeps, generation: Generation, offsets: readonly (EpochOffset | null)[]) {
-    const { reporter, fetcher, formats, settings } = deps
+  constructor(deps: AssignmentDeps, generation: Generation) {
+    const { lost } = generation
     this.#deps = deps
     this.#generation = generation
     this.#exactlyOnce = deps.transactor && new ExactlyOnce(deps.transactor, generation)
-    generation.partitions.forEach(({ topic, partition }, at) => {
-      const cursor = new Cursor(reporter, topic, partition, offsets[at] ?? 'earliest')
-      this.#works.set(
-        cursor,
-        new PartitionWork(cursor, formats.get(topic) as TopicFormat, settings, () => fetcher.take(cursor)),
-      )
-    })
     const events = { onIdle: (work: PartitionWork) => this.#onIdle(work), onProgress: () => this.#commitSoon() }
-    this.dispatcher = new Dispatcher({ ...deps, ...events, exactlyOnce: this.#exactlyOnce }, [...this.#works.values()])
+    this.dispatcher = new Dispatcher({ ...deps, ...events, exactlyOnce: this.#exactlyOnce })
+    onAbort(lost, () => this.dispatcher.abort([...this.#works.values()], lost.reason))
   }
 
   get status(): PartitionStatus[] {
@@ -65,10 +61,44 @@ export class Assignment {
     )
   }
 
-  /** No further handler starts once `ending` has aborted, except by `drain`. */
-  start(ending: AbortSignal): void {
-    for (const cursor of this.#works.keys()) this.#deps.fetcher.add(cursor)
-    this.dispatcher.start(ending)
+  /** The partitions that it has beside these. */
+  except(partitions: readonly TopicPartition[]): PartitionWork[] {
+    const names = new Set(partitions.map(nameOf))
+    return [...this.#works.values()].filter(({ cursor }) => !names.has(nameOf(cursor)))
+  }
+
+  /** Those of the partitions that it lacks. */
+  lacking(partitions: readonly TopicPartition[]): TopicPartition[] {
+    const names = new Set(this.#works.keys().map(nameOf))
+    return partitions.filter(one => !names.has(nameOf(one)))
+  }
+
+  /** `offsets` has the committed offset of each partition. They can be sought at once, and wait for `start`. */
+  add(partitions: readonly TopicPartition[], offsets: readonly (EpochOffset | null)[]): PartitionWork[] {
+    const { reporter, fetcher, formats, settings } = this.#deps
+    return partitions.map(({ topic, partition }, at) => {
+      const cursor = new Cursor(reporter, topic, partition, offsets[at] ?? 'earliest')
+      const work = new PartitionWork(cursor, formats.get(topic) as TopicFormat, settings, () => fetcher.take(cursor))
+      this.#works.set(cursor, work)
+      return work
+    })
+  }
+
+  start(works: readonly PartitionWork[]): void {
+    for (const { cursor } of works) this.#deps.fetcher.add(cursor)
+    this.dispatcher.start(works)
+  }
+
+  /** Call after `commitLast`. The regular commits of the other partitions then go on. */
+  remove(works: readonly PartitionWork[]): void {
+    this.#deps.fetcher.remove(works.map(({ cursor }) => cursor))
+    for (const { cursor } of works) {
+      this.#works.delete(cursor)
+      this.#sought.delete(cursor)
+    }
+    this.close()
+    this.#commitTimer = null
+    if (this.hasUncommitted) this.#commitSoon()
   }
 
   onChange(cursor: Cursor): void {
@@ -92,7 +122,7 @@ export class Assignment {
     return works.length > 0
   }
 
-  /** Commits the positions after the last handler has ended. Retries until the signal aborts. */
+  /** Commits all positions, once the partitions to be given up have drained. Retries until the signal aborts. */
   async commitLast(signal: AbortSignal): Promise<void> {
     this.close()
     const { clock } = this.#deps.reporter.host
@@ -161,7 +191,8 @@ export class Assignment {
     const timer = this.#commitTimer
     if (this.#generation.over.aborted) return
     this.#committing = this.#commit().catch(error => {
-      if (this.#generation.ending.aborted) return
+      // With KIP-848, a heartbeat may raise the member's epoch while a commit is on its way.
+      if (this.#generation.ending.aborted || error.brokerError === 'STALE_MEMBER_EPOCH') return
       if (error.code === 'NOT_FOUND') this.#deps.fetcher.refresh().catch(() => {})
       if (isPassing(error)) this.#deps.reporter.reportSparingly(error)
       else this.#generation.fail(error)

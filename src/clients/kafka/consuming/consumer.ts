@@ -2,6 +2,8 @@
  * A consumer's life in its group. For each generation:
  *
  *     join ──► committed offsets ──► onAssigned ──► handle and commit ──► let handlers end ──► commit ──► onRevoked
+ *
+ * With KIP-848, single partitions take these steps within a generation, while the others go on.
  */
 import { backoffMs } from '../../../base/backoff.ts'
 import { TidelogError } from '../../../base/errors.ts'
@@ -9,7 +11,7 @@ import { onAbort } from '../../../base/on-abort.ts'
 import type { Clock, Timer } from '../../../io/clock.ts'
 import { checkOptions, durationMs, usageError } from '../../shared/arguments.ts'
 import { KafkaError } from '../api/errors.ts'
-import type { Consumer, ConsumerStatus } from '../api/types.ts'
+import type { Consumer, ConsumerStatus, TopicPartition } from '../api/types.ts'
 import type { Cluster } from '../connections/cluster.ts'
 import { Coordinator } from '../connections/coordinator.ts'
 import { checkedPosition } from '../core/arguments.ts'
@@ -23,7 +25,7 @@ import { committedOffsets } from '../groups/offsets.ts'
 import { Fetcher } from '../reading/fetcher.ts'
 import { Assignment, type AssignmentDeps } from './assignment.ts'
 
-export interface ConsumerDeps extends Omit<AssignmentDeps, 'fetcher' | 'isPaused'> {
+export interface ConsumerDeps extends Omit<AssignmentDeps, 'fetcher' | 'isPaused' | 'ending'> {
   readonly cluster: Cluster
 }
 
@@ -169,42 +171,59 @@ export class GroupConsumer implements Consumer {
   async #serve(generation: Generation): Promise<void> {
     await within(this.#clock, forEver, [generation.ending, this.#stopping.signal], async ending => {
       try {
-        await this.#begin(generation, ending)
-        await pause(this.#clock, forEver, ending)
+        await this.#follow(generation, ending)
       } catch (error) {
         if (!ending.aborted) this.#fail(error)
       }
     })
     const assignment = this.#assignment
-    if (assignment !== null) await this.#giveUp(assignment, generation)
+    if (assignment !== null) await this.#giveUp(assignment, generation, null)
     // A transaction that keeps failing must not make the group rebalance without a pause.
     this.#rewinds = assignment?.wasInVain ? this.#rewinds + 1 : 0
     if (this.#rewinds > 0) await pause(this.#clock, backoffMs(this.#rewinds - 1, 100, 10_000), this.#stopping.signal)
     generation.close()
   }
 
-  async #begin(generation: Generation, ending: AbortSignal): Promise<void> {
-    const { partitions } = generation
+  /** Takes the generation's partitions, and follows their changes until `ending` aborts. */
+  async #follow(generation: Generation, ending: AbortSignal): Promise<void> {
     // An empty transaction ends the last one, also a predecessor's, whose offsets would keep the group's from being stable.
     const { transactor } = this.#deps
     if (transactor !== null) await retrying(this.#reporter, ending, () => transactor.run(() => {}, { signal: ending }))
+    const deps = { ...this.#deps, fetcher: this.#fetcher, isPaused: () => this.#isPaused, ending }
+    const assignment = new Assignment(deps, generation)
+    await this.#take(assignment, generation.partitions, ending)
+    while (this.#member.reassignment !== undefined) {
+      const { partitions, confirm } = await this.#member.reassignment(ending)
+      ending.throwIfAborted()
+      if (assignment.except(partitions).length > 0) await this.#giveUp(assignment, generation, partitions)
+      ending.throwIfAborted()
+      if (confirm()) await this.#take(assignment, assignment.lacking(partitions), ending)
+    }
+    await pause(this.#clock, forEver, ending)
+  }
+
+  async #take(assignment: Assignment, partitions: readonly TopicPartition[], ending: AbortSignal): Promise<void> {
     const fetchOffsets = async () => (partitions.length === 0 ? [] : committedOffsets(this.#coordinator, partitions))
-    const offsets = await retrying(this.#reporter, ending, fetchOffsets)
-    const deps = { ...this.#deps, fetcher: this.#fetcher, isPaused: () => this.#isPaused }
-    const assignment = new Assignment(deps, generation, offsets)
+    const works = assignment.add(partitions, await retrying(this.#reporter, ending, fetchOffsets))
     this.#assignment = assignment
+    const { onAssigned } = this.#deps.settings
+    const call = async () => partitions.length > 0 && onAssigned?.(partitions, this)
     // The hook may load the positions from elsewhere, so no record is handled until it has succeeded.
-    for (let failures = 0; !(await this.#runHook('onAssigned', generation)); failures++) {
+    for (let failures = 0; !(await this.#awaitHook('onAssigned', call(), ending)); failures++) {
       await pause(this.#clock, backoffMs(failures, 100, 30_000), ending)
       ending.throwIfAborted()
     }
-    if (!ending.aborted) assignment.start(ending)
+    if (!ending.aborted) assignment.start(works)
   }
 
-  async #giveUp(assignment: Assignment, generation: Generation): Promise<void> {
-    const { graceMs, group } = this.#deps.settings
+  /** Gives up all partitions except `kept`. With null, the assignment ends. */
+  async #giveUp(assignment: Assignment, generation: Generation, kept: readonly TopicPartition[] | null): Promise<void> {
+    const { graceMs, group, onRevoked } = this.#deps.settings
     const { lost } = generation
-    await within(this.#clock, graceMs, [lost, this.#graceOver.signal], limit => assignment.dispatcher.drain(limit))
+    const works = assignment.except(kept ?? [])
+    await within(this.#clock, graceMs, [lost, this.#graceOver.signal], limit =>
+      assignment.dispatcher.drain(works, limit),
+    )
     try {
       if (!lost.aborted)
         await within(this.#clock, lastCommitMs, [lost, this.#cutOff.signal], signal => assignment.commitLast(signal))
@@ -213,23 +232,26 @@ export class GroupConsumer implements Consumer {
       if (!lost.aborted && assignment.hasUncommitted)
         this.#reporter.report(new KafkaError('UNREACHABLE', message, { cause }))
     }
-    this.#fetcher.clear()
-    assignment.close()
-    this.#assignment = null
-    await this.#runHook('onRevoked', generation)
+    assignment.remove(works)
+    if (kept === null) {
+      assignment.close()
+      this.#assignment = null
+    }
+    const partitions = works.map(({ cursor: { topic, partition } }) => ({ topic, partition }))
+    const call = async () => partitions.length > 0 && onRevoked?.(partitions, { isLost: lost.aborted })
+    await this.#awaitHook('onRevoked', call())
   }
 
-  /** Returns whether the hook succeeded. Once the partitions are to be given up, it has the grace time to end. */
-  async #runHook(name: 'onAssigned' | 'onRevoked', generation: Generation): Promise<boolean> {
-    const { onAssigned, onRevoked, graceMs } = this.#deps.settings
-    const { partitions, lost, ending } = generation
-    if (partitions.length === 0 || this.#deps.settings[name] === undefined) return true
-    const call = async () =>
-      name === 'onAssigned' ? onAssigned?.(partitions, this) : onRevoked?.(partitions, { isLost: lost.aborted })
+  /** Returns whether the hook succeeded. It has the grace time to end, which begins when `ending` aborts, or now. */
+  async #awaitHook(
+    name: 'onAssigned' | 'onRevoked',
+    running: Promise<unknown>,
+    ending?: AbortSignal,
+  ): Promise<boolean> {
+    const { graceMs } = this.#deps.settings
+    if (this.#deps.settings[name] === undefined) return true
     try {
-      const running = call()
-      const signals = [ending, this.#stopping.signal]
-      await within(this.#clock, forEver, signals, signal => unlessAborted(running, signal)).catch(() => {})
+      if (ending !== undefined) await unlessAborted(running, ending).catch(() => {})
       await within(this.#clock, graceMs, [this.#cutOff.signal], signal => unlessAborted(running, signal))
       return true
     } catch (cause) {

@@ -1,14 +1,13 @@
 /** Runs the tasks of one assignment within the limit on concurrency, and decides what becomes of those that fail. */
 import { backoffMs } from '../../../base/backoff.ts'
 import { TidelogError } from '../../../base/errors.ts'
-import { onAbort } from '../../../base/on-abort.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { errorText } from '../../shared/error-text.ts'
 import { InvalidRecordError, KafkaError } from '../api/errors.ts'
 import type { RecordPlace, Transaction } from '../api/types.ts'
 import { messageOf, placeText, type Reporter } from '../core/failures.ts'
 import type { EncodedRecord } from '../core/topic-format.ts'
-import { coalesced, isThenable, pause, sliceMs } from '../core/waits.ts'
+import { coalesced, isThenable, pause, sliceMs, within } from '../core/waits.ts'
 import type { OpenTransaction } from '../transactions/transaction.ts'
 import { type AnyHandler, RunningAttempt } from './attempt.ts'
 import type { ExactlyOnce } from './exactly-once.ts'
@@ -20,6 +19,8 @@ export interface DispatcherDeps {
   readonly settings: ConsumeSettings
   readonly handler: AnyHandler
   readonly isPaused: () => boolean
+  /** Once it has aborted, only `drain` starts further handlers. */
+  readonly ending: AbortSignal
   /** Resolves when the broker has confirmed the record. */
   readonly produce: (topic: string, record: EncodedRecord, via: AbortSignal | OpenTransaction) => Promise<unknown>
   /** The program's view of a transaction. */
@@ -37,33 +38,30 @@ const letterPrefix = '__dlq.errors.'
 
 export class Dispatcher {
   readonly #deps: DispatcherDeps
-  readonly #works: readonly PartitionWork[]
   /** The partitions that may have a task to run, in turn. */
   readonly #line: PartitionWork[] = []
   readonly #handling = new Set<RunningAttempt>()
   /** The attempts to write a dead letter. They take no slot from the handlers. */
   readonly #writing = new Set<RunningAttempt>()
   readonly #continueSoon: () => void
-  readonly #drained = new AbortController()
-  #state: 'waiting' | 'running' | 'draining' | 'closed' = 'waiting'
+  #checkDrained: (() => void) | null = null
   #isDispatching = false
   #sliceEndMs = 0
 
-  constructor(deps: DispatcherDeps, works: readonly PartitionWork[]) {
+  constructor(deps: DispatcherDeps) {
     const { host } = deps.reporter
     this.#deps = deps
-    this.#works = works
     this.#continueSoon = coalesced(host, () => {
       this.#sliceEndMs = host.clock.monotonicMs() + sliceMs
       this.dispatch()
     })
   }
 
-  start(ending: AbortSignal): void {
-    this.#state = 'running'
-    onAbort(ending, () => {
-      if (this.#state === 'running') this.#state = 'waiting'
-    })
+  start(works: readonly PartitionWork[]): void {
+    for (const work of works) {
+      work.state = 'running'
+      this.#list(work)
+    }
     this.dispatch()
   }
 
@@ -73,33 +71,49 @@ export class Dispatcher {
     this.dispatch()
   }
 
-  /** Lets the running handlers end, and those in the gaps between them. When the signal aborts, so do they. */
-  async drain(limit: AbortSignal): Promise<void> {
-    this.#state = 'draining'
-    for (const work of this.#works) {
-      work.cancelBackoffs()
-      this.#list(work)
+  /** Lets these partitions' running handlers end, and those in the gaps between them. When the signal aborts, so do they. */
+  async drain(works: readonly PartitionWork[], limit: AbortSignal): Promise<void> {
+    const { reporter, isPaused } = this.#deps
+    const { clock } = reporter.host
+    const drained = new AbortController()
+    this.#checkDrained = () => {
+      if (works.every(work => work.running === 0 && (isPaused() || !work.hasGap))) drained.abort()
     }
-    if (!limit.aborted) this.dispatch()
-    const { clock } = this.#deps.reporter.host
-    await Promise.race([
-      pause(clock, Number.POSITIVE_INFINITY, limit),
-      pause(clock, Number.POSITIVE_INFINITY, this.#drained.signal),
-    ])
-    this.#state = 'closed'
-    const isLost = limit.reason?.code === 'PARTITIONS_LOST'
+    if (!limit.aborted) {
+      for (const work of works) {
+        work.state = 'draining'
+        work.cancelBackoffs()
+        this.#list(work)
+      }
+      this.dispatch()
+    }
+    await within(clock, Number.POSITIVE_INFINITY, [limit, drained.signal], any =>
+      pause(clock, Number.POSITIVE_INFINITY, any),
+    )
+    this.#checkDrained = null
     const message = 'The consumer gives up the partition, and the time for running handlers is over.'
-    for (const attempt of [...this.#handling, ...this.#writing]) {
-      this.#end(attempt)
-      attempt.abort(isLost ? limit.reason : new TidelogError('CANCELLED', message))
+    this.abort(works, new TidelogError('CANCELLED', message))
+  }
+
+  /** Aborts these partitions' handlers, and starts no more of them. */
+  abort(works: readonly PartitionWork[], reason: unknown): void {
+    for (const work of works) {
+      work.state = 'closed'
+      work.cancelBackoffs()
     }
+    for (const attempt of [...this.#handling, ...this.#writing]) {
+      if (attempt.work.state !== 'closed') continue
+      this.#end(attempt)
+      attempt.abort(reason)
+    }
+    this.dispatch()
   }
 
   dispatch(): void {
     if (this.#isDispatching) return
-    const { reporter, settings, isPaused, onIdle } = this.#deps
+    const { reporter, settings, isPaused, onIdle, ending } = this.#deps
     this.#isDispatching = true
-    while (this.#line.length > 0 && this.#handling.size < settings.concurrency && this.#isActive && !isPaused()) {
+    while (this.#line.length > 0 && this.#handling.size < settings.concurrency && !isPaused()) {
       // Handlers that never wait for I/O would keep the heartbeats from running.
       if (reporter.host.clock.monotonicMs() > this.#sliceEndMs) {
         this.#isDispatching = false
@@ -108,16 +122,14 @@ export class Dispatcher {
       }
       const work = this.#line.shift() as PartitionWork
       work.isListed = false
-      const task = this.#state === 'running' ? work.next() : work.nextInGap()
+      const isRunning = work.state === 'running' && !ending.aborted
+      if (!isRunning && work.state !== 'draining') continue
+      const task = isRunning ? work.next() : work.nextInGap()
       if (task !== null) this.#start(work, task)
       else onIdle(work)
     }
     this.#isDispatching = false
-    if (this.#state === 'draining' && this.#handling.size + this.#writing.size === 0) this.#drained.abort()
-  }
-
-  get #isActive(): boolean {
-    return this.#state === 'running' || this.#state === 'draining'
+    this.#checkDrained?.()
   }
 
   #list(work: PartitionWork): void {
@@ -234,7 +246,7 @@ export class Dispatcher {
       work.retry(task)
       this.offer(work)
     })
-    if (this.#state !== 'running') task.backoff.cancel()
+    if (work.state !== 'running') task.backoff.cancel()
   }
 
   /** The record counts as handled only when the broker has confirmed its dead letter. Until then it is retried. */

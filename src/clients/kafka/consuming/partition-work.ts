@@ -42,6 +42,8 @@ export class Task implements EpochOffset {
 export class PartitionWork {
   readonly cursor: Cursor
   readonly format: TopicFormat
+  /** It waits for `onAssigned`, and drains when the member gives it up. */
+  state: 'waiting' | 'running' | 'draining' | 'closed' = 'waiting'
   committed: number | null
   /** Whether a commit has had no response. The coordinator may then have another offset than `committed`. */
   isCommitUnknown = false
@@ -124,9 +126,12 @@ export class PartitionWork {
    * task that has failed ends that, because the commit cannot pass it.
    */
   nextInGap(): Task | null {
-    const limit = this.#window.find(task => task.backoff !== null)?.offset ?? this.#newestStarted + 1
-    const at = this.#ready.findIndex(task => task.offset < limit)
+    const at = this.#gapAt()
     return at < 0 ? null : (this.#ready.splice(at, 1)[0] as Task)
+  }
+
+  get hasGap(): boolean {
+    return this.#gapAt() >= 0
   }
 
   retry(task: Task): void {
@@ -174,6 +179,11 @@ export class PartitionWork {
 
   cancelBackoffs(): void {
     for (const { backoff } of this.#window) backoff?.cancel()
+  }
+
+  #gapAt(): number {
+    const limit = this.#window.find(task => task.backoff !== null)?.offset ?? this.#newestStarted + 1
+    return this.#ready.findIndex(task => task.offset < limit)
   }
 
   #newTask(): Task | null {

@@ -1,4 +1,4 @@
-/** A member's time with one set of partitions: a generation of a classic group, or one assignment under KIP-848. */
+/** A member's time until it gives up all its partitions. Under KIP-848, some may come and go within it. */
 import { TidelogError } from '../../../base/errors.ts'
 import { KafkaError } from '../api/errors.ts'
 import type { TopicPartition } from '../api/types.ts'
@@ -16,22 +16,33 @@ export interface MemberDeps {
   readonly instanceId: string | null
   readonly assignor: 'range' | 'roundrobin' | 'uniform' | null
   readonly sessionTimeoutMs: number
+  readonly transactional: boolean
   /** How long the member may take to give up its partitions. */
   readonly rebalanceTimeoutMs: number
   /** Gets an error after which the member cannot go on. */
   onFatal(error: unknown): void
 }
 
-/** What a consumer needs of a group protocol. Both calls retry until their signal aborts. */
+/** What a consumer needs of a group protocol. All calls retry until their signal aborts. */
 export interface GroupMember {
   /** The previous generation must be closed. */
   join(signal: AbortSignal): Promise<Generation>
+  /** Waits for a change within the generation. Without this call, each change ends the generation. */
+  reassignment?(signal: AbortSignal): Promise<Reassignment>
   leave(signal: AbortSignal): Promise<void>
+}
+
+export interface Reassignment {
+  /** All that the member is to have. */
+  readonly partitions: readonly TopicPartition[]
+  /** Call after giving up the others, and before using new ones. Returns false if a later change has replaced this one. */
+  confirm(): boolean
 }
 
 const losses = ['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'FENCED_INSTANCE_ID', 'FENCED_MEMBER_EPOCH']
 
 export class Generation {
+  /** The partitions with which it began. */
   readonly partitions: readonly TopicPartition[]
   readonly coordinator: Coordinator
   readonly member: Committer

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { apis } from '../../../wire/api-keys.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
-import type { Delivery } from '../api/types.ts'
+import type { Delivery, TopicPartition } from '../api/types.ts'
 import {
   addPartitions,
   append,
@@ -14,6 +14,7 @@ import {
   type MemberOptions,
   member,
   never,
+  range,
   sorted,
 } from '../testing/consumers.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
@@ -98,6 +99,90 @@ describe('assignment with KIP-848', () => {
       assert.deepEqual([Math.max(...gaps), steady.revoked, steady.errors, await committed(rig)], [100, [], [], [300]])
       const epochs = rig.network.sent(apis.offsetCommit).filter(({ body }) => body.topics[0]?.name === 't')
       assert.ok(new Set(epochs.map(({ body }) => body.generationIdOrMemberEpoch)).size > 1, 'its epoch has risen')
+    }),
+  )
+
+  it(
+    'a member goes on with the partition that it keeps, while it waits for the handler of another and gets that back',
+    rigged(two, async rig => {
+      const hooks: string[] = []
+      const note = (what: string) => (partitions: readonly TopicPartition[]) =>
+        rig.sleep(2000).then(() => hooks.push(`${what} ${partitions.map(({ partition }) => partition)}`))
+      const options = { concurrency: 2, order: 'partition', graceMs: 60_000, assignor: 'uniform' } as const
+      const first = start(rig, { ...options, onAssigned: note('gets'), onRevoked: note('gives up') }, ({ value }) =>
+        rig.sleep(value === 1000 ? 15_000 : 100),
+      )
+      await first.joined()
+      await append(rig, range(0, 500), { partition: 1 })
+      await append(rig, [1000, 1001])
+      await rig.until(() => first.started.length > 2)
+      const second = start(rig, options)
+      await second.has(1)
+      await second.consumer.stop()
+      await append(rig, [1002])
+      await first.has(502)
+      await rig.sleep(1100)
+      const times = first.started.flatMap(({ record, atMs }) => (record.partition === 1 ? atMs : []))
+      assert.equal(Math.max(...times.slice(1).map((atMs, at) => atMs - times[at]!)), 100)
+      assert.deepEqual([hooks, second.handled], [['gets 0,1', 'gives up 0', 'gets 0'], [1001]])
+      assert.deepEqual([first.started.length, await committed(rig), errorsOf([first, second])], [502, [3, 500], []])
+    }),
+  )
+
+  it(
+    'a member aborts only the handler of the partition that it gives up, when graceMs is over',
+    rigged(two, async rig => {
+      await fill(rig, 2, 1)
+      const first = start(rig, { concurrency: 2, graceMs: 1000 }, never)
+      await rig.until(() => first.started.length === 2)
+      const second = start(rig, { graceMs: 1000 })
+      await second.has(1)
+      const aborted = first.started.flatMap(({ record }) => (record.signal.aborted ? record.value : []))
+      assert.deepEqual([aborted, first.started.length], [second.handled, 2])
+    }),
+  )
+
+  it(
+    'a member whose onAssigned keeps failing still gives up a partition that the group takes away',
+    rigged(two, async rig => {
+      await fill(rig, 2, 1)
+      const first = start(rig, { onAssigned: () => Promise.reject(new Error('the database is down')) })
+      await rig.until(() => first.errors.length > 0)
+      await start(rig).has(1)
+      assert.ok(rig.nowMs < 3 * intervalMs, `it took ${rig.nowMs} ms`)
+    }),
+  )
+
+  it(
+    'a member that loses its partitions during onRevoked aborts the handlers of the others at once',
+    rigged(two, async rig => {
+      await fill(rig, 2, 1)
+      const revoking = Promise.withResolvers()
+      const options = { concurrency: 2, graceMs: 3 * intervalMs, onRevoked: () => new Promise(revoking.resolve) }
+      const first = start(rig, { ...options, clientId: 'first' }, never)
+      await rig.until(() => first.started.length === 2)
+      const second = start(rig, { clientId: 'second' })
+      await rig.until(() => first.share().length < 2)
+      await revoking.promise
+      await second.consumer.stop()
+      await rig.network.once(heartbeat, () => ({ errorCode: kafkaErrors.FENCED_MEMBER_EPOCH }))
+      await rig.sleep(100)
+      assert.deepEqual(first.started.map(({ record }) => record.signal.reason?.code).sort(), [
+        'CANCELLED',
+        'PARTITIONS_LOST',
+      ])
+    }),
+  )
+
+  it(
+    'a member repeats a commit that a new epoch has overtaken, and reports nothing',
+    rigged(one, async rig => {
+      await append(rig, [0])
+      const partitions = [{ partitionIndex: 0, errorCode: kafkaErrors.STALE_MEMBER_EPOCH }]
+      const { errors } = start(rig)
+      await rig.network.once(apis.offsetCommit, () => ({ topics: [{ name: 't', partitions }] }))
+      await rig.sleep(2000)
+      assert.deepEqual([await committed(rig), errors], [[1], []])
     }),
   )
 
@@ -194,24 +279,33 @@ describe('membership with KIP-848', () => {
     )
   }
 
-  it(
-    'a member that is cut off aborts its handler before another member gets the record, and later joins again',
-    rigged(one, async rig => {
-      await append(rig, [0, 1])
-      const first = start(rig, { clientId: 'first' }, ({ value }) => value === 1 && never())
-      await rig.sleep(2000)
-      const reconnect = cutOff(rig, 'first')
-      const reasons: unknown[] = []
-      const second = start(rig, {}, () => reasons.push(first.started[1]?.record.signal.reason?.code))
-      await second.has(1)
-      assert.deepEqual([second.handled, reasons, first.revoked], [[1], ['PARTITIONS_LOST'], [true]])
-      await second.consumer.stop()
-      reconnect()
-      await append(rig, [2])
-      await first.has(2)
-      assert.deepEqual(first.handled, [0, 2])
-    }),
-  )
+  const short = {
+    ...{ 'group.consumer.min.session.timeout.ms': '1', 'group.consumer.session.timeout.ms': '8000' },
+    ...{ 'group.consumer.min.heartbeat.interval.ms': '1', 'group.consumer.heartbeat.interval.ms': '1000' },
+  }
+  for (const [session, set] of [
+    ['the default', {}],
+    ['a short', short],
+  ] as const) {
+    it(
+      `a member that is cut off aborts its handler before ${session} session ends, and later joins again`,
+      rigged({ ...one, set }, async rig => {
+        await append(rig, [0, 1])
+        const first = start(rig, { clientId: 'first' }, ({ value }) => value === 1 && never())
+        await rig.sleep(2000)
+        const reconnect = cutOff(rig, 'first')
+        const reasons: unknown[] = []
+        const second = start(rig, {}, () => reasons.push(first.started[1]?.record.signal.reason?.code))
+        await second.has(1)
+        assert.deepEqual([second.handled, reasons, first.revoked], [[1], ['PARTITIONS_LOST'], [true]])
+        await second.consumer.stop()
+        reconnect()
+        await append(rig, [2])
+        await first.has(2)
+        assert.deepEqual(first.handled, [0, 2])
+      }),
+    )
+  }
 
   it(
     'members follow their coordinator from node to node, and keep their partitions',

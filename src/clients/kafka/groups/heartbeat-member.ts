@@ -1,6 +1,6 @@
 /**
  * A member of a group with the consumer protocol (KIP-848). The coordinator assigns, and heartbeats carry all changes.
- * When its assignment changes, the member gives up all its partitions, commits, and only then confirms the new one.
+ * The member confirms a new assignment only when it has given up and committed the partitions that are not in it.
  */
 import type { TopicId } from '../../../base/ids.ts'
 import { onAbort } from '../../../base/on-abort.ts'
@@ -10,19 +10,17 @@ import type { TopicPartition } from '../api/types.ts'
 import { requests } from '../connections/requests.ts'
 import { isPassing, retrying } from '../core/failures.ts'
 import { pause, within } from '../core/waits.ts'
-import { Generation, type GroupMember, type MemberDeps } from './generation.ts'
+import { Generation, type GroupMember, type MemberDeps, type Reassignment } from './generation.ts'
 
 type Share = readonly { readonly topicId: TopicId; readonly partitions: readonly number[] }[]
 
 const epochs = { joining: 0, leaving: -1, leavingStatic: -2 }
 const intervalMs = { min: 100, max: 600_000 }
 const unknownMember: readonly number[] = [kafkaErrors.UNKNOWN_MEMBER_ID, kafkaErrors.FENCED_MEMBER_EPOCH]
+const sessionMsMin = 3000
 
-const textOf = (share: Share) =>
-  share
-    .flatMap(({ topicId, partitions }) => partitions.map(one => `${topicId} ${one}`))
-    .sort()
-    .join()
+const namesOf = (share: Share) => share.flatMap(({ topicId, partitions }) => partitions.map(one => `${topicId} ${one}`))
+const textOf = (share: Share) => namesOf(share).sort().join()
 
 export class HeartbeatMember implements GroupMember {
   readonly #deps: MemberDeps
@@ -34,6 +32,8 @@ export class HeartbeatMember implements GroupMember {
   /** What the member confirms in its heartbeats. */
   #owned: Share = []
   #generation: Generation | null = null
+  /** From a confirmation until the consumer asks for the next change. It loads offsets and runs `onAssigned` then. */
+  #isStarting = false
   /** Aborts, and is replaced, when a response has arrived or a heartbeat is due early. */
   #change = new AbortController()
   #isDue = false
@@ -49,20 +49,27 @@ export class HeartbeatMember implements GroupMember {
     this.#self = { generationId: epochs.joining, memberId, groupInstanceId: deps.instanceId }
   }
 
-  join(signal: AbortSignal): Promise<Generation> {
+  async join(signal: AbortSignal): Promise<Generation> {
     const { reporter, onFatal } = this.#deps
-    return retrying(reporter, signal, async () => {
-      for (;;) {
-        const target = this.#target
-        // A denial of a topic shows here, before the member takes partitions from others.
-        const partitions = await this.#named(target ?? [])
-        signal.throwIfAborted()
-        if (!this.#isBeating) this.#beat().catch(error => this.#left.signal.aborted || onFatal(error))
-        if (target !== null && target === this.#target) return this.#begin(target, partitions)
-        while (this.#target === null && !signal.aborted) await this.#nextChange(Number.POSITIVE_INFINITY, signal)
-        signal.throwIfAborted()
-      }
-    })
+    if (!this.#isBeating) {
+      // A denial of a topic shows here, before the member takes partitions from others.
+      await retrying(reporter, signal, () => this.#named([]))
+      this.#beat().catch(error => this.#left.signal.aborted || onFatal(error))
+    }
+    for (;;) {
+      const { partitions, confirm } = await this.#assignmentAfter(null, signal)
+      if (!confirm()) continue
+      const generation = new Generation(this.#deps, this.#self, partitions)
+      generation.renew(this.#heardMs, this.#sessionMs)
+      onAbort(generation.lost, () => this.#beginAnew())
+      this.#generation = generation
+      return generation
+    }
+  }
+
+  reassignment(signal: AbortSignal): Promise<Reassignment> {
+    this.#isStarting = false
+    return this.#assignmentAfter(this.#owned, signal)
   }
 
   /** A static member keeps its partitions for its successor. */
@@ -79,20 +86,31 @@ export class HeartbeatMember implements GroupMember {
     })
   }
 
-  #begin(target: Share, partitions: readonly TopicPartition[]): Generation {
-    const generation = new Generation(this.#deps, this.#self, partitions)
-    generation.renew(this.#heardMs, this.#sessionMs)
-    onAbort(generation.lost, () => this.#beginAnew())
-    this.#generation = generation
-    this.#isDue ||= textOf(target) !== textOf(this.#owned)
-    this.#owned = target
-    this.#notify()
-    return generation
+  async #assignmentAfter(known: Share | null, signal: AbortSignal): Promise<Reassignment> {
+    while (!signal.aborted && (this.#target === null || this.#target === known))
+      await this.#nextChange(Number.POSITIVE_INFINITY, signal)
+    return retrying(this.#deps.reporter, signal, async () => {
+      const target = this.#target ?? []
+      return { partitions: await this.#named(target), confirm: () => this.#confirm(target) }
+    })
   }
 
-  /** The coordinator does not tell its session timeout. Kafka's default is 45 s, and nine intervals. */
+  #confirm(target: Share): boolean {
+    if (target !== this.#target) return false
+    this.#isDue ||= textOf(target) !== textOf(this.#owned)
+    this.#owned = target
+    this.#isStarting = true
+    this.#notify()
+    return true
+  }
+
+  /**
+   * The coordinator tells its heartbeat interval, but not its session timeout. Kafka's defaults are 5 s and 45 s, and it
+   * allows an interval of up to 15 s with that session.
+   */
   get #sessionMs(): number {
-    return Math.max(this.#deps.sessionTimeoutMs, 3 * this.#intervalMs)
+    const longestMs = Math.max(this.#deps.sessionTimeoutMs, 3 * this.#intervalMs)
+    return Math.min(Math.max(6 * this.#intervalMs, sessionMsMin), longestMs)
   }
 
   #beginAnew(): void {
@@ -147,7 +165,10 @@ export class HeartbeatMember implements GroupMember {
     const share = response.assignment?.topicPartitions ?? this.#target ?? []
     if (this.#target !== null && textOf(share) === textOf(this.#target)) return
     this.#target = share
-    this.#generation?.end()
+    // An `onAssigned` that keeps failing must not hold on to a partition that another member is to get.
+    const kept = new Set(namesOf(share))
+    const isInTheWay = this.#isStarting && namesOf(this.#owned).some(name => !kept.has(name))
+    if (isInTheWay || this.#deps.transactional) this.#generation?.end()
     this.#notify()
   }
 

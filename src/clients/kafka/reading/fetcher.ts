@@ -120,10 +120,11 @@ export class Fetcher {
       this.#onMetadata(name, result, askedMs)
   }
 
-  /** Drops all cursors. The connections stay. */
-  clear(): void {
-    this.#cursors.clear()
-    this.#topics.clear()
+  /** Also forgets the topics that then have no cursor. The connections stay. */
+  remove(cursors: readonly Cursor[]): void {
+    for (const cursor of cursors) this.#cursors.delete(cursor)
+    const used = new Set(this.#cursors.values().map(({ topic }) => topic))
+    for (const name of this.#topics.keys()) if (!used.has(name)) this.#topics.delete(name)
   }
 
   take(cursor: Cursor): KafkaRecord[] | null {
@@ -135,7 +136,8 @@ export class Fetcher {
 
   close(): void {
     this.#isClosed = true
-    this.clear()
+    this.#cursors.clear()
+    this.#topics.clear()
     this.#alarm.clear()
     this.#refresher.close()
     this.#pool.close()

@@ -113,7 +113,9 @@ export class Member {
     const names = partitions.map(partitionName)
     this.process.note(`${isLost ? 'loses' : 'gives up'} ${names}`)
     if (isLost) this.#cluster.count('client: assignments lost')
-    for (const name of names) this.#assigned.delete(name)
+    for (const name of names)
+      if (!this.#assigned.delete(name)) this.process.broken('wrong hooks', `${name} is revoked, and was not assigned`)
+    if (this.#assigned.size > 0) this.#cluster.count('client: revocations that keep other partitions')
     if (this.#active.some(({ record }) => names.includes(record.partition)))
       this.process.broken('wrong hooks', `${names} are revoked while a handler runs whose signal is not aborted`)
   }

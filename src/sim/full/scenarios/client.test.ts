@@ -27,6 +27,6 @@ test('transactional consumers give each input one result while programs crash an
 test('a group with both protocols handles no record twice while its members are replaced', async () => {
   await runUntil(newGroupScenarios.find(({ name }) => name === 'client-calm-both')!, [
     ...['client: members with the classic protocol', 'client: members with the consumer protocol'],
-    ...['faults: graceful stops', 'client: commits accepted'],
+    ...['faults: graceful stops', 'client: commits accepted', 'client: revocations that keep other partitions'],
   ])
 })
