@@ -173,6 +173,34 @@ describe('a transactional handler', () => {
   )
 
   it(
+    'does not take back a committed offset while it looks up a seek that came during that commit',
+    rigged(one, async rig => {
+      await append(rig, [0, 1])
+      const { consumer } = copier(rig)
+      await rig.network.once(apis.endTxn, () => {
+        rig.network.on(apis.listOffsets, () => 'silence')
+        consumer.seek({ to: 'latest' })
+      })
+      await rig.sleep(5000)
+      assert.deepEqual(await committed(rig), [1])
+    }),
+  )
+
+  it(
+    'does not commit past a record whose output is aborted, while it looks up the seek of its handler',
+    rigged(one, async rig => {
+      await append(rig, [0, 1])
+      const { kafka, consumer } = copier(rig, {}, ({ tx }) => {
+        rig.network.on(apis.listOffsets, () => 'silence')
+        consumer.seek({ to: 'earliest' })
+        void tx.produce(kafka.topic('out'), { value: 'x'.repeat(2 << 20) })
+      })
+      await rig.sleep(5000)
+      assert.deepEqual(await committed(rig), [0])
+    }),
+  )
+
+  it(
     'is the only kind that has tx, and needs a transactionalId and one call at a time',
     rigged(one, async rig => {
       const t = rig.connect({ transactionalId: 'a' }).topic('t')

@@ -40,9 +40,8 @@ export class ExactlyOnce {
       // A batch may span leader epochs. With its first one, the next owner would take the rest for a truncated tail.
       const end = { offset: (task.records.at(-1) as KafkaRecord).offset + 1, epoch: work.cursor.taken.epoch }
       // After a seek in the handler, the position is the one that it asked for, once that is known.
-      if (task.isDone) work.beforeSeek = end
-      const after = task.isDone ? work.position : end
-      return after === null ? [] : [{ topic, partition, offset: after.offset, epoch: after.epoch, work }]
+      const { offset, epoch } = (task.isDone && work.cursor.start === null && work.position) || end
+      return [{ topic, partition, offset, epoch, work }]
     }
     return this.#run(commits, attempt)
   }
@@ -71,7 +70,11 @@ export class ExactlyOnce {
   }
 
   #onCommit(commits: readonly WorkCommit[], attempt: RunningAttempt | null): void {
-    for (const { work, offset } of commits) work.committed = offset
+    for (const { work, offset, epoch } of commits) {
+      work.committed = offset
+      // While a seek is being looked up, the position is this one. Any other would repeat or skip an output.
+      work.beforeSeek = { offset, epoch }
+    }
     this.hasCommitted = true
     // The dispatcher has given up on an attempt that timed out, and may already try its task again.
     if (attempt?.isOver) this.#rewind()
