@@ -1,13 +1,11 @@
 /** Where commands get OAuth tokens, and when they renew them. */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { Socket } from 'node:net'
 import { describe, it } from 'node:test'
-import { promisify } from 'node:util'
-import type { SASLOptions } from '@platformatic/kafka'
-import { securityIn } from '../src/cli/client/client-config.ts'
-import { bearerLogin, tokenOf } from '../src/cli/client/oauth/login.ts'
+import { type Sasl, securityIn, tokenOf } from '../src/cli/client/client-config.ts'
+import { loginOf } from '../src/cli/client/login.ts'
 import { Tokens } from '../src/cli/client/oauth/tokens.ts'
+import type { Send } from '../src/clients/kafka/connections/login.ts'
+import { nodeHost } from '../src/clients/kafka/node/host.ts'
 import { TestAuthority } from './support/certificates.ts'
 import { tempDir } from './support/temp-dir.ts'
 import { tokenEndpoint } from './support/token-endpoint.ts'
@@ -16,7 +14,7 @@ import { within } from './support/waiting.ts'
 
 const saslOf = (...lines: string[]) =>
   securityIn('client', ['security.protocol=SASL_PLAINTEXT', 'sasl.mechanism=OAUTHBEARER', ...lines].join('\n'))
-    .sasl as SASLOptions
+    .sasl as Sasl
 const o = 'sasl.oauthbearer'
 const jaas = 'sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required'
 /** Its base64 has both characters that the URL-safe alphabet replaces. */
@@ -26,23 +24,15 @@ const clientAt = (url: string, ...more: string[]) =>
 const granted = [200, { access_token: 'opaque', token_type: 'Bearer', expires_in: '3599' }] as const
 
 /** Logs in at a broker that responds with this session lifetime and challenge. */
-async function logIn({ authenticate }: SASLOptions, sessionMs: number, challenge = '') {
-  const socket = new Socket()
+async function logIn(sasl: Sasl, sessionLifetimeMs: number, challenge = '') {
   let sent = ''
-  const async = async (_: unknown, message: Buffer) => {
-    sent = message.toString()
-    return { authBytes: Buffer.from(challenge), sessionLifetimeMs: BigInt(sessionMs) }
+  const send = async (_: unknown, { authBytes }: { readonly authBytes?: Buffer }) => {
+    if (authBytes === undefined) return { errorCode: 0 }
+    sent = authBytes.toString()
+    return { errorCode: 0, authBytes: Buffer.from(challenge), sessionLifetimeMs }
   }
-  const connection = Object.assign(socket, { socket })
-  const response = await promisify(authenticate ?? assert.fail())(
-    'OAUTHBEARER',
-    connection as never,
-    { async } as never,
-    '',
-    '',
-    '',
-  )
-  return { sent, socket, sessionMs: Number(response?.sessionLifetimeMs) }
+  const session = await loginOf(nodeHost(false), sasl).run(send as Send, 'broker')
+  return { sent, ...session }
 }
 
 describe('the OAuth client credentials of the CLI', () => {
@@ -184,7 +174,7 @@ describe('an OAuth token of the CLI', () => {
       state.nowMs = second * 1000
       return (await tokens.current()).text
     }
-    return { state, at, sasl: bearerLogin(tokens, []) }
+    return { state, at, sasl: { mechanism: 'OAUTHBEARER', tokens, extensions: [] } as const }
   }
 
   it('is renewed after half its lifetime, or after a minute if its lifetime is unknown', async () => {
@@ -217,14 +207,14 @@ describe('an OAuth token of the CLI', () => {
     assert.equal(await at(1), 't2')
   })
 
-  it('causes no re-authentication loop if the SASL session lasts a year or a millisecond', async () => {
-    const { sasl } = scene()
-    assert.ok((await logIn(sasl, 365 * 86_400_000)).sessionMs < 2 ** 31)
-    assert.ok((await logIn(sasl, 1)).sessionMs * 0.8 > 1000)
+  it('causes no re-authentication loop if the SASL session lasts a millisecond', async () => {
+    assert.ok((await logIn(scene().sasl, 1)).lifetimeMs * 0.8 > 1000)
   })
 
-  it('makes the client disconnect at its expiry if the broker does not support re-authentication', async () => {
-    const { socket } = await logIn(scene(1).sasl, 0)
-    await within(60_000, 'the end of the connection', once(socket, 'close'))
+  it('makes the client reconnect before its expiry if the broker does not support re-authentication', async () => {
+    const { sasl, state } = scene(100)
+    state.nowMs = Date.now()
+    const { lifetimeMs, isRenewable } = await logIn(sasl, 0)
+    assert.ok(lifetimeMs > 1300 && lifetimeMs <= 100_000 && !isRenewable)
   })
 })

@@ -28,7 +28,6 @@ export async function buildProgram(isAsked: (name: string) => boolean, start: St
   program.addCommand(startCommand(start))
   for (const { name, summary, load } of verbs) {
     if (isAsked(name)) {
-      await import('./client/lazy-schemas.ts')
       ;(await load()).define(program)
       const { takeClientConfig } = await import('./client/client-config.ts')
       takeClientConfig(program.commands.at(-1) as Command)

@@ -45,8 +45,7 @@ const broker = cleanups.use(
 
 it("a busy connection of the CLI's Kafka client keeps working beyond its SASL session lifetime", async () => {
   const sasl = { mechanism: 'SCRAM-SHA-512', username: 'admin', password: 'low-water' } as const
-  const limits = { connectMsMax: waitMsMax, silentMsMax: waitMsMax, responseBytesMax: 1 << 20 }
-  const connection = await openBroker({ host: 'localhost', port: broker.port }, { sasl }, limits)
+  const connection = await openBroker({ host: 'localhost', port: broker.port }, { sasl }, waitMsMax)
   using _ = { [Symbol.dispose]: connection.close }
   const endMs = performance.now() + 2 * sessionMs
   await eventually(waitMsMax, 'two sessions', async () => {
@@ -55,7 +54,7 @@ it("a busy connection of the CLI's Kafka client keeps working beyond its SASL se
   })
 })
 
-// These reach the broker in different ways: the client library, single requests, and HTTP.
+// These reach the broker in different ways: routed requests, single requests, and HTTP.
 for (const words of [
   ['topic', 'ls'],
   ['link', 'ls'],

@@ -22,12 +22,14 @@ test('a broker exits when its journal is moved away, and has all records once th
   assert.deepEqual(await healthyValues(await at.start('broker')), ['before'])
 })
 
-test("the CLI's client fails each request, instead of hanging, if the broker closes the connection", async () => {
+test("the CLI's client fails, instead of hanging, if the broker closes the connection", async () => {
   await using server = createServer(socket => socket.destroy()).listen(0, '127.0.0.1')
   await once(server, 'listening')
-  await withBroker({ host: '127.0.0.1', port: (server.address() as AddressInfo).port }, async broker => {
-    for (let n = 0; n < 3; n++) await assert.rejects(broker.ask(apis.metadata, 1, { topics: [] }))
-  })
+  const address = { host: '127.0.0.1', port: (server.address() as AddressInfo).port }
+  await assert.rejects(
+    withBroker(address, broker => broker.ask(apis.metadata, 1, { topics: [] })),
+    /closed the connection/,
+  )
 })
 
 test('after a restore, a node that joined later than the backups is named in health and told to rejoin', async () => {

@@ -2,7 +2,6 @@
  * Implements `acl ls`, `acl add` and `acl rm`. `acl rm` lists the matching ACLs, and removes them only with `--yes`.
  */
 
-import type * as kafka from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
 import {
   type Acl,
@@ -32,6 +31,7 @@ import { aclWarning, type KnownPrincipals, sharedAddressWarning } from '../../se
 import { clientAddressOf } from '../../security/addresses.ts'
 import { userOf } from '../../security/principal.ts'
 import { ignoredSubnetsIn } from '../../services/principals/messages.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { describePrincipals } from '../client/principals.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
@@ -67,7 +67,7 @@ export async function addAcls(user: string, words: string, flags: AddFlags): Pro
   if (problem) throw new CliError(exitCodes.usage, printable(problem))
   const acls = distinct(specs.flatMap(aclsOf))
   await withCluster(flags.brokers, async cluster => {
-    await attempt('add ACLs', () => cluster.call('CreateAcls', null, acls.map(asSent)))
+    await attempt('add ACLs', () => createAcls(cluster, acls))
     note(`${counted(acls.length, 'ACL')} added for ${writtenPrincipal(user)}`)
     const known = await checkPrincipals(cluster, acls)
     for (const warning of new Set(acls.flatMap(acl => aclWarning(acl, known) ?? []))) note(`warning: ${warning}`)
@@ -83,7 +83,7 @@ export async function removeAcls(flags: FilterFlags & { readonly yes?: boolean }
     if (found.length === 0) return note('there is nothing to remove')
     const what = counted(found.length, 'ACL')
     if (flags.yes !== true) return note(`nothing was removed; add --yes to remove ${what}`)
-    await attempt('remove ACLs', () => cluster.call('DeleteAcls', null, found.map(asSent)))
+    await attempt('remove ACLs', () => cluster.call(apis.deleteAcls, { filters: found.map(filterOf) }))
     note(`removed ${what}`)
   })
 }
@@ -122,31 +122,33 @@ export async function checkPrincipals(cluster: ClusterConnection, acls: readonly
 
 const distinct = (acls: readonly Acl[]) => [...new Map(acls.map(acl => [textOfAcl(acl), acl])).values()]
 
-/** Converts an ACL to the field names of Kafka's requests. */
-export function asSent({ patternType: resourcePatternType, permission: permissionType, ...acl }: Acl) {
-  return { ...acl, resourcePatternType, permissionType }
+export function createAcls(cluster: ClusterConnection, acls: readonly Acl[]): Promise<unknown> {
+  const creations = acls.map(acl => ({ ...acl, resourcePatternType: acl.patternType, permissionType: acl.permission }))
+  return cluster.call(apis.createAcls, { creations })
 }
+
+const filterOf = (acl: Omit<Acl, 'resourceName' | 'principal' | 'host'> & Wildcards) => ({
+  resourceTypeFilter: acl.resourceType,
+  resourceNameFilter: acl.resourceName,
+  patternTypeFilter: acl.patternType,
+  principalFilter: acl.principal,
+  hostFilter: acl.host,
+  operation: acl.operation,
+  permissionType: acl.permission,
+})
+type Wildcards = Readonly<Record<'resourceName' | 'principal' | 'host', string | null>>
 
 export async function findAcls(cluster: ClusterConnection, flags: Partial<FilterFlags>): Promise<Acl[]> {
   const asked = namedIn(flags).flatMap(resourcesOf)
   const wanted = asked.length === 0 ? [{ resourceType: any, resourceName: null }] : asked
   const principals = flags.user?.flatMap(storedPrincipals) ?? [null]
   const filters = wanted.flatMap(resource => principals.map(principal => ({ ...resource, principal })))
-  const answers = await Promise.all(
-    filters.map(filter =>
-      cluster.call<kafka.describeAclsV3.DescribeAclsResponse>('DescribeAcls', null, {
-        ...filter,
-        resourcePatternType: any,
-        host: null,
-        operation: any,
-        permissionType: any,
-      }),
-    ),
-  )
+  const rest = { patternType: any, host: null, operation: any, permission: any }
+  const answers = await Promise.all(filters.map(one => cluster.call(apis.describeAcls, filterOf({ ...one, ...rest }))))
   const found = answers.flatMap(({ resources }) =>
-    resources.flatMap(({ resourceType, resourceName, resourcePatternType, acls }) =>
+    resources.flatMap(({ resourceType, resourceName, patternType, acls }) =>
       acls.map(({ principal, host, operation, permissionType }) => {
-        const resource = { resourceType, patternType: resourcePatternType, resourceName }
+        const resource = { resourceType, patternType, resourceName }
         return { ...resource, principal, host, operation, permission: permissionType }
       }),
     ),

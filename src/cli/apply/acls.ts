@@ -12,7 +12,7 @@ import {
 } from '../../security/acl.ts'
 import { aclWarning } from '../../security/acl-warnings.ts'
 import { subnetOf } from '../../security/addresses.ts'
-import { asSent, checkPrincipals, findAcls, resourceText, rowOf } from '../acl/change.ts'
+import { checkPrincipals, createAcls, findAcls, resourceText, rowOf } from '../acl/change.ts'
 import { brokerConfigAt } from '../client/broker-connection.ts'
 import type { ClusterConnection } from '../client/connection.ts'
 import { CliError, kafkaErrorName } from '../terminal/failure.ts'
@@ -57,10 +57,9 @@ export async function planAcls(
     plan.steps.push({
       changes: some.map(changeOf),
       run: cluster =>
-        cluster.call(
-          'CreateAcls',
-          null,
-          some.map(({ acl }) => asSent(acl)),
+        createAcls(
+          cluster,
+          some.map(({ acl }) => acl),
         ),
     })
   }

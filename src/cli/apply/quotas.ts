@@ -1,22 +1,23 @@
 /** Plans the quotas of `tidelog apply`. */
+
 import { type QuotaEntityType, textOfEntity } from '../../security/quota.ts'
+import { apis } from '../../wire/api-keys.ts'
 import type { ClusterConnection } from '../client/connection.ts'
 import { defaultEntity, type WantedQuota } from './file.ts'
 import type { Change, Plan } from './plan.ts'
-
-interface Described {
-  readonly entity: readonly { readonly entityType: QuotaEntityType; readonly entityName: string | null }[]
-  readonly values: readonly { readonly key: string; readonly value: number }[]
-}
 
 export async function planQuotas(
   plan: Plan,
   cluster: ClusterConnection,
   wanted: readonly WantedQuota[],
 ): Promise<void> {
-  const { entries } = await cluster.call<{ entries: Described[] }>('DescribeClientQuotas', null, [], false)
-  const keyOf = ({ entity }: Described) => textOfEntity(new Map(entity.map(one => [one.entityType, one.entityName])))
-  const existing = new Map(entries.map(entry => [keyOf(entry), entry.values]))
+  const { entries } = await cluster.call(apis.describeClientQuotas, { components: [], strict: false })
+  const existing = new Map(
+    entries?.map(({ entity, values }) => [
+      textOfEntity(new Map(entity.map(one => [one.entityType as QuotaEntityType, one.entityName]))),
+      values,
+    ]),
+  )
   for (const { line, entity, configs } of wanted) {
     const limitOf = (name: string) => existing.get(textOfEntity(entity))?.find(({ key }) => key === name)?.value
     const differing = configs.filter(({ name, value }) => limitOf(name) !== value)
@@ -30,7 +31,7 @@ export async function planQuotas(
     const entities = Array.from(entity, ([entityType, entityName]) => ({ entityType, entityName }))
     const ops = differing.map(({ name: key, value }) => ({ key, value, remove: false }))
     const run = (cluster: ClusterConnection, validateOnly = false) =>
-      cluster.call('AlterClientQuotas', null, [{ entities, ops }], validateOnly)
+      cluster.call(apis.alterClientQuotas, { entries: [{ entity: entities, ops }], validateOnly })
     await plan.check(line, `quota ${name}`, () => run(cluster, true))
     plan.steps.push({ changes, run })
   }

@@ -1,12 +1,14 @@
 /** The requests of `tidelog apply` about topics. Each call is about one topic, and simultaneous calls share a request. */
+
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { exitCodes } from '../../base/errors.ts'
 import { keepsFactor, replicateTopicApi } from '../../broker/internal/messages.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { allNodes } from '../client/all-nodes.ts'
 import { type BrokerConnection, withBroker } from '../client/broker-connection.ts'
-import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
-import { CliError, everyError, kafkaErrorName } from '../terminal/failure.ts'
+import { type ClusterConnection, errorIn, type TopicFacts } from '../client/connection.ts'
+import { CliError, kafkaErrorName } from '../terminal/failure.ts'
 import { configsOf, configsOfAll, type ShownConfig } from '../topic/config.ts'
 import { replicateTopic } from '../topic/replicas.ts'
 
@@ -60,16 +62,14 @@ export class TopicRequests {
 
   /** Rejects with the error of this item, or of the whole request. */
   async change(api: ChangeApi, item: object, validateOnly: boolean): Promise<void> {
-    const timeout = api === 'IncrementalAlterConfigs' ? [] : [changeMsMax]
-    const send = (items: object[]) => this.#cluster.call(api, null, items, ...timeout, validateOnly)
-    const { index, response } = this.#join(`${api} ${validateOnly}`, item, items =>
-      send(items).then(none, errorsByIndex),
-    )
-    const error = (await response).get(index)
+    const send = (items: object[]) => errorsOf(this.#cluster, api, items as never[], validateOnly)
+    const { index, response } = this.#join(`${api} ${validateOnly}`, item, send)
+    const error = (await response)[index]
     if (error === undefined) return
     // With the broker's default partition count, a batch can exceed the limit of partitions in one request.
     if (index === 0 || kafkaErrorName(error) !== 'POLICY_VIOLATION') throw error
-    await send([item])
+    const [again] = await send([item])
+    if (again !== undefined) throw again
   }
 
   /** Changes a topic's replication factor. Calls run one at a time, because each opens a connection. */
@@ -117,15 +117,16 @@ export class TopicRequests {
   }
 }
 
-const none = () => new Map<number, Error>()
-
-/** The client library throws if any item is refused, and gives each refusal a path such as `/topics/3`. */
-function errorsByIndex(error: unknown): Map<number, Error> {
-  const errors = new Map<number, Error>()
-  for (const each of everyError(error)) {
-    const index = /^\/\w+\/(\d+)$/.exec((each as { path?: string }).path ?? '')?.[1]
-    if (index !== undefined) errors.set(Number(index), each)
-  }
-  if (errors.size === 0) throw error
-  return errors
+/** The error of each item, if it has one. A broker may list the results in another order. */
+async function errorsOf(cluster: ClusterConnection, api: ChangeApi, items: never[], validateOnly: boolean) {
+  const body = { topics: items, resources: items, timeoutMs: changeMsMax, validateOnly }
+  const results =
+    api === 'CreateTopics'
+      ? (await cluster.send(apis.createTopics, body)).topics
+      : api === 'CreatePartitions'
+        ? (await cluster.send(apis.createPartitions, body)).results
+        : (await cluster.send(apis.incrementalAlterConfigs, body)).responses
+  const nameOf = (one: { name: string } | { resourceName: string }) => ('name' in one ? one.name : one.resourceName)
+  const errors = new Map(results.map(result => [nameOf(result), errorIn(result)]))
+  return items.map(item => errors.get(nameOf(item)))
 }

@@ -1,11 +1,10 @@
 /** Plans the users of `tidelog apply`. No request returns credentials, so a password is compared by logging in with it. */
 
-import type { SASLOptions } from '@platformatic/kafka'
 import { userOf } from '../../security/principal.ts'
 import { scramMechanisms } from '../../security/scram.ts'
 import { prefixOfUser } from '../../security/tenants.ts'
 import { openBroker } from '../client/broker-connection.ts'
-import { kafkaSecurity, logInAs } from '../client/client-config.ts'
+import { kafkaSecurity, logInAs, type PasswordLogin } from '../client/client-config.ts'
 import type { ClusterConnection } from '../client/connection.ts'
 import { loginRefusal, unreachable } from '../client/unreachable.ts'
 import { readTenants } from '../tenant/show.ts'
@@ -15,7 +14,7 @@ import { aclsOfUsers, earlierPasswords, givePassword, refuseTokenName, usersOf }
 import type { WantedUser } from './file.ts'
 import type { Change, Plan } from './plan.ts'
 
-const loginLimits = { connectMsMax: 10_000, silentMsMax: 10_000, responseBytesMax: 0 }
+const loginMsMax = 10_000
 
 export async function planUsers(
   plan: Plan,
@@ -66,18 +65,18 @@ export async function planUsers(
 }
 
 /** Prefers the mechanism of the command's own login, which the listener is known to offer. */
-function mechanismFor(stored: readonly string[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512']): SASLOptions['mechanism'] {
+function mechanismFor(stored: readonly string[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512']): PasswordLogin['mechanism'] {
   const own = kafkaSecurity().sasl?.mechanism
-  if (own !== undefined && (own === 'PLAIN' || stored.includes(own))) return own
+  if (own !== undefined && own !== 'OAUTHBEARER' && (own === 'PLAIN' || stored.includes(own))) return own
   return stored.includes('SCRAM-SHA-512') ? 'SCRAM-SHA-512' : 'SCRAM-SHA-256'
 }
 
 /** Whether the credentials are accepted. Null if the listener cannot check them, as when it uses only certificates. */
-async function logsIn({ addresses }: ClusterConnection, sasl: SASLOptions): Promise<boolean | null> {
+async function logsIn({ addresses }: ClusterConnection, sasl: PasswordLogin): Promise<boolean | null> {
   let failure: unknown
   for (const address of addresses) {
     try {
-      ;(await openBroker(address, { ...kafkaSecurity(), sasl }, loginLimits)).close()
+      ;(await openBroker(address, { ...kafkaSecurity(), sasl }, loginMsMax)).close()
       return true
     } catch (error) {
       if (/invalid (?:credentials|username or password)/i.test(loginRefusal(error) ?? '')) return false

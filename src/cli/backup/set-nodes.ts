@@ -12,7 +12,7 @@ import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type BrokerConnection, openBroker } from '../client/broker-connection.ts'
 import { kafkaSecurity } from '../client/client-config.ts'
 import { noBrokerResponds } from '../client/unreachable.ts'
-import { CliError } from '../terminal/failure.ts'
+import { CliError, reasonOf } from '../terminal/failure.ts'
 import { SnapshotLostError } from './fetch.ts'
 import { answerMsMax, type Begun, beginAttemptsMax, beginPauseMs } from './node-copy.ts'
 
@@ -20,7 +20,6 @@ import { answerMsMax, type Begun, beginAttemptsMax, beginPauseMs } from './node-
 const promptMsMax = 15_000
 /** Connections to a load balancer for each node. One that picks at random then misses a node about once in 20,000 runs. */
 const connectionsPerNode = 10
-const limits = { connectMsMax: promptMsMax, silentMsMax: answerMsMax, responseBytesMax: 16 << 20 }
 
 export interface PinnedNode {
   readonly broker: BrokerConnection
@@ -110,7 +109,7 @@ export class ClusterNodes implements Disposable {
   }
 
   async #reach(address: Address): Promise<Reached> {
-    const broker = await openBroker(address, kafkaSecurity(), limits)
+    const broker = await openBroker(address, kafkaSecurity(), answerMsMax, promptMsMax)
     try {
       const { brokers, clusterId } = await promptly(broker.ask(apis.metadata, 2, { topics: [] }))
       const { nodeId, nodes } = await promptly(broker.ask(listNodesApi, 0, {}))
@@ -134,7 +133,7 @@ export class ClusterNodes implements Disposable {
     const broker: BrokerConnection = {
       ask: (api, version, body) =>
         connection.ask(api, version, body).catch(error => {
-          throw new SnapshotLostError(`the connection was lost (${(error as Error).message})`)
+          throw new SnapshotLostError(`the connection was lost (${reasonOf(error)})`)
         }),
     }
     try {
@@ -143,7 +142,7 @@ export class ClusterNodes implements Disposable {
       else this.failures.set(nodeId, begun.refusal ?? 'it rejected the request')
       return [{ broker, begun }]
     } catch (error) {
-      this.failures.set(nodeId, (error as Error).message)
+      this.failures.set(nodeId, reasonOf(error))
       this.#nodes.delete(nodeId)
       connection.close()
       return []

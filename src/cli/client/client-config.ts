@@ -5,7 +5,6 @@
  * are ignored.
  */
 import type { ConnectionOptions } from 'node:tls'
-import type { SASLOptions } from '@platformatic/kafka'
 import { type Command, Option } from 'commander'
 import { exitCodes } from '../../base/errors.ts'
 import { decodeText } from '../../base/text-file.ts'
@@ -16,19 +15,33 @@ import { isSaslProtocol, securityProtocols, usesTls } from '../../server/setting
 import { CliError, noteCredentials } from '../terminal/failure.ts'
 import { type ClientFile, readBytes, tlsIn } from './client-tls.ts'
 import { securityOfVariables } from './login-variables.ts'
-import { tokenOf } from './oauth/login.ts'
+import type { Tokens } from './oauth/tokens.ts'
 import { commandSetting, oauthIn } from './oauth-settings.ts'
-import { withServerName } from './server-name.ts'
+
+export interface PasswordLogin {
+  readonly mechanism: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN'
+  readonly username: string
+  readonly password: string
+}
+
+export interface TokenLogin {
+  readonly mechanism: 'OAUTHBEARER'
+  readonly username?: undefined
+  readonly tokens: Tokens
+  /** Each is `NAME=VALUE`. */
+  readonly extensions: readonly string[]
+}
+
+export type Sasl = PasswordLogin | TokenLogin
 
 export interface ClientSecurity {
   readonly tls?: ConnectionOptions
-  readonly sasl?: SASLOptions
+  readonly sasl?: Sasl
 }
 
 let given: string | undefined
 let read: { readonly path: string; readonly text: string } | null = null
 let known: ClientSecurity | null = null
-let knownForKafka: ClientSecurity | null = null
 
 /** Reads the file on first use and only once, because it may be a pipe. Returns null if no file is given. */
 export function givenFile(): typeof read {
@@ -50,22 +63,21 @@ export function mountedLoginAdvice(): string {
   return `; a change of ${path} changes no password: run 'tidelog user password NAME' with TIDELOG_CLIENT_USER=NAME:OLD_PASSWORD`
 }
 
-/** The settings of `clientSecurity()`, as options for the client library. */
+/** `clientSecurity()` for a Kafka connection. Errors then no longer advise to add credentials that it has. */
 export function kafkaSecurity(): ClientSecurity {
-  knownForKafka ??= forLibrary(clientSecurity())
-  const { sasl, tls } = knownForKafka
-  if ((sasl ?? tls?.cert ?? tls?.pfx) !== undefined) noteCredentials()
-  return knownForKafka
+  const security = clientSecurity()
+  if ((security.sasl ?? security.tls?.cert) !== undefined) noteCredentials()
+  return security
 }
 
 /** Changes the login of later connections. */
-export function logInAs(sasl: SASLOptions): void {
+export function logInAs(sasl: Sasl): void {
   known = { ...clientSecurity(), sasl }
-  knownForKafka = null
 }
 
-function forLibrary({ tls, ...rest }: ClientSecurity): ClientSecurity {
-  return { ...rest, ...(tls !== undefined && { tls: withServerName(tls) }) }
+/** Null for another mechanism. Call it before connecting, so that a slow provider does not count as a silent broker. */
+export async function tokenOf(sasl: Sasl | undefined): Promise<string | null> {
+  return sasl?.mechanism === 'OAUTHBEARER' ? (await sasl.tokens.current()).text : null
 }
 
 /** Reads a file of a link. `brokers` is undefined if it has no `bootstrap.servers`. */
@@ -97,10 +109,9 @@ function useBootstrapServers(command: Command): void {
 export async function httpAuthorization(): Promise<string | null> {
   const { sasl } = clientSecurity()
   if (sasl === undefined) return null
-  const token = await tokenOf(sasl)
-  return token === null
-    ? `Basic ${Buffer.from(`${sasl.username}:${sasl.password}`).toString('base64')}`
-    : `Bearer ${token}`
+  return sasl.mechanism === 'OAUTHBEARER'
+    ? `Bearer ${await tokenOf(sasl)}`
+    : `Basic ${Buffer.from(`${sasl.username}:${sasl.password}`).toString('base64')}`
 }
 
 /** Adds `--client-config` to every command that connects to a broker. */
@@ -147,7 +158,7 @@ function parseClientFile(path: string, text: string): ClientFile {
   return { path, settings, find, wrong }
 }
 
-function saslIn(file: ClientFile): SASLOptions {
+function saslIn(file: ClientFile): Sasl {
   const { find, wrong } = file
   const asked = find('sasl.mechanism', 'sasl.mechanisms') ?? 'SCRAM-SHA-512'
   if (asked.toUpperCase() === 'OAUTHBEARER') return oauthIn(file)

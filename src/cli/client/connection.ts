@@ -3,53 +3,55 @@
  *
  *     parse --brokers → connect (once, without retries, so a missing broker is reported at once) → requests → close
  *
- * Commands use the client library's admin API where it suffices. For the rest (internal topics, responses in which only
- * some parts are errors, reading without a group) they send the library's low-level requests, at the newest version
- * that both sides support.
+ * A request has the newest version that both sides support, and rejects if any part of its response is an error.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import * as kafka from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
+import { noTopicId } from '../../base/ids.ts'
+import type { KafkaError } from '../../clients/kafka/api/errors.ts'
+import { brokerError } from '../../clients/kafka/connections/broker-errors.ts'
+import { type Broker, brokerAt, type ConnectionPool } from '../../clients/kafka/connections/cluster.ts'
+import type { Connection, RequestBody } from '../../clients/kafka/connections/connection.ts'
+import { byTopic } from '../../clients/kafka/connections/requests.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
-import { leaderMoved } from '../../wire/kafka-errors.ts'
-import { CliError, everyError, kafkaErrorName } from '../terminal/failure.ts'
+import { type Api, apis } from '../../wire/api-keys.ts'
+import { coordinatorMoved, leaderMoved } from '../../wire/kafka-errors.ts'
+import type { Body } from '../../wire/messages/schema.ts'
+import { CliError, everyError, isConnectionFailure, kafkaErrorName } from '../terminal/failure.ts'
 import { parseBrokers } from './brokers.ts'
-import { kafkaSecurity } from './client-config.ts'
-import { tokenOf } from './oauth/login.ts'
+import { kafkaSecurity, tokenOf } from './client-config.ts'
+import { clusterAt } from './kafka-client.ts'
 import { unreachable } from './unreachable.ts'
 
-const moved: ReadonlySet<string | null> = leaderMoved
-
-const clientId = 'tidelog-cli'
-const connectMsMax = 5_000
-const requestMsMax = 30_000
+/** For the requests that tell the broker how long it may take. */
+export const requestMsMax = 30_000
 /** Enough retries to outlast a broker restart. */
 const retries = 12
 const retryMs = 400
 const createdMsMax = 10_000
 
-/**
- * A produce request that the broker holds for longer than this is retried. The broker recognizes the retry as a
- * duplicate.
- */
-export const produceMsMax = 5_000
+const moved: ReadonlySet<string | null> = leaderMoved
+const passing = new Set<string | null>([
+  ...leaderMoved,
+  ...coordinatorMoved,
+  // A broker may learn of a new topic a moment after the others.
+  'UNKNOWN_TOPIC_OR_PARTITION',
+  'NOT_CONTROLLER',
+  'REQUEST_TIMED_OUT',
+  'KAFKA_STORAGE_ERROR',
+  'THROTTLING_QUOTA_EXCEEDED',
+])
 
-/** The options shared by all Kafka clients that a command creates. */
-export function clientOptions(brokers: readonly Address[]): kafka.BaseOptions {
-  return {
-    clientId,
-    bootstrapBrokers: brokers.map(({ host, port }) => ({ host, port })),
-    connectTimeout: connectMsMax,
-    requestTimeout: requestMsMax,
-    timeout: requestMsMax,
-    retries,
-    retryDelay: retryMs,
-    autocreateTopics: false,
-    ...kafkaSecurity(),
-  }
-}
+/** Later versions address topics or groups in another way. */
+const versionsMax = new Map<Api, number>([
+  [apis.deleteTopics, 5],
+  [apis.findCoordinator, 3],
+  [apis.offsetCommit, 9],
+  [apis.offsetFetch, 7],
+])
 
-type ApiRange = Awaited<ReturnType<kafka.Admin['listApis']>>[number]
+type NewTopic = Body<typeof apis.createTopics.request>['topics'][number]
+export type Node = Address & { readonly nodeId: number }
 
 export interface PartitionFacts {
   readonly partition: number
@@ -68,7 +70,7 @@ export interface TopicFacts {
   readonly partitions: readonly PartitionFacts[]
 }
 
-/** The broker refuses too, but only after a command has shown its effect, and the Kafka client cannot address such a topic. */
+/** The broker refuses too, but only after a command has shown its effect. */
 export function refuseInternal(topic: TopicFacts): TopicFacts {
   if (!topic.isInternal) return topic
   throw new CliError(exitCodes.denied, `${topic.name} is an internal topic; only brokers write and delete its records`)
@@ -99,28 +101,23 @@ export async function withCluster<T>(brokers: string, work: (cluster: ClusterCon
 
 export class ClusterConnection implements AsyncDisposable {
   readonly addresses: readonly Address[]
-  readonly admin: kafka.Admin
-  readonly #versions: ReadonlyMap<string, readonly [number, number]>
+  readonly #pool: ConnectionPool
+  /** Requests for any broker go to the first of these that responds. */
+  #preferred: readonly Broker[]
+  #nodes: readonly Node[] = []
 
-  private constructor(addresses: readonly Address[], admin: kafka.Admin, apis: readonly ApiRange[]) {
+  private constructor(addresses: readonly Address[]) {
     this.addresses = addresses
-    this.admin = admin
-    this.#versions = new Map(apis.map(api => [api.name, [api.minVersion, api.maxVersion]]))
+    this.#pool = clusterAt(addresses, { requestTimeoutMs: requestMsMax }).pool
+    this.#preferred = addresses.map(address => brokerAt({ nodeId: -1, ...address }))
   }
 
   /** Rejects with exit code 3 if no broker responds. */
   static async connect(addresses: readonly Address[]): Promise<ClusterConnection> {
     await tokenOf(kafkaSecurity().sasl)
-    const probe = new kafka.Admin({ ...clientOptions(addresses), retries: 0, requestTimeout: connectMsMax })
-    let apis: readonly ApiRange[]
-    try {
-      apis = await probe.listApis()
-    } catch (error) {
-      throw unreachable(addresses, error)
-    } finally {
-      await probe.close().catch(() => undefined)
-    }
-    return new ClusterConnection(addresses, new kafka.Admin(clientOptions(addresses)), apis)
+    const cluster = new ClusterConnection(addresses)
+    await cluster.#anyConnection().catch(error => Promise.reject(unreachable(addresses, error)))
+    return cluster
   }
 
   /** The addresses that the user gave, for messages. */
@@ -128,21 +125,13 @@ export class ClusterConnection implements AsyncDisposable {
     return this.addresses.map(addressText).join(',')
   }
 
-  get clientOptions(): kafka.BaseOptions {
-    return clientOptions(this.addresses)
-  }
-
   /** Describes the named topics, or all topics if `names` is null. A topic that does not exist is left out. */
   async topics(names: readonly string[] | null): Promise<TopicFacts[]> {
-    const version = this.versionOf('Metadata')
-    const answer = await this.#partial<kafka.metadataV12.MetadataResponse>(
-      this.#call('Metadata', null, version, names, false, false),
-    )
-    return answer.topics
+    return (await this.#metadata(names)).topics
       .filter(topic => topic.errorCode === 0 && topic.name !== null)
       .map(({ name, topicId, isInternal, partitions }) => ({
         name: name as string,
-        id: version >= 10 ? topicId : null,
+        id: topicId === noTopicId ? null : topicId,
         isInternal,
         partitions: partitions.map(partitionFacts).sort((a, b) => a.partition - b.partition),
       }))
@@ -150,9 +139,8 @@ export class ClusterConnection implements AsyncDisposable {
   }
 
   /** The nodes that are up. */
-  async nodes(): Promise<(Address & { readonly nodeId: number })[]> {
-    const answer = await this.call<kafka.metadataV12.MetadataResponse>('Metadata', null, [], false, false)
-    return answer.brokers
+  async nodes(): Promise<readonly Node[]> {
+    return (await this.#metadata([])).brokers
   }
 
   async nodeIds(): Promise<number[]> {
@@ -168,6 +156,12 @@ export class ClusterConnection implements AsyncDisposable {
     const near = nearestName(name, all)
     const hint = near === null ? "'tidelog topic ls' lists the topics" : `did you mean '${near}'?`
     throw new CliError(exitCodes.notFound, `there is no topic '${name}' at ${this.name}; ${hint}`)
+  }
+
+  /** The broker chooses what `settings` leaves out. */
+  async createTopic(name: string, settings: Partial<NewTopic> = {}): Promise<void> {
+    const topics = [{ name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [], ...settings }]
+    await this.callWithRetries(apis.createTopics, { topics, timeoutMs: requestMsMax })
   }
 
   /**
@@ -209,25 +203,13 @@ export class ClusterConnection implements AsyncDisposable {
     const byLeader = Map.groupBy(questions, ({ leader }) => leader)
     const answers = await Promise.all(
       [...byLeader].map(async ([leader, ofLeader]) => {
-        const topics = [...Map.groupBy(ofLeader, ({ topic }) => topic)].map(([name, ofTopic]) => ({
-          name,
-          partitions: ofTopic.map(({ partition, at }) => ({
-            partitionIndex: partition,
-            currentLeaderEpoch: -1,
-            timestamp: BigInt(at),
-          })),
-        }))
-        const node = requireLeader(leader, ofLeader[0]!)
-        const version = this.versionOf('ListOffsets')
-        const isolation = isCommitted ? 1 : 0
-        return await this.#call<kafka.listOffsetsV9.ListOffsetsResponse>(
-          'ListOffsets',
-          node,
-          version,
-          -1,
-          isolation,
-          topics,
+        const topics = byTopic(
+          ofLeader,
+          ({ partition, at }) => ({ partitionIndex: partition, timestamp: at }),
+          (name, partitions) => ({ name, partitions }),
         )
+        const body = { replicaId: -1, isolationLevel: isCommitted ? 1 : 0, topics, timeoutMs: requestMsMax }
+        return await this.call(apis.listOffsets, body, await this.leaderOf({ ...ofLeader[0]!, leader }))
       }),
     )
     return answers.flatMap(({ topics }) =>
@@ -235,7 +217,7 @@ export class ClusterConnection implements AsyncDisposable {
         partitions.map(({ partitionIndex, offset }) => ({
           topic: name,
           partition: partitionIndex,
-          offset: Number(offset),
+          offset,
         })),
       ),
     )
@@ -257,80 +239,113 @@ export class ClusterConnection implements AsyncDisposable {
     )
   }
 
-  /** Sends one of the client library's low-level requests to `node`, or to any bootstrap broker if `node` is null. */
-  async call<Answer>(api: string, node: number | null, ...words: readonly unknown[]): Promise<Answer> {
-    return await this.#call(api, node, this.versionOf(api), ...words)
+  /** The node that `topics` has named as a partition's leader. */
+  async leaderOf({ topic, partition, leader }: Omit<OffsetQuery, 'at'>): Promise<Node> {
+    if (leader < 0)
+      throw new CliError(exitCodes.runtime, `partition ${partition} of ${topic} has no leader now; try again later`)
+    const isLeader = ({ nodeId }: Node) => nodeId === leader
+    const node = this.#nodes.find(isLeader) ?? (await this.nodes()).find(isLeader)
+    if (node !== undefined) return node
+    throw new CliError(exitCodes.unreachable, `broker ${leader} of ${this.name} cannot be reached; try again`)
   }
 
-  /** The newest version of an API that both sides know. */
-  versionOf(api: string): number {
-    const [min, max] = this.#versions.get(api) ?? [0, -1]
-    for (let version = max; version >= min; version--) {
-      if (requestOf(api, version) !== null) return version
+  /** Makes one attempt at `node`, or at any broker. Rejects with the last error among the parts of the response. */
+  async call<A extends Api>(api: A, body: RequestBody<A>, node?: Node): Promise<Body<A['response']>> {
+    const response = await this.send(api, body, node)
+    const error = errorIn(response)
+    if (error !== undefined) throw error
+    return response
+  }
+
+  /** Like `call`, but repeats the request through a broker restart or an election. */
+  callWithRetries<A extends Api>(api: A, body: RequestBody<A>): Promise<Body<A['response']>> {
+    return this.withRetries(() => this.call(api, body))
+  }
+
+  async withRetries<T>(attempt: () => Promise<T>): Promise<T> {
+    for (let left = retries; ; left--) {
+      try {
+        return await attempt()
+      } catch (error) {
+        const name = kafkaErrorName(error)
+        if (left === 0 || !(name === null ? everyError(error).some(isConnectionFailure) : passing.has(name)))
+          throw error
+        if (name === 'NOT_CONTROLLER') await this.#preferController()
+      }
+      await sleep(retryMs)
     }
-    throw new CliError(
-      exitCodes.runtime,
-      `the broker at ${this.name} has no version of ${api} that this command supports`,
-    )
   }
 
-  async #call<Answer>(
-    api: string,
-    node: number | null,
-    version: number,
-    ...words: readonly unknown[]
-  ): Promise<Answer> {
-    const connection = node === null ? await this.#anyConnection() : await this.#connectionTo(node)
-    const request = requestOf(api, version)
-    if (connection === undefined || request === null) {
-      throw new CliError(exitCodes.unreachable, `broker ${node} of ${this.name} cannot be reached; try again`)
-    }
-    return (await request.async(connection, ...words)) as Answer
-  }
-
-  #anyConnection(): Promise<kafka.Connection> {
-    return new Promise((resolve, reject) => {
-      this.admin[kafka.kGetBootstrapConnection]((error, connection) => {
-        if (connection === undefined) reject(error ?? new Error('no connection'))
-        else resolve(connection)
-      })
+  /** Like `call`, but leaves the errors in the response to the caller. */
+  async send<A extends Api>(api: A, body: RequestBody<A>, node?: Node): Promise<Body<A['response']>> {
+    const connection = await (node === undefined ? this.#anyConnection() : this.#connectionTo(brokerAt(node)))
+    const [min, max] = api.versions
+    return connection.request({ api, min, max: versionsMax.get(api) ?? max }, body).catch(error => {
+      if (kafkaErrorName(error) !== 'UNSUPPORTED_VERSION') throw error
+      const fact = `the broker at ${this.name} has no version of ${api.name} that this command supports`
+      throw new CliError(exitCodes.runtime, fact)
     })
   }
 
-  async #connectionTo(node: number): Promise<kafka.Connection | undefined> {
-    return (await this.admin.connectToBrokers([node])).get(node)
+  async #metadata(names: readonly string[] | null) {
+    const topics = names?.map(name => ({ name })) ?? null
+    const metadata = await this.send(apis.metadata, { topics, allowAutoTopicCreation: false })
+    this.#nodes = metadata.brokers
+    return metadata
   }
 
-  /**
-   * Returns the response even if some of its parts are errors. The client library throws in that case and attaches the
-   * response to the error.
-   */
-  async #partial<Answer>(asked: Promise<Answer>): Promise<Answer> {
-    try {
-      return await asked
-    } catch (error) {
-      const response = everyError(error).map(each => (each as { response?: Answer }).response)
-      const found = response.find(each => each !== undefined)
-      if (found === undefined) throw error
-      return found
+  /** In a cluster with ZooKeeper, only the controller changes topics. */
+  async #preferController(): Promise<void> {
+    const { brokers, controllerId } = await this.#metadata([])
+    const controller = brokers.find(({ nodeId }) => nodeId === controllerId)
+    if (controller !== undefined) this.#prefer(brokerAt(controller))
+  }
+
+  #prefer(broker: Broker): void {
+    this.#preferred = [broker, ...this.#preferred.filter(({ key }) => key !== broker.key)]
+  }
+
+  async #anyConnection(): Promise<Connection> {
+    const errors: unknown[] = []
+    for (const broker of this.#preferred) {
+      try {
+        const connection = await this.#connectionTo(broker)
+        this.#prefer(broker)
+        return connection
+      } catch (error) {
+        errors.push(error)
+      }
     }
+    throw new AggregateError(errors)
+  }
+
+  async #connectionTo(broker: Broker): Promise<Connection> {
+    const open = async () => {
+      const connection = this.#pool.to(broker)
+      await connection.whenReady()
+      return connection
+    }
+    // A renewed token may name another principal, as at Amazon MSK, which a broker accepts only on a new connection.
+    const mayPass = (error: KafkaError) => error.code === 'UNREACHABLE' && error.brokerError !== undefined
+    return open().catch(error => (mayPass(error) ? open() : Promise.reject(error)))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.admin.close().catch(() => undefined)
+    this.#pool.close()
   }
 }
 
-type Request = kafka.API<unknown[], unknown>
-
-/** The client library exports each version of an API under its own name. */
-function requestOf(api: string, version: number): Request | null {
-  const name = `${api[0]!.toLowerCase()}${api.slice(1)}V${version}`
-  const found = (kafka as unknown as Readonly<Record<string, { readonly api?: Request } | undefined>>)[name]
-  return found?.api ?? null
+/** The last error among a response and its parts, at any depth. */
+export function errorIn(part: unknown): KafkaError | undefined {
+  if (typeof part !== 'object' || part === null || part instanceof Uint8Array) return undefined
+  const { errorCode = 0, errorMessage = null } = part as { errorCode?: number; errorMessage?: string | null }
+  const own = errorCode === 0 ? undefined : brokerError('do that', { errorCode, errorMessage })
+  return Object.values(part).map(errorIn).findLast(Boolean) ?? own
 }
 
-function partitionFacts(partition: kafka.metadataV12.MetadataResponsePartition): PartitionFacts {
+type PartitionMetadata = Body<typeof apis.metadata.response>['topics'][number]['partitions'][number]
+
+function partitionFacts(partition: PartitionMetadata): PartitionFacts {
   return {
     partition: partition.partitionIndex,
     leader: partition.leaderId,
@@ -338,9 +353,4 @@ function partitionFacts(partition: kafka.metadataV12.MetadataResponsePartition):
     replicas: partition.replicaNodes,
     inSyncReplicas: partition.isrNodes,
   }
-}
-
-function requireLeader(leader: number, { topic, partition }: OffsetQuery): number {
-  if (leader >= 0) return leader
-  throw new CliError(exitCodes.runtime, `partition ${partition} of ${topic} has no leader now; try again later`)
 }

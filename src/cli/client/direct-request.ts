@@ -1,10 +1,10 @@
-/** Sends requests for which the client library has no codec, and turns their failures into CLI errors. */
+/** Sends requests that need no routing, such as tidelog's own, and turns their failures into CLI errors. */
 import { exitCodes } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type Api, commonVersionOf } from '../../wire/api-keys.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
-import { CliError, refusalOf } from '../terminal/failure.ts'
+import { CliError, reasonOf, refusalOf } from '../terminal/failure.ts'
 import { withBroker } from './broker-connection.ts'
 import { pollUntil } from './poll-until.ts'
 import { loginRefusal } from './unreachable.ts'
@@ -38,7 +38,7 @@ export async function sendDirectRequest<A extends Api>(
       return await withBroker(address, broker => broker.ask(api, commonVersionOf(api), body), waitMs)
     } catch (error) {
       refusal ??= loginRefusal(error)
-      why = (error as Error).message
+      why = reasonOf(error)
     }
   }
   if (refusal !== null) throw new CliError(exitCodes.denied, `${doing}: ${refusal}`)

@@ -1,11 +1,10 @@
 /** The OAUTHBEARER settings of a client properties file, under the names of Kafka, librdkafka and Strimzi. */
 import { fileURLToPath } from 'node:url'
-import type { SASLOptions } from '@platformatic/kafka'
 import { decodeText } from '../../base/text-file.ts'
 import { jaasForm, parseJaas } from '../../server/settings/jaas.ts'
 import { say } from '../terminal/say.ts'
+import type { TokenLogin } from './client-config.ts'
 import { type ClientFile, pathIn, readBytes, tlsIn } from './client-tls.ts'
-import { bearerLogin } from './oauth/login.ts'
 import { requestToken, runTokenCommand } from './oauth/sources.ts'
 import { type TokenSource, Tokens } from './oauth/tokens.ts'
 
@@ -13,7 +12,7 @@ const prefix = 'sasl.oauthbearer.'
 const urlSetting = `${prefix}token.endpoint.url`
 export const commandSetting = 'tidelog.oauthbearer.token.command'
 
-export function oauthIn(file: ClientFile): SASLOptions {
+export function oauthIn(file: ClientFile): TokenLogin {
   const modules = parseJaas(file.find('sasl.jaas.config') ?? '')
   if (modules === null) throw file.wrong(`sasl.jaas.config ${jaasForm}`)
   const jaas = modules[0]?.options ?? new Map<string, string>()
@@ -23,7 +22,7 @@ export function oauthIn(file: ClientFile): SASLOptions {
   ]
   if (!extensions.every(one => /^(?!auth=)[A-Za-z]+=[ -~]+$/.test(one)))
     throw file.wrong('a SASL extension must be NAME=VALUE, with a name of letters other than auth')
-  return bearerLogin(new Tokens(sourceIn(file, jaas), say), extensions)
+  return { mechanism: 'OAUTHBEARER', tokens: new Tokens(sourceIn(file, jaas), say), extensions }
 }
 
 function sourceIn(file: ClientFile, jaas: ReadonlyMap<string, string>): TokenSource {

@@ -1,15 +1,16 @@
 /** What `topic config` and `group config` share: they show the configs of a resource, or change some of them. */
-import { ConfigResourceTypes, ConfigSources, IncrementalAlterConfigOperationTypes } from '@platformatic/kafka'
+
 import { exitCodes } from '../../base/errors.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { note, paint, show, tableOf } from '../terminal/output.ts'
 import type { ClusterConnection } from './connection.ts'
 
-const kinds = {
-  topic: { resourceType: ConfigResourceTypes.TOPIC, ownSource: ConfigSources.DYNAMIC_TOPIC_CONFIG },
-  group: { resourceType: ConfigResourceTypes.GROUP, ownSource: ConfigSources.GROUP_CONFIG },
-}
+/** Kafka's codes for the type of a resource, and for the source of a config that is set on it. */
+export const kinds = { topic: { resourceType: 2, ownSource: 1 }, group: { resourceType: 32, ownSource: 8 } }
+const defaultSource = 5
+const operations = { SET: 0, DELETE: 1 }
 type ResourceKind = keyof typeof kinds
 
 interface Resource {
@@ -34,6 +35,18 @@ export interface ResourceConfig<Kind extends ResourceKind = ResourceKind> {
 export const hasChanges = ({ addConfig = [], deleteConfig = [] }: ConfigChanges): boolean =>
   addConfig.length + deleteConfig.length > 0
 
+/** Describes all configs of these resources, or only those in `configurationKeys`. */
+export async function describeConfigs(
+  cluster: ClusterConnection,
+  kind: ResourceKind,
+  names: readonly string[],
+  configurationKeys: readonly string[] | null = null,
+) {
+  const { resourceType } = kinds[kind]
+  const resources = names.map(resourceName => ({ resourceType, resourceName, configurationKeys }))
+  return (await cluster.callWithRetries(apis.describeConfigs, { resources })).results
+}
+
 /** Makes the changes that the flags name. If they name none, shows the configs that `read` returns. */
 export async function showOrChangeConfigs(
   cluster: ClusterConnection,
@@ -47,7 +60,7 @@ export async function showOrChangeConfigs(
   const change = changeOf(resource, flags)
   await refuseUnknown(kind, change.configs, known)
   await attempt(`change the configs of ${kind} ${name}`, () =>
-    cluster.admin.incrementalAlterConfigs({ resources: [change] }),
+    cluster.callWithRetries(apis.incrementalAlterConfigs, { resources: [change], validateOnly: false }),
   )
   const changed = change.configs.map(config =>
     config.value === null ? `${config.name} back to its default` : `${config.name}=${config.value}`,
@@ -57,7 +70,7 @@ export async function showOrChangeConfigs(
 
 /** The resource's entry in an IncrementalAlterConfigs request. */
 export function changeOf({ kind, name }: Resource, { addConfig = [], deleteConfig = [] }: ConfigChanges) {
-  const { SET, DELETE } = IncrementalAlterConfigOperationTypes
+  const { SET, DELETE } = operations
   return {
     resourceType: kinds[kind].resourceType,
     resourceName: name,
@@ -70,7 +83,7 @@ export function changeOf({ kind, name }: Resource, { addConfig = [], deleteConfi
 
 export function sourceOf<Kind extends ResourceKind>(kind: Kind, source: number): ResourceConfig<Kind>['source'] {
   if (source === kinds[kind].ownSource) return kind
-  return source === ConfigSources.DEFAULT_CONFIG ? 'default' : 'broker'
+  return source === defaultSource ? 'default' : 'broker'
 }
 
 /**

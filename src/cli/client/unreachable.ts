@@ -1,8 +1,14 @@
 /** Turns a failure to connect or authenticate to a broker into an error with advice and an exit code. */
 import { exitCodes, systemCode } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
-import { CliError, closedLoginAdvice, everyError, failureOf, TokenError } from '../terminal/failure.ts'
-import { mountedLoginAdvice } from './client-config.ts'
+import {
+  CliError,
+  closedLoginAdvice,
+  everyError,
+  failureOf,
+  isConnectionFailure,
+  LoginError,
+} from '../terminal/failure.ts'
 
 /** A node of a cluster may only be down. A new broker would then take its port, and its clients. */
 const noBrokerAdvice =
@@ -33,9 +39,7 @@ export function unreachable(addresses: readonly Address[], error: unknown): CliE
   }
   const refusal = loginRefusal(error) ?? certificateRefusal(error)
   if (refusal !== null) return new CliError(exitCodes.denied, `${where}: ${refusal}`)
-  const isCutOff = codes.some(code => /^(?:PLT_KFK_(?:NETWORK|TIMEOUT)|ECONNRESET|EPIPE)$/.test(String(code)))
-  // `broker-connection.ts` throws the errors with these two messages.
-  if (isCutOff || everyError(error).some(({ message }) => message === 'closed' || message === 'no answer')) {
+  if (everyError(error).some(isConnectionFailure)) {
     const advice = closedLoginAdvice()
     if (advice !== null) {
       const fact = `the server at ${where} closed the connection or did not respond`
@@ -51,14 +55,7 @@ export function unreachable(addresses: readonly Address[], error: unknown): CliE
 
 /** Returns why the login failed, or null if the error is not an authentication failure. */
 export function loginRefusal(error: unknown): string | null {
-  const ofToken = everyError(error).find(each => each instanceof TokenError)
-  if (ofToken !== undefined) return ofToken.message
-  const refused = everyError(error).find(each => (each as { code?: unknown }).code === 'PLT_KFK_AUTHENTICATION')
-  if (refused === undefined) return null
-  const said = everyError(error)
-    .map(each => (each as { response?: { errorMessage?: unknown } }).response?.errorMessage)
-    .find(message => typeof message === 'string')
-  return `the broker rejected the credentials: ${said ?? refused.message}${mountedLoginAdvice()}`
+  return everyError(error).find(each => each instanceof LoginError)?.message ?? null
 }
 
 export function certificateRefusal(error: unknown): string | null {

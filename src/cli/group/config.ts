@@ -1,7 +1,12 @@
 /** `group config`: shows the configs of a group, or changes some and leaves the others as they are. The group need not exist. */
-import { ConfigResourceTypes } from '@platformatic/kafka'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
-import { type ConfigFlags, type ResourceConfig, showOrChangeConfigs, sourceOf } from '../client/resource-configs.ts'
+import {
+  type ConfigFlags,
+  describeConfigs,
+  type ResourceConfig,
+  showOrChangeConfigs,
+  sourceOf,
+} from '../client/resource-configs.ts'
 
 export async function configureGroup(id: string, flags: ConfigFlags): Promise<void> {
   await withCluster(flags.brokers, cluster =>
@@ -10,9 +15,7 @@ export async function configureGroup(id: string, flags: ConfigFlags): Promise<vo
 }
 
 async function configsOf(cluster: ClusterConnection, id: string): Promise<ResourceConfig<'group'>[]> {
-  const [described] = await cluster.admin.describeConfigs({
-    resources: [{ resourceType: ConfigResourceTypes.GROUP, resourceName: id, configurationKeys: null }],
-  })
+  const [described] = await describeConfigs(cluster, 'group', [id])
   return (described?.configs ?? [])
     .map(({ name, value, configSource }) => ({ name, value: value ?? null, source: sourceOf('group', configSource) }))
     .sort((a, b) => (a.name < b.name ? -1 : 1))

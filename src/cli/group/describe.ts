@@ -1,14 +1,10 @@
 /** Describes groups of all types: their state, members and committed offsets. */
-import {
-  type consumerGroupDescribeV0,
-  type describeGroupsV5,
-  FindCoordinatorKeyTypes,
-  type listGroupsV5,
-} from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { Address } from '../../platform/sockets/address.ts'
-import type { ClusterConnection } from '../client/connection.ts'
+import { type Api, apis } from '../../wire/api-keys.ts'
+import type { Body, Draft } from '../../wire/messages/schema.ts'
+import type { ClusterConnection, Node } from '../client/connection.ts'
 import { attempt, CliError, kafkaErrorName } from '../terminal/failure.ts'
 import { decodeAssignment } from './assignment.ts'
 import { type Membership, shareMembership, streamsMembership } from './members.ts'
@@ -31,28 +27,28 @@ export interface Committed {
   readonly lag?: number | null
 }
 
-export async function coordinatorOf(
+const findCoordinator = (cluster: ClusterConnection, key: string) => cluster.call(apis.findCoordinator, { key })
+
+export function coordinatorOf(cluster: ClusterConnection, id: string): Promise<Node> {
+  return attempt(`find group ${id}`, () => cluster.withRetries(() => findCoordinator(cluster, id)))
+}
+
+/** Sends a request to the group's coordinator, and follows the coordinator if it moves. */
+export function askCoordinator<A extends Api>(
   cluster: ClusterConnection,
   id: string,
-): Promise<Address & { readonly nodeId: number }> {
-  const [found] = await attempt(`find group ${id}`, () =>
-    cluster.admin.findCoordinator({ keyType: FindCoordinatorKeyTypes.GROUP, keys: [id] }),
-  )
-  if (found === undefined) throw new CliError(exitCodes.runtime, `group ${id} has no coordinator now; try again`)
-  return found
+  api: A,
+  body: Draft<A['request']>,
+) {
+  return cluster.withRetries(async () => cluster.call(api, body, await findCoordinator(cluster, id)))
 }
 
 /** Returns null if the group does not exist. */
 export async function findGroup(cluster: ClusterConnection, id: string): Promise<GroupFacts | null> {
   const coordinator = await coordinatorOf(cluster, id)
   try {
-    const answer = await cluster.call<describeGroupsV5.DescribeGroupsResponse>(
-      'DescribeGroups',
-      coordinator.nodeId,
-      [id],
-      false,
-    )
-    const group = answer.groups.find(({ groupId }) => groupId === id)
+    const { groups } = await cluster.call(apis.describeGroups, { groups: [id] }, coordinator)
+    const group = groups.find(({ groupId }) => groupId === id)
     if (group !== undefined && group.groupState !== 'Dead') return classicFacts(group, coordinator)
   } catch (error) {
     if (kafkaErrorName(error) !== 'GROUP_ID_NOT_FOUND')
@@ -61,9 +57,18 @@ export async function findGroup(cluster: ClusterConnection, id: string): Promise
   return await groupOfAnotherKind(cluster, id, coordinator)
 }
 
-/** Lists the groups of every type, by id. Without `types` the client library lists only classic groups. */
-export function allGroups(cluster: ClusterConnection) {
-  return attempt('list groups', () => cluster.admin.listGroups({ types: [] }))
+/** Lists the groups of every type, by id. Older brokers give no state or type. */
+async function allGroups(cluster: ClusterConnection) {
+  const ask = async () => Promise.all((await cluster.nodes()).map(node => cluster.call(apis.listGroups, {}, node)))
+  const responses = await attempt('list groups', () => cluster.withRetries(ask))
+  return new Map(
+    responses
+      .flatMap(({ groups }) => groups)
+      .map(({ groupId: id, groupState, groupType, protocolType }) => [
+        id,
+        { id, state: groupState || 'Unknown', groupType: groupType || undefined, protocolType },
+      ]),
+  )
 }
 
 /**
@@ -125,14 +130,8 @@ export function asQueue(group: GroupFacts): GroupFacts {
  * Describes a group that is not classic. DescribeGroups covers only classic groups, and each other type has its own
  * request.
  */
-async function groupOfAnotherKind(
-  cluster: ClusterConnection,
-  id: string,
-  node: Address & { readonly nodeId: number },
-): Promise<GroupFacts | null> {
-  const all = await attempt('list groups', () =>
-    cluster.call<listGroupsV5.ListGroupsResponse>('ListGroups', node.nodeId, [], []),
-  )
+async function groupOfAnotherKind(cluster: ClusterConnection, id: string, node: Node): Promise<GroupFacts | null> {
+  const all = await attempt('list groups', () => cluster.call(apis.listGroups, {}, node))
   const listed = all.groups.find(({ groupId }) => groupId === id)
   if (!listed?.groupType || listed.groupType === 'classic') return null
   const { groupType: type, protocolType, groupState: state } = listed
@@ -141,12 +140,7 @@ async function groupOfAnotherKind(
   if (type === 'streams') return { ...head, ...(await streamsMembership(node, id)) }
   if (type !== 'consumer') return { ...head, state, protocol: '', members: [] }
   const { groups } = await attempt(`describe group ${id}`, () =>
-    cluster.call<consumerGroupDescribeV0.ConsumerGroupDescribeResponse>(
-      'ConsumerGroupDescribe',
-      node.nodeId,
-      [id],
-      false,
-    ),
+    cluster.call(apis.consumerGroupDescribe, { groupIds: [id] }, node),
   )
   return groups[0] === undefined ? null : { ...head, ...consumerMembership(groups[0]) }
 }
@@ -160,16 +154,15 @@ export async function committedOf(
 ): Promise<Committed[]> {
   if (type === 'share')
     return (await startOffsetsOf(coordinator, id)).map(one => ({ ...one, metadata: '' })).sort(inOrder)
-  const groups = await attempt(`read the offsets of group ${id}`, () =>
-    cluster.admin.listConsumerGroupOffsets({ groups: [id] }),
+  const { topics } = await attempt(`read the offsets of group ${id}`, () =>
+    askCoordinator(cluster, id, apis.offsetFetch, { groupId: id, topics: null }),
   )
-  return groups
-    .flatMap(({ topics }) => topics)
+  return topics
     .flatMap(({ name, partitions }) =>
       partitions.map(({ partitionIndex, committedOffset, metadata }) => ({
         topic: name,
         partition: partitionIndex,
-        offset: Number(committedOffset),
+        offset: committedOffset,
         metadata: metadata ?? '',
       })),
     )
@@ -190,7 +183,7 @@ export function membersSentence({ id, members, state }: GroupFacts): string | nu
   return `group ${id} has ${members.length === 1 ? 'a member' : `${members.length} members`} (${shown.join(', ')}${more})`
 }
 
-function consumerMembership(group: consumerGroupDescribeV0.ConsumerGroupDescribeResponseGroup): Membership {
+function consumerMembership(group: Body<typeof apis.consumerGroupDescribe.response>['groups'][number]): Membership {
   return {
     state: group.groupState,
     protocol: group.assignorName,
@@ -207,7 +200,10 @@ function consumerMembership(group: consumerGroupDescribeV0.ConsumerGroupDescribe
   }
 }
 
-function classicFacts(group: describeGroupsV5.DescribeGroupsResponseGroup, coordinator: Address): GroupFacts {
+function classicFacts(
+  group: Body<typeof apis.describeGroups.response>['groups'][number],
+  coordinator: Address,
+): GroupFacts {
   return {
     id: group.groupId,
     type: 'classic',

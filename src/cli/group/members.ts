@@ -1,4 +1,4 @@
-/** The members of share groups and streams groups. The client library has no codecs for these requests. */
+/** The members of share groups and streams groups. */
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { sendDirectQuery } from '../client/direct-request.ts'

@@ -1,15 +1,15 @@
 /** `group prune`: shows the groups that have configs but do not exist, and deletes those configs with `--yes`. */
-import { ConfigResourceTypes } from '@platformatic/kafka'
 import { forEachConcurrently } from '../../base/concurrently.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
+import { kinds } from '../client/resource-configs.ts'
 import { attempt } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { note, show, tableOf } from '../terminal/output.ts'
 import { findGroup, knownGroups } from './describe.ts'
 
-const resourceType = ConfigResourceTypes.GROUP
+const { resourceType } = kinds.group
 const requestsMax = 16
 
 export async function pruneGroups(
@@ -40,7 +40,9 @@ export async function pruneGroups(
       // The list of groups may be old by now, and leaves out those that this user may not describe.
       if ((await findGroup(cluster, id)) !== null) return
       const resources = [{ resourceType, resourceName: id, configs: [] }]
-      await attempt(`delete the configs of group ${id}`, () => cluster.admin.alterConfigs({ resources }))
+      await attempt(`delete the configs of group ${id}`, () =>
+        cluster.callWithRetries(apis.alterConfigs, { resources, validateOnly: false }),
+      )
     })
     note('deleted the configs of the groups above that still do not exist')
   })

@@ -1,11 +1,13 @@
 /** `group rm`: shows the offsets that would be deleted, and deletes the groups with `--yes`. */
-import { ConfigResourceTypes } from '@platformatic/kafka'
+
 import { exitCodes } from '../../base/errors.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
+import { describeConfigs } from '../client/resource-configs.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
 import { type BrokerFlags, endPreview, type OutputFlags } from '../terminal/options.ts'
 import { note, printable, show, tableOf } from '../terminal/output.ts'
-import { type Committed, committedOf, membersSentence, requireGroup, requireQueue } from './describe.ts'
+import { askCoordinator, type Committed, committedOf, membersSentence, requireGroup, requireQueue } from './describe.ts'
 
 type Lost = Committed & { readonly group: string }
 
@@ -53,7 +55,8 @@ export async function removeGroups(
     await noteLeftovers(cluster, queues, lost)
     if (flags.yes !== true)
       return endPreview(flags, `nothing was deleted; add --yes to delete ${what} and the offsets above`)
-    await attempt(`delete ${what}`, () => cluster.admin.deleteGroups({ groups }))
+    for (const id of groups)
+      await attempt(`delete ${what}`, () => askCoordinator(cluster, id, apis.deleteGroups, { groupsNames: [id] }))
     note(`deleted ${what}`)
   })
 }
@@ -66,18 +69,17 @@ async function noteLeftovers(
   queues: readonly string[],
   lost: readonly Lost[],
 ): Promise<void> {
-  const configOf = async (of: 'GROUP' | 'TOPIC', resourceName: string, name: string) => {
-    const resources = [{ resourceType: ConfigResourceTypes[of], resourceName, configurationKeys: [name] }]
+  const configOf = async (of: 'group' | 'topic', resourceName: string, name: string) => {
     // Deleting needs no DescribeConfigs, so a failure must not stop it.
-    const described = await cluster.admin.describeConfigs({ resources }).catch(() => null)
+    const described = await describeConfigs(cluster, of, [resourceName], [name]).catch(() => null)
     if (described === null) note(printable(`${name} of ${resourceName} stays too, but could not be read`))
     return described?.[0]?.configs.find(config => config.name === name)?.value ?? ''
   }
   for (const id of queues)
-    if ((await configOf('GROUP', id, 'tidelog.share.paused')) === 'true')
+    if ((await configOf('group', id, 'tidelog.share.paused')) === 'true')
       note(printable(`${id} stays paused, also for a new queue; 'tidelog queue resume ${id}' ends that`))
   for (const topic of new Set(lost.flatMap(({ group, topic }) => (queues.includes(group) ? topic : [])))) {
-    const listed = (await configOf('TOPIC', topic, keptFor)).split(',').map(id => id.trim())
+    const listed = (await configOf('topic', topic, keptFor)).split(',').map(id => id.trim())
     const gone = listed.filter(id => queues.includes(id)).join(', ')
     if (gone === '') continue
     const remedy = listed.every(id => queues.includes(id))

@@ -2,7 +2,10 @@
  * `group seek`: shows each committed offset of a group and its new value, and applies the change with `--yes`. The new
  * offsets are computed once, so the offsets that are shown are the ones that are committed.
  */
+
 import { exitCodes } from '../../base/errors.ts'
+import { byTopic } from '../../clients/kafka/connections/requests.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
 import { clamped, offsetsOf, type Ranges } from '../client/places.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
@@ -11,6 +14,7 @@ import { counted, note, show, tableOf } from '../terminal/output.ts'
 import { parsePartitions } from '../terminal/values.ts'
 import { chosen } from '../topic/change.ts'
 import {
+  askCoordinator,
   asQueue,
   type Committed,
   committedOf,
@@ -177,11 +181,12 @@ function shifted(offset: number | null, by: number, ranges: Ranges, partition: n
 }
 
 async function commit(cluster: ClusterConnection, id: string, moves: readonly Move[]): Promise<void> {
-  const topics = [...Map.groupBy(moves, ({ topic }) => topic)].map(([name, ofTopic]) => ({
-    name,
-    partitionOffsets: ofTopic.map(({ partition, newOffset }) => ({ partition, offset: BigInt(newOffset) })),
-  }))
-  await cluster.admin.alterConsumerGroupOffsets({ groupId: id, topics })
+  const topics = byTopic(
+    moves,
+    ({ partition, newOffset }) => ({ partitionIndex: partition, committedOffset: newOffset, committedMetadata: null }),
+    (name, partitions) => ({ name, partitions }),
+  )
+  await askCoordinator(cluster, id, apis.offsetCommit, { groupId: id, memberId: '', topics })
 }
 
 function moveTable(moves: readonly Move[]): string {

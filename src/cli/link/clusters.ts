@@ -1,16 +1,14 @@
 /** Turns the flags of `tidelog link` into the two clusters and the name patterns of a link. */
 import { exitCodes } from '../../base/errors.ts'
 import { namePattern } from '../../base/pattern.ts'
-import type { Clock } from '../../io/clock.ts'
 import { type Connection, RemoteCluster } from '../../link/remote-cluster.ts'
-import { nodeClock } from '../../platform/clock.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { openBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { type ClientSecurity, givenFile, kafkaSecurity, readClientFile } from '../client/client-config.ts'
-import { serverNameOf } from '../client/server-name.ts'
+import { clock } from '../client/kafka-client.ts'
 import { certificateRefusal, loginRefusal } from '../client/unreachable.ts'
-import { CliError, everyError } from '../terminal/failure.ts'
+import { CliError, everyError, reasonOf } from '../terminal/failure.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 import { renewedTls } from './renewed-tls.ts'
 
@@ -25,17 +23,7 @@ export interface LinkFlags extends SourceFlags {
   readonly groups: string
 }
 
-/** The machine's clock, with timers that keep the process alive between two attempts to connect. */
-export const clock: Clock = {
-  ...nodeClock,
-  setTimer(delayMs, task) {
-    const timer = setTimeout(task, delayMs)
-    return { cancel: () => clearTimeout(timer) }
-  },
-}
-
-/** A response may have one batch of any size, up to the largest request that a broker accepts by default. */
-const limits = { connectMsMax: 10_000, silentMsMax: 30_000, responseBytesMax: 128 << 20 }
+const silentMsMax = 30_000
 
 export function targetOf({ brokers }: BrokerFlags): RemoteCluster {
   return clusterAt('the target', parseBrokers(brokers), kafkaSecurity(), '--client-config', givenFile()?.path)
@@ -76,20 +64,20 @@ function clusterAt(
 ): RemoteCluster {
   const currentTls = security.tls !== undefined && path !== undefined && renewedTls(path, security.tls)
   const connect = async (address: Address): Promise<Connection> => {
-    const renewed = currentTls && { tls: { ...currentTls(), servername: serverNameOf(address.host) } }
-    const connection = await openBroker(address, { ...security, ...renewed }, limits).catch(error => {
-      throw new Error(loginRefusal(error) ?? certificateRefusal(error) ?? everyError(error).at(-1)?.message)
-    })
+    // A listener with SASL answers ApiVersions, and closes the connection at the next request.
+    const failure = (error: unknown, isEarly: boolean) => {
+      const refusal = loginRefusal(error) ?? certificateRefusal(error)
+      const why = refusal ?? reasonOf(everyError(error).at(-1))
+      const mayNeedFile = isEarly && !refusal && security.sasl === undefined && !/^(?:connect|getaddrinfo) /.test(why)
+      return Promise.reject(new Error(mayNeedFile ? `${why}; if it uses TLS or SASL, check ${flag}` : why))
+    }
+    const current = { ...security, ...(currentTls && { tls: currentTls() }) }
+    const connection = await openBroker(address, current, silentMsMax).catch(error => failure(error, true))
     let responses = 0
     return {
       close: connection.close,
       async ask(api, version, body) {
-        const response = await connection.ask(api, version, body).catch((error: Error) => {
-          // A listener with SASL answers ApiVersions, and closes the connection at the next request.
-          const mayNeedFile =
-            responses < 2 && security.sasl === undefined && !/^(?:connect|getaddrinfo) /.test(error.message)
-          throw mayNeedFile ? new Error(`${error.message}; if it uses TLS or SASL, check ${flag}`) : error
-        })
+        const response = await connection.ask(api, version, body).catch(error => failure(error, responses < 2))
         responses++
         return response
       },

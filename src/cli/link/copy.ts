@@ -2,11 +2,12 @@
 import { exitCodes } from '../../base/errors.ts'
 import { Copier, type TopicProgress } from '../../link/copier.ts'
 import { messageCodecs as codecs } from '../../platform/compute/message-codecs.ts'
+import { clock } from '../client/kafka-client.ts'
 import { CliError } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
 import { counted, printable, write } from '../terminal/output.ts'
 import { say } from '../terminal/say.ts'
-import { clock, type LinkFlags, matcherOf, sourceOf, targetOf, topicMatcher } from './clusters.ts'
+import { type LinkFlags, matcherOf, sourceOf, targetOf, topicMatcher } from './clusters.ts'
 
 interface CopyFlags extends LinkFlags {
   readonly replicationFactor?: number

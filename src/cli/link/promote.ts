@@ -10,10 +10,11 @@ import { messageCodecs as codecs } from '../../platform/compute/message-codecs.t
 import type { LinkStatus } from '../../services/links/messages.ts'
 import { linkSummaryOf } from '../../services/links/summary.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import { clock } from '../client/kafka-client.ts'
 import { CliError } from '../terminal/failure.ts'
 import { counted, printable, tableOf, write } from '../terminal/output.ts'
 import { say } from '../terminal/say.ts'
-import { clock, type LinkFlags, matcherOf, sourceOf, targetOf, topicMatcher } from './clusters.ts'
+import { type LinkFlags, matcherOf, sourceOf, targetOf, topicMatcher } from './clusters.ts'
 import { agoText, known } from './show.ts'
 
 interface PromoteFlags extends LinkFlags {

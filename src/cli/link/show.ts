@@ -7,10 +7,9 @@ import { type LinkSummary, linkSummaryOf } from '../../services/links/summary.ts
 import { parseBrokers } from '../client/brokers.ts'
 import type { ClusterConnection } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
+import { describeConfigs } from '../client/resource-configs.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, printable, show, tableOf } from '../terminal/output.ts'
-
-const topicResource = 2 as const
 
 export async function listLinks(flags: BrokerFlags & OutputFlags): Promise<void> {
   const all = await linksAt(parseBrokers(flags.brokers), null)
@@ -38,8 +37,7 @@ export type TopicLink = LinkSummary & { readonly promotedAt?: readonly (number |
 /** Null if the topic was never linked. */
 export async function linkOf(cluster: ClusterConnection, name: string): Promise<TopicLink | null> {
   // Apache Kafka and earlier releases would close the connection on DescribeLinks, and do not return this config.
-  const resources = [{ resourceType: topicResource, resourceName: name, configurationKeys: [linkStateConfig] }]
-  const [described] = await cluster.admin.describeConfigs({ resources })
+  const [described] = await describeConfigs(cluster, 'topic', [name], [linkStateConfig])
   if (described?.configs.some(config => config.name === linkStateConfig) !== true) return null
   const [topic] = await linksAt(cluster.addresses, [name])
   if (topic === undefined) return null

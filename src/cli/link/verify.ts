@@ -3,10 +3,11 @@ import { exitCodes } from '../../base/errors.ts'
 import { messageOf } from '../../link/remote-cluster.ts'
 import { Verification } from '../../link/verify/verify.ts'
 import { messageCodecs } from '../../platform/compute/message-codecs.ts'
+import { clock } from '../client/kafka-client.ts'
 import { CliError } from '../terminal/failure.ts'
 import { bytesText, counted, note, printable, write } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
-import { clock, type LinkFlags, matcherOf, sourceOf, targetOf, topicMatcher } from './clusters.ts'
+import { type LinkFlags, matcherOf, sourceOf, targetOf, topicMatcher } from './clusters.ts'
 
 interface VerifyFlags extends LinkFlags {
   readonly timeout: number

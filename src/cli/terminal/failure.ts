@@ -3,6 +3,7 @@
  * the Kafka client's errors to that form.
  */
 import { exitCodes, systemCode, TidelogError } from '../../base/errors.ts'
+import { KafkaError } from '../../clients/kafka/api/errors.ts'
 
 export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes]
 
@@ -17,9 +18,9 @@ export class CliError extends Error {
   }
 }
 
-/** There is no OAuth token, or the broker has refused it. The client library wraps this in errors of its own. */
-export class TokenError extends Error {
-  override readonly name = 'TokenError'
+/** There is no OAuth token, or the broker has refused the credentials. The Kafka client has this as a cause. */
+export class LoginError extends Error {
+  override readonly name = 'LoginError'
 }
 
 /** The reader of standard output has closed it, as `head` does. The command stops, and this is not a failure. */
@@ -50,15 +51,16 @@ export function closedLoginAdvice(): string | null {
 export function failureOf(error: unknown, doing = ''): CliError {
   if (error instanceof CliError) return error
   const before = doing === '' ? '' : `${doing}: `
-  if (error instanceof TidelogError) return new CliError(error.exitCode, `${before}${error.message}`)
   const all = everyError(error)
-  const ofToken = all.findLast(each => each instanceof TokenError)
-  if (ofToken !== undefined) return new CliError(exitCodes.denied, `${before}${ofToken.message}`)
-  const refusal = all.findLast(isKafkaError)
-  if (refusal !== undefined) return new CliError(exitCodeOf(refusal.apiId), `${before}${sentenceOf(refusal)}`)
-  const network = all.find(isOfNetwork)
+  const ofLogin = all.findLast(each => each instanceof LoginError)
+  if (ofLogin !== undefined) return new CliError(exitCodes.denied, `${before}${ofLogin.message}`)
+  const refusal = all.findLast(isRefusal)
+  if (refusal !== undefined) return refusalOf(doing, refusal.brokerError, refusal.reason)
+  if (error instanceof TidelogError && !all.some(isConnectionFailure))
+    return new CliError(error.exitCode, `${before}${error.message}`)
+  const network = all.find(each => isConnectionFailure(each) || systemCode(each) !== null)
   if (network !== undefined) {
-    const why = all.map(systemCode).find(code => code !== null) ?? network.message
+    const why = all.map(systemCode).find(code => code !== null) ?? reasonOf(network)
     const todo =
       closedLoginAdvice() ?? 'if it requires authentication, add --client-config FILE or set TIDELOG_CLIENT_USER'
     return new CliError(
@@ -66,17 +68,16 @@ export function failureOf(error: unknown, doing = ''): CliError {
       `${before}the connection to the broker was lost (${why}); try again; ${todo}`,
     )
   }
-  const unsupported = all.find(each => codeOf(each) === 'PLT_KFK_UNSUPPORTED_API')
-  if (unsupported !== undefined) {
-    return new CliError(exitCodes.runtime, `${before}this broker does not support it (${unsupported.message})`)
-  }
   const last = all.at(-1)
   return new CliError(exitCodes.runtime, `${before}${last === undefined ? String(error) : last.message}`)
 }
 
 /** Converts a Kafka error from a response to a `CliError`. `doing` names the failed action. */
-export function refusalOf(doing: string, name: string, message: string): CliError {
-  return new CliError(exitCodeOf(name), `${doing}: ${sentenceOf({ apiId: name, message })}`)
+export function refusalOf(doing: string, name: string, message?: string | null): CliError {
+  const what = message?.trim() || (sentences[name] ?? 'the broker refused the request')
+  const todo = advice[name]
+  const sentence = `${what.replace(/[.\s]+$/, '')} (${name})${todo === undefined ? '' : `; ${todo}`}`
+  return new CliError(exitCodeOf(name), doing === '' ? sentence : `${doing}: ${sentence}`)
 }
 
 /** Runs `work`, and converts a failure to a `CliError` that names the action `doing`. */
@@ -93,12 +94,7 @@ export async function attempt<T>(doing: string, work: () => Promise<T>): Promise
 
 /** Returns the name of the last Kafka error within `error`, such as `MESSAGE_TOO_LARGE`, or null if there is none. */
 export function kafkaErrorName(error: unknown): string | null {
-  return everyError(error).findLast(isKafkaError)?.apiId ?? null
-}
-
-interface KafkaError extends Error {
-  readonly apiId: string
-  readonly serverErrorMessage?: string | null
+  return everyError(error).findLast(isRefusal)?.brokerError ?? null
 }
 
 /** Flattens an error, its aggregated errors and its causes into a list, outermost first. */
@@ -114,15 +110,33 @@ export function everyError(error: unknown): Error[] {
   return found
 }
 
-function isKafkaError(error: Error): error is KafkaError {
-  return typeof (error as { apiId?: unknown }).apiId === 'string'
-}
+const isRefusal = (error: Error): error is KafkaError & { readonly brokerError: string } =>
+  error instanceof KafkaError && error.brokerError !== undefined
 
-const codeOf = (error: Error): unknown => (error as { code?: unknown }).code
+/** Whether a connection could not be opened, was closed, or stayed silent. */
+export const isConnectionFailure = (error: unknown): boolean =>
+  error instanceof KafkaError && error.brokerError === undefined && error.reason !== undefined
 
-function isOfNetwork(error: Error): boolean {
-  const code = codeOf(error)
-  return code === 'PLT_KFK_NETWORK' || code === 'PLT_KFK_TIMEOUT' || systemCode(error) !== null
+/** An error's message without the Kafka client's advice, which names options of programs. */
+export const reasonOf = (error: unknown): string => (error as KafkaError).reason ?? (error as Error).message
+
+/** For the Kafka errors that brokers often send without a message. */
+const sentences: Readonly<Record<string, string>> = {
+  TOPIC_AUTHORIZATION_FAILED: 'no ACL allows this on the topic',
+  GROUP_AUTHORIZATION_FAILED: 'no ACL allows this on the group',
+  CLUSTER_AUTHORIZATION_FAILED: 'no ACL allows this on the cluster',
+  UNKNOWN_TOPIC_OR_PARTITION: 'the broker does not know the topic or partition',
+  NOT_LEADER_OR_FOLLOWER: 'the broker does not lead the partition',
+  LEADER_NOT_AVAILABLE: 'the partition has no leader',
+  COORDINATOR_NOT_AVAILABLE: 'the group has no coordinator now',
+  NOT_COORDINATOR: 'the broker does not coordinate the group',
+  GROUP_ID_NOT_FOUND: 'the group does not exist',
+  NON_EMPTY_GROUP: 'the group has members',
+  REQUEST_TIMED_OUT: 'the request timed out',
+  OFFSET_OUT_OF_RANGE: 'the offset is not in the partition',
+  MESSAGE_TOO_LARGE: 'the batch is larger than the broker accepts',
+  NOT_ENOUGH_REPLICAS: 'too few replicas are in sync',
+  SECURITY_DISABLED: 'the broker has no authorizer',
 }
 
 const clusterHealth = "'tidelog cluster health' says more"
@@ -138,13 +152,6 @@ const advice: Readonly<Record<string, string>> = {
   MESSAGE_TOO_LARGE: 'raise max.message.bytes of the topic, or send less at a time',
   POLICY_VIOLATION: 'a policy or limit of the broker forbids it; see tidelog cluster health',
   TOPIC_DELETION_DISABLED: 'topic deletion is disabled on the broker',
-}
-
-function sentenceOf({ apiId, message, serverErrorMessage }: Omit<KafkaError, 'name'>): string {
-  const what = (serverErrorMessage ?? '').trim() || message
-  const plain = what.replace(/[.\s]+$/, '')
-  const todo = advice[apiId]
-  return `${plain} (${apiId})${todo === undefined ? '' : `; ${todo}`}`
 }
 
 function exitCodeOf(name: string): number {

@@ -1,7 +1,15 @@
 /** `topic create`, `topic trim` and `topic rm`. Irreversible changes are only previewed unless `--yes` is given. */
+
 import { exitCodes } from '../../base/errors.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { brokerConfigAt } from '../client/broker-connection.ts'
-import { type ClusterConnection, refuseInternal, type TopicFacts, withCluster } from '../client/connection.ts'
+import {
+  type ClusterConnection,
+  refuseInternal,
+  requestMsMax,
+  type TopicFacts,
+  withCluster,
+} from '../client/connection.ts'
 import { offsetsOf } from '../client/places.ts'
 import { attempt, CliError, failureOf, kafkaErrorName } from '../terminal/failure.ts'
 import { type BrokerFlags, endPreview, type OutputFlags } from '../terminal/options.ts'
@@ -32,12 +40,8 @@ export async function createTopic(name: string, flags: CreateFlags): Promise<voi
     )
     const beganMs = performance.now()
     try {
-      await cluster.admin.createTopics({
-        topics: [name],
-        partitions,
-        replicas: replicationFactor,
-        configs: config.map(([each, value]) => ({ name: each, value })),
-      })
+      const configs = config.map(([each, value]) => ({ name: each, value }))
+      await cluster.createTopic(name, { numPartitions: partitions, replicationFactor, configs })
     } catch (error) {
       const exists = kafkaErrorName(error) === 'TOPIC_ALREADY_EXISTS'
       const isOwn = exists && wasMissing && performance.now() - beganMs >= timedOutMsMin
@@ -87,17 +91,23 @@ export async function trimTopic(
     const sum = partitions.reduce((count, { deleted }) => count + deleted, 0)
     if (sum === 0) return note(`topic ${name}: there is nothing to delete`)
     if (flags.yes !== true) return note(`nothing was deleted; add --yes to delete ${counted(sum, 'record')} of ${name}`)
-    await attempt(`trim topic ${name}`, () =>
-      cluster.admin.deleteRecords({
-        topics: [
-          { name, partitions: partitions.map(({ partition, newStart }) => ({ partition, offset: BigInt(newStart) })) },
-        ],
-      }),
-    )
+    await attempt(`trim topic ${name}`, () => cluster.withRetries(() => deleteRecords(cluster, name, partitions)))
     note(`topic ${name}: deleted ${counted(sum, 'record')}`)
     if (!(await erasesTrims(cluster)))
       note(`unless ${eraseConfig} is set, their bytes stay in a segment that has later records, and in its backups`)
   })
+}
+
+async function deleteRecords(cluster: ClusterConnection, name: string, trims: readonly Trim[]): Promise<void> {
+  const { partitions: all } = await cluster.topic(name)
+  const byLeader = Map.groupBy(trims, ({ partition }) => all[partition]?.leader ?? -1)
+  await Promise.all(
+    Array.from(byLeader, async ([leader, own]) => {
+      const partitions = own.map(({ partition, newStart }) => ({ partitionIndex: partition, offset: newStart }))
+      const node = await cluster.leaderOf({ topic: name, partition: own[0]!.partition, leader })
+      await cluster.call(apis.deleteRecords, { topics: [{ name, partitions }], timeoutMs: requestMsMax }, node)
+    }),
+  )
 }
 
 const eraseConfig = 'tidelog.erase.within.ms'
@@ -176,13 +186,13 @@ export async function removeTopics(
     const what = rows.map(({ name }) => name).join(', ')
     if (flags.yes !== true) return endPreview(flags, `nothing was deleted; add --yes to delete ${what}`)
     const found = rows.map(({ name }) => name)
-    await attempt(`delete ${what}`, () =>
-      cluster.admin.deleteTopics({ topics: found }).catch(async error => {
+    const remove = () =>
+      cluster.call(apis.deleteTopics, { topicNames: found, timeoutMs: requestMsMax }).catch(async error => {
         // The retry of a timed-out request finds the topics already deleted, which is a success.
         if (kafkaErrorName(error) !== 'UNKNOWN_TOPIC_OR_PARTITION' || (await cluster.topics(found)).length > 0)
           throw error
-      }),
-    )
+      })
+    await attempt(`delete ${what}`, () => cluster.withRetries(remove))
     note(`deleted ${what}`)
   })
 }

@@ -2,10 +2,11 @@
  * `topic config`: shows a topic's configs, or changes some and leaves the others as they are. Also adds partitions and
  * changes the replication factor.
  */
-import { ConfigResourceTypes } from '@platformatic/kafka'
-import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { type ClusterConnection, requestMsMax, type TopicFacts, withCluster } from '../client/connection.ts'
 import {
   type ConfigFlags,
+  describeConfigs,
   hasChanges,
   type ResourceConfig,
   showOrChangeConfigs,
@@ -43,7 +44,8 @@ export async function configureTopic(name: string, flags: TopicConfigFlags): Pro
 }
 
 async function growTopic(cluster: ClusterConnection, { name, partitions }: TopicFacts, count: number): Promise<void> {
-  await attempt(`add partitions to topic ${name}`, () => cluster.admin.createPartitions({ topics: [{ name, count }] }))
+  const body = { topics: [{ name, count, assignments: null }], timeoutMs: requestMsMax, validateOnly: false }
+  await attempt(`add partitions to topic ${name}`, () => cluster.callWithRetries(apis.createPartitions, body))
   note(`topic ${name}: ${counted(count, 'partition')} instead of ${partitions.length}`)
 }
 
@@ -55,13 +57,7 @@ export async function configsOfAll(
   cluster: ClusterConnection,
   names: readonly string[],
 ): Promise<Map<string, ShownConfig[]>> {
-  const described = await cluster.admin.describeConfigs({
-    resources: names.map(resourceName => ({
-      resourceType: ConfigResourceTypes.TOPIC,
-      resourceName,
-      configurationKeys: null,
-    })),
-  })
+  const described = await describeConfigs(cluster, 'topic', names)
   return new Map(
     described.map(({ resourceName, configs }) => [
       resourceName,

@@ -1,7 +1,9 @@
 /** `topic config --replication-factor` and `--unassign`. The brokers choose the nodes, and create and remove the replicas. */
+
 import { exitCodes } from '../../base/errors.ts'
 import { keepsFactor, replicateTopicApi } from '../../broker/internal/messages.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { allNodes } from '../client/all-nodes.ts'
 import { withBroker } from '../client/broker-connection.ts'
@@ -96,7 +98,7 @@ async function assignReplicas(
   if (moves.length === 0) return note(unchangedText(name, count))
   const wanted = moves.map(({ partition, replicas }) => ({ partitionIndex: partition, replicas }))
   await attempt(`change the replicas of topic ${name}`, () =>
-    cluster.call('AlterPartitionReassignments', null, acceptMsMax, true, [{ name, partitions: wanted }]),
+    cluster.call(apis.alterPartitionReassignments, { timeoutMs: acceptMsMax, topics: [{ name, partitions: wanted }] }),
   )
   note(changedText(name, count, moves.length))
   note(

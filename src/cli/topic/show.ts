@@ -1,9 +1,9 @@
 /** `topic ls` and `topic info`: list and describe topics. */
-import { ConfigResourceTypes } from '@platformatic/kafka'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { type ClusterConnection, offsetAt, type TopicFacts, withCluster } from '../client/connection.ts'
 import { leadersAt } from '../client/one-address.ts'
+import { describeConfigs, kinds } from '../client/resource-configs.ts'
 import { linkLines, linkOf } from '../link/show.ts'
 import { attempt } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
@@ -124,10 +124,8 @@ async function shownPartitions(cluster: ClusterConnection, topic: TopicFacts): P
 
 /** The topic's own config overrides. */
 async function overridesOf(cluster: ClusterConnection, name: string): Promise<Record<string, string | null>> {
-  const [described] = await cluster.admin.describeConfigs({
-    resources: [{ resourceType: ConfigResourceTypes.TOPIC, resourceName: name, configurationKeys: null }],
-  })
-  const own = (described?.configs ?? []).filter(({ configSource }) => configSource === 1)
+  const [described] = await describeConfigs(cluster, 'topic', [name])
+  const own = (described?.configs ?? []).filter(({ configSource }) => configSource === kinds.topic.ownSource)
   return Object.fromEntries(own.map(config => [config.name, config.value ?? null]))
 }
 

@@ -4,7 +4,6 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import type * as kafka from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
 import { mechanismNumbers, mechanismsByNumber } from '../../cluster/security-state.ts'
 import type { Acl } from '../../security/acl.ts'
@@ -13,6 +12,7 @@ import { principalOf } from '../../security/principal.ts'
 import { iterationsOfNew, saltBytes, saltPassword, scramMechanisms } from '../../security/scram.ts'
 import { prefixOfUser } from '../../security/tenants.ts'
 import { tokenNameProblem } from '../../security/token-prefix.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { aclLine, findAcls, rowOf } from '../acl/change.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { describePrincipals } from '../client/principals.ts'
@@ -124,7 +124,7 @@ export async function removeUsers(
     const deletions = users.flatMap(({ name, mechanisms }) =>
       [...mechanismsByNumber].flatMap(([mechanism, text]) => (mechanisms.includes(text) ? [{ name, mechanism }] : [])),
     )
-    await attempt(`remove ${what}`, () => cluster.call('AlterUserScramCredentials', null, deletions, []))
+    await attempt(`remove ${what}`, () => cluster.call(apis.alterUserScramCredentials, { deletions, upsertions: [] }))
     if (acls === null) return note(`removed ${what}; any ACLs remain, and apply to a later user with the same name`)
     if (acls.length === 0) return note(`removed ${what}`)
     noteAcls(
@@ -153,7 +153,7 @@ export async function givePassword(cluster: ClusterConnection, name: string, pas
     const saltedPassword = await saltPassword(mechanism, password, how)
     return { name, mechanism: mechanismNumbers[mechanism], ...how, saltedPassword }
   })
-  await cluster.call('AlterUserScramCredentials', null, [], await Promise.all(upsertions))
+  await cluster.call(apis.alterUserScramCredentials, { deletions: [], upsertions: await Promise.all(upsertions) })
 }
 
 async function existing(cluster: ClusterConnection, names: readonly string[]): Promise<UserRow[]> {
@@ -164,9 +164,8 @@ async function existing(cluster: ClusterConnection, names: readonly string[]): P
 }
 
 export async function usersOf(cluster: ClusterConnection): Promise<UserRow[]> {
-  type Answer = kafka.describeUserScramCredentialsV0.DescribeUserScramCredentialsResponse
   try {
-    const { results } = await cluster.call<Answer>('DescribeUserScramCredentials', null, [])
+    const { results } = await cluster.call(apis.describeUserScramCredentials, { users: [] })
     const rows = results.map(({ user, credentialInfos }) => ({
       name: user,
       mechanisms: credentialInfos.map(({ mechanism }) => mechanismsByNumber.get(mechanism) ?? `mechanism ${mechanism}`),

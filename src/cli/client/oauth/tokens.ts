@@ -1,6 +1,6 @@
 /** The OAuth token that all connections to a cluster share, and when it is renewed. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { TokenError } from '../../terminal/failure.ts'
+import { LoginError } from '../../terminal/failure.ts'
 
 export interface Token {
   readonly text: string
@@ -38,7 +38,7 @@ export class Tokens {
     this.#nowMs = nowMs
   }
 
-  /** Returns a token that has not expired, or rejects with a `TokenError`. */
+  /** Returns a token that has not expired, or rejects with a `LoginError`. */
   async current(): Promise<Token> {
     if (this.#nowMs() >= this.#renewAtMs) {
       this.#renewal ??= this.#renew().finally(() => {
@@ -48,7 +48,7 @@ export class Tokens {
       if (this.#valid() === null) await this.#renewal
     }
     const token = this.#valid()
-    if (token === null) throw new TokenError(this.#problem || `the token from ${this.#source.name} has expired`)
+    if (token === null) throw new LoginError(this.#problem || `the token from ${this.#source.name} has expired`)
     return token
   }
 

@@ -3,6 +3,7 @@ import { type ErrorCode, TidelogError } from '../../../base/errors.ts'
 
 export interface ErrorDetails {
   readonly brokerError?: string | undefined
+  readonly reason?: string | undefined
   readonly topic?: string | undefined
   readonly partition?: number | undefined
   readonly offset?: number | undefined
@@ -13,6 +14,8 @@ export interface ErrorDetails {
 export class KafkaError extends TidelogError {
   /** Kafka's name for the broker's error code, such as `TOPIC_AUTHORIZATION_FAILED`. */
   readonly brokerError: string | undefined
+  /** The broker's own words for that error, or else what happened to the connection. It has no advice. */
+  readonly reason: string | undefined
   readonly topic: string | undefined
   readonly partition: number | undefined
   readonly offset: number | undefined
@@ -20,6 +23,7 @@ export class KafkaError extends TidelogError {
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
     super(code, message, details.cause)
     this.brokerError = details.brokerError
+    this.reason = details.reason
     this.topic = details.topic
     this.partition = details.partition
     this.offset = details.offset
@@ -44,8 +48,8 @@ export class ProduceError extends KafkaError {
   readonly outcomes: readonly Outcome[]
 
   constructor(topic: string, first: TidelogError, outcomes: readonly Outcome[]) {
-    const { brokerError, partition, cause } = first as KafkaError
-    super(first.code, `${first.message} ${summaryOf(outcomes)}`, { brokerError, topic, partition, cause })
+    const { brokerError, reason, partition, cause } = first as KafkaError
+    super(first.code, `${first.message} ${summaryOf(outcomes)}`, { brokerError, reason, topic, partition, cause })
     this.outcomes = outcomes
   }
 }

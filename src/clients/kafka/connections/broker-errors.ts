@@ -63,7 +63,7 @@ export function brokerError(
   const [code, advice] = known[name] ?? ['UNREACHABLE', '']
   const label = kafkaErrors[name] === part.errorCode ? name : `error ${part.errorCode}`
   const message = `Cannot ${action}: the broker answered ${label}${quoted(part.errorMessage)}. ${advice}`.trimEnd()
-  return new KafkaError(code, message, { ...details, brokerError: name })
+  return new KafkaError(code, message, { ...details, brokerError: name, reason: part.errorMessage || undefined })
 }
 
 /** A broker's own words, in brackets. */

@@ -10,7 +10,7 @@ import { closedError } from '../core/failures.ts'
 import type { Settings } from '../core/settings.ts'
 import { brokerError } from './broker-errors.ts'
 import { Connection, type ConnectionDeps, type RequestBody } from './connection.ts'
-import { Login } from './login.ts'
+import { type Login, SaslLogin } from './login.ts'
 import { type Request, requests } from './requests.ts'
 
 export interface Broker extends Address {
@@ -101,10 +101,10 @@ export class Cluster implements ConnectionDeps {
   #lookupMs = Number.NEGATIVE_INFINITY
   #repeats = 0
 
-  constructor(host: Host, settings: Settings) {
+  constructor(host: Host, settings: Settings, login?: Login | null) {
     this.host = host
     this.settings = settings
-    this.login = settings.credentials && new Login(host, settings.credentials, settings.hasTls)
+    this.login = login ?? (settings.credentials && new SaslLogin(host, settings.credentials, settings.hasTls))
     this.#seeds = settings.seeds.map(address => brokerAt({ nodeId: -1, ...address }))
     this.#current = this.#seeds[host.random.bytes(2).readUInt16BE() % this.#seeds.length] as Broker
   }

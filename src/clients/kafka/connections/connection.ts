@@ -14,7 +14,7 @@ import { type Address, addressText, type Host, type Socket, type SocketFailure }
 import { closedError, messageOf } from '../core/failures.ts'
 import type { Settings } from '../core/settings.ts'
 import { Alarm } from '../core/waits.ts'
-import type { Login } from './login.ts'
+import type { Login, Send } from './login.ts'
 import { type Request, requests } from './requests.ts'
 
 export interface ConnectionDeps {
@@ -63,6 +63,7 @@ export class Connection {
   #preparedByMs = Number.POSITIVE_INFINITY
   #onDrained: (() => void) | null = null
   #loginAtMs = Number.POSITIVE_INFINITY
+  #isRenewable = true
   /** When the oldest request times out. Later ones wait behind it, so their time counts from its response. */
   #dueMs = 0
   #throttledUntilMs = 0
@@ -77,8 +78,7 @@ export class Connection {
     this.#alarm = new Alarm(host.clock, () => this.#checkTime())
     this.#socket = host.dial(address, { onData: chunk => this.#receive(chunk), onClose: why => this.#fail(why) })
     this.#prepare(async () => {
-      // A third of the usual time, because the client may have other brokers to try.
-      const { errorCode, apiKeys } = await this.#send(requests.apiVersions, {}, settings.requestTimeoutMs / 3)
+      const { errorCode, apiKeys } = await this.#send(requests.apiVersions, {}, settings.connectTimeoutMs)
       if (errorCode !== 0) throw new ProtocolError(`it answered ApiVersions with error ${errorCode}`)
       this.#versions = new Map(apiKeys.map(range => [range.apiKey, range]))
       await this.#logIn()
@@ -91,7 +91,8 @@ export class Connection {
   }
 
   get isStale(): boolean {
-    return this.#sent.length === 0 && this.#preparing === null && this.#nowMs() - this.#usedMs > idleMsMax
+    if (this.#sent.length > 0 || this.#preparing !== null) return false
+    return this.#nowMs() - this.#usedMs > idleMsMax || (!this.#isRenewable && !this.isReady)
   }
 
   /** Logs in again if the session nears its end (KIP-368). An idle connection does so before its next request. */
@@ -100,7 +101,8 @@ export class Connection {
     if (this.#preparing === null && !this.isReady) {
       this.#prepare(async () => {
         if (this.#sent.length > 0) await new Promise<void>(resolve => (this.#onDrained = resolve))
-        await this.#logIn()
+        if (this.#isRenewable) await this.#logIn()
+        else this.#fail({ problem: 'the session is about to end', advice: '' })
       })
     }
     return this.#preparing?.promise ?? Promise.resolve()
@@ -113,6 +115,12 @@ export class Connection {
   ): Promise<Body<A['response']>> {
     if (this.isReady) return this.#send(request, body, timeoutMs)
     return this.whenReady().then(() => this.#send(request, body, timeoutMs))
+  }
+
+  /** Sends a request that has no response: a Produce with `acks=0`. Call it while the connection `isReady`. */
+  post<A extends Api>(request: Request<A>, body: RequestBody<A>): void {
+    this.#socket.write(this.#encode(request, body).chunks)
+    this.#usedMs = this.#nowMs()
   }
 
   close(error: TidelogError = closedError()): void {
@@ -154,27 +162,35 @@ export class Connection {
     // This also limits a token function that never returns.
     this.#preparedByMs = beganMs + settings.requestTimeoutMs
     this.#alarm.setBy(this.#preparedByMs)
-    const lifetimeMs = await login.run((...call) => this.#send(...call, settings.requestTimeoutMs), this.#broker)
+    const send: Send = (...call) => this.#send(...call, settings.requestTimeoutMs)
+    const { lifetimeMs, isRenewable } = await login.run(send, this.#broker)
+    this.#isRenewable = isRenewable
     if (lifetimeMs <= 0) this.#loginAtMs = Number.POSITIVE_INFINITY
     else this.#loginAtMs = Math.max(beganMs + 0.8 * lifetimeMs, this.#nowMs() + loginMsMin)
   }
 
   #send<A extends Api>(request: Request<A>, body: RequestBody<A>, timeoutMs: number): Promise<Body<A['response']>> {
     return new Promise((resolve, reject) => {
-      if (this.#failure !== null) throw this.#failure
-      const { api } = request
-      const version = this.#versionOf(request)
-      const correlationId = this.#correlationId
-      const draft = typeof body === 'function' ? (body as (version: number) => Draft<A['request']>)(version) : body
-      const { chunks } = encodeRequest(api, version, { correlationId, clientId: this.#deps.settings.clientId }, draft)
-      this.#correlationId = (correlationId + 1) & 0x7fff_ffff
-      this.#sent.push({ api, version, correlationId, timeoutMs, resolve, reject })
+      const { version, correlationId, chunks } = this.#encode(request, body)
+      this.#sent.push({ api: request.api, version, correlationId, timeoutMs, resolve, reject })
       if (this.#sent.length === 1) this.#awaitOldest()
       this.#socket.write(chunks)
     })
   }
 
-  #versionOf({ api, min, max }: Request): number {
+  #encode<A extends Api>(request: Request<A>, body: RequestBody<A>) {
+    if (this.#failure !== null) throw this.#failure
+    const version = this.#versionOf(request)
+    const correlationId = this.#correlationId
+    const draft = typeof body === 'function' ? (body as (version: number) => Draft<A['request']>)(version) : body
+    const from = { correlationId, clientId: this.#deps.settings.clientId }
+    const { chunks } = encodeRequest(request.api, version, from, draft)
+    this.#correlationId = (correlationId + 1) & 0x7fff_ffff
+    return { version, correlationId, chunks }
+  }
+
+  #versionOf({ api, min, max, isUnlisted }: Request): number {
+    if (isUnlisted) return max
     const served = this.#versions.get(api.key)
     const version = Math.min(max, served?.maxVersion ?? -1)
     if (version >= Math.max(min, served?.minVersion ?? 0)) return version
@@ -182,6 +198,10 @@ export class Connection {
     throw new KafkaError(
       'CONFIG',
       `${problem} Use a broker's client listener. The client needs Kafka 2.4, for transactions 2.5, and for KIP-848 4.0.`,
+      {
+        brokerError: 'UNSUPPORTED_VERSION',
+        reason: `the broker at ${this.#broker} has no usable version of ${api.name}`,
+      },
     )
   }
 
@@ -247,7 +267,7 @@ export class Connection {
   #fail({ problem, advice = this.#closeAdvice(), isMisconfigured = false, cause }: SocketFailure): void {
     const code = isMisconfigured && !this.#deps.hasReached ? 'CONFIG' : 'UNREACHABLE'
     const message = `Cannot use the broker at ${this.#broker}: ${problem}. ${advice}`.trimEnd()
-    this.close(new KafkaError(code, message, { cause }))
+    this.close(new KafkaError(code, message, { reason: problem, cause }))
   }
 
   /** A broker closes the connection of a client that lacks TLS or a login, and does not say why. */

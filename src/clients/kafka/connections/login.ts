@@ -19,8 +19,20 @@ type Token = Extract<Credentials, { extensions: string[] }>
 const iterationsMin = 4096
 const iterationsMax = 1_000_000
 
+export interface Session {
+  /** 0 for no limit. */
+  readonly lifetimeMs: number
+  /** If not, only a new connection can log in again. */
+  readonly isRenewable: boolean
+}
+
 /** Logs in the connections of one client. */
-export class Login {
+export interface Login {
+  /** `broker` is the broker's address, for errors. */
+  run(send: Send, broker: string): Promise<Session>
+}
+
+export class SaslLogin implements Login {
   readonly #host: Host
   readonly #credentials: Credentials
   /** The mechanisms that the client may use, the one that it tries first. */
@@ -37,8 +49,7 @@ export class Login {
     else this.#mechanisms = passwordMechanisms.filter(name => hasTls || name !== 'PLAIN')
   }
 
-  /** Returns how long the session lasts, or 0 for no limit. `broker` is its address, for errors. */
-  async run(send: Send, broker: string): Promise<number> {
+  async run(send: Send, broker: string): Promise<Session> {
     const credentials = this.#credentials
     const mechanism = this.#mechanisms[0] as string
     const { errorCode, mechanisms: offered } = await send(requests.saslHandshake, { mechanism })
@@ -54,16 +65,18 @@ export class Login {
     else if (mechanism === 'PLAIN') await step(`\0${credentials.user}\0${credentials.password}`)
     else await this.#scram(step, credentials, mechanism === 'SCRAM-SHA-512' ? 'sha512' : 'sha256', broker)
     this.#hasSucceeded = true
-    return lifetimeMs
+    return { lifetimeMs, isRenewable: lifetimeMs > 0 }
   }
 
   #handshakeError(broker: string, mechanism: string, errorCode: number, offered: readonly string[]): KafkaError {
-    const details = { brokerError: kafkaErrorName(errorCode) }
+    const brokerError = kafkaErrorName(errorCode)
     if (errorCode !== kafkaErrors.UNSUPPORTED_SASL_MECHANISM) {
       const message = `The listener at ${broker} has no SASL. Check the port, or leave out user, password and token.`
-      return new KafkaError('CONFIG', message, details)
+      return new KafkaError('CONFIG', message, { brokerError, reason: 'the listener has no SASL' })
     }
-    const problem = `The broker at ${broker} does not offer ${mechanism}, only ${printable(offered.join(', ').slice(0, 200))}.`
+    const lack = `does not offer ${mechanism}, only ${printable(offered.join(', ').slice(0, 200))}`
+    const problem = `The broker at ${broker} ${lack}.`
+    const details = { brokerError, reason: `it ${lack}` }
     const common = this.#mechanisms.find(name => name !== mechanism && offered.includes(name))
     if (common !== undefined) {
       // The broker closes this connection, and the next one uses the other mechanism.
@@ -90,7 +103,8 @@ export class Login {
     const mayPass = typeof token === 'function' && this.#hasSucceeded
     const isDenied = errorCode === kafkaErrors.SASL_AUTHENTICATION_FAILED && !mayPass
     const message = `The broker at ${broker} refused the login with ${mechanism}${quoted(errorMessage)}. ${advice}`
-    return new KafkaError(isDenied ? 'REFUSED' : 'UNREACHABLE', message, { brokerError: kafkaErrorName(errorCode) })
+    const details = { brokerError: kafkaErrorName(errorCode), reason: errorMessage || undefined }
+    return new KafkaError(isDenied ? 'REFUSED' : 'UNREACHABLE', message, details)
   }
 
   async #bearer(step: Step, { token, extensions }: Token, broker: string): Promise<void> {

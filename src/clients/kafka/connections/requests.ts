@@ -5,6 +5,8 @@ export interface Request<A extends Api = Api> {
   readonly api: A
   readonly min: number
   readonly max: number
+  /** Sends `max` whatever ApiVersions lists. tidelog does not list its own APIs. */
+  readonly isUnlisted?: boolean
 }
 
 const request = <A extends Api>(api: A, min: number, max: number): Request<A> => ({ api, min, max })

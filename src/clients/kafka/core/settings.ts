@@ -6,7 +6,7 @@ import type { Address } from '../api/host.ts'
 import type { ConnectOptions } from '../api/types.ts'
 import { checkNames, shortName } from './arguments.ts'
 
-export type Settings = ReturnType<typeof checked>
+export type Settings = ReturnType<typeof checkedOptions> & { readonly seeds: readonly Address[] }
 
 /** Strongest first. */
 export const passwordMechanisms = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN'] as const
@@ -27,7 +27,7 @@ const foreignNames: Readonly<Record<string, string>> = {
 /** Throws `CONFIG`. */
 export function settingsOf(brokers: string | readonly string[], options: ConnectOptions): Settings {
   try {
-    return checked(brokers, options)
+    return { seeds: addressesOf(brokers), ...checkedOptions(options) }
   } catch (error) {
     throw error instanceof TidelogError ? new TidelogError('CONFIG', error.message) : error
   }
@@ -35,8 +35,7 @@ export function settingsOf(brokers: string | readonly string[], options: Connect
 
 const wrong = (message: string) => new TidelogError('CONFIG', message)
 
-function checked(brokers: string | readonly string[], options: ConnectOptions) {
-  const seeds = addressesOf(brokers)
+export function checkedOptions(options: ConnectOptions) {
   checkNames(options, names, 'connect()', foreignNames)
   const { clientId = 'tidelog-kafka', tls = false, acks = 'all', onError } = options
   if (typeof clientId !== 'string' || Buffer.byteLength(clientId) > 1000) {
@@ -51,10 +50,10 @@ function checked(brokers: string | readonly string[], options: ConnectOptions) {
   if (transactionalId === null && transactionTimeoutMs !== undefined)
     throw wrong('transactionTimeoutMs needs a transactionalId.')
   if (transactionalId !== null && acks !== 'all') throw wrong("Transactions need acks: 'all'.")
+  const requestTimeoutMs = Math.min(durationMs('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1), 2 ** 30)
   return {
     transactionalId: transactionalId === null ? null : shortName('transactional id', transactionalId),
     transactionTimeoutMs: wholeNumber('transactionTimeoutMs', transactionTimeoutMs ?? 60_000, 100, 2 ** 31 - 1),
-    seeds,
     clientId,
     hasTls: tls !== false,
     credentials: credentialsOf(options),
@@ -62,7 +61,9 @@ function checked(brokers: string | readonly string[], options: ConnectOptions) {
     compression: oneOf('compression', options.compression ?? 'none', codecs),
     bufferBytes: wholeNumber('bufferBytes', options.bufferBytes ?? 32 << 20, 1024),
     timeoutMs: durationMs('timeoutMs', options.timeoutMs ?? 120_000, 1),
-    requestTimeoutMs: Math.min(durationMs('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1), 2 ** 30),
+    requestTimeoutMs,
+    // Shorter, because the client may have other brokers to try.
+    connectTimeoutMs: requestTimeoutMs / 3,
     onError,
   }
 }

@@ -23,7 +23,7 @@ import type { Host } from '../api/host.ts'
 import type { ConnectOptions, Kafka } from '../api/types.ts'
 import { KafkaClient } from '../client.ts'
 import { portableCodecs } from '../node/codecs.ts'
-import { nodeHashes } from '../node/connect.ts'
+import { nodeHashes } from '../node/host.ts'
 import { addressOfNode, Network } from './network.ts'
 import { VirtualTime } from './virtual-time.ts'
 
