@@ -5,19 +5,23 @@ import { it, type TestContext } from 'node:test'
 import { exitCodes } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
 import { countQueuesApi } from '../../services/queues/messages.ts'
-import { commonVersionOf } from '../../wire/api-keys.ts'
+import { apis, commonVersionOf } from '../../wire/api-keys.ts'
 import { encodeResponse } from '../../wire/exchange.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { sendDirectQuery } from './direct-request.ts'
 
+const versions = { errorCode: 0, apiKeys: [] }
+
 /** Queries a broker that takes the error of each response from `errors`. With null it closes the connection. */
 async function query(t: TestContext, errors: (KafkaErrorName | null)[]) {
   const server = createServer(socket =>
-    socket.once('data', request => {
+    socket.on('data', (request: Buffer) => {
+      const correlationId = request.readInt32BE(8)
+      if (request.readInt16BE(4) === apis.apiVersions.key)
+        return void socket.write(flattenRope(encodeResponse(apis.apiVersions, 0, correlationId, versions)))
       const error = errors.shift()
       if (!error) return void socket.destroy()
       const groups = [{ groupId: 'mail', errorCode: kafkaErrors[error], message: error, partitions: [] }]
-      const correlationId = (request as Buffer).readInt32BE(8)
       socket.end(
         flattenRope(encodeResponse(countQueuesApi, commonVersionOf(countQueuesApi), correlationId, { groups })),
       )

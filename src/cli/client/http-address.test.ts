@@ -72,6 +72,7 @@ it('--wait keeps polling a silent broker, even if the default HTTP port belongs 
 it('the CLI names the missing ACL when an older broker refuses to tell it the HTTP port', async t => {
   const refused = { errorCode: kafkaErrors.CLUSTER_AUTHORIZATION_FAILED, errorMessage: null, configs: [] }
   const responses = [
+    (id: number) => encodeResponse(apis.apiVersions, 0, id, { errorCode: 0, apiKeys: [] }),
     (id: number) =>
       encodeResponse(apis.metadata, 1, id, { brokers: [{ nodeId: 1, host: '127.0.0.1', port: 1 }], topics: [] }),
     (id: number) =>
