@@ -1,6 +1,6 @@
 /** A real broker writes a table to a folder, through kills of the broker and its child, and a restore. */
 import assert from 'node:assert/strict'
-import { cp, readdir, readFile, rename, rm } from 'node:fs/promises'
+import { cp, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -10,12 +10,11 @@ import { parseMetadata } from '../src/services/tables/metadata.ts'
 import { Cli } from './support/cli.ts'
 import { clientOf, quick, send } from './support/stored.ts'
 import { tableProcessesOf } from './support/table-folder.ts'
-import { tempDir } from './support/temp-dir.ts'
+import { pathsIn, tempDir } from './support/temp-dir.ts'
 import { Tidelog } from './support/tidelog.ts'
 
 const configs = ['--config', 'tidelog.table=true', '--config', 'tidelog.table.commit.ms=1000']
-const foldersIn = async (store: string) =>
-  (await readdir(store, { recursive: true })).filter(path => /^tables\/[^/]+\/[^/]+$/.test(path))
+const foldersIn = async (store: string) => pathsIn(store).filter(path => /^tables\/[^/]+\/[^/]+$/.test(path))
 
 /** Opens the table by its folder, as a reader does. Each row is `GENERATION OFFSET VALUE`. */
 async function rowsOf(folder: string): Promise<string[]> {

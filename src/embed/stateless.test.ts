@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
-import { readdir } from 'node:fs/promises'
 import { test } from 'node:test'
-import { tempDir } from '../../test/support/temp-dir.ts'
+import { pathsIn, tempDir } from '../../test/support/temp-dir.ts'
 import { type EmbeddedBroker, startBroker } from './broker.ts'
 import { startCluster } from './cluster/cluster.ts'
 
@@ -55,7 +54,7 @@ test('a stateless cluster with the option `journalStore` keeps its records when 
   await using cluster = await startCluster({ stateless: true, journalStore: dir.path })
   await cluster.createTopic('orders')
   await cluster.broker(1).produce('orders', { value: 'one' })
-  assert.ok((await readdir(dir.path, { recursive: true })).some(name => name.includes('/j/')))
+  assert.ok(pathsIn(dir.path).some(name => name.includes('/j/')))
   await cluster.wipe()
   assert.deepEqual(await valuesOf(cluster.broker(await cluster.writerOf('orders', 0)), 'orders'), ['one'])
 })

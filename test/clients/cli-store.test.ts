@@ -8,7 +8,7 @@ import { Cli } from '../support/cli.ts'
 import { Cluster } from '../support/cluster.ts'
 import { s3Environment } from '../support/s3-server.ts'
 import { quick, send, whenStored } from '../support/stored.ts'
-import { tempDir } from '../support/temp-dir.ts'
+import { pathsIn, tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -157,7 +157,7 @@ describe('tidelog store', { timeout: 180_000 }, () => {
       await send(before, 'clicks', ['x'])
       await whenStored(store, { clicks: 1 })
     }
-    const object = (await readdir(store, { recursive: true })).find(name => /\/p\/.*\/0+\.\d+-\d+-\d+$/.test(name))
+    const object = pathsIn(store).find(name => /\/p\/.*\/0+\.\d+-\d+-\d+$/.test(name))
     assert.ok(object !== undefined)
     // As many lives would leave behind that were ended while they uploaded. Nobody sweeps meanwhile, who would take the first ones before
     // the last are there.

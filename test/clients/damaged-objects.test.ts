@@ -13,7 +13,7 @@ import { kafkaErrors } from '../../src/wire/kafka-errors.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { root } from '../support/source.ts'
 import { clientOf, quick, readAs, send, sendByTurns, whenReady, whenStored, whyNotReady } from '../support/stored.ts'
-import { type TempDir, tempDir } from '../support/temp-dir.ts'
+import { pathsIn, type TempDir, tempDir } from '../support/temp-dir.ts'
 import { Tidelog, type TidelogOptions } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -33,7 +33,7 @@ async function fill(tidelog: Tidelog): Promise<void> {
   await using client = await KafkaClient.connect(tidelog.port)
   // Local retention takes them in any order; the newest sealed one stays, and the open one.
   const topics = join(tidelog.dataDir, 'topics')
-  const onDisk = () => readdirSync(topics, { recursive: true, encoding: 'utf8' }).filter(name => name.endsWith('.log'))
+  const onDisk = () => pathsIn(topics).filter(name => name.endsWith('.log'))
   await eventually(30_000, 'the beginning to leave the disk', async () => {
     const partitions = [{ partitionIndex: 0, timestamp: -4 }]
     const { topics } = await client.call(apis.listOffsets, 11, {
@@ -73,7 +73,7 @@ describe('unreadable objects in the object store', { timeout: 200_000 }, () => {
   let store: string
   let options: TidelogOptions
   const objects = () => {
-    const keys = readdirSync(store, { recursive: true, encoding: 'utf8' })
+    const keys = pathsIn(store)
     const found = keys.flatMap(key => parsePartitionKey(key) ?? []).sort((a, b) => a.base - b.base)
     return found.map(({ base }) => ({
       base,

@@ -1,6 +1,6 @@
 /** Real processes erase what is deleted: from their disks, from the store, and from later backups. */
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../src/queue.ts'
@@ -8,7 +8,7 @@ import { Cli } from '../support/cli.ts'
 import { Cluster } from '../support/cluster.ts'
 import { ask } from '../support/http.ts'
 import { isHistoryMissing, programOf } from '../support/released-program.ts'
-import { tempDir } from '../support/temp-dir.ts'
+import { pathsIn, tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -28,10 +28,10 @@ const markOf = (name: string) => `${name}@example.test`
 /** The names whose marks are in any file below the folder. */
 function foundIn(folder: string, names: readonly string[]): string[] {
   const found = new Set<string>()
-  for (const entry of readdirSync(folder, { recursive: true, withFileTypes: true })) {
-    if (!entry.isFile()) continue
+  for (const path of pathsIn(folder)) {
     try {
-      const bytes = readFileSync(join(entry.parentPath, entry.name))
+      if (!statSync(join(folder, path)).isFile()) continue
+      const bytes = readFileSync(join(folder, path))
       for (const name of names) if (bytes.includes(markOf(name))) found.add(name)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error

@@ -1,6 +1,6 @@
 /** Real processes join a running cluster with `--join`, replace a node, and return at other addresses. */
 import assert from 'node:assert/strict'
-import { cp, readdir, symlink, writeFile } from 'node:fs/promises'
+import { cp, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { loadIdentity } from '../../src/cluster/identity.ts'
@@ -9,7 +9,7 @@ import { apis } from '../../src/wire/api-keys.ts'
 import { TestAuthority, tlsFlags } from '../support/certificates.ts'
 import { Cli } from '../support/cli.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
-import { tempDir } from '../support/temp-dir.ts'
+import { pathsIn, tempDir } from '../support/temp-dir.ts'
 import { steadyPort, Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -101,7 +101,7 @@ describe('a node started with --join', () => {
     const store = join(at.path, 'store')
     const first = await at.start('first', a, ['--store', store])
     await eventually(waitMs, 'a snapshot in the store', async () =>
-      (await readdir(store, { recursive: true })).some(path => /^[0-9a-f]{32}\/m\/./.test(path)),
+      pathsIn(store).some(path => /^[0-9a-f]{32}\/m\/./.test(path)),
     )
     assert.match(await refusalOf(at.spawn('second', b, via(a))), /cannot join the cluster: .* add --store '.*store'/)
     const mistyped = at.spawn('second', b, [...via(a), '--store', join(at.path, 'stor')])

@@ -5,7 +5,7 @@ import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Cli } from '../support/cli.ts'
-import { tempDir } from '../support/temp-dir.ts'
+import { pathsIn, tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -32,8 +32,7 @@ async function site() {
   return { pathOf, spawn, start, wipe, [Symbol.asyncDispose]: () => cleanups.disposeAsync() }
 }
 
-const objectsIn = async (folder: string) =>
-  (await readdir(folder, { recursive: true })).filter(name => /\/j\/\d+\/\d{16}$/.test(name))
+const objectsIn = async (folder: string) => pathsIn(folder).filter(name => /\/j\/\d+\/\d{16}$/.test(name))
 
 describe('--journal-store', () => {
   it('brings back the records of a node whose data directory was wiped, once its volume is mounted', async () => {

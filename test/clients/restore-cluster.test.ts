@@ -1,6 +1,6 @@
 /** Clusters of real processes with an object store: one that is lost whole, and one that was stopped while it was restored elsewhere. */
 import assert from 'node:assert/strict'
-import { readdir, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { Partitioners } from 'kafkajs'
@@ -19,7 +19,7 @@ import {
   whenStored,
   whyNotReady,
 } from '../support/stored.ts'
-import { tempDir } from '../support/temp-dir.ts'
+import { pathsIn, tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -112,9 +112,7 @@ it('--restore is refused while the cluster is running, also with TLS between the
   const store = join(dir.path, 'store')
   const flags = ['--store', store, ...tlsFlags(await authority.files('node'), authority)]
   await using cluster = await Machines.start({ dir: dir.path, canBeCut: false, set: quick, flags })
-  await eventually(30_000, 'the metadata in the store', async () =>
-    (await readdir(store, { recursive: true })).some(path => path.includes('/m/')),
-  )
+  await eventually(30_000, 'the metadata in the store', async () => pathsIn(store).some(path => path.includes('/m/')))
   const { options } = cluster.node(3)
   await cluster.node(3).kill()
   await rm(options.dataDir, { recursive: true })

@@ -17,13 +17,13 @@
  * `SAMPLE.tar.gz` has the files, and `SAMPLE.json` what the release itself read last. Both are made once, by the release, and never again.
  */
 import { execFileSync } from 'node:child_process'
-import { readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { apis } from '../../src/wire/api-keys.ts'
 import { pack } from '../support/archive.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { clientOf, readAs, send, whenStored } from '../support/stored.ts'
-import { tempDir } from '../support/temp-dir.ts'
+import { pathsIn, tempDir } from '../support/temp-dir.ts'
 import { TransactionalProducer } from '../support/transactional-producer.ts'
 import { eventually } from '../support/waiting.ts'
 import { clusterContentsOf, clusterIn, samples } from './cluster-contents.ts'
@@ -97,7 +97,7 @@ async function fillStateless(): Promise<void> {
   await wipe()
   await cluster.startAll()
   await useLevelsFrom12()
-  const keys = () => readdirSync(join(dir.path, 'store'), { recursive: true, encoding: 'utf8' })
+  const keys = () => pathsIn(join(dir.path, 'store'))
   await eventually(2 * waitMs, 'a shared object', () => keys().some(key => /\/b\/.+\/./.test(key)), 500)
   await send(first, 'plain', ['only in a journal'])
 }

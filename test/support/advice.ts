@@ -1,12 +1,12 @@
 /** For tests that follow the advice of a message. They use the Kafka protocol where the command line would only cost another process. */
 import assert from 'node:assert/strict'
-import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { Cli } from './cli.ts'
 import { json } from './http.ts'
 import { KafkaClient } from './kafka-client.ts'
 import { cliAt, waitMs } from './stateless-site.ts'
+import { pathsIn } from './temp-dir.ts'
 import type { Tidelog } from './tidelog.ts'
 import { eventually } from './waiting.ts'
 
@@ -36,9 +36,8 @@ export async function append(node: Tidelog, topic: string, value: string): Promi
 
 /** Until so many sealed segments are in their files, and need the journal no more. */
 export async function untilFlushed(dataDir: string, count = 1): Promise<void> {
-  const files = () => readdir(join(dataDir, 'topics'), { recursive: true })
-  const seals = async () => (await files()).filter(name => name.endsWith('.seal'))
-  await eventually(waitMs, 'a seal file', async () => (await seals()).length >= count)
+  const seals = () => pathsIn(join(dataDir, 'topics')).filter(name => name.endsWith('.seal'))
+  await eventually(waitMs, 'a seal file', () => seals().length >= count)
 }
 
 export interface Report {

@@ -1,9 +1,9 @@
 /** A temporary folder with real processes, their data directories and their stores. */
 import assert from 'node:assert/strict'
-import { readdir, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Cli } from './cli.ts'
-import { tempDir } from './temp-dir.ts'
+import { pathsIn, tempDir } from './temp-dir.ts'
 import { steadyPort, Tidelog, type TidelogOptions } from './tidelog.ts'
 
 const configExit = 78
@@ -34,7 +34,7 @@ export async function site(configs: TidelogOptions['set'] = {}) {
   }
   /** The paths of the objects whose keys match, in the order of the keys. */
   const objects = async (pattern: RegExp, store = 'store') =>
-    (await readdir(pathOf(store), { recursive: true }))
+    pathsIn(pathOf(store))
       .filter(key => pattern.test(key))
       .sort()
       .map(key => join(pathOf(store), key))
