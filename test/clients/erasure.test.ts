@@ -1,6 +1,6 @@
 /** Real processes erase what is deleted: from their disks, from the store, and from later backups. */
 import assert from 'node:assert/strict'
-import { readFileSync, statSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../src/queue.ts'

@@ -11,7 +11,7 @@ import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { withBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { unreachable } from '../client/unreachable.ts'
-import { CliError, everyError, reasonOf } from '../terminal/failure.ts'
+import { CliError, reasonOf } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { note, printable, show, tableOf } from '../terminal/output.ts'
 
@@ -96,8 +96,8 @@ function ask(address: Address, request: RecoverRequest): Promise<RecoverResponse
 }
 
 function whyFailed(address: Address, error: unknown): string {
-  const why = reasonOf(everyError(error).at(-1))
-  if (why !== 'it closed the connection') return `${addressText(address)}: ${why}`
+  const why = reasonOf(error)
+  if (why !== 'closed') return `${addressText(address)}: ${why}`
   return `${addressText(address)} closed the connection: it stopped, runs an earlier release, or needs --client-config`
 }
 

@@ -8,7 +8,7 @@ import { parseBrokers } from '../client/brokers.ts'
 import { type ClientSecurity, givenFile, kafkaSecurity, readClientFile } from '../client/client-config.ts'
 import { clock } from '../client/kafka-client.ts'
 import { certificateRefusal, loginRefusal } from '../client/unreachable.ts'
-import { CliError, everyError, reasonOf } from '../terminal/failure.ts'
+import { CliError, reasonOf } from '../terminal/failure.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 import { renewedTls } from './renewed-tls.ts'
 
@@ -67,7 +67,7 @@ function clusterAt(
     // A listener with SASL answers ApiVersions, and closes the connection at the next request.
     const failure = (error: unknown, isEarly: boolean) => {
       const refusal = loginRefusal(error) ?? certificateRefusal(error)
-      const why = refusal ?? reasonOf(everyError(error).at(-1))
+      const why = refusal ?? reasonOf(error)
       const mayNeedFile = isEarly && !refusal && security.sasl === undefined && !/^(?:connect|getaddrinfo) /.test(why)
       return Promise.reject(new Error(mayNeedFile ? `${why}; if it uses TLS or SASL, check ${flag}` : why))
     }

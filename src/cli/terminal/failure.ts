@@ -117,8 +117,12 @@ const isRefusal = (error: Error): error is KafkaError & { readonly brokerError: 
 export const isConnectionFailure = (error: unknown): boolean =>
   error instanceof KafkaError && error.brokerError === undefined && error.reason !== undefined
 
-/** An error's message without the Kafka client's advice, which names options of programs. */
-export const reasonOf = (error: unknown): string => (error as KafkaError).reason ?? (error as Error).message
+/** The innermost cause in a few words, without the Kafka client's advice, which names options of programs. */
+export function reasonOf(error: unknown): string {
+  const { message, reason = message } = (everyError(error).at(-1) ?? new Error(String(error))) as KafkaError
+  if (reason.startsWith('it closed')) return 'closed'
+  return reason.startsWith('it did not respond') ? 'no answer' : reason
+}
 
 /** For the Kafka errors that brokers often send without a message. */
 const sentences: Readonly<Record<string, string>> = {

@@ -13,6 +13,7 @@ import { iterationsOfNew, saltBytes, saltPassword, scramMechanisms } from '../..
 import { prefixOfUser } from '../../security/tenants.ts'
 import { tokenNameProblem } from '../../security/token-prefix.ts'
 import { apis } from '../../wire/api-keys.ts'
+import type { Draft } from '../../wire/messages/schema.ts'
 import { aclLine, findAcls, rowOf } from '../acl/change.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { describePrincipals } from '../client/principals.ts'
@@ -25,6 +26,8 @@ import { readPassword } from '../terminal/password.ts'
 interface PasswordFlags extends BrokerFlags {
   readonly passwordFile?: string
 }
+
+type CredentialChanges = Draft<typeof apis.alterUserScramCredentials.request>
 
 interface UserRow {
   readonly name: string
@@ -124,7 +127,7 @@ export async function removeUsers(
     const deletions = users.flatMap(({ name, mechanisms }) =>
       [...mechanismsByNumber].flatMap(([mechanism, text]) => (mechanisms.includes(text) ? [{ name, mechanism }] : [])),
     )
-    await attempt(`remove ${what}`, () => cluster.call(apis.alterUserScramCredentials, { deletions, upsertions: [] }))
+    await attempt(`remove ${what}`, () => alterCredentials(cluster, { deletions, upsertions: [] }))
     if (acls === null) return note(`removed ${what}; any ACLs remain, and apply to a later user with the same name`)
     if (acls.length === 0) return note(`removed ${what}`)
     noteAcls(
@@ -153,7 +156,19 @@ export async function givePassword(cluster: ClusterConnection, name: string, pas
     const saltedPassword = await saltPassword(mechanism, password, how)
     return { name, mechanism: mechanismNumbers[mechanism], ...how, saltedPassword }
   })
-  await cluster.call(apis.alterUserScramCredentials, { deletions: [], upsertions: await Promise.all(upsertions) })
+  await alterCredentials(cluster, { deletions: [], upsertions: await Promise.all(upsertions) })
+}
+
+/** tidelog makes all changes at once. Apache Kafka refuses a request that names a user twice, so it gets one for each. */
+async function alterCredentials(cluster: ClusterConnection, changes: CredentialChanges): Promise<void> {
+  const send = (body: CredentialChanges) => cluster.call(apis.alterUserScramCredentials, body)
+  await send(changes).catch(async error => {
+    if (kafkaErrorName(error) !== 'DUPLICATE_RESOURCE') throw error
+    // Kafka has already deleted the users that have only one mechanism.
+    for (const own of Map.groupBy(changes.deletions, ({ name }) => name).values())
+      for (const one of own.length > 1 ? own : []) await send({ deletions: [one], upsertions: [] })
+    for (const one of changes.upsertions) await send({ deletions: [], upsertions: [one] })
+  })
 }
 
 async function existing(cluster: ClusterConnection, names: readonly string[]): Promise<UserRow[]> {
