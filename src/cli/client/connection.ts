@@ -8,14 +8,13 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodes } from '../../base/errors.ts'
 import { noTopicId } from '../../base/ids.ts'
-import type { KafkaError } from '../../clients/kafka/api/errors.ts'
-import { brokerError } from '../../clients/kafka/connections/broker-errors.ts'
-import { type Broker, brokerAt, type ConnectionPool } from '../../clients/kafka/connections/cluster.ts'
+import { KafkaError } from '../../clients/kafka/api/errors.ts'
+import type { ConnectionPool } from '../../clients/kafka/connections/cluster.ts'
 import type { Connection, RequestBody } from '../../clients/kafka/connections/connection.ts'
 import { byTopic } from '../../clients/kafka/connections/requests.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
-import { coordinatorMoved, leaderMoved } from '../../wire/kafka-errors.ts'
+import { coordinatorMoved, leaderMoved, kafkaErrorName as nameOfCode } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { CliError, everyError, isConnectionFailure, kafkaErrorName } from '../terminal/failure.ts'
 import { parseBrokers } from './brokers.ts'
@@ -103,13 +102,13 @@ export class ClusterConnection implements AsyncDisposable {
   readonly addresses: readonly Address[]
   readonly #pool: ConnectionPool
   /** Requests for any broker go to the first of these that responds. */
-  #preferred: readonly Broker[]
+  #preferred: readonly Address[]
   #nodes: readonly Node[] = []
 
   private constructor(addresses: readonly Address[]) {
     this.addresses = addresses
     this.#pool = clusterAt(addresses, { requestTimeoutMs: requestMsMax }).pool
-    this.#preferred = addresses.map(address => brokerAt({ nodeId: -1, ...address }))
+    this.#preferred = addresses
   }
 
   /** Rejects with exit code 3 if no broker responds. */
@@ -278,7 +277,7 @@ export class ClusterConnection implements AsyncDisposable {
 
   /** Like `call`, but leaves the errors in the response to the caller. */
   async send<A extends Api>(api: A, body: RequestBody<A>, node?: Node): Promise<Body<A['response']>> {
-    const connection = await (node === undefined ? this.#anyConnection() : this.#connectionTo(brokerAt(node)))
+    const connection = await (node === undefined ? this.#anyConnection() : this.#connectionTo(node))
     const [min, max] = api.versions
     return connection.request({ api, min, max: versionsMax.get(api) ?? max }, body).catch(error => {
       if (kafkaErrorName(error) !== 'UNSUPPORTED_VERSION') throw error
@@ -298,11 +297,11 @@ export class ClusterConnection implements AsyncDisposable {
   async #preferController(): Promise<void> {
     const { brokers, controllerId } = await this.#metadata([])
     const controller = brokers.find(({ nodeId }) => nodeId === controllerId)
-    if (controller !== undefined) this.#prefer(brokerAt(controller))
+    if (controller !== undefined) this.#prefer(controller)
   }
 
-  #prefer(broker: Broker): void {
-    this.#preferred = [broker, ...this.#preferred.filter(({ key }) => key !== broker.key)]
+  #prefer(broker: Address): void {
+    this.#preferred = [broker, ...this.#preferred.filter(other => addressText(other) !== addressText(broker))]
   }
 
   async #anyConnection(): Promise<Connection> {
@@ -319,9 +318,9 @@ export class ClusterConnection implements AsyncDisposable {
     throw new AggregateError(errors)
   }
 
-  async #connectionTo(broker: Broker): Promise<Connection> {
+  async #connectionTo({ host, port }: Address): Promise<Connection> {
     const open = async () => {
-      const connection = this.#pool.to(broker)
+      const connection = this.#pool.to({ key: addressText({ host, port }), host, port })
       await connection.whenReady()
       return connection
     }
@@ -338,9 +337,11 @@ export class ClusterConnection implements AsyncDisposable {
 /** The last error among a response and its parts, at any depth. */
 export function errorIn(part: unknown): KafkaError | undefined {
   if (typeof part !== 'object' || part === null || part instanceof Uint8Array) return undefined
-  const { errorCode = 0, errorMessage = null } = part as { errorCode?: number; errorMessage?: string | null }
-  const own = errorCode === 0 ? undefined : brokerError('do that', { errorCode, errorMessage })
-  return Object.values(part).map(errorIn).findLast(Boolean) ?? own
+  const { errorCode = 0, errorMessage } = part as { errorCode?: number; errorMessage?: string | null }
+  const inner = Object.values(part).map(errorIn).findLast(Boolean)
+  if (inner !== undefined || errorCode === 0) return inner
+  const brokerError = nameOfCode(errorCode)
+  return new KafkaError('REFUSED', brokerError, { brokerError, reason: errorMessage ?? undefined })
 }
 
 type PartitionMetadata = Body<typeof apis.metadata.response>['topics'][number]['partitions'][number]

@@ -4,10 +4,12 @@ import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
 import { apis } from '../../../wire/api-keys.ts'
 import type { ConnectOptions } from '../api/types.ts'
-import { passwordMechanisms } from '../core/settings.ts'
+import { passwordMechanisms, settingsOf } from '../core/settings.ts'
 import { account, requireLogins, tokenFor } from '../testing/logins.ts'
+import { addressOfNode } from '../testing/network.ts'
 import { failureOf, range } from '../testing/produce.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
+import { Cluster } from './cluster.ts'
 
 const one = { topics: { t: 1 } }
 const produce = (rig: Rig, options: ConnectOptions) => rig.connect(options).topic('t').produce({ value: 1 })
@@ -224,3 +226,22 @@ describe('a login with a token', () => {
     )
   }
 })
+
+it(
+  'a session that cannot be renewed gives way to a new connection before it ends, and no request fails',
+  rigged(one, async rig => {
+    const loginsMs: number[] = []
+    const run = async () => {
+      loginsMs.push(rig.nowMs)
+      return { lifetimeMs: 10_000, isRenewable: false }
+    }
+    const cluster = new Cluster(rig.host, settingsOf(addressOfNode(1), {}), { run })
+    for (const _ of range(25)) {
+      await cluster.describe(['t'])
+      assert.ok(rig.nowMs - loginsMs.at(-1)! < 10_000)
+      await rig.sleep(1000)
+    }
+    assert.deepEqual([loginsMs.length, rig.network.sent(apis.apiVersions).length], [4, 4])
+    cluster.pool.close()
+  }),
+)
