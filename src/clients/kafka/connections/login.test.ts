@@ -10,6 +10,7 @@ import { addressOfNode } from '../testing/network.ts'
 import { failureOf, range } from '../testing/produce.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
 import { Cluster } from './cluster.ts'
+import { requests } from './requests.ts'
 
 const one = { topics: { t: 1 } }
 const produce = (rig: Rig, options: ConnectOptions) => rig.connect(options).topic('t').produce({ value: 1 })
@@ -237,7 +238,7 @@ it(
     }
     const cluster = new Cluster(rig.host, settingsOf(addressOfNode(1), {}), { run })
     for (const _ of range(25)) {
-      await cluster.describe(['t'])
+      await cluster.request(requests.metadata, { topics: [] })
       assert.ok(rig.nowMs - loginsMs.at(-1)! < 10_000)
       await rig.sleep(1000)
     }
