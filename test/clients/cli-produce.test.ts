@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import { type EmbeddedBroker, startBroker } from '../../src/index.ts'
 import { startCluster } from '../../src/testing.ts'
 import { Cli } from '../support/cli.ts'
+import { KafkaClient } from '../support/kafka-client.ts'
 import { eventually } from '../support/waiting.ts'
 
 const waitMsMax = 60_000
@@ -48,6 +49,76 @@ describe('tidelog produce', { concurrency: true }, () => {
     const { code, stderr } = await sending.ended()
     assert.equal(code, 130)
     assert.match(stderr, /tidelog: interrupted; 0 records acknowledged, nothing after that\n$/)
+  })
+
+  it('stores no line of a partition after a refused batch, and none of that batch', async () => {
+    await using broker = await startBroker()
+    const cli = new Cli(broker.bootstrap)
+    await broker.createTopic('t', { partitions: 2, configs: { 'cleanup.policy': 'compact' } })
+    const line = (partition: number, key: string | null) => `${JSON.stringify({ partition, key, value: 'v' })}\n`
+    const lines = line(0, 'a') + line(0, null) + line(0, 'b') + line(1, 'c')
+    const { code, stderr } = await cli.run(['produce', 't', '--input=json', '--keep-partitions-and-timestamps'], lines)
+    assert.equal(code, 1)
+    assert.match(stderr, /\(INVALID_RECORD\); 1 record acknowledged: t \[1\] offset 0, nothing after that\n$/)
+    assert.equal(await cli.text(['consume', 't', '-f', '%k']), 'c')
+  })
+
+  for (const acks of ['all', '1']) {
+    it(`with --acks ${acks} splits a batch that is too large, and stops at the line that does not fit`, async () => {
+      await using broker = await startBroker()
+      const cli = new Cli(broker.bootstrap)
+      await broker.createTopic('t', { configs: { 'max.message.bytes': 1000 } })
+      const small = `${'s'.repeat(300)}\n`.repeat(9)
+      const { code, stderr } = await cli.run(['produce', 't', '-a', acks], `${small}${'x'.repeat(2000)}\n${small}`)
+      assert.equal(code, 1)
+      assert.match(stderr, /\(MESSAGE_TOO_LARGE\).*; 9 records acknowledged: t \[0\] offsets 0 to 8, nothing after/)
+      assert.equal(await cli.text(['consume', 't']), small)
+    })
+  }
+
+  it('sends the acks that it is given as tidelog-cli, and with --acks 0 ends only after the last line has left', async () => {
+    await using broker = await startBroker()
+    const cli = new Cli(broker.bootstrap)
+    await broker.createTopic('t')
+    await cli.text(['produce', 't', '-v', 'x', '--delivery-timeout', '1ms'])
+    await cli.text(['produce', 't', '-v', 'x', '-a', '1'])
+    const { stderr } = await cli.run(['produce', 't', '-v', '{{Random 900 900}}', '--count', '9000', '-a', '0'])
+    assert.equal(stderr, '9000 records sent without acknowledgement: t [0]\n')
+    await eventually(waitMsMax, 'all records', async () => (await recordsOf(broker, 't')).length === 9002)
+    const sent = broker.calls.filter(({ api }) => api === 'Produce')
+    const kinds = new Set(sent.map(({ clientId, body }) => `${clientId} ${(body as { acks: number }).acks}`))
+    assert.deepEqual([...kinds], ['tidelog-cli -1', 'tidelog-cli 1', 'tidelog-cli 0'])
+  })
+
+  it('stores a batch once although its response is lost, and counts it as unknown if all are', async () => {
+    await using broker = await startBroker()
+    const cli = new Cli(broker.bootstrap)
+    broker.faults.once('Produce', { loseResponse: true })
+    await cli.text(['produce', 't', '--create'], 'a\nb\n')
+    assert.equal(await cli.text(['consume', 't']), 'a\nb\n')
+    broker.faults.always('Produce', { loseResponse: true })
+    const { code, stderr } = await cli.run(['produce', 't', '--delivery-timeout', '300ms'], 'c\nd\n')
+    assert.equal(code, 3)
+    assert.match(stderr, /; 0 records acknowledged; 2 more may have arrived, nothing after that\n$/)
+  })
+
+  it('awaits the request in flight after Ctrl-C, and counts its records', async () => {
+    await using broker = await startBroker()
+    const rule = broker.faults.once('Produce', { delayMs: 2_000 })
+    const sending = new Cli(broker.bootstrap).start(['produce', 't', '--create'])
+    sending.child.stdin.write('one\n')
+    await eventually(waitMsMax, 'the request', () => rule.met === 1)
+    sending.child.kill('SIGINT')
+    assert.match((await sending.ended()).stderr, /interrupted; 1 record acknowledged: t \[0\] offset 0, nothing after/)
+  })
+
+  it('puts a key into the partition that the Java client chooses', async () => {
+    await using broker = await startBroker()
+    const cli = new Cli(broker.bootstrap)
+    await broker.createTopic('t', { partitions: 7 })
+    await cli.text(['produce', 't', '-K', ':'], '21:\nfoobar:\nabc:\n')
+    // Kafka's murmur2 gives -973932308, -790332482 and 479470107 for these keys.
+    assert.equal(await cli.text(['consume', 't', '-f', '%k=%p ']), 'foobar=0 21=3 abc=4 ')
   })
 
   it('keeps producing after its only bootstrap broker is killed', async () => {
@@ -147,6 +218,23 @@ it('`tidelog produce --schema` encodes JSON lines, and stops at the first that v
     /line 3 of standard input does not fit the schema: the field id must be .*; 2 records acknowledged/,
   )
   assert.equal(await cli.text(['consume', 't', '--decode', '-f', '%k=%s\\n']), 'a={"id":9007199254740993}\nb=\n')
+})
+
+it('`tidelog bench` sends --batch-records in each request, and --in-flight of them at once', async () => {
+  await using broker = await startBroker()
+  await broker.createTopic('t')
+  const rule = broker.faults.always('Produce', { delayMs: 500 })
+  const words = 'bench producer --topic t --records 65 --batch-records 10 --in-flight 7 -o json'.split(' ')
+  const { results } = (await new Cli(broker.bootstrap).json(words)) as {
+    results: [{ seconds: number; latencyMs: { max: number } }]
+  }
+  await using client = await KafkaClient.connect(Number(broker.bootstrap.split(':')[1]))
+  const sizes = (await client.readAll('t', 0)).map(({ records }) => records.length)
+  assert.deepEqual(sizes, [1, 10, 10, 10, 10, 10, 10, 5])
+  assert.equal(rule.met, sizes.length)
+  const [{ seconds, latencyMs }] = results
+  // If all are sent before the first response, the slowest one takes about as long as the whole run.
+  assert.ok(latencyMs.max > 0.6 * seconds * 1000, JSON.stringify(results))
 })
 
 it('without `--yes`, a Kafka-style `--delete` exits with an error, while `rm` exits with 0', async () => {

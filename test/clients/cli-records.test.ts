@@ -190,7 +190,8 @@ const recordTests = () => {
 
     it('`consume -g` does not commit its last records if the reader of its output has closed the pipe', async () => {
       await cli.text(['produce', 'short', '--create', '-q', '-v', 'm{{.Count}}', '--count', '20000'])
-      const command = cli.start(['consume', 'short', '-g', 'hasty'])
+      // The output is more than a pipe holds, so the command cannot end before the reader has closed it.
+      const command = cli.start(['consume', 'short', '-g', 'hasty', '-f', `%s${' '.repeat(100)}\\n`])
       command.child.stdout.once('data', () => command.child.stdout.destroy())
       assert.equal((await command.ended()).code, 0)
       assert.equal(await cli.text(['consume', 'short', '-g', 'hasty', '-n', '1']), 'm1\n')

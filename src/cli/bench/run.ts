@@ -9,10 +9,15 @@
  */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type MessageToProduce, Producer } from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
-import { type ClusterConnection, refuseInternal, type TopicFacts, withCluster } from '../client/connection.ts'
-import type { codecs } from '../client/sender.ts'
+import { apis } from '../../wire/api-keys.ts'
+import {
+  type ClusterConnection,
+  refuseInternal,
+  requestMsMax,
+  type TopicFacts,
+  withCluster,
+} from '../client/connection.ts'
 import { readPartitions } from '../consume/partition-reader.ts'
 import { attempt, CliError, interruptedExitCode } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
@@ -20,8 +25,9 @@ import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { bytesText, type Json, note, paint, show } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
 import { type Percentiles, percentilesOf, rounded } from './percentiles.ts'
+import { BenchProducer, type RequestFlags } from './producer.ts'
 
-interface BenchFlags extends BrokerFlags, OutputFlags {
+interface BenchFlags extends BrokerFlags, OutputFlags, RequestFlags {
   readonly topic?: string
   readonly partitions: number
   readonly replicationFactor?: number
@@ -30,8 +36,6 @@ interface BenchFlags extends BrokerFlags, OutputFlags {
   readonly size: number
   readonly batchRecords: number
   readonly inFlight: number
-  readonly acks: 'all' | '1'
-  readonly compression: (typeof codecs)[number]
   readonly rate: number
   readonly duration: number
 }
@@ -86,18 +90,12 @@ async function placeFor(cluster: ClusterConnection, flags: BenchFlags): Promise<
     return { topic: refuseInternal(await cluster.topic(flags.topic)), [Symbol.asyncDispose]: () => Promise.resolve() }
   }
   const name = `tidelog-bench-${randomBytes(4).toString('hex')}`
-  const { partitions, replicationFactor: replicas = -1, config = [] } = flags
-  await attempt(`create topic ${name}`, () =>
-    cluster.admin.createTopics({
-      topics: [name],
-      partitions,
-      replicas,
-      configs: config.map(([each, value]) => ({ name: each, value })),
-    }),
-  )
+  const { partitions: numPartitions, replicationFactor = -1, config = [] } = flags
+  const configs = config.map(([each, value]) => ({ name: each, value }))
+  await attempt(`create topic ${name}`, () => cluster.createTopic(name, { numPartitions, replicationFactor, configs }))
   const remove = async () => {
-    await cluster.admin
-      .deleteTopics({ topics: [name] })
+    await cluster
+      .callWithRetries(apis.deleteTopics, { topicNames: [name], timeoutMs: requestMsMax })
       .catch(() => note(`topic ${name} could not be deleted; tidelog topic rm ${name} --yes`))
   }
   return { topic: await cluster.createdTopic(name), [Symbol.asyncDispose]: remove }
@@ -125,19 +123,12 @@ function valuesOf(size: number): () => Buffer {
 
 const poolBytes = 1 << 20
 
-function producerFor({ cluster, flags }: Bench): Producer {
-  const { acks, compression } = flags
-  // Not idempotent, because this client would then allow only one request in flight per partition.
-  return new Producer({ ...cluster.clientOptions, acks: acks === 'all' ? -1 : 1, compression })
-}
-
 /** Key of the record that is sent before measuring starts. The consumer does not count it. */
 const warmUpKey = Buffer.from('tidelog-bench-warm-up')
 
-async function measureProducer(bench: Bench): Promise<Result> {
-  const { topic, flags, signal } = bench
+async function measureProducer({ cluster, topic, flags, signal }: Bench): Promise<Result> {
   const { records, size, batchRecords, inFlight } = flags
-  const producer = producerFor(bench)
+  using producer = new BenchProducer(cluster.addresses, topic.name, flags)
   const value = valuesOf(size)
   const partitions = topic.partitions.length
   const latencies: number[] = []
@@ -150,27 +141,19 @@ async function measureProducer(bench: Bench): Promise<Result> {
       const count = Math.min(batchRecords, records - taken)
       taken += count
       const partition = requests++ % partitions
-      const messages: MessageToProduce[] = Array.from({ length: count }, () => ({
-        topic: topic.name,
-        partition,
-        value: value(),
-      }))
+      const batch = Array.from({ length: count }, () => ({ value: value() }))
       const sentMs = performance.now()
-      await producer.send({ messages })
+      await producer.send(partition, batch)
       latencies.push(performance.now() - sentMs)
       acknowledged += count
       progress.tell(() => `producer: ${acknowledged} of ${records} records`)
     }
   }
-  try {
-    // Send a warm-up record, so that the connection setup and the code that is loaded on first use are not measured.
-    await producer.send({ messages: [{ topic: topic.name, partition: 0, key: warmUpKey, value: value() }] })
-    const startedMs = performance.now()
-    await Promise.all(Array.from({ length: inFlight }, work))
-    return resultOf('producer', acknowledged, performance.now() - startedMs, acknowledged * size, latencies)
-  } finally {
-    await producer.close().catch(() => undefined)
-  }
+  // Send a warm-up record, so that the connection setup and the code that is loaded on first use are not measured.
+  await producer.send(0, [{ key: warmUpKey, value: value() }])
+  const startedMs = performance.now()
+  await Promise.all(Array.from({ length: inFlight }, work))
+  return resultOf('producer', acknowledged, performance.now() - startedMs, acknowledged * size, latencies)
 }
 
 async function measureConsumer({ cluster, topic, signal }: Bench): Promise<Result> {
@@ -198,11 +181,10 @@ async function measureConsumer({ cluster, topic, signal }: Bench): Promise<Resul
 /** How long to wait after the last send for records that have not been consumed yet. */
 const lateMsMax = 10_000
 
-async function measureLatency(bench: Bench): Promise<Result> {
-  const { cluster, topic, flags, signal } = bench
+async function measureLatency({ cluster, topic, flags, signal }: Bench): Promise<Result> {
   const { rate, duration, size } = flags
   const total = Math.max(Math.round((rate * duration) / 1000), 1)
-  const producer = producerFor(bench)
+  using producer = new BenchProducer(cluster.addresses, topic.name, flags)
   const value = valuesOf(size)
   const dueMs = new Map<string, number>()
   const latencies: number[] = []
@@ -234,7 +216,7 @@ async function measureLatency(bench: Bench): Promise<Result> {
       const key = `${run}-${i}`
       dueMs.set(key, due)
       const partition = i % topic.partitions.length
-      sends.push(producer.send({ messages: [{ topic: topic.name, partition, key: Buffer.from(key), value: value() }] }))
+      sends.push(producer.send(partition, [{ key, value: value() }]))
       // Prevent an unhandled rejection; all sends are awaited together below.
       sends.at(-1)?.catch(() => undefined)
       progress.tell(() => `latency: ${i} of ${total} records`)
@@ -247,7 +229,6 @@ async function measureLatency(bench: Bench): Promise<Result> {
   } finally {
     over.abort()
     await reading.catch(() => undefined)
-    await producer.close().catch(() => undefined)
   }
 }
 
@@ -279,7 +260,7 @@ async function showResults(results: readonly Result[], cluster: ClusterConnectio
   await show(flags.output, {
     data: {
       brokers: cluster.name,
-      client: '@platformatic/kafka',
+      client: 'tidelog/kafka',
       node: process.versions.node,
       settings,
       results,
@@ -290,7 +271,7 @@ async function showResults(results: readonly Result[], cluster: ClusterConnectio
 }
 
 const caveat =
-  'One client process (@platformatic/kafka) on this machine, with random text as values. The client may be the bottleneck.'
+  'One client process (tidelog/kafka) on this machine, with random text as values. The client may be the bottleneck.'
 
 function textOf(
   { part, records, seconds, recordsPerSecond, bytesPerSecond, latencyMs }: Result,

@@ -6,61 +6,50 @@
  * Without `--follow`, the member leaves the group once it reaches the end offsets that its partitions had when they
  * were assigned.
  */
-
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Consumer, type GroupPartitionsAssigner, type Message, type MessagesStream } from '@platformatic/kafka'
-import { exitCodes } from '../../base/errors.ts'
-import { type ClusterConnection, offsetAt, type TopicFacts } from '../client/connection.ts'
-import '../client/decoders.ts'
-import { isolationOf, ReadCommittedConsumer } from '../client/isolation.ts'
-import { isTransient, retriesMax, retryMs } from '../client/retry.ts'
+import { exitCodes, TidelogError } from '../../base/errors.ts'
+import { onAbort } from '../../base/on-abort.ts'
+import type { Cluster } from '../../clients/kafka/connections/cluster.ts'
+import { Coordinator } from '../../clients/kafka/connections/coordinator.ts'
+import { type Reporter, retrying } from '../../clients/kafka/core/failures.ts'
+import { unlessAborted, within } from '../../clients/kafka/core/waits.ts'
+import { ClassicMember } from '../../clients/kafka/groups/classic-member.ts'
+import type { Generation } from '../../clients/kafka/groups/generation.ts'
+import { committedOffsets } from '../../clients/kafka/groups/offsets.ts'
+import { Cursor, type Problem } from '../../clients/kafka/reading/cursor.ts'
+import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
+import { clusterAt } from '../client/kafka-client.ts'
 import { findGroup } from '../group/describe.ts'
 import { attempt, CliError, kafkaErrorName, OutputClosed } from '../terminal/failure.ts'
+import { isFinal, type PrintOptions, printCursors, silentReporter } from './cursors.ts'
 import type { ConsumedRecord, Printer } from './format.ts'
 
-export interface GroupConsumerOptions {
+export interface GroupOptions extends PrintOptions {
   readonly group: string
+  /** Where a partition begins if the group has no offset in it. */
   readonly fallback: 'earliest' | 'latest'
-  readonly follow: boolean
-  /** Whether to use the isolation level `read_committed`. */
-  readonly isCommitted: boolean
-  readonly signal: AbortSignal
-  readonly print: Printer
 }
 
-type Stream = MessagesStream<Buffer, Buffer, Buffer, Buffer>
+/** How long a printed record waits for its commit, in case the output turns out to be closed. */
+const unreadMs = 1_000
+const sessionTimeoutMs = 60_000
+/** How long an interrupted command keeps trying its last commit, and any command to leave the group. */
+const lastCommitMs = 8_000
+const leaveMs = 2_000
 
-const piecesMax = 5_000
-const commitEveryMs = 1_000
-const checkEveryMs = 100
-
-/** The command's printing progress, which survives rejoining the group as a new member. */
-interface Printed {
-  /** For each partition, the offset after the last printed record. */
-  readonly next: Map<number, number>
-  records: number
-}
-
-/**
- * Consumes as a group member. The client library gives up when a broker dies, so this function then rejoins the group
- * and resumes after the records that it has printed.
- */
 export async function readAsMember(
   cluster: ClusterConnection,
   topic: TopicFacts,
-  options: GroupConsumerOptions,
+  options: GroupOptions,
 ): Promise<void> {
-  const printed: Printed = { next: new Map(), records: 0 }
-  for (let failures = 0; ; ) {
-    const { records } = printed
-    try {
-      return await readOnce(cluster, await cluster.topic(topic.name), options, printed)
-    } catch (error) {
-      if (kafkaErrorName(error) === 'INCONSISTENT_GROUP_PROTOCOL') await refuseOtherKind(cluster, options.group)
-      failures = printed.records > records ? 1 : failures + 1
-      if (!isTransient(error) || failures > retriesMax(options) || options.signal.aborted) throw error
-      await sleep(retryMs)
-    }
+  const client = clusterAt(cluster.addresses)
+  try {
+    await new GroupReader(client, topic.name, options).run()
+  } catch (error) {
+    if (kafkaErrorName(error) === 'INCONSISTENT_GROUP_PROTOCOL') await refuseOtherKind(cluster, options.group)
+    throw error
+  } finally {
+    client.pool.close()
   }
 }
 
@@ -71,222 +60,136 @@ async function refuseOtherKind(cluster: ClusterConnection, id: string): Promise<
   throw new CliError(exitCodes.runtime, `the name ${id} belongs to ${owner}; give --group another name`)
 }
 
-async function readOnce(
-  cluster: ClusterConnection,
-  topic: TopicFacts,
-  options: GroupConsumerOptions,
-  printed: Printed,
-): Promise<void> {
-  const consumer = new (options.isCommitted ? ReadCommittedConsumer : Consumer)({
-    ...cluster.clientOptions,
-    groupId: options.group,
-    autocommit: false,
-    maxWaitTime: 500,
-    isolationLevel: isolationOf(options.isCommitted),
-    protocols: [{ name: 'range', version: 1 }],
-    partitionAssigner: rangeAssigner,
-  })
-  const member = new GroupConsumer(cluster, topic, consumer, options, printed)
-  try {
-    await member.run()
-  } finally {
-    await member.leave()
-  }
-}
+class GroupReader {
+  readonly #client: Cluster
+  readonly #topic: string
+  readonly #options: GroupOptions
+  readonly #reporter: Reporter
+  readonly #failed = new AbortController()
+  /** For each partition, the offset after the last printed record. It outlasts a rebalance. */
+  readonly #printed = new Map<number, number>()
+  /** The writes of this generation that are not committed yet, each with the offset after its last record. */
+  #writes: { readonly atMs: number; readonly partition: number; readonly offset: number }[] = []
+  #committedMs = 0
+  #isDone = false
 
-class GroupConsumer {
-  readonly #cluster: ClusterConnection
-  readonly #topic: TopicFacts
-  readonly #consumer: Consumer
-  readonly #options: GroupConsumerOptions
-  readonly #before: Printed
-  #stream: Stream | null = null
-  readonly #pending: ConsumedRecord[] = []
-  /**
-   * For each partition, the offset after the last record that was redelivered and skipped because it had already been
-   * printed.
-   */
-  readonly #passed = new Map<number, number>()
-  /**
-   * Offsets waiting to be committed. Each entry is one printed chunk, with the offset after its last record in each
-   * partition.
-   */
-  #printed: { readonly atMs: number; readonly next: ReadonlyMap<number, number> }[] = []
-  /**
-   * The start time of the write that found the output closed. Records written to the pipe just before may never have
-   * been read.
-   */
-  #cutOffMs: number | null = null
-  #committedMs = performance.now()
-  #failure: Error | null = null
-  #wake: () => void = () => undefined
-  /** The end offsets of the assigned partitions at the time of assignment. Null until they have been looked up. */
-  #ends: ReadonlyMap<number, number> | null = null
-
-  constructor(
-    cluster: ClusterConnection,
-    topic: TopicFacts,
-    consumer: Consumer,
-    options: GroupConsumerOptions,
-    before: Printed,
-  ) {
-    this.#cluster = cluster
+  constructor(client: Cluster, topic: string, options: GroupOptions) {
+    this.#client = client
     this.#topic = topic
-    this.#consumer = consumer
     this.#options = options
-    this.#before = before
+    this.#reporter = silentReporter(client)
+    this.#reporter.onRetry = (error, lastedMs) => isFinal(error, lastedMs, options.follow) && this.#failed.abort(error)
+    const late = new TidelogError('TIMED_OUT', `It did not end within ${lastCommitMs} ms.`)
+    onAbort(options.signal, () => setTimeout(() => this.#failed.abort(late), lastCommitMs).unref())
   }
 
   async run(): Promise<void> {
-    const { group, fallback, signal } = this.#options
-    this.#consumer.on('consumer:group:join', () => {
-      this.#ends = null
+    const { group, signal } = this.#options
+    const coordinator = new Coordinator(this.#client, 'group', group, sessionTimeoutMs / 2)
+    const member = new ClassicMember({
+      ...{ cluster: this.#client, coordinator, reporter: this.#reporter, topics: [this.#topic], instanceId: null },
+      ...{ assignor: 'range', transactional: false, sessionTimeoutMs, rebalanceTimeoutMs: 2 * sessionTimeoutMs },
+      onFatal: error => this.#failed.abort(error),
     })
-    this.#stream = await attempt(`join group ${group}`, () =>
-      this.#consumer.consume({
-        topics: [this.#topic.name],
-        mode: 'committed',
-        fallbackMode: fallback,
-        autocommit: false,
-      }),
-    )
-    this.#stream.on('error', error => {
-      this.#failure = error
-    })
-    this.#stream.on('data', message => this.#receive(message))
-    while (!signal.aborted) {
-      if (this.#failure !== null) throw this.#failure
-      if (!(await this.#printPending())) return
-      if (!this.#options.follow && this.#pending.length === 0 && (await this.#isAtEnd())) return
-      if (performance.now() - this.#committedMs > commitEveryMs) await this.#commit(performance.now() - commitEveryMs)
-      if (this.#pending.length === 0) await this.#arrival()
-    }
-  }
-
-  /** Commits the printed records and leaves the group gracefully. */
-  async leave(): Promise<void> {
-    this.#stream?.removeAllListeners('data')
-    await this.#stream?.close().catch(() => undefined)
+    const stopping = AbortSignal.any([signal, this.#failed.signal])
     try {
-      const untilMs = this.#cutOffMs === null ? performance.now() : this.#cutOffMs - commitEveryMs
-      if (this.#failure === null) await this.#commit(untilMs)
-    } finally {
-      await this.#consumer.close(true).catch(() => undefined)
-    }
-  }
-
-  /** Resolves when a record arrives or after a short poll interval. */
-  #arrival(): Promise<void> {
-    return new Promise(resolve => {
-      const timer = setTimeout(resolve, checkEveryMs)
-      this.#wake = () => {
-        clearTimeout(timer)
-        // Let the rest of the fetched records arrive, which happens in the same event loop iteration.
-        setImmediate(resolve)
+      // A member that has lost its partitions before its last commit joins again to make it.
+      while (!signal.aborted && (!this.#isDone || this.#writes.length > 0)) {
+        const generation = await attempt(`join group ${group}`, () =>
+          member.join(stopping).catch(error => (signal.aborted ? null : Promise.reject(error))),
+        )
+        if (generation === null) return
+        await this.#serve(generation, AbortSignal.any([stopping, generation.ending])).finally(() => generation.close())
+        this.#failed.signal.throwIfAborted()
       }
-    })
-  }
-
-  #receive({ partition, offset, timestamp, key, value, headerEntries }: Message): void {
-    if (Number(offset) < (this.#before.next.get(partition) ?? 0)) {
-      this.#passed.set(partition, Number(offset) + 1)
-      return
+    } finally {
+      // The coordinator may hold back its response to a join for a long time.
+      coordinator.interrupt()
+      await within(this.#client.host.clock, leaveMs, [], limit => member.leave(limit)).catch(() => {})
+      coordinator.close()
     }
-    this.#pending.push({
-      topic: this.#topic.name,
-      partition,
-      offset: Number(offset),
-      timestampMs: Number(timestamp),
-      key: key ?? null,
-      value: value ?? null,
-      headers: headerEntries.map(([name, each]) => ({ key: name.toString(), value: each ?? null })),
-    })
-    if (this.#pending.length >= piecesMax) this.#stream?.pause()
-    this.#wake()
   }
 
-  /** Prints the pending records. Returns false when no more records are wanted. */
-  async #printPending(): Promise<boolean> {
-    const records = this.#pending.splice(0)
-    if (this.#passed.size > 0) this.#printed.push({ atMs: performance.now(), next: new Map(this.#passed) })
-    this.#passed.clear()
-    if (records.length === 0) return true
+  async #serve(generation: Generation, ending: AbortSignal): Promise<void> {
+    const { fallback, signal } = this.#options
+    const print: Printer = records => this.#print(generation, records)
+    const relocate = (cursor: Cursor, { resumeAt }: Problem) => {
+      this.#printed.delete(cursor.partition)
+      this.#writes = this.#writes.filter(({ partition }) => partition !== cursor.partition)
+      cursor.seek(resumeAt === 'new topic' ? 'earliest' : fallback)
+    }
+    try {
+      const cursors = await retrying(this.#reporter, ending, () => this.#cursorsOf(generation))
+      if (!this.#isDone)
+        await printCursors(this.#client, cursors, { ...this.#options, signal: ending, print }, relocate)
+      this.#isDone ||= !ending.aborted
+    } catch (error) {
+      if (!ending.aborted || error !== ending.reason) {
+        await this.#commitLast(generation).catch(() => {})
+        throw error
+      }
+    }
+    // The next write could still find the output closed, so a rebalance waits as long as any commit.
+    const lastMs = this.#writes.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY
+    if (!this.#isDone && !signal.aborted) await sleep(Math.max(lastMs + unreadMs - performance.now(), 0))
+    await attempt(`commit the offsets of group ${this.#options.group}`, () => this.#commitLast(generation))
+  }
+
+  /** Resumes after the records that this command has printed, also if their commit has failed. */
+  async #cursorsOf({ coordinator, partitions }: Generation): Promise<Cursor[]> {
+    const committed = partitions.length === 0 ? [] : await committedOffsets(coordinator, partitions)
+    this.#writes = []
+    return partitions.map(({ topic, partition }, at) => {
+      const offset = this.#printed.get(partition) ?? -1
+      const isAhead = offset > (committed[at]?.offset ?? -1)
+      if (isAhead) this.#writes.push({ atMs: performance.now(), partition, offset })
+      else this.#printed.delete(partition)
+      const from = isAhead ? offset : (committed[at] ?? this.#options.fallback)
+      const cursor = new Cursor(this.#reporter, topic, partition, from)
+      if (!this.#options.follow) cursor.stopAt = 'end'
+      return cursor
+    })
+  }
+
+  /** The records are of one partition. */
+  async #print(generation: Generation, records: readonly ConsumedRecord[]): ReturnType<Printer> {
     const beganMs = performance.now()
-    const { count, goesOn } = await this.#options.print(records).catch(error => {
-      if (error instanceof OutputClosed) this.#cutOffMs = beganMs
+    const result = await this.#options.print(records).catch(error => {
+      if (error instanceof OutputClosed) this.#writes = this.#writes.filter(({ atMs }) => atMs <= beganMs - unreadMs)
       throw error
     })
-    const next = new Map(records.slice(0, count).map(({ partition, offset }) => [partition, offset + 1]))
-    this.#printed.push({ atMs: performance.now(), next })
-    for (const [partition, end] of next) this.#before.next.set(partition, end)
-    this.#before.records += count
-    if (this.#stream?.isPaused() === true) this.#stream.resume()
-    return goesOn
+    const [last, nowMs] = [records[result.count - 1], performance.now()]
+    if (last !== undefined) {
+      this.#printed.set(last.partition, last.offset + 1)
+      this.#writes.push({ atMs: nowMs, partition: last.partition, offset: last.offset + 1 })
+    }
+    this.#isDone = !result.goesOn
+    if (nowMs - this.#committedMs > unreadMs) {
+      this.#committedMs = nowMs
+      // The generation acts on an error that a later commit cannot mend.
+      await unlessAborted(this.#commit(generation, nowMs - unreadMs), this.#options.signal).catch(() => {})
+    }
+    return result
   }
 
-  /**
-   * Compares the end offsets with the stream's next fetch offsets, which also advance past offsets that yield no
-   * record, such as transaction markers.
-   */
-  async #isAtEnd(): Promise<boolean> {
-    const { assignments } = this.#consumer
-    if (assignments == null || this.#stream === null) return false
-    // With more members than partitions, this member may have no partition.
-    const assigned = assignments.find(({ topic }) => topic === this.#topic.name)?.partitions ?? []
-    this.#ends ??= await this.#endsOf(assigned)
-    const next = this.#stream.offsetsToFetch
-    const hasAll = [...this.#ends].every(([partition, end]) => {
-      const position = next.get(`${this.#topic.name}:${partition}`)
-      return position !== undefined && Number(position) >= end
-    })
-    // Fetched records may still be in the stream's buffer, so check that too.
-    return hasAll && this.#stream.readableLength === 0 && this.#pending.length === 0
+  /** Retries until the partitions are lost. */
+  async #commitLast(generation: Generation): Promise<void> {
+    const { lost } = generation
+    if (this.#writes.length === 0) return
+    try {
+      const limit = AbortSignal.any([lost, this.#failed.signal])
+      await retrying(this.#reporter, limit, () => this.#commit(generation, Number.POSITIVE_INFINITY))
+    } catch (error) {
+      if (!lost.aborted || this.#options.signal.aborted) throw error
+    }
   }
 
-  async #endsOf(partitions: readonly number[]): Promise<Map<number, number>> {
-    const leaders = this.#topic.partitions.filter(({ partition }) => partitions.includes(partition))
-    const questions = leaders.map(({ partition, leader }) => ({
-      topic: this.#topic.name,
-      partition,
-      leader,
-      at: offsetAt.end,
-    }))
-    const ends = await this.#cluster.offsets(questions, this.#options.isCommitted)
-    return new Map(ends.map(({ partition, offset }) => [partition, offset]))
+  /** Makes one attempt to commit the writes up to `untilMs`. */
+  async #commit(generation: Generation, untilMs: number): Promise<void> {
+    const due = this.#writes.filter(({ atMs }) => atMs <= untilMs)
+    const offsets = new Map(due.map(({ partition, offset }) => [partition, offset]))
+    const commits = Array.from(offsets, ([partition, offset]) => ({ topic: this.#topic, partition, offset, epoch: -1 }))
+    if (commits.length > 0) await generation.commit(commits, () => {})
+    this.#writes = this.#writes.filter(({ atMs }) => atMs > untilMs)
   }
-
-  /** Commits the offsets of the records that were printed up to `untilMs`. */
-  async #commit(untilMs: number): Promise<void> {
-    this.#committedMs = performance.now()
-    const settled = this.#printed.filter(({ atMs }) => atMs <= untilMs)
-    if (settled.length === 0) return
-    this.#printed = this.#printed.slice(settled.length)
-    const offsets = [...new Map(settled.flatMap(({ next }) => [...next]))].map(([partition, offset]) => ({
-      topic: this.#topic.name,
-      partition,
-      offset: BigInt(offset),
-      leaderEpoch: -1,
-    }))
-    await attempt(`commit the offsets of group ${this.#options.group}`, () => this.#consumer.commit({ offsets }))
-  }
-}
-
-/**
- * The `range` assignor, as in other clients: each member gets consecutive partitions, and the first members get one
- * more if they do not divide evenly.
- */
-const rangeAssigner: GroupPartitionsAssigner = (_current, members, topics, metadata) => {
-  const ids = [...members.keys()].sort()
-  const shares = new Map(ids.map(id => [id, new Map<string, { topic: string; partitions: number[] }>()]))
-  for (const topic of topics) {
-    const count = metadata.topics.get(topic)?.partitionsCount ?? 0
-    const takers = ids.filter(id => members.get(id)?.topics?.includes(topic))
-    takers.forEach((id, i) => {
-      const size = Math.floor(count / takers.length) + (i < count % takers.length ? 1 : 0)
-      const start = i * Math.floor(count / takers.length) + Math.min(i, count % takers.length)
-      if (size > 0)
-        shares.get(id)!.set(topic, { topic, partitions: Array.from({ length: size }, (_, at) => start + at) })
-    })
-  }
-  return [...shares].map(([memberId, assignments]) => ({ memberId, assignments }))
 }

@@ -66,7 +66,6 @@ function refuseContradictions({ group, offset, partition, format, output }: Cons
   }
   if (format !== undefined && output !== undefined) refuse('--format and --output cannot be combined')
   if (group === undefined) return
-  // The client library rejects such names too, but with its own error message.
   if (!/^\S+$/.test(group)) refuse(`--group '${group}': this command does not support group names with white space`)
   if (partition !== undefined) refuse('a group assigns partitions automatically; remove --partition')
   if (offset !== undefined && offset.at !== 'beginning' && offset.at !== 'end') {

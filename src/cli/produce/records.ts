@@ -1,13 +1,13 @@
 /** Turns the input of `tidelog produce` into records. The records before a bad line are yielded before it fails. */
 import { isUtf8 } from 'node:buffer'
 import { asError, exitCodes } from '../../base/errors.ts'
-import type { OutgoingRecord } from '../client/sender.ts'
 import { unescaped } from '../consume/format.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { Line } from '../terminal/lines.ts'
 import { note, printable } from '../terminal/output.ts'
 import type { ValueEncoder } from './encoder.ts'
 import { recordOfJson } from './record-json.ts'
+import type { OutgoingRecord } from './sender.ts'
 import { compileTemplate } from './template.ts'
 
 export interface InputFlags {
@@ -24,7 +24,7 @@ export interface InputFlags {
   readonly quiet?: boolean
 }
 
-export type Unplaced = Omit<OutgoingRecord, 'partition'> & { readonly partition?: number; readonly line?: Line }
+export type Unplaced = OutgoingRecord & { readonly line?: Line }
 export type RecordChunks = AsyncIterable<readonly Unplaced[]> | Iterable<readonly Unplaced[]>
 
 const failureAt = (line: Line | undefined, what: string) =>

@@ -9,8 +9,6 @@
  */
 import { exitCodes } from '../../base/errors.ts'
 import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
-import { Partitioner } from '../client/partitioner.ts'
-import { BatchSender, type SendSettings } from '../client/sender.ts'
 import { CliError, failureOf, interruptedExitCode, kafkaErrorName } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
 import { linesOf } from '../terminal/lines.ts'
@@ -25,11 +23,11 @@ import {
   type Unplaced,
   withEncodedValues,
 } from './records.ts'
+import { BatchSender, type SendSettings } from './sender.ts'
 import { ProducerStallWarning } from './stall-notice.ts'
 
 interface ProduceFlags extends BrokerFlags, SendSettings, InputFlags {
   readonly message?: string
-  readonly partition?: number
   readonly create?: boolean
 }
 
@@ -50,7 +48,6 @@ export async function produce(name: string, files: readonly string[], flags: Pro
         ? null
         : await (await import('./encoder.ts')).ValueEncoder.open(cluster.addresses, schema, flags.message)
     const topic = await topicFor(cluster, name, flags.create === true)
-    // The client library does not see internal topics, and would not report that as the cause.
     if (topic.isInternal) throw new CliError(exitCodes.denied, `only brokers write to ${name}; choose another topic`)
     const partitions = topic.partitions.length
     if (flags.partition !== undefined && flags.partition >= partitions) {
@@ -65,14 +62,14 @@ export async function produce(name: string, files: readonly string[], flags: Pro
         `warning: retention counts from the records' timestamps, so ${name} may delete those older than its retention.ms at once`,
       )
     const heldUp = new ProducerStallWarning(flags)
-    await using sender = await BatchSender.open(cluster, name, flags, {
+    using sender = await BatchSender.open(cluster, topic, flags, {
       signal,
       onRetry: error => heldUp.noteFailure(error),
     })
     const isTyped = flags.value === undefined && files.length === 0 && process.stdin.isTTY === true
     if (isTyped && flags.quiet !== true) note('each line is a record; Ctrl-D ends the input')
     try {
-      await sendAll(sender, records, { partitions, signal, flags, isTyped, heldUp })
+      await sendAll(sender, records, { signal, flags, isTyped, heldUp })
     } catch (error) {
       const { message, exitCode } = failureOf(error, `produce to ${name}`)
       const { reason } = heldUp
@@ -112,7 +109,7 @@ async function topicFor(cluster: ClusterConnection, name: string, mayCreate: boo
   if (topic !== undefined) return topic
   if (mayCreate) {
     try {
-      await cluster.admin.createTopics({ topics: [name] })
+      await cluster.createTopic(name)
       return await cluster.createdTopic(name)
     } catch (error) {
       if (kafkaErrorName(error) !== 'TOPIC_ALREADY_EXISTS') throw failureOf(error, `create topic ${name}`)
@@ -127,7 +124,6 @@ async function topicFor(cluster: ClusterConnection, name: string, mayCreate: boo
 }
 
 interface Sending {
-  readonly partitions: number
   readonly signal: AbortSignal
   readonly flags: ProduceFlags
   /** Whether a user types the lines at a terminal. */
@@ -138,7 +134,7 @@ interface Sending {
 async function sendAll(
   sender: BatchSender,
   handfuls: RecordChunks,
-  { partitions, signal, flags, isTyped, heldUp }: Sending,
+  { signal, flags, isTyped, heldUp }: Sending,
 ): Promise<void> {
   using progress = new ProgressLine(flags.quiet !== true && !isTyped)
   const tell = (sentence: string) => {
@@ -146,16 +142,10 @@ async function sendAll(
     progress.clear()
     note(sentence)
   }
-  const partitioner = new Partitioner(partitions)
   for await (const handful of handfuls) {
     for (const batch of cut(handful)) {
       if (signal.aborted) return
-      const placed = batch.map(record => ({
-        ...record,
-        partition: record.partition ?? flags.partition ?? partitioner.of(record.key),
-      }))
-      await heldUp.during(sender.send(placed), tell)
-      partitioner.nextBatch()
+      await heldUp.during(sender.send(batch), tell)
       progress.tell(() => `${sender.acknowledged} records acknowledged`)
     }
   }

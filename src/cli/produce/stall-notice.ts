@@ -23,10 +23,11 @@ export class ProducerStallWarning {
     return this.#refusal ?? this.#clusterProblem
   }
 
-  /** Records the error of a failed attempt. Timeouts are ignored, because they do not explain the stall. */
+  /** Records the error of a failed attempt. Timeouts and missing leaders are ignored: they do not explain the stall. */
   noteFailure(error: unknown): void {
     const name = kafkaErrorName(error)
-    if (name !== null && name !== 'REQUEST_TIMED_OUT') this.#refusal = failureOf(error).message
+    if (name !== null && name !== 'REQUEST_TIMED_OUT' && name !== 'LEADER_NOT_AVAILABLE')
+      this.#refusal = failureOf(error).message
   }
 
   /** Settles when `sending` does. Calls `tell` with an explanation if that takes long. */

@@ -117,6 +117,10 @@ const isRefusal = (error: Error): error is KafkaError & { readonly brokerError: 
 export const isConnectionFailure = (error: unknown): boolean =>
   error instanceof KafkaError && error.brokerError === undefined && error.reason !== undefined
 
+/** Whether a command gives up at an error that the Kafka client would retry. */
+export const isLasting = (error: unknown): boolean =>
+  ['UNKNOWN_SERVER_ERROR', 'CORRUPT_MESSAGE', 'GROUP_MAX_SIZE_REACHED'].includes(kafkaErrorName(error) ?? '')
+
 /** The innermost cause in a few words, without the Kafka client's advice, which names options of programs. */
 export function reasonOf(error: unknown): string {
   const { message, reason = message } = (everyError(error).at(-1) ?? new Error(String(error))) as KafkaError

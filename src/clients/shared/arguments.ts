@@ -3,10 +3,18 @@ import { TidelogError } from '../../base/errors.ts'
 
 export const usageError = (message: string): TidelogError => new TidelogError('USAGE', message)
 
-export function checkOptions(options: unknown, known: readonly string[], owner: string): void {
+/** For a name that another client has, `instead` says what to use. */
+export function checkOptions(
+  options: unknown,
+  known: readonly string[],
+  owner: string,
+  instead?: Readonly<Record<string, string>>,
+): void {
   if (typeof options !== 'object' || options === null) throw usageError(`${owner} needs an object.`)
   for (const name in options) {
-    if (!known.includes(name)) throw usageError(`${owner} has no option ${name}; it has ${known.join(', ')}.`)
+    if (known.includes(name)) continue
+    const hint = instead && Object.hasOwn(instead, name) ? `use ${instead[name]}` : `it has ${known.join(', ')}`
+    throw usageError(`${owner} has no option ${name}; ${hint}.`)
   }
 }
 

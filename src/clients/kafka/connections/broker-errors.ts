@@ -71,5 +71,6 @@ export const quoted = (text: string | null | undefined): string =>
   text ? ` (${printable(text.slice(0, 500)).replace(/\.$/, '')})` : ''
 
 export function noLeader(topic: string, partition: number): KafkaError {
-  return new KafkaError('UNREACHABLE', `A partition of ${topic} has no leader.`, { topic, partition })
+  const details = { brokerError: 'LEADER_NOT_AVAILABLE', topic, partition }
+  return new KafkaError('UNREACHABLE', `A partition of ${topic} has no leader.`, details)
 }

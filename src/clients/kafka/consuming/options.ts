@@ -1,7 +1,7 @@
 /** Checks the options of `consume` and `consumeBatches`, and fills in the defaults. */
-import { durationMs, flag, oneOf, usageError, wholeNumber } from '../../shared/arguments.ts'
+import { checkOptions, durationMs, flag, oneOf, usageError, wholeNumber } from '../../shared/arguments.ts'
 import type { ConsumeBatchesOptions, ConsumeOptions } from '../api/types.ts'
-import { checkFunctions, checkNames, checkSignal, shortName, topicName } from '../core/arguments.ts'
+import { checkFunctions, checkSignal, shortName, topicName } from '../core/arguments.ts'
 
 export type ConsumeSettings = ReturnType<typeof consumeSettingsOf>
 
@@ -24,7 +24,7 @@ export function consumeSettingsOf(
 ) {
   const call = inBatches ? 'consumeBatches()' : 'consume()'
   if (options === undefined) throw usageError(`${call} needs a group, as in { group: 'billing' }.`)
-  checkNames(options, [...names, inBatches ? 'size' : 'order'], call, foreignNames)
+  checkOptions(options, [...names, inBatches ? 'size' : 'order'], call, foreignNames)
   checkFunctions(options, functions)
   const { attempts, deadLetters: letters, timeoutMs, instanceId, backoff, onAssigned, onRevoked, onError } = options
   const concurrency = wholeNumber('concurrency', options.concurrency ?? 1, 1, 10_000)

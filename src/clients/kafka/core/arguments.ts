@@ -1,5 +1,5 @@
 /** Checks of arguments that several calls of the client have. */
-import { checkOptions, nameOf, usageError } from '../../shared/arguments.ts'
+import { nameOf, usageError } from '../../shared/arguments.ts'
 import type { Position } from '../api/types.ts'
 
 /** Not `instanceof`, because a test runner may give the program a realm of its own. */
@@ -10,19 +10,6 @@ export function checkedPosition(name: string, position: Position): Position {
   if (Number.isSafeInteger(position) && (position as number) >= 0) return position
   if (isDate(position) && !Number.isNaN(position.getTime())) return new Date(position)
   throw usageError(`${name} must be 'earliest', 'latest', an offset as a number, or a Date.`)
-}
-
-/** Like `checkOptions`. For a name that another client has, `instead` says what to use. */
-export function checkNames(
-  options: object,
-  known: readonly string[],
-  owner: string,
-  instead: Readonly<Record<string, string>>,
-): void {
-  for (const name in options) {
-    if (Object.hasOwn(instead, name)) throw usageError(`${owner} has no option ${name}; use ${instead[name]}.`)
-  }
-  checkOptions(options, known, owner)
 }
 
 export function checkSignal(signal: AbortSignal | undefined): AbortSignal | undefined {

@@ -20,6 +20,8 @@ export class Reporter {
   readonly host: Host
   readonly listener: ErrorListener | undefined
   last: ConsumerStatus['lastError'] = null
+  /** Sees each failure that the client is about to retry, however briefly it has lasted. */
+  onRetry: ((error: TidelogError, lastedMs: number) => void) | null = null
   readonly #reportedMs = new BoundedMap<string, number>(100)
 
   constructor(host: Host, listener: ErrorListener | undefined) {
@@ -91,6 +93,7 @@ export class Failures {
     const jitter = 0.75 + random.bytes(1).readUInt8() / 512
     this.retryAtMs = nowMs + backoffMs(this.#count++, 20, 1000) * jitter
     this.last = error
+    this.#reporter.onRetry?.(error, this.lastedMs)
     if (this.lastedMs >= quietMs) this.#reporter.reportSparingly(error)
   }
 

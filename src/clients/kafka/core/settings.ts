@@ -1,10 +1,10 @@
 /** Checks the arguments of `connect()`, and fills in the defaults. */
 import { TidelogError } from '../../../base/errors.ts'
 import { codecs } from '../../../io/compute.ts'
-import { durationMs, oneOf, wholeNumber } from '../../shared/arguments.ts'
+import { checkOptions, durationMs, oneOf, wholeNumber } from '../../shared/arguments.ts'
 import type { Address } from '../api/host.ts'
 import type { ConnectOptions } from '../api/types.ts'
-import { checkNames, shortName } from './arguments.ts'
+import { shortName } from './arguments.ts'
 
 export type Settings = ReturnType<typeof checkedOptions> & { readonly seeds: readonly Address[] }
 
@@ -36,7 +36,7 @@ export function settingsOf(brokers: string | readonly string[], options: Connect
 const wrong = (message: string) => new TidelogError('CONFIG', message)
 
 export function checkedOptions(options: ConnectOptions) {
-  checkNames(options, names, 'connect()', foreignNames)
+  checkOptions(options, names, 'connect()', foreignNames)
   const { clientId = 'tidelog-kafka', tls = false, acks = 'all', onError } = options
   if (typeof clientId !== 'string' || Buffer.byteLength(clientId) > 1000) {
     throw wrong('clientId must be a string of at most 1,000 bytes.')

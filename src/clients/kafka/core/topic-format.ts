@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { TidelogError } from '../../../base/errors.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
-import { usageError, wholeNumber } from '../../shared/arguments.ts'
+import { checkOptions, usageError, wholeNumber } from '../../shared/arguments.ts'
 import { KafkaError } from '../api/errors.ts'
 import type {
   Bytes,
@@ -14,7 +14,7 @@ import type {
   StandardSchema,
   TopicOptions,
 } from '../api/types.ts'
-import { checkNames, isDate } from './arguments.ts'
+import { isDate } from './arguments.ts'
 import { messageOf, placeText } from './failures.ts'
 import { isThenable } from './waits.ts'
 
@@ -112,7 +112,7 @@ export class TopicFormat {
 
   /** `traced` are headers that the record gets unless it has its own of that name. */
   encode(record: ProducerRecord<unknown, unknown>, nowMs: number, traced: Headers<string>): Maybe<EncodedRecord> {
-    checkNames(record, recordFields, 'A record', foreignFields)
+    checkOptions(record, recordFields, 'A record', foreignFields)
     const { key = null, value, timestampMs = nowMs, partition } = record
     if (value === undefined) throw usageError('A record needs a value, as in { value: … }. For a tombstone, give null.')
     if (isThenable(value) || isThenable(key)) throw usageError('A key or value is a promise. Await it first.')

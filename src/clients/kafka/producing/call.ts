@@ -11,6 +11,11 @@ export interface Destination {
   readonly partitioner?: TopicOptions['partitioner']
   /** Whether a broker that creates topics on first use may create this one. */
   readonly mayCreate: boolean
+  /**
+   * For a caller that has one call open for each partition, and needs to know exactly how far it got. The first failure
+   * ends the call, only a batch that is too large is split, and a cancelled call awaits its one attempt in flight.
+   */
+  readonly isSerial?: boolean
 }
 
 export type Failed = Exclude<Outcome, { status: 'stored' }>
@@ -67,6 +72,7 @@ export class Call {
     if (this.isSettled(index)) return
     this.#results[index] = result
     this.#hasFailed ||= 'error' in result
+    if (this.destination.isSerial && 'error' in result) this.cancelled ??= result.error
     if (--this.#left > 0) return
     const results = this.#results as (Appended | Failed)[]
     if (!this.#hasFailed) {

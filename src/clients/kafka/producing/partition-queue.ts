@@ -42,6 +42,7 @@ const sequenceRetries = 2
 export class Batch {
   readonly entries: Entry[]
   readonly compression: Compression
+  readonly isSerial: boolean
   bytes = 0
   isOpen: boolean
   /** The batch as it is sent, once it has sequence numbers. */
@@ -58,7 +59,9 @@ export class Batch {
 
   constructor(entries: Entry[], isOpen: boolean) {
     this.entries = entries
-    this.compression = (entries[0] as Entry).call.destination.compression
+    const { compression, isSerial = false } = (entries[0] as Entry).call.destination
+    this.compression = compression
+    this.isSerial = isSerial
     this.isOpen = isOpen
     for (const { bytes } of entries) this.bytes += bytes
   }
@@ -123,6 +126,7 @@ export class PartitionQueue {
       this.#renumber()
     }
     if (this.#hasFailed || this.#isIdentityVoid) return null
+    if (this.#batches[0]?.isSerial && this.#batches[0].entries[0]?.call.cancelled) this.withdraw()
     const window = Math.min(this.#isKnown ? inFlightMax : 1, this.#batches.length)
     for (let at = 0; at < window; at++) {
       const batch = this.#batches[at] as Batch
@@ -155,7 +159,7 @@ export class PartitionQueue {
     // A stored batch behind a failed one stays, because it takes a place among the five that the broker remembers.
     while (this.#batches[0]?.isStored) {
       this.#release((this.#batches.shift() as Batch).entries)
-      this.#isKnown = this.#identity !== anonymous && !this.isEmpty
+      this.#isKnown = this.#identity !== anonymous && !this.isEmpty && !batch.isSerial
       this.failures.reset()
     }
     this.#land(batch)
@@ -186,7 +190,8 @@ export class PartitionQueue {
   withdraw(): void {
     const isCancelled = ({ call }: Entry) => call.cancelled !== null
     const affected = this.#batches.filter(batch => !batch.isStored && batch.entries.some(isCancelled))
-    const giveUp = ({ entries }: Batch) => {
+    const giveUp = ({ entries, isSerial, isInFlight }: Batch) => {
+      if (isSerial && isInFlight) return
       for (const { call, index } of entries)
         if (call.cancelled) call.settle(index, { status: 'unknown', error: call.cancelled })
     }
@@ -261,8 +266,8 @@ export class PartitionQueue {
     const others = entries.filter((_, at) => !causes?.has(at))
     const half = entries.length >> 1
     let parts = [entries.slice(0, half), entries.slice(half)]
-    if (!isContent || half === 0) parts = []
-    else if (others.length < entries.length) parts = [others]
+    if (!isContent || half === 0 || (batch.isSerial && error.code !== 'TOO_LARGE')) parts = []
+    else if (others.length < entries.length && !batch.isSerial) parts = [others]
     else if (error.code === 'TOO_LARGE') this.#bytesMax = Math.max(Math.min(this.#bytesMax, batch.bytes >> 1), 4096)
     this.#replace(batch, parts, at => ({ status: 'not stored', error: causes?.get(at) ?? error }))
   }

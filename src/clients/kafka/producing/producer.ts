@@ -20,7 +20,7 @@ import { Alarm, coalesced } from '../core/waits.ts'
 import { Call, type Destination, type Entry, entryOf, memoryOf } from './call.ts'
 import { PartitionQueue, type QueueDeps } from './partition-queue.ts'
 import { type InTransactions, ProducerIds } from './producer-ids.ts'
-import { Sender } from './sender.ts'
+import { type RequestFields, Sender } from './sender.ts'
 
 interface ProducedTopic {
   readonly name: string
@@ -69,7 +69,12 @@ export class Producer {
   #onIdle: (() => void) | null = null
   #isClosed = false
 
-  constructor(cluster: Cluster, reporter: Reporter, transactions: InTransactions | null = null) {
+  constructor(
+    cluster: Cluster,
+    reporter: Reporter,
+    transactions: InTransactions | null = null,
+    fields?: RequestFields,
+  ) {
     const { host } = cluster
     this.#cluster = cluster
     this.#ids = new ProducerIds(cluster, reporter, transactions)
@@ -80,7 +85,7 @@ export class Producer {
       release: bytes => (this.#queuedBytes -= bytes),
     }
     this.#refresher = new MetadataRefresher(cluster, (...update) => this.#onMetadata(...update))
-    this.#sender = new Sender(cluster, this.#ids, {
+    this.#sender = new Sender(cluster, this.#ids, fields, {
       leaderOf: ({ topic, partition }) => this.#topics.get(topic)?.metadata?.leaders[partition]?.broker ?? null,
       refresh: ({ topic }) => this.#refresher.refresh(topic),
       cancel: (queues, error) =>
@@ -136,7 +141,7 @@ export class Producer {
 
   /** Resolves when no call is open. */
   flushed(): Promise<void> {
-    return this.#calls.size === 0 ? Promise.resolve() : new Promise(resolve => (this.#onIdle = resolve))
+    return this.isIdle ? Promise.resolve() : new Promise(resolve => (this.#onIdle = resolve))
   }
 
   /** Rejects the open calls. */
@@ -261,16 +266,12 @@ export class Producer {
       }
       const count = metadata.leaders.length
       const partition = this.#partitionOf(topic, entry, metadata)
-      // The partition may have been added since the metadata was fetched.
-      if (typeof partition === 'number' && partition >= count && topic.askedMs < call.startedMs) {
-        return this.#awaitMetadata(topic, call, nowMs)
-      }
-      if (typeof partition !== 'number' || partition >= count) {
+      if (partition instanceof Error) return this.#refuse(topic, call, partition)
+      if (partition >= count) {
+        // The partition may have been added since the metadata was fetched.
+        if (topic.askedMs < call.startedMs) return this.#awaitMetadata(topic, call, nowMs)
         const missing = `The topic ${topic.name} has no partition ${partition}; it has ${count}.`
-        this.#leaveLine(topic, call, typeof partition === 'number' ? new KafkaError('NOT_FOUND', missing) : partition)
-        // The call's earlier records have not been sent yet, unless it has waited for room.
-        if (call.queued > 0) this.#sweep()
-        return true
+        return this.#refuse(topic, call, new KafkaError('NOT_FOUND', missing))
       }
       const queue = topic.queues.get(partition) ?? this.#newQueue(topic, partition)
       if (queue.isEmpty) this.#sender.add(queue)
@@ -278,6 +279,13 @@ export class Producer {
       this.#queuedBytes += memoryOf(entry)
       this.#waitingBytes -= memoryOf(entry)
     }
+    return true
+  }
+
+  #refuse(topic: ProducedTopic, call: Call, error: TidelogError): true {
+    this.#leaveLine(topic, call, error)
+    // The call's earlier records have not been sent yet, unless it has waited for room.
+    if (call.queued > 0) this.#sweep()
     return true
   }
 
@@ -428,7 +436,7 @@ export class Producer {
 
   #end(call: Call): void {
     this.#calls.delete(call)
-    if (this.#calls.size > 0) return
+    if (!this.isIdle) return
     this.#releaseProcess?.()
     this.#releaseProcess = null
     this.#onIdle?.()

@@ -9,7 +9,7 @@ import type { Body } from '../../../wire/messages/schema.ts'
 import { KafkaError } from '../api/errors.ts'
 import { brokerError, noLeader } from '../connections/broker-errors.ts'
 import { type Broker, type Cluster, ConnectionPool } from '../connections/cluster.ts'
-import type { Connection } from '../connections/connection.ts'
+import type { Connection, RequestBody } from '../connections/connection.ts'
 import { byTopic, indexed, requests } from '../connections/requests.ts'
 import { isPassing } from '../core/failures.ts'
 import { Alarm, coalesced } from '../core/waits.ts'
@@ -27,6 +27,12 @@ export interface SenderOwner {
   admit(): void
   /** Called before a new connection carries a batch, unless none was sent yet. */
   onClusterId(clusterId: string | null): void
+}
+
+/** Replaces what the settings imply for Produce requests. With `acks: 0`, the offsets of a call mean nothing. */
+export interface RequestFields {
+  readonly acks: number
+  readonly timeoutMs: number
 }
 
 interface Part {
@@ -53,6 +59,7 @@ export class Sender {
   readonly wake: () => void
   readonly #cluster: Cluster
   readonly #ids: ProducerIds
+  readonly #fields: RequestFields
   readonly #owner: SenderOwner
   readonly #pool: ConnectionPool
   readonly #alarm: Alarm
@@ -64,9 +71,12 @@ export class Sender {
   #hasSent = false
   #isClosed = false
 
-  constructor(cluster: Cluster, ids: ProducerIds, owner: SenderOwner) {
+  constructor(cluster: Cluster, ids: ProducerIds, fields: RequestFields | undefined, owner: SenderOwner) {
+    const { requestTimeoutMs, isIdempotent } = cluster.settings
     this.#cluster = cluster
     this.#ids = ids
+    // The broker gives up first, which keeps the connection.
+    this.#fields = fields ?? { acks: isIdempotent ? -1 : 1, timeoutMs: Math.ceil(requestTimeoutMs * 0.9) }
     this.#owner = owner
     this.#pool = new ConnectionPool(cluster)
     this.wake = coalesced(cluster.host, () => this.#sendAll())
@@ -178,7 +188,6 @@ export class Sender {
   }
 
   #request({ connection, parts }: Draft): void {
-    const { requestTimeoutMs, isIdempotent } = this.#cluster.settings
     this.#hasSent = true
     this.#count(connection, 1)
     // These queues go last in the next round, so that a full request does not always leave out the same ones.
@@ -188,13 +197,11 @@ export class Sender {
       ({ queue, bytes }: Part) => ({ index: queue.partition, records: ropeOf(bytes) }),
       (name, partitionData) => ({ name, partitionData }),
     )
-    // The broker gives up first, which keeps the connection.
     const transactionalId = this.#ids.transactions?.identity.transactionalId ?? null
-    const body = {
-      transactionalId,
-      acks: isIdempotent ? -1 : 1,
-      timeoutMs: Math.ceil(requestTimeoutMs * 0.9),
-      topicData,
+    const body = { transactionalId, ...this.#fields, topicData }
+    if (body.acks === 0) {
+      void this.#post(connection, body, parts)
+      return
     }
     connection.request(requests.produce, body).then(
       ({ responses }) => {
@@ -221,6 +228,21 @@ export class Sender {
         this.#count(connection, -1)
       },
     )
+  }
+
+  /**
+   * The response to a later request shows that the broker has read the batches, so they neither pile up in the socket
+   * nor end with it. A broker that refuses one closes the connection. No batch is sent again.
+   */
+  async #post(connection: Connection, body: RequestBody<typeof requests.produce.api>, parts: Part[]): Promise<void> {
+    try {
+      connection.post(requests.produce, body)
+      await connection.request(requests.apiVersions, {})
+    } catch {
+      for (const { queue } of parts) this.#owner.refresh(queue)
+    }
+    for (const { queue, batch } of parts) queue.confirm(batch, 0)
+    this.#count(connection, -1)
   }
 
   #fail(queue: PartitionQueue, batch: Batch, failure: Failure): void {

@@ -1,0 +1,99 @@
+/** Fetches and prints the records of partitions, with or without a group, and decides which failures are retried. */
+import { exitCodes, type TidelogError } from '../../base/errors.ts'
+import { onAbort } from '../../base/on-abort.ts'
+import type { Cluster } from '../../clients/kafka/connections/cluster.ts'
+import { isPassing, Reporter } from '../../clients/kafka/core/failures.ts'
+import type { Cursor, Problem } from '../../clients/kafka/reading/cursor.ts'
+import { Fetcher } from '../../clients/kafka/reading/fetcher.ts'
+import { CliError, isLasting } from '../terminal/failure.ts'
+import { note } from '../terminal/output.ts'
+import type { ConsumedRecord, Printer } from './format.ts'
+
+export interface PrintOptions {
+  readonly follow: boolean
+  /** Whether to use the isolation level `read_committed`, which reads only up to the first open transaction. */
+  readonly isCommitted?: boolean
+  readonly signal: AbortSignal
+  /** Is also called without records while none arrive. */
+  readonly print: Printer
+}
+
+const idleMs = 250
+
+/** Whether to give up. With `--follow`, the command outlasts even a slow broker restart. */
+export function isFinal(error: TidelogError, lastedMs: number, follow: boolean): boolean {
+  if (!isPassing(error) || isLasting(error)) return true
+  if (error.code === 'NOT_FOUND') return lastedMs >= (follow ? 300_000 : 5_000)
+  return lastedMs >= (follow ? 3_600_000 : 60_000)
+}
+
+/** The command reports only the failure at which it gives up. */
+export const silentReporter = ({ host }: Cluster): Reporter => new Reporter(host, () => {})
+
+/**
+ * Returns when all cursors have reached their ends, the printer wants no more, or the signal aborts. `relocate` moves a
+ * cursor whose offset no longer exists, or throws.
+ */
+export async function printCursors(
+  client: Cluster,
+  cursors: readonly Cursor[],
+  { follow, isCommitted, signal, print }: PrintOptions,
+  relocate: (cursor: Cursor, problem: Problem) => void | Promise<void>,
+): Promise<void> {
+  const open = new Set(cursors)
+  const changed = new Set(cursors)
+  let failure: TidelogError | null = null
+  let wake = () => {}
+  const fetcher = new Fetcher(client, silentReporter(client), isCommitted ? 'committed' : 'uncommitted', {
+    onChange(cursor) {
+      changed.add(cursor)
+      wake()
+    },
+    onError(error, lastedMs) {
+      if (isFinal(error, lastedMs, follow)) failure ??= error
+      wake()
+    },
+  })
+  const unsubscribe = onAbort(signal, () => wake())
+  try {
+    for (const cursor of cursors) if (!cursor.isFinished) fetcher.add(cursor)
+    while (!signal.aborted && (follow || open.size > 0)) {
+      const [cursor] = changed
+      if (failure !== null && !cursor?.hasBatches) throw failure
+      if (cursor === undefined) {
+        await new Promise<void>(resolve => {
+          const timer = setTimeout(resolve, idleMs)
+          wake = () => resolve(clearTimeout(timer))
+        })
+      } else changed.delete(cursor)
+      if (!(await print(cursor === undefined ? [] : takeAll(fetcher, cursor))).goesOn) return
+      // More batches may have arrived during the write.
+      if (cursor === undefined || cursor.hasBatches) continue
+      if (cursor.isFinished) open.delete(cursor)
+      else if (cursor.problem !== null) {
+        const { error, resumeAt } = cursor.problem
+        if (resumeAt === null) throw new CliError(exitCodes.runtime, error.message)
+        if (typeof resumeAt === 'string') await relocate(cursor, cursor.problem)
+        else {
+          note(error.message)
+          cursor.seek(resumeAt)
+        }
+        changed.add(cursor)
+        fetcher.wake()
+      }
+    }
+  } finally {
+    unsubscribe()
+    fetcher.close()
+  }
+}
+
+function takeAll(fetcher: Fetcher, cursor: Cursor): ConsumedRecord[] {
+  const { topic, partition, stopAt } = cursor
+  const all: ConsumedRecord[] = []
+  for (let records = fetcher.take(cursor); records !== null; records = fetcher.take(cursor)) {
+    for (const { offset, timestampMs, key, value, headers } of records)
+      if (offset < (stopAt as number)) all.push({ topic, partition, offset, timestampMs, key, value, headers })
+  }
+  return all
+}

@@ -1,0 +1,113 @@
+/** `tidelog consume` with transactions, beside other members, and while its broker fails or deletes records. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { it } from 'node:test'
+import { connect } from '../../src/clients/kafka/node/connect.ts'
+import { startBroker } from '../../src/index.ts'
+import { Cli, Command } from '../support/cli.ts'
+import { isHistoryMissing, programOf } from '../support/released-program.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { Tidelog } from '../support/tidelog.ts'
+import { eventually } from '../support/waiting.ts'
+
+const waitMsMax = 90_000
+const release080 = '715c0d3'
+
+async function stop(command: Command): Promise<string> {
+  command.child.kill('SIGINT')
+  const { code, stdout, stderr } = await command.ended()
+  assert.equal(code, 0, stderr)
+  return stdout
+}
+
+it('consume prints aborted and open transactions only with the isolation level uncommitted', async () => {
+  await using broker = await startBroker()
+  await broker.createTopic('t')
+  const cli = new Cli(broker.bootstrap)
+  await using kafka = connect(broker.bootstrap, { transactionalId: 'x' })
+  const topic = kafka.topic('t', { codec: 'string' })
+  const aborted = kafka.transaction(async tx => {
+    await tx.produce(topic, { value: 'aborted' })
+    throw new Error('abort')
+  })
+  await assert.rejects(aborted, /abort/)
+  await kafka.transaction(tx => tx.produce(topic, { value: 'committed' }))
+  await kafka.transaction(async tx => {
+    await tx.produce(topic, { value: 'open' })
+    const read = (flags: string) => cli.text(`consume t ${flags}`.split(' '))
+    const flags = ['--isolation committed', '-g a', '-o beginning', '-g b --isolation uncommitted']
+    const all = 'aborted\ncommitted\nopen\n'
+    assert.deepEqual(await Promise.all(flags.map(read)), ['committed\n', 'committed\n', all, all])
+  })
+})
+
+it('consume --follow prints each record once through a kill of its broker, with and without a group', async () => {
+  await using dir = await tempDir()
+  await using first = await Tidelog.start({ dataDir: dir.path })
+  const { address, port } = first
+  const cli = new Cli(address)
+  await cli.text(['produce', 't', '--create'], 'before\n')
+  const readers = [[], ['-g', 'g']].map(flags => cli.start(['consume', 't', '--follow', ...flags]))
+  await eventually(waitMsMax, 'the first record', () => readers.every(({ stdout }) => stdout !== ''))
+  await first.kill()
+  await using _second = await Tidelog.start({ dataDir: dir.path, port })
+  await cli.text(['produce', 't'], 'after\n')
+  await eventually(waitMsMax, 'the second record', () => readers.every(({ stdout }) => stdout.includes('after')))
+  assert.deepEqual(await Promise.all(readers.map(stop)), ['before\nafter\n', 'before\nafter\n'])
+  assert.equal(await cli.text(['consume', 't', '-g', 'g']), '')
+})
+
+it('consume skips deleted records and says so, and a group goes on after them', async () => {
+  await using broker = await startBroker()
+  const cli = new Cli(broker.bootstrap)
+  await cli.text(['produce', 't', '--create'], 'a\nb\nc\n')
+  assert.equal(await cli.text(['consume', 't', '-g', 'g', '-n', '1']), 'a\n')
+  const rule = broker.faults.always('Fetch', { error: 'NOT_LEADER_OR_FOLLOWER' })
+  const reading = cli.start(['consume', 't'])
+  await eventually(waitMsMax, 'a fetch', () => rule.met > 0)
+  await cli.text(['topic', 'trim', 't', '--before', '2', '--yes'])
+  rule.remove()
+  const stderr = 't [0]: offsets 0 to 1 were deleted meanwhile\n'
+  assert.deepEqual(await reading.ended(), { code: 0, stdout: 'c\n', stderr })
+  assert.equal(await cli.text(['consume', 't', '-g', 'g']), 'c\n')
+})
+
+it('consume -g joins again for a last commit that came too late, and fails if the commit is denied', async () => {
+  await using broker = await startBroker()
+  const cli = new Cli(broker.bootstrap)
+  await cli.text(['produce', 't', '--create'], 'a\nb\n')
+  const words = ['consume', 't', '-g', 'g', '-n', '1']
+  broker.faults.once('OffsetCommit', { error: 'ILLEGAL_GENERATION' })
+  assert.equal(await cli.text(words), 'a\n')
+  broker.faults.always('OffsetCommit', { error: 'GROUP_AUTHORIZATION_FAILED' })
+  const { code, stdout, stderr } = await cli.run(words)
+  assert.deepEqual({ code, stdout }, { code: 4, stdout: 'b\n' })
+  assert.match(stderr, /^tidelog: commit the offsets of group g: .*\(GROUP_AUTHORIZATION_FAILED\)/)
+})
+
+for (const leader of ['0.8.0', 'this release']) {
+  it(`consume -g shares a group with that of 0.8.0, led by ${leader}`, {
+    skip: isHistoryMissing(release080),
+  }, async () => {
+    await using dir = await tempDir()
+    await using broker = await startBroker()
+    await broker.createTopic('t', { partitions: 4 })
+    const cli = new Cli(broker.bootstrap)
+    const words = ['consume', 't', '-g', 'g', '--follow', '-f', '%p', '-b', broker.bootstrap]
+    const program = programOf(release080, dir.path)
+    const starts = [() => new Command(spawn(process.execPath, [program, ...words])), () => cli.start(words)]
+    const members: Command[] = []
+    for (const start of leader === '0.8.0' ? starts : starts.toReversed()) {
+      members.push(start())
+      await eventually(waitMsMax, 'a stable group', async () => {
+        const { stdout } = await cli.run(['group', 'info', 'g', '-o', 'json'])
+        const group = JSON.parse(stdout || '{}') as { state?: string; members?: unknown[] }
+        return group.state === 'Stable' && group.members?.length === members.length
+      })
+    }
+    for (const partition of [0, 1, 2, 3]) await broker.produce('t', [{ value: 'x' }], { partition })
+    await broker.waitForLag('g', 0, { timeoutMs: waitMsMax })
+    const shares = (await Promise.all(members.map(stop))).map(printed => [...printed].sort().join(''))
+    assert.deepEqual(shares.sort(), ['01', '23'])
+  })
+}
