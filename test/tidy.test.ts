@@ -38,7 +38,7 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   sim: [...pure, 'clients'],
   clients: ['base', 'io', 'wire', 'platform'],
   embed: [...pure, 'platform', 'server', 'clients'],
-  cli: [...pure, 'platform', 'server', 'sim', 'embed'],
+  cli: [...pure, 'platform', 'server', 'clients', 'sim', 'embed'],
   // It runs in the browser, and shares only the types of responses with the broker.
   console: [],
 }

@@ -15,21 +15,12 @@ import { isSaslProtocol, securityProtocols, usesTls } from '../../server/setting
 import { CliError, noteCredentials } from '../terminal/failure.ts'
 import { type ClientFile, readBytes, tlsIn } from './client-tls.ts'
 import { securityOfVariables } from './login-variables.ts'
-import type { Tokens } from './oauth/tokens.ts'
-import { commandSetting, oauthIn } from './oauth-settings.ts'
+import { commandSetting, oauthIn, type TokenLogin } from './oauth-settings.ts'
 
 export interface PasswordLogin {
   readonly mechanism: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN'
   readonly username: string
   readonly password: string
-}
-
-export interface TokenLogin {
-  readonly mechanism: 'OAUTHBEARER'
-  readonly username?: undefined
-  readonly tokens: Tokens
-  /** Each is `NAME=VALUE`. */
-  readonly extensions: readonly string[]
 }
 
 export type Sasl = PasswordLogin | TokenLogin

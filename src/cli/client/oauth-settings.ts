@@ -3,10 +3,17 @@ import { fileURLToPath } from 'node:url'
 import { decodeText } from '../../base/text-file.ts'
 import { jaasForm, parseJaas } from '../../server/settings/jaas.ts'
 import { say } from '../terminal/say.ts'
-import type { TokenLogin } from './client-config.ts'
 import { type ClientFile, pathIn, readBytes, tlsIn } from './client-tls.ts'
 import { requestToken, runTokenCommand } from './oauth/sources.ts'
 import { type TokenSource, Tokens } from './oauth/tokens.ts'
+
+export interface TokenLogin {
+  readonly mechanism: 'OAUTHBEARER'
+  readonly username?: undefined
+  readonly tokens: Tokens
+  /** Each is `NAME=VALUE`. */
+  readonly extensions: readonly string[]
+}
 
 const prefix = 'sasl.oauthbearer.'
 const urlSetting = `${prefix}token.endpoint.url`
