@@ -346,11 +346,11 @@ describe('the npm package', () => {
     // No test imports main.ts.
     await mustRun({ cwd }, process.execPath, '../node_modules/typescript/bin/tsc', '--noEmit', '--strict')
     const jest = ['../node_modules/jest/bin/jest.js', patience]
-    for (const program of [process.execPath, node]) assert.match(await mustRun({ cwd }, program, ...jest), /5 passed/)
+    for (const program of [process.execPath, node]) assert.match(await mustRun({ cwd }, program, ...jest), /6 passed/)
     // As NestJS 10 has it: TypeScript's old resolution, which reads no `exports`, and ts-jest checks the types.
     const compilerOptions = { module: 'commonjs', target: 'ES2021', experimentalDecorators: true, skipLibCheck: true }
     writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
-    assert.match(await mustRun({ cwd }, node, ...jest), /5 passed/)
+    assert.match(await mustRun({ cwd }, node, ...jest), /6 passed/)
   })
 
   for (const [name, { version, words }] of Object.entries(runtimes)) {

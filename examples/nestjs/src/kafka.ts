@@ -2,7 +2,15 @@
  * A NestJS transport and module for `tidelog/kafka`. Copy this file into your application.
  * Each `@EventPattern` names a topic. `@Payload()` is the record's value, or null for a tombstone, and `@Ctx()` is its `Delivery`.
  */
-import { Catch, type DynamicModule, Inject, Logger, Module, type OnApplicationShutdown } from '@nestjs/common'
+import {
+  BadRequestException,
+  Catch,
+  type DynamicModule,
+  Inject,
+  Logger,
+  Module,
+  type OnApplicationShutdown,
+} from '@nestjs/common'
 import { type CustomTransportStrategy, Server, Transport } from '@nestjs/microservices'
 import { lastValueFrom, throwError } from 'rxjs'
 import {
@@ -12,6 +20,7 @@ import {
   connect,
   type Delivery,
   type ErrorListener,
+  InvalidRecordError,
   type Kafka,
 } from 'tidelog/kafka'
 
@@ -87,6 +96,8 @@ export class KafkaServer extends Server implements CustomTransportStrategy {
 @Catch()
 export class KafkaFilter {
   catch(error: unknown) {
-    return throwError(() => error)
+    if (!(error instanceof BadRequestException)) return throwError(() => error)
+    // Nest's pipes, such as ValidationPipe, refuse a payload with this error. No retry can help.
+    return throwError(() => new InvalidRecordError(JSON.stringify(error.getResponse()), { cause: error }))
   }
 }

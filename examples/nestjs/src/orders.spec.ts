@@ -1,5 +1,5 @@
 /** Tests the application against a real broker that runs in the test process. */
-import type { INestMicroservice } from '@nestjs/common'
+import { BadRequestException, type INestMicroservice } from '@nestjs/common'
 import { Test } from '@nestjs/testing'
 import { type EmbeddedBroker, type Snapshot, startBroker } from 'tidelog'
 import { underFaults } from 'tidelog/testing'
@@ -59,6 +59,12 @@ describe('an application that starts once, with a reset of the broker before eac
     await order(broker, 'b', 50)
     expect(await recordsOf(broker, 'invoices')).toEqual(['b {"total":50}'])
     expect(await recordsOf(broker, 'orders.dead')).toEqual(['a {"id":"a","amount":0}'])
+  })
+
+  it('makes a dead letter after the error with which a pipe refuses a payload', async () => {
+    jest.spyOn(app.get(OrdersService), 'invoice').mockRejectedValueOnce(new BadRequestException(['id is too short']))
+    await order(broker, 'a', 3)
+    expect(await recordsOf(broker, 'orders.dead')).toEqual(['a {"id":"a","amount":3}'])
   })
 })
 
