@@ -72,13 +72,16 @@ it('consume skips deleted records and says so, and a group goes on after them', 
   assert.equal(await cli.text(['consume', 't', '-g', 'g']), 'c\n')
 })
 
-it('consume -g joins again for a last commit that came too late, and fails if the commit is denied', async () => {
+it('consume -g joins again up to three times for a last commit that came too late, and fails if it is denied', async () => {
   await using broker = await startBroker()
   const cli = new Cli(broker.bootstrap)
   await cli.text(['produce', 't', '--create'], 'a\nb\n')
   const words = ['consume', 't', '-g', 'g', '-n', '1']
   broker.faults.once('OffsetCommit', { error: 'ILLEGAL_GENERATION' })
   assert.equal(await cli.text(words), 'a\n')
+  const rule = broker.faults.always('OffsetCommit', { error: 'ILLEGAL_GENERATION' })
+  assert.deepEqual([(await cli.run(words)).code, rule.met], [1, 4])
+  rule.remove()
   broker.faults.always('OffsetCommit', { error: 'GROUP_AUTHORIZATION_FAILED' })
   const { code, stdout, stderr } = await cli.run(words)
   assert.deepEqual({ code, stdout }, { code: 4, stdout: 'b\n' })

@@ -72,6 +72,8 @@ class GroupReader {
   #writes: { readonly atMs: number; readonly partition: number; readonly offset: number }[] = []
   #committedMs = 0
   #isDone = false
+  /** How often the member may still join only to make its last commit. */
+  #rejoinsLeft = 3
 
   constructor(client: Cluster, topic: string, options: GroupOptions) {
     this.#client = client
@@ -180,7 +182,7 @@ class GroupReader {
       const limit = AbortSignal.any([lost, this.#failed.signal])
       await retrying(this.#reporter, limit, () => this.#commit(generation, Number.POSITIVE_INFINITY))
     } catch (error) {
-      if (!lost.aborted || this.#options.signal.aborted) throw error
+      if (!lost.aborted || this.#options.signal.aborted || (this.#isDone && this.#rejoinsLeft-- === 0)) throw error
     }
   }
 
