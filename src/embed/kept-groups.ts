@@ -1,7 +1,6 @@
 /** Carries the groups of running consumers through a reset, so that their members need not rejoin (decision 106). */
 import type { AssembledBroker } from '../assembly/broker.ts'
 import type { Call } from '../broker/request/intercept.ts'
-import { consumerAssignment } from '../coordinator/groups/model/assignment.ts'
 import type { GroupRecord } from '../coordinator/groups/model/group-record.ts'
 import type { DescribedGroup } from '../coordinator/groups/model/requests.ts'
 import { sleep } from '../io/clock.ts'
@@ -9,6 +8,7 @@ import { nodeClock } from '../platform/clock.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
 import { queuesOf } from '../services/queues/service.ts'
 import { apis } from '../wire/api-keys.ts'
+import { consumerAssignment } from '../wire/groups/consumer-protocol.ts'
 import { orThrow } from './failure.ts'
 import { closingOf } from './gate.ts'
 

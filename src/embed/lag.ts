@@ -1,9 +1,9 @@
 /** Computes a group's lag: the distance from its committed offsets to the ends of the partitions. */
 import type { Offset } from '../base/ids.ts'
-import { consumerAssignment } from '../coordinator/groups/model/assignment.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
 import { describeGroup } from '../services/gateway/group-view.ts'
 import { lagIn } from '../services/gateway/lag.ts'
+import { consumerAssignment } from '../wire/groups/consumer-protocol.ts'
 import type { ConsumerStarts } from './consumer-starts.ts'
 import { orThrow } from './failure.ts'
 

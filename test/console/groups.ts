@@ -1,10 +1,10 @@
 /** Groups and queues in the states that the tests of their routes and screens need. */
 import assert from 'node:assert/strict'
 import type { Offset } from '../../src/base/ids.ts'
-import { encodeConsumerAssignment } from '../../src/coordinator/groups/model/assignment.ts'
 import type { ClusterBroker } from '../../src/embed/cluster/cluster.ts'
 import { queuesOf } from '../../src/services/queues/service.ts'
 import { apis } from '../../src/wire/api-keys.ts'
+import { encodeConsumerAssignment } from '../../src/wire/groups/consumer-protocol.ts'
 import { GroupMember } from '../support/group-member.ts'
 
 export const portOf = (address: string | null) => Number(address?.split(':').at(-1))

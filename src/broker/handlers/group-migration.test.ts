@@ -1,9 +1,9 @@
 /** Classic groups that become consumer groups while they have members. `coordinator/groups/consumer/` tests races and crashes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { consumerAssignment, encodeConsumerAssignment } from '../../coordinator/groups/model/assignment.ts'
 import { newGroups } from '../../engine/api/features.ts'
 import { apis } from '../../wire/api-keys.ts'
+import { consumerAssignment, encodeConsumerAssignment } from '../../wire/groups/consumer-protocol.ts'
 import type { Draft } from '../../wire/messages/schema.ts'
 import {
   answerTo,

@@ -3,10 +3,10 @@ import { exitCodes } from '../../base/errors.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
+import { consumerAssignment } from '../../wire/groups/consumer-protocol.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import type { ClusterConnection, Node } from '../client/connection.ts'
 import { attempt, CliError, kafkaErrorName } from '../terminal/failure.ts'
-import { decodeAssignment } from './assignment.ts'
 import { type Membership, shareMembership, streamsMembership } from './members.ts'
 import { startOffsetsOf } from './share-offsets.ts'
 
@@ -216,7 +216,7 @@ function classicFacts(
       instanceId: member.groupInstanceId ?? null,
       clientId: member.clientId,
       clientHost: member.clientHost,
-      assignment: group.protocolType === 'consumer' ? decodeAssignment(member.memberAssignment) : null,
+      assignment: group.protocolType === 'consumer' ? consumerAssignment(member.memberAssignment) : null,
     })),
   }
 }

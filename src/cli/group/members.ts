@@ -1,8 +1,8 @@
 /** The members of share groups and streams groups. */
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
+import type { AssignedTopic } from '../../wire/groups/consumer-protocol.ts'
 import { sendDirectQuery } from '../client/direct-request.ts'
-import type { Assignment } from './assignment.ts'
 
 export interface MemberFacts {
   readonly id: string
@@ -10,7 +10,8 @@ export interface MemberFacts {
   readonly clientId: string
   readonly clientHost: string
   /** Null for a classic group that does not use the consumer protocol. */
-  readonly assignment: Assignment
+  /** Null if it is not in the consumer protocol's format. */
+  readonly assignment: readonly AssignedTopic[] | null
   /** Set only in a streams group. Tasks are named as in Kafka Streams, by subtopology and partition: `0_3`. */
   readonly tasks?: { readonly active: readonly string[]; readonly standby: readonly string[] }
 }

@@ -6,7 +6,6 @@ import type { Host } from './api/host.ts'
 import type {
   AnyTopic,
   Appended,
-  ConnectOptions,
   ConsumeOptions,
   Consumer,
   CreateTopicOptions,
@@ -25,7 +24,7 @@ import { GroupConsumer } from './consuming/consumer.ts'
 import { consumeSettingsOf } from './consuming/options.ts'
 import { checkFunctions, checkSignal, topicName } from './core/arguments.ts'
 import { closedError, Reporter } from './core/failures.ts'
-import { settingsOf } from './core/settings.ts'
+import type { Settings } from './core/settings.ts'
 import { TopicFormat } from './core/topic-format.ts'
 import { mapInOrder, unlessAborted, within } from './core/waits.ts'
 import { createTopic } from './create-topic.ts'
@@ -56,9 +55,8 @@ export class KafkaClient implements Kafka {
   readonly #closed = new AbortController()
   #closing: Promise<void> | null = null
 
-  /** Throws `CONFIG`. */
-  constructor(host: Host, brokers: string | readonly string[], options: ConnectOptions = {}) {
-    const cluster = new Cluster(host, settingsOf(brokers, options))
+  constructor(host: Host, settings: Settings) {
+    const cluster = new Cluster(host, settings)
     const reporter = new Reporter(host, cluster.settings.onError)
     this.#deps = { cluster, reporter, closed: this.#closed.signal }
     this.#producer = new Producer(cluster, reporter)

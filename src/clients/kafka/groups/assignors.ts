@@ -1,51 +1,5 @@
-/** What the members of a classic consumer group exchange through the coordinator, and how its leader assigns partitions. */
-import { flattenRope, ropeOf } from '../../../base/rope.ts'
-import { readBody, writeBody } from '../../../wire/compile.ts'
-import {
-  array,
-  type Body,
-  type Draft,
-  int16,
-  int32,
-  type Message,
-  message,
-  nullableBytes,
-  string,
-  struct,
-} from '../../../wire/messages/schema.ts'
-import { WireReader } from '../../../wire/reader.ts'
-import { WireWriter } from '../../../wire/writer.ts'
+/** How the leader of a classic consumer group assigns partitions. */
 import type { TopicPartition } from '../api/types.ts'
-
-/** Later versions only add fields, which these assignors do not need. */
-const versionZero = { apiKey: -1, versions: [0, 0], flexibleSince: Number.POSITIVE_INFINITY } as const
-
-export const subscription = message({
-  name: 'ConsumerProtocolSubscription',
-  ...versionZero,
-  body: { version: int16, topics: array(string), userData: nullableBytes },
-})
-
-export const assignment = message({
-  name: 'ConsumerProtocolAssignment',
-  ...versionZero,
-  body: { version: int16, topics: array(struct({ topic: string, partitions: array(int32) })), userData: nullableBytes },
-})
-
-export function encode<M extends Message>(format: M, body: Draft<M>): Buffer {
-  const to = new WireWriter()
-  writeBody(format, 0, to, body)
-  return flattenRope(to.finish())
-}
-
-/** Null for bytes in another format. */
-export function decode<M extends Message>(format: M, bytes: Buffer): Body<M> | null {
-  try {
-    return readBody(format, 0, new WireReader(ropeOf(bytes), bytes.length))
-  } catch {
-    return null
-  }
-}
 
 export interface Member {
   readonly memberId: string

@@ -1,4 +1,12 @@
 /** Joins and leaves a group by the classic protocol, with eager assignment. As its leader, it assigns the partitions. */
+
+import {
+  type AssignedTopic,
+  consumerAssignment,
+  encodeConsumerAssignment,
+  encodeSubscription,
+  subscriptionTopics,
+} from '../../../wire/groups/consumer-protocol.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import type { Body } from '../../../wire/messages/schema.ts'
 import { KafkaError } from '../api/errors.ts'
@@ -7,7 +15,7 @@ import { metadataAgeMsMax } from '../connections/cluster.ts'
 import { byTopic, requests } from '../connections/requests.ts'
 import { isPassing, retrying } from '../core/failures.ts'
 import { pause } from '../core/waits.ts'
-import { assign, assignment, decode, encode, type Member, protocolNames, subscription } from './assignors.ts'
+import { assign, type Member, protocolNames } from './assignors.ts'
 import { Generation, type GroupMember, type MemberDeps } from './generation.ts'
 
 type Joined = Body<typeof requests.joinGroup.api.response>
@@ -74,7 +82,7 @@ export class ClassicMember implements GroupMember {
     const groupId = coordinator.key
     // The coordinator may wait for the session of a member that has crashed. If it waits longer, the member asks again.
     const waitMs = cluster.settings.requestTimeoutMs + sessionTimeoutMs
-    const metadata = encode(subscription, { version: 0, topics, userData: this.#userData })
+    const metadata = encodeSubscription(topics, this.#userData)
     const protocols = protocolNames[assignor === 'roundrobin' ? assignor : 'range'].map(name => ({ name, metadata }))
     const offer = {
       groupId,
@@ -95,20 +103,20 @@ export class ClassicMember implements GroupMember {
     signal.throwIfAborted()
     const synced = await coordinator.request(requests.syncGroup, sync, waitMs)
     if (synced.errorCode !== 0) return synced
-    const share = decode(assignment, synced.assignment)
-    if (share === null && synced.assignment.length > 0) {
+    const share = consumerAssignment(synced.assignment)
+    if (share === null) {
       this.#userData = cluster.host.random.bytes(8)
       throw new KafkaError('CORRUPT', `The leader of the group ${groupId} sent an assignment that cannot be read.`)
     }
     const isRestart = instanceId !== null && this.#syncedId === null
     this.#syncedId = memberId
     // A static member gets its predecessor's share without a rebalance, even if its topics or their partitions differ.
-    if (isRestart && !(await this.#isCurrent(share?.topics ?? [], ownCounts))) {
+    if (isRestart && !(await this.#isCurrent(share, ownCounts))) {
       this.#userData = cluster.host.random.bytes(8)
       return { errorCode: kafkaErrors.REBALANCE_IN_PROGRESS }
     }
     signal.throwIfAborted()
-    const generation = new Generation(this.#deps, member, this.#usable(share?.topics ?? []))
+    const generation = new Generation(this.#deps, member, this.#usable(share))
     this.#beat(generation).catch(error => generation.fail(error))
     // A follower also watches its topics, because a static leader may have restarted while they changed.
     this.#watch(generation, lead ?? { topics, counts: ownCounts }).catch(error => generation.fail(error))
@@ -134,7 +142,7 @@ export class ClassicMember implements GroupMember {
   }
 
   async #lead({ members: list, protocolName, skipAssignment }: Joined) {
-    const members: Member[] = list.map(one => ({ ...one, topics: decode(subscription, one.metadata)?.topics ?? [] }))
+    const members: Member[] = list.map(one => ({ ...one, topics: subscriptionTopics(one.metadata) ?? [] }))
     const topics = [...new Set([...this.#deps.topics, ...members.flatMap(member => member.topics)])]
     const counts = await this.#count(topics)
     const shares = assign(protocolName, members, counts)
@@ -144,23 +152,18 @@ export class ClassicMember implements GroupMember {
         ({ partition }: TopicPartition) => partition,
         (topic, partitions) => ({ topic, partitions }),
       )
-      // Kafka does not convert a group to KIP-848 whose assignments have user data.
-      return {
-        memberId,
-        assignment: encode(assignment, { version: 0, topics: share, userData: null }),
-      }
+      return { memberId, assignment: encodeConsumerAssignment(share) }
     })
     return { topics, counts, assignments }
   }
 
   /** Whether the share has only the member's topics, and each of their partitions has a member. False if in doubt. */
-  async #isCurrent(share: Body<typeof assignment>['topics'], counts: Counts): Promise<boolean> {
+  async #isCurrent(share: readonly AssignedTopic[], counts: Counts): Promise<boolean> {
     const { coordinator, topics } = this.#deps
     const described = await coordinator
       .request(requests.describeGroups, { groups: [coordinator.key] })
       .catch(() => null)
-    const shares =
-      described?.groups[0]?.members.flatMap(one => decode(assignment, one.memberAssignment)?.topics ?? []) ?? []
+    const shares = described?.groups[0]?.members.flatMap(one => consumerAssignment(one.memberAssignment) ?? []) ?? []
     const assigned = (name: string) =>
       shares.flatMap(({ topic, partitions }) => (topic === name ? partitions : [])).length
     return (
@@ -193,7 +196,7 @@ export class ClassicMember implements GroupMember {
   }
 
   /** A leader that runs kafkajs assigns its own topics to all members. */
-  #usable(share: Body<typeof assignment>['topics']): TopicPartition[] {
+  #usable(share: readonly AssignedTopic[]): TopicPartition[] {
     const { topics, reporter, coordinator } = this.#deps
     return share.flatMap(({ topic, partitions }) => {
       if (topics.includes(topic)) return [...new Set(partitions)].map(partition => ({ topic, partition }))

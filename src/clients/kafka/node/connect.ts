@@ -12,6 +12,6 @@ import { nodeHost } from './host.ts'
  *     await kafka.topic<Order>('orders').produce({ key: 'ada', value: { amount: 3 } })
  */
 export function connect(brokers: string | readonly string[], options: ConnectOptions = {}): Kafka {
-  settingsOf(brokers, options)
-  return new KafkaClient(nodeHost(options.tls ?? false), brokers, options)
+  const settings = settingsOf(brokers, options)
+  return new KafkaClient(nodeHost(options.tls ?? false), settings)
 }

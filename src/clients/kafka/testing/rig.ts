@@ -22,6 +22,7 @@ import { apis } from '../../../wire/api-keys.ts'
 import type { Host } from '../api/host.ts'
 import type { ConnectOptions, Kafka } from '../api/types.ts'
 import { KafkaClient } from '../client.ts'
+import { settingsOf } from '../core/settings.ts'
 import { portableCodecs } from '../node/codecs.ts'
 import { nodeHashes } from '../node/host.ts'
 import { addressOfNode, Network } from './network.ts'
@@ -115,7 +116,7 @@ export class Rig {
   }
 
   connect(options: ConnectOptions = {}, brokers: string | readonly string[] = addressOfNode(1)): Kafka {
-    const kafka = new KafkaClient(this.host, brokers, options)
+    const kafka = new KafkaClient(this.host, settingsOf(brokers, options))
     this.#clients.push(kafka)
     return kafka
   }

@@ -8,6 +8,14 @@
  */
 
 import type { ConsumerGroupConfig } from '../../../config/group-configs.ts'
+import type { AssignedTopic } from '../../../wire/groups/consumer-protocol.ts'
+import {
+  type ClassicSubscription,
+  encodeConsumerAssignment,
+  encodeSubscription,
+  readAssignment,
+  readSubscription,
+} from '../../../wire/groups/consumer-protocol.ts'
 import {
   type Assignment,
   assignmentOf,
@@ -18,8 +26,6 @@ import {
 } from '../heartbeat/assignment.ts'
 import type { HeartbeatGroup } from '../heartbeat/group.ts'
 import { joinEpoch, type Member, type Protocol } from '../heartbeat/protocol.ts'
-import type { AssignedTopic } from '../model/assignment.ts'
-import { encodeConsumerAssignment } from '../model/assignment.ts'
 import {
   type ClassicGeneration,
   type ClassicMembers,
@@ -37,7 +43,6 @@ import type {
   SyncRequest,
   SyncResult,
 } from '../model/requests.ts'
-import { type ClassicSubscription, encodeSubscription, readAssignment, readSubscription } from './classic-formats.ts'
 import type { ConsumerDetails } from './member.ts'
 import type { Subscriptions, Topics } from './subscriptions.ts'
 

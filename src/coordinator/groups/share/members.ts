@@ -6,12 +6,12 @@
 import { crc32c } from '../../../base/crc32c.ts'
 import type { TopicId } from '../../../base/ids.ts'
 import type { Storage, Topic } from '../../../engine/api/storage.ts'
+import { encodeConsumerAssignment } from '../../../wire/groups/consumer-protocol.ts'
 import type { ShareGroupDescribeResponse } from '../../../wire/messages/share-group-describe.ts'
 import type { ShareGroupHeartbeatRequest } from '../../../wire/messages/share-group-heartbeat.ts'
 import { shareAssignor } from '../assignors/share.ts'
 import type { Assignment, HeldAssignment } from '../heartbeat/assignment.ts'
 import type { CoreRecord, GroupView, Heartbeat, HeartbeatSettings, Protocol } from '../heartbeat/protocol.ts'
-import { encodeConsumerAssignment } from '../model/assignment.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import {
   decodeMemberRecord,

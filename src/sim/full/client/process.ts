@@ -10,6 +10,7 @@ import type { KafkaError } from '../../../clients/kafka/api/errors.ts'
 import type { Host } from '../../../clients/kafka/api/host.ts'
 import type { ConnectOptions, Kafka } from '../../../clients/kafka/api/types.ts'
 import { KafkaClient } from '../../../clients/kafka/client.ts'
+import { settingsOf } from '../../../clients/kafka/core/settings.ts'
 import type { Timer } from '../../../io/clock.ts'
 import { codecs } from '../../single/node.ts'
 import { formatError } from '../../single/world.ts'
@@ -42,9 +43,9 @@ export class ClientProcess {
     this.name = name
     this.prng = network.prng.fork()
     const hosts = cluster.hasOneAddress ? ['balancer'] : cluster.shuffledNodeIds().map(nodeId => `node-${nodeId}`)
-    this.kafka = new KafkaClient(
-      this.#host(),
-      hosts.map(host => `${host}:9092`),
+    const host = this.#host()
+    const settings = settingsOf(
+      hosts.map(name => `${name}:9092`),
       {
         clientId: name,
         compression: this.prng.pick(['none', 'none', 'gzip', 'zstd'] as const),
@@ -53,6 +54,7 @@ export class ClientProcess {
         ...options,
       },
     )
+    this.kafka = new KafkaClient(host, settings)
   }
 
   note(what: string, a = 0, b = 0): void {

@@ -1,12 +1,17 @@
 /** One process of a consumer with the classic protocol, eager or cooperative, for the random walk. It has one request under way at a time. */
 import assert from 'node:assert/strict'
 import { flattenRope } from '../../../../base/rope.ts'
+import {
+  type AssignedTopic,
+  consumerAssignment,
+  encodeConsumerAssignment,
+  encodeSubscription,
+  readSubscription,
+} from '../../../../wire/groups/consumer-protocol.ts'
 import type { KafkaErrorName } from '../../../../wire/kafka-errors.ts'
 import { WireWriter } from '../../../../wire/writer.ts'
-import { type AssignedTopic, consumerAssignment, encodeConsumerAssignment } from '../../model/assignment.ts'
 import type { JoinResult, SyncRequest, SyncResult } from '../../model/requests.ts'
 import type { UntimedGroupEvent } from '../../shard.ts'
-import { encodeSubscription, readSubscription } from '../classic-formats.ts'
 import { type ConsumerWorld, parse, rebalanceTimeoutMs } from './world.ts'
 
 export interface ClassicTraits {

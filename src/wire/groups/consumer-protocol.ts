@@ -2,11 +2,15 @@
  * The formats of subscriptions and assignments in the classic consumer protocol. Each version extends the previous one,
  * and an unknown higher version is read like the newest known one.
  */
-import { flattenRope, ropeOf } from '../../../base/rope.ts'
-import { ProtocolError } from '../../../wire/protocol-error.ts'
-import { WireReader } from '../../../wire/reader.ts'
-import { WireWriter } from '../../../wire/writer.ts'
-import type { AssignedTopic } from '../model/assignment.ts'
+import { ropeOf } from '../../base/rope.ts'
+import { ProtocolError } from '../protocol-error.ts'
+import { WireReader } from '../reader.ts'
+import { WireWriter } from '../writer.ts'
+
+export interface AssignedTopic {
+  readonly topic: string
+  readonly partitions: readonly number[]
+}
 
 export interface ClassicSubscription {
   /** Sorted, without duplicates. */
@@ -24,8 +28,7 @@ export interface ClassicSubscription {
 /** Returns null if the bytes are not in the consumer protocol's format. */
 export function readSubscription(bytes: Buffer): ClassicSubscription | null {
   return read(bytes, (from, version) => {
-    const topicNames = [...new Set(list(from, () => text(from)))].sort()
-    from.skip(Math.max(from.length32(), 0))
+    const topicNames = [...new Set(subscribedIn(from))].sort()
     // Check the remaining length too, because kafkajs assignors put their own version number before the fields of
     // version 0.
     const has = (since: number) => version >= since && from.remaining > 0
@@ -34,6 +37,9 @@ export function readSubscription(bytes: Buffer): ClassicSubscription | null {
     return { topicNames, owned, generation, rackId: (has(3) && text(from)) || null }
   })
 }
+
+/** Reads only the fields of version 0, so it also accepts a subscription whose later fields are in another format. */
+export const subscriptionTopics = (bytes: Buffer): readonly string[] | null => read(bytes, subscribedIn)
 
 /**
  * Returns null if the bytes are not in the consumer protocol's format. A member that the leader left out has an empty
@@ -44,14 +50,31 @@ export function readAssignment(bytes: Buffer): { topics: readonly AssignedTopic[
   return read(bytes, from => ({ topics: topicsIn(from), hasUserData: from.remaining > 0 && from.length32() > 0 }))
 }
 
-/** Encodes version 0, without user data. */
-export function encodeSubscription(topicNames: ReadonlySet<string>): Buffer {
+/** As `readAssignment`, but ignores whatever follows the partitions. */
+export const consumerAssignment = (bytes: Buffer): readonly AssignedTopic[] | null =>
+  bytes.length === 0 ? [] : read(bytes, topicsIn)
+
+export function encodeSubscription(topicNames: Iterable<string>, userData: Buffer | null = null): Buffer {
+  return encode([...topicNames], userData, (to, name) => to.string(name, false))
+}
+
+/** It has no user data, because Kafka does not convert a group to KIP-848 whose assignments have any. */
+export function encodeConsumerAssignment(topics: readonly AssignedTopic[]): Buffer {
+  return encode(topics, null, (to, { topic, partitions }) => {
+    to.string(topic, false)
+    to.int32(partitions.length)
+    for (const partition of partitions) to.int32(partition)
+  })
+}
+
+/** Encodes version 0. */
+function encode<T>(topics: readonly T[], userData: Buffer | null, write: (to: WireWriter, topic: T) => void): Buffer {
   const to = new WireWriter()
   to.int16(0)
-  to.int32(topicNames.size)
-  for (const name of topicNames) to.string(name, false)
-  to.int32(-1)
-  return flattenRope(to.finish())
+  to.int32(topics.length)
+  for (const topic of topics) write(to, topic)
+  to.int32(userData?.length ?? -1)
+  return Buffer.concat([...to.finish().chunks, userData ?? Buffer.alloc(0)])
 }
 
 function read<T>(bytes: Buffer, body: (from: WireReader, version: number) => T): T | null {
@@ -65,12 +88,20 @@ function read<T>(bytes: Buffer, body: (from: WireReader, version: number) => T):
   }
 }
 
+/** A null list is no empty subscription, which would let the group's offsets expire. */
+function subscribedIn(from: WireReader): string[] {
+  const length = from.length32()
+  if (length < 0) throw new ProtocolError('a subscription has no list of topics')
+  const names = list(from, () => text(from), length)
+  from.skip(Math.max(from.length32(), 0))
+  return names
+}
+
 function topicsIn(from: WireReader): AssignedTopic[] {
   return list(from, () => ({ topic: text(from), partitions: list(from, () => from.int32()) }))
 }
 
-function list<T>(from: WireReader, element: () => T): T[] {
-  const length = Math.max(from.length32(), 0)
+function list<T>(from: WireReader, element: () => T, length = Math.max(from.length32(), 0)): T[] {
   from.claimElements(length, 2)
   return Array.from({ length }, element)
 }
