@@ -90,6 +90,16 @@ describe('tidelog produce', { concurrency: true }, () => {
     assert.deepEqual([...kinds], ['tidelog-cli -1', 'tidelog-cli 1', 'tidelog-cli 0'])
   })
 
+  it('with --acks 0 stops when the broker refuses a batch by closing the connection', async () => {
+    await using broker = await startBroker()
+    await broker.createTopic('t', { configs: { 'max.message.bytes': 1000 } })
+    const lines = `${'x'.repeat(600_000)}\nafter\n`
+    const { code, stderr } = await new Cli(broker.bootstrap).run(['produce', 't', '-a', '0'], lines)
+    assert.equal(code, 1, stderr)
+    assert.match(stderr, /--acks 1 shows the reason; 0 records sent .*; 1 more may have arrived, nothing after that\n$/)
+    assert.deepEqual(await recordsOf(broker, 't'), [])
+  })
+
   it('stores a batch once although its response is lost, and counts it as unknown if all are', async () => {
     await using broker = await startBroker()
     const cli = new Cli(broker.bootstrap)

@@ -2,7 +2,7 @@
  * Sends batches with the client's producer, and counts the acknowledged records. A partition stores nothing after its
  * first failed record. With acks=all the producer is idempotent, so a retry writes no duplicates.
  */
-import type { TidelogError } from '../../base/errors.ts'
+import { exitCodes, type TidelogError } from '../../base/errors.ts'
 import { partitionOfKey } from '../../base/murmur2.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import { type KafkaError, ProduceError } from '../../clients/kafka/api/errors.ts'
@@ -13,7 +13,7 @@ import type { Destination } from '../../clients/kafka/producing/call.ts'
 import { Producer } from '../../clients/kafka/producing/producer.ts'
 import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
 import { clusterAt } from '../client/kafka-client.ts'
-import { isConnectionFailure, isLasting } from '../terminal/failure.ts'
+import { CliError, isConnectionFailure, isLasting } from '../terminal/failure.ts'
 import { counted } from '../terminal/output.ts'
 
 export interface SendSettings {
@@ -42,6 +42,8 @@ interface Retries {
 /** A request that the broker holds for longer than this is retried. The broker recognizes the retry as a duplicate. */
 const produceMsMax = 5_000
 const placesMax = 8
+const closedWithoutAcks =
+  'the connection ended, which is how a broker refuses a batch with --acks 0; --acks 1 shows the reason'
 
 export class BatchSender implements Disposable {
   readonly #client: Cluster
@@ -108,6 +110,7 @@ export class BatchSender implements Disposable {
     const byPartition = Map.groupBy(records, record => this.#partitionOf(record))
     const errors = await Promise.all(Array.from(byPartition, ([partition, some]) => this.#sendTo(partition, some)))
     const error = errors.find(one => one !== null)
+    if (this.#settings.acks === '0' && this.#unknown > 0) throw new CliError(exitCodes.runtime, closedWithoutAcks)
     if (error !== undefined) throw (error.code === 'CANCELLED' && this.#failure) || error
   }
 

@@ -232,16 +232,20 @@ export class Sender {
 
   /**
    * The response to a later request shows that the broker has read the batches, so they neither pile up in the socket
-   * nor end with it. A broker that refuses one closes the connection. No batch is sent again.
+   * nor end with it. A broker that refuses one closes the connection. The calls then end, and no batch is sent again.
    */
   async #post(connection: Connection, body: RequestBody<typeof requests.produce.api>, parts: Part[]): Promise<void> {
     try {
       connection.post(requests.produce, body)
       await connection.request(requests.apiVersions, {})
-    } catch {
-      for (const { queue } of parts) this.#owner.refresh(queue)
+      for (const { queue, batch } of parts) queue.confirm(batch, 0)
+    } catch (thrown) {
+      const error = thrown as TidelogError
+      for (const { queue, batch } of parts) {
+        this.#owner.cancel([queue], error)
+        queue.fail(batch, { kind: 'unknown', error })
+      }
     }
-    for (const { queue, batch } of parts) queue.confirm(batch, 0)
     this.#count(connection, -1)
   }
 
