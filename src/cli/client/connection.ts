@@ -63,7 +63,7 @@ export interface PartitionFacts {
 
 export interface TopicFacts {
   readonly name: string
-  /** Null if the broker is too old to have topic ids. */
+  /** A UUID with its dashes. Null if the broker is too old to have topic ids. */
   readonly id: string | null
   readonly isInternal: boolean
   readonly partitions: readonly PartitionFacts[]
@@ -130,7 +130,7 @@ export class ClusterConnection implements AsyncDisposable {
       .filter(topic => topic.errorCode === 0 && topic.name !== null)
       .map(({ name, topicId, isInternal, partitions }) => ({
         name: name as string,
-        id: topicId === noTopicId ? null : topicId,
+        id: topicId === noTopicId ? null : topicId.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-'),
         isInternal,
         partitions: partitions.map(partitionFacts).sort((a, b) => a.partition - b.partition),
       }))

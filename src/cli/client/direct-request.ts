@@ -7,7 +7,7 @@ import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { CliError, reasonOf, refusalOf } from '../terminal/failure.ts'
 import { withBroker } from './broker-connection.ts'
 import { pollUntil } from './poll-until.ts'
-import { loginRefusal } from './unreachable.ts'
+import { certificateRefusal, loginRefusal } from './unreachable.ts'
 
 /** How long to retry while a coordinator is unavailable, which happens briefly on a busy machine. */
 const unavailableMsMax = 5_000
@@ -38,7 +38,7 @@ export async function sendDirectRequest<A extends Api>(
       return await withBroker(address, broker => broker.ask(api, commonVersionOf(api), body), waitMs)
     } catch (error) {
       refusal ??= loginRefusal(error)
-      why = reasonOf(error)
+      why = certificateRefusal(error) ?? reasonOf(error)
     }
   }
   if (refusal !== null) throw new CliError(exitCodes.denied, `${doing}: ${refusal}`)
