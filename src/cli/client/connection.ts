@@ -261,10 +261,10 @@ export class ClusterConnection implements AsyncDisposable {
     return this.withRetries(() => this.call(api, body))
   }
 
-  async withRetries<T>(attempt: () => Promise<T>): Promise<T> {
+  async withRetries<T>(attempt: (isRetry: boolean) => Promise<T>): Promise<T> {
     for (let left = retries; ; left--) {
       try {
-        return await attempt()
+        return await attempt(left < retries)
       } catch (error) {
         const name = kafkaErrorName(error)
         if (left === 0 || !(name === null ? everyError(error).some(isConnectionFailure) : passing.has(name)))

@@ -45,9 +45,12 @@ export function askCoordinator<A extends Api>(
 
 /** Returns null if the group does not exist. */
 export async function findGroup(cluster: ClusterConnection, id: string): Promise<GroupFacts | null> {
-  const coordinator = await coordinatorOf(cluster, id)
+  let coordinator = await coordinatorOf(cluster, id)
   try {
-    const { groups } = await cluster.call(apis.describeGroups, { groups: [id] }, coordinator)
+    const { groups } = await cluster.withRetries(async isRetry => {
+      if (isRetry) coordinator = await findCoordinator(cluster, id)
+      return cluster.call(apis.describeGroups, { groups: [id] }, coordinator)
+    })
     const group = groups.find(({ groupId }) => groupId === id)
     if (group !== undefined && group.groupState !== 'Dead') return classicFacts(group, coordinator)
   } catch (error) {
@@ -131,7 +134,7 @@ export function asQueue(group: GroupFacts): GroupFacts {
  * request.
  */
 async function groupOfAnotherKind(cluster: ClusterConnection, id: string, node: Node): Promise<GroupFacts | null> {
-  const all = await attempt('list groups', () => cluster.call(apis.listGroups, {}, node))
+  const all = await attempt('list groups', () => askCoordinator(cluster, id, apis.listGroups, {}))
   const listed = all.groups.find(({ groupId }) => groupId === id)
   if (!listed?.groupType || listed.groupType === 'classic') return null
   const { groupType: type, protocolType, groupState: state } = listed
@@ -140,7 +143,7 @@ async function groupOfAnotherKind(cluster: ClusterConnection, id: string, node: 
   if (type === 'streams') return { ...head, ...(await streamsMembership(node, id)) }
   if (type !== 'consumer') return { ...head, state, protocol: '', members: [] }
   const { groups } = await attempt(`describe group ${id}`, () =>
-    cluster.call(apis.consumerGroupDescribe, { groupIds: [id] }, node),
+    askCoordinator(cluster, id, apis.consumerGroupDescribe, { groupIds: [id] }),
   )
   return groups[0] === undefined ? null : { ...head, ...consumerMembership(groups[0]) }
 }
