@@ -29,7 +29,7 @@ it('the shared address of an embedded cluster routes to new brokers, but not to 
   await cluster.restart()
   assert.deepEqual(await reached(), [1, 2, 3, 4])
   await cluster.close()
-  await assert.rejects(reached(), { code: 'ECONNREFUSED' })
+  await assert.rejects(reached(), /ECONNREFUSED/)
 })
 
 it('kafkajs sees one broker at the shared address, and loses no record while each broker is killed', async () => {
