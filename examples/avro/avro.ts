@@ -17,7 +17,8 @@ export function avro<T>(registry: Client, config: AvroSerializerConfig = {}): Co
     encode: (value, { topic }) => serializer.serialize(topic, value),
     decode: (bytes, { topic }) =>
       deserializer.deserialize(topic, bytes).catch(error => {
-        // A value without a schema id is invalid. The consumer retries after other errors, as when the registry is down.
+        // A value without a schema id is invalid. The consumer retries and reports any other error, because the registry
+        // may be down. So a truncated value or an unknown id waits too, unless the consumer has a limit of `attempts`.
         throw error instanceof SerializationError ? new InvalidRecordError(error.message, { cause: error }) : error
       }),
   }
