@@ -93,7 +93,13 @@ export class KafkaClient implements Kafka {
   readonly transaction: Kafka['transaction'] = async (callback, options = {}) => {
     checkOptions(options, ['signal'], 'transaction()')
     if (typeof callback !== 'function') throw usageError('transaction() needs a function, which gets the transaction.')
-    return this.#needTransactor().run(open => callback(this.#expose(open)), { signal: checkSignal(options.signal) })
+    const transactor = this.#needTransactor()
+    // It would wait for the other's timeout, and then commit without it.
+    if (transactor.isInCallback)
+      throw usageError(
+        'A transaction cannot begin inside another, nor in a transactional handler. Use the tx of that one.',
+      )
+    return transactor.run(open => callback(this.#expose(open)), { signal: checkSignal(options.signal) })
   }
 
   readonly createTopic = (name: string, options: CreateTopicOptions = {}): Promise<void> =>

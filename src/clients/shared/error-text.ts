@@ -20,7 +20,7 @@ export function errorText(error: unknown, hasStack = true): string {
 }
 
 /** `fetch` says only "fetch failed", and a failed connection to a name with several addresses has no message at all. */
-function causesOf(error: unknown): string {
+export function causesOf(error: unknown): string {
   const chain = [error]
   for (const link of chain) {
     const { cause, errors } = Object(link) as Partial<AggregateError>

@@ -14,6 +14,8 @@ export interface Host {
   dial(address: Address, listener: SocketListener): Socket
   /** Keeps the process alive until the returned function is called. Sockets and timers do not. */
   keepAlive(): () => void
+  /** Carries a value through all that a task starts, as `AsyncLocalStorage` does. */
+  readonly context: { run<T>(value: object, task: () => T): T; getStore(): object | undefined }
   /** Shows an error for which the program has no `onError`. */
   warn(error: unknown): void
 }

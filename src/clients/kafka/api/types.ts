@@ -14,8 +14,8 @@ export interface ConnectOptions {
   readonly password?: string | undefined
   /** By default the strongest that the broker offers. Without TLS, PLAIN is used only if it is named here. */
   readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN' | undefined
-  /** An OAuth token, or a function that returns the current one. The function is called for each login. */
-  readonly token?: string | (() => string | Promise<string>) | undefined
+  /** An OAuth token, or a function that returns the current one. The function is called for each login, so let it cache. Its signal aborts when that connection closes. */
+  readonly token?: string | ((login: { readonly signal: AbortSignal }) => string | Promise<string>) | undefined
   /** SASL extensions that are sent with the token, such as Confluent Cloud's `logicalCluster`. */
   readonly tokenExtensions?: Readonly<Record<string, string>> | undefined
   /** `'all'` by default. With 1, only the leader confirms, so a failure can lose or repeat records. */

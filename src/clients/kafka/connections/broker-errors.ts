@@ -9,7 +9,7 @@ const tooLarge = ['TOO_LARGE', "Send smaller records, or raise the topic's max.m
 
 const fenced = [
   'FENCED',
-  'Another client has the same transactionalId, or an outage has cost this one its epoch. Let this process end.',
+  'Another client has the same transactionalId, an outage has cost this one its epoch, or the id has expired. Let this process end.',
 ] as const
 
 /** The client retries every error that is not listed here, and a missing topic. */

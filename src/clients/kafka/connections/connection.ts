@@ -54,6 +54,7 @@ export class Connection {
   readonly #frames = new FrameReader({ bytesMin: 4, bytesMax: responseBytesMax })
   readonly #sent: Sent[] = []
   readonly #alarm: Alarm
+  readonly #closed = new AbortController()
   #versions = new Map([[requests.apiVersions.api.key, { minVersion: 0, maxVersion: 0 }]])
   #correlationId = 0
   #responses = 0
@@ -128,6 +129,7 @@ export class Connection {
     this.#failure = error
     this.#alarm.clear()
     this.#socket.close()
+    this.#closed.abort(error)
     this.#onClose(error)
     this.#preparing?.reject(error)
     for (const { reject } of this.#sent.splice(0)) reject(error)
@@ -163,7 +165,7 @@ export class Connection {
     this.#preparedByMs = beganMs + settings.requestTimeoutMs
     this.#alarm.setBy(this.#preparedByMs)
     const send: Send = (...call) => this.#send(...call, settings.requestTimeoutMs)
-    const { lifetimeMs, isRenewable } = await login.run(send, this.#broker)
+    const { lifetimeMs, isRenewable } = await login.run(send, this.#broker, this.#closed.signal)
     this.#isRenewable = isRenewable
     if (lifetimeMs <= 0) this.#loginAtMs = Number.POSITIVE_INFINITY
     else this.#loginAtMs = Math.max(beganMs + 0.8 * lifetimeMs, this.#nowMs() + loginMsMin)
@@ -273,6 +275,8 @@ export class Connection {
   /** A broker closes the connection of a client that lacks TLS or a login, and does not say why. */
   #closeAdvice(): string {
     const { hasReached, settings, login } = this.#deps
+    const awaitsToken = Number.isFinite(this.#preparedByMs) && this.#sent.length === 0
+    if (awaitsToken && typeof settings.credentials?.token === 'function') return 'The token function had not returned.'
     if (hasReached) return ''
     if (this.#responses > 0) return login === null ? 'If it needs a login, give user and password, or a token.' : ''
     if (!settings.hasTls) return 'If that port needs TLS, set tls: true.'

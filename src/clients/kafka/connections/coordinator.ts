@@ -15,6 +15,8 @@ const moved: readonly number[] = [kafkaErrors.NOT_COORDINATOR, kafkaErrors.COORD
 export class Coordinator {
   /** The group's name, or the transactional id. */
   readonly key: string
+  /** Why the latest request had no response. Null if it had one. */
+  lastFailure: unknown = null
   readonly #kind: 'group' | 'transaction'
   readonly #cluster: Cluster
   readonly #pool: ConnectionPool
@@ -38,8 +40,11 @@ export class Coordinator {
     this.#broker ??= this.#find()
     const broker = this.#broker
     try {
-      return await this.#pool.to(await broker).request(request, body, timeoutMs)
+      const response = await this.#pool.to(await broker).request(request, body, timeoutMs)
+      this.lastFailure = null
+      return response
     } catch (error) {
+      this.lastFailure = error
       if (this.#broker === broker) this.#broker = null
       throw error
     }

@@ -209,8 +209,26 @@ describe('a login with a token', () => {
     }),
   )
 
+  it(
+    'names a token function that hangs until the broker closes the connection, and aborts its signal',
+    withTokens(async rig => {
+      const signals: AbortSignal[] = []
+      const token = ({ signal }: { signal: AbortSignal }) => {
+        signals.push(signal)
+        void rig.sleep(1000).then(() => rig.network.cut())
+        return new Promise<string>(() => {})
+      }
+      assert.match(await refusalOf(rig, { token, timeoutMs: 1500 }), /^TIMED_OUT.*token function had not returned/)
+      assert.equal(signals[0]?.aborted, true)
+    }),
+  )
+
   const mishaps: Record<string, [(rig: Rig) => Promise<string>, RegExp]> = {
     throws: [() => Promise.reject(new Error('no provider')), /token function failed: no provider/],
+    'throws with a cause': [
+      () => Promise.reject(new Error('fetch failed', { cause: { code: 'ECONNRESET' } })),
+      /token function failed: fetch failed \(caused by ECONNRESET\)/,
+    ],
     hangs: [() => new Promise(() => {}), /login took too long\. Check the token function/],
     'returns an expired token': [async rig => tokenFor(rig, -1), /token has expired/],
   }

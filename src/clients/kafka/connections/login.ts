@@ -3,6 +3,7 @@ import { printable } from '../../../base/printable.ts'
 import type { Api } from '../../../wire/api-keys.ts'
 import { kafkaErrorName, kafkaErrors } from '../../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../../wire/messages/schema.ts'
+import { causesOf } from '../../shared/error-text.ts'
 import { KafkaError } from '../api/errors.ts'
 import type { HashName, Host } from '../api/host.ts'
 import { messageOf } from '../core/failures.ts'
@@ -28,8 +29,8 @@ export interface Session {
 
 /** Logs in the connections of one client. */
 export interface Login {
-  /** `broker` is the broker's address, for errors. */
-  run(send: Send, broker: string): Promise<Session>
+  /** `broker` is the broker's address, for errors. The signal aborts when the connection closes. */
+  run(send: Send, broker: string, signal?: AbortSignal): Promise<Session>
 }
 
 export class SaslLogin implements Login {
@@ -49,7 +50,7 @@ export class SaslLogin implements Login {
     else this.#mechanisms = passwordMechanisms.filter(name => hasTls || name !== 'PLAIN')
   }
 
-  async run(send: Send, broker: string): Promise<Session> {
+  async run(send: Send, broker: string, signal = new AbortController().signal): Promise<Session> {
     const credentials = this.#credentials
     const mechanism = this.#mechanisms[0] as string
     const { errorCode, mechanisms: offered } = await send(requests.saslHandshake, { mechanism })
@@ -61,7 +62,7 @@ export class SaslLogin implements Login {
       lifetimeMs = response.sessionLifetimeMs
       return response.authBytes.toString()
     }
-    if (credentials.user === undefined) await this.#bearer(step, credentials, broker)
+    if (credentials.user === undefined) await this.#bearer(step, credentials, broker, signal)
     else if (mechanism === 'PLAIN') await step(`\0${credentials.user}\0${credentials.password}`)
     else await this.#scram(step, credentials, mechanism === 'SCRAM-SHA-512' ? 'sha512' : 'sha256', broker)
     this.#hasSucceeded = true
@@ -107,12 +108,12 @@ export class SaslLogin implements Login {
     return new KafkaError(isDenied ? 'REFUSED' : 'UNREACHABLE', message, details)
   }
 
-  async #bearer(step: Step, { token, extensions }: Token, broker: string): Promise<void> {
+  async #bearer(step: Step, { token, extensions }: Token, broker: string, signal: AbortSignal): Promise<void> {
     let current: unknown
     try {
-      current = typeof token === 'function' ? await token() : token
+      current = typeof token === 'function' ? await token({ signal }) : token
     } catch (cause) {
-      throw new KafkaError('UNREACHABLE', `The token function failed: ${messageOf(cause)}`, { cause })
+      throw new KafkaError('UNREACHABLE', `The token function failed: ${messageOf(cause)}${causesOf(cause)}`, { cause })
     }
     if (typeof current !== 'string' || !/^[\x21-\x7e]+$/.test(current.trim())) {
       throw new KafkaError('CONFIG', 'The token must be a string without spaces, and without "Bearer" before it.')

@@ -18,6 +18,8 @@ export class RunningAttempt {
   isOver = false
   /** Its transaction has aborted because a topic takes no records, which says nothing about this task. */
   isOutputAtFault = false
+  /** It has outlasted its transaction. */
+  isOverdue = false
   tx: Transaction | undefined
   /** Made on first use, because it costs more than all else that the client does for a record. */
   #controller: AbortController | null = null

@@ -229,7 +229,7 @@ export class Dispatcher {
   }
 
   #retryLater(attempt: RunningAttempt, error: unknown): void {
-    const { work, task } = attempt
+    const { task } = attempt
     const { reporter, settings } = this.#deps
     let waitMs = backoffMs(task.attempts - 1, backoffLimitsMs.first, backoffLimitsMs.max)
     try {
@@ -238,10 +238,12 @@ export class Dispatcher {
     } catch (thrown) {
       reporter.report(thrown)
     }
-    if (!task.isDone) this.#backOff(work, task, waitMs)
+    if (!task.isDone) this.#backOff(attempt, waitMs)
   }
 
-  #backOff(work: PartitionWork, task: Task, waitMs: number): void {
+  #backOff({ work, task, isOverdue }: RunningAttempt, waitMs: number): void {
+    // The whole batch might never fit into a transaction.
+    if (isOverdue) work.cut(task, Math.ceil(task.records.length / 2))
     task.backoff = this.#deps.reporter.host.clock.setTimer(waitMs, () => {
       work.retry(task)
       this.offer(work)
@@ -277,13 +279,13 @@ export class Dispatcher {
 
   /** The task waits for a topic, however long that takes, and uses up none of its attempts. */
   #onWriteFailure(attempt: RunningAttempt, error: TidelogError): void {
-    const { work, task } = attempt
+    const { task } = attempt
     const { reporter } = this.#deps
     if (this.#end(attempt)) {
       const place = placeOf(attempt)
       if (task.dead === null) task.attempts--
       task.failingSinceMs ??= reporter.host.clock.nowMs()
-      this.#backOff(work, task, backoffMs(task.writeFailures++, 10 * backoffLimitsMs.first, backoffLimitsMs.max))
+      this.#backOff(attempt, backoffMs(task.writeFailures++, 10 * backoffLimitsMs.first, backoffLimitsMs.max))
       const what = task.dead === null ? 'output' : 'dead letter'
       const message = `The record at ${placeText(place)} waits for its ${what}. ${messageOf(error)}`
       reporter.report(new KafkaError(error.code, message, { ...place, cause: error }), place)

@@ -134,6 +134,48 @@ describe('a transactional handler', () => {
     }),
   )
 
+  for (const waitsForOutput of [false, true]) {
+    it(
+      `gets smaller batches, and an aborted signal, while ${waitsForOutput ? 'its output' : 'it'} is too slow for a transaction`,
+      rigged(one, async rig => {
+        await append(rig, range(0, 8))
+        if (waitsForOutput) rig.network.on(apis.produce, () => rig.sleep(3000).then(() => undefined))
+        const { errors, onError } = errorLog()
+        const calls: [number, AbortSignal][] = []
+        const kafka = rig.connect({ transactionalId: 'a', transactionTimeoutMs: 10_000, onError })
+        kafka.topic('t').consumeBatches(
+          async (records, { tx, signal }) => {
+            calls.push([records.length, signal])
+            for (const { value } of records) {
+              await tx.produce(kafka.topic('out'), { value })
+              if (!waitsForOutput) await rig.sleep(3000)
+            }
+          },
+          { group: 'g', transactional: true },
+        )
+        assert.deepEqual(await outputAt(rig, 8), range(0, 8))
+        assert.deepEqual(
+          calls.slice(0, 3).map(([size, signal]) => `${size} ${signal.aborted}`),
+          ['8 true', '4 true', '2 false'],
+        )
+        assert.match(errors[0]?.message ?? '', /transactionTimeoutMs.*smaller size/)
+      }),
+    )
+  }
+
+  it(
+    'that starts another transaction gets an error, and has its output once',
+    rigged(one, async rig => {
+      await append(rig, [0])
+      const { kafka, codes } = copier(
+        rig,
+        {},
+        ({ attempt }): unknown => attempt < 3 && kafka.transaction(tx => tx.produce(kafka.topic('out'), { value: 7 })),
+      )
+      assert.deepEqual([await outputAt(rig, 1), codes()], [[0], ['USAGE']])
+    }),
+  )
+
   it(
     'commits its output with the offset that it seeks',
     rigged(one, async rig => {

@@ -6,6 +6,7 @@
  * again, which rewinds it to the group's stable offsets.
  */
 import { TidelogError } from '../../../base/errors.ts'
+import { onAbort } from '../../../base/on-abort.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import type { Generation } from '../groups/generation.ts'
 import type { Commit } from '../groups/offsets.ts'
@@ -36,6 +37,11 @@ export class ExactlyOnce {
     const { work, task } = attempt
     const { topic, partition } = work.cursor
     const commits = async (transaction: OpenTransaction) => {
+      const { signal } = transaction
+      onAbort(signal, () => {
+        attempt.isOverdue = transaction.isOverdue
+        attempt.abort(signal.reason)
+      })
       await body(transaction)
       // A batch may span leader epochs. With its first one, the next owner would take the rest for a truncated tail.
       const end = { offset: (task.records.at(-1) as KafkaRecord).offset + 1, epoch: work.cursor.taken.epoch }

@@ -26,6 +26,17 @@ const positive = {
 
 describe('a handler that throws', () => {
   it(
+    'an object that is no Error is reported with its message',
+    rigged({ topics: { t: 1 } }, async rig => {
+      await append(rig, [0])
+      const thrown = { status: 'error', message: 'no stock' }
+      const { errors, has } = member(rig, {}, ({ attempt }) => attempt === 1 && Promise.reject(thrown))
+      await has(1)
+      assert.deepEqual([errors[0]?.message, errors[0]?.cause], ['no stock', thrown])
+    }),
+  )
+
+  it(
     'gives onError an Error, whatever it throws',
     rigged(one, async rig => {
       await append(rig, [0])

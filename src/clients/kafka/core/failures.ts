@@ -60,7 +60,9 @@ export const placeText = ({ topic, partition, offset }: RecordPlace): string =>
 function errorOf(thrown: unknown): Error {
   try {
     const error = asError(thrown)
-    return error === thrown ? error : new Error(error.message, { cause: thrown })
+    if (error === thrown) return error
+    const { message } = Object(thrown)
+    return new Error(typeof message === 'string' ? message : error.message, { cause: thrown })
   } catch {
     return new Error('The error cannot be shown as text.', { cause: thrown })
   }

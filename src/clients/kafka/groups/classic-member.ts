@@ -31,7 +31,11 @@ const protocolType = 'consumer'
 /** How often a member asks for a topic that is missing. */
 const missingTopicMs = 1000
 /** These only tell a member to join again. */
-const routine: readonly number[] = [kafkaErrors.MEMBER_ID_REQUIRED, kafkaErrors.REBALANCE_IN_PROGRESS]
+const routine: readonly number[] = [
+  kafkaErrors.MEMBER_ID_REQUIRED,
+  kafkaErrors.REBALANCE_IN_PROGRESS,
+  kafkaErrors.UNKNOWN_MEMBER_ID,
+]
 /** More of them in a row count as a failure, so that the member backs off. */
 const routineMax = 3
 

@@ -4,7 +4,7 @@ import { KafkaError } from '../api/errors.ts'
 import type { TopicPartition } from '../api/types.ts'
 import type { Cluster } from '../connections/cluster.ts'
 import type { Coordinator } from '../connections/coordinator.ts'
-import { isPassing, type Reporter } from '../core/failures.ts'
+import { isPassing, messageOf, type Reporter } from '../core/failures.ts'
 import { Alarm } from '../core/waits.ts'
 import { type Commit, type Committer, commitOffsets } from './offsets.ts'
 
@@ -124,8 +124,12 @@ export class Generation {
 
   #lose(why: string, willJoin = true): void {
     const message = `The consumer has lost its partitions in the group ${this.coordinator.key}: ${why}.`
-    const advice = 'It joins again. If a handler blocks the event loop for that long, raise the session timeout.'
-    if (willJoin) this.#deps.reporter.report(new KafkaError('PARTITIONS_LOST', `${message} ${advice}`))
+    const { lastFailure } = this.coordinator
+    const advice =
+      lastFailure === null
+        ? 'If a handler blocks the event loop for a whole session, raise the session timeout.'
+        : `The last error: ${messageOf(lastFailure)}`
+    if (willJoin) this.#deps.reporter.report(new KafkaError('PARTITIONS_LOST', `${message} It joins again. ${advice}`))
     this.#lost.abort(new TidelogError('PARTITIONS_LOST', message))
     this.close()
   }

@@ -307,6 +307,28 @@ describe('membership with KIP-848', () => {
     )
   }
 
+  for (const protocol of ['classic', 'consumer'] as const) {
+    it(
+      `a ${protocol} member that loses its partitions in an outage quotes that failure, and joins again without a report`,
+      rigged(one, async rig => {
+        await append(rig, [0])
+        const { has, errors } = start(rig, { protocol })
+        await has(1)
+        const heal = rig.network.onAny(() => 'cut')
+        await rig.sleep(60_000)
+        heal()
+        await append(rig, [1])
+        await has(2)
+        const loss = errors.find(({ code }) => code === 'PARTITIONS_LOST')
+        assert.match(loss?.message ?? '', /^(?!.*event loop).*The last error: Cannot use the broker/)
+        assert.deepEqual(
+          errors.flatMap(({ brokerError }) => brokerError ?? []),
+          [],
+        )
+      }),
+    )
+  }
+
   it(
     'members follow their coordinator from node to node, and keep their partitions',
     rigged({ nodes: 3, topics: { t: 2 } }, async rig => {

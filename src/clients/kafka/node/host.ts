@@ -1,4 +1,5 @@
 /** The client's host on Node.js, Bun or Deno. This folder is all of the client that touches the machine. */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { createHash, createHmac, pbkdf2, randomBytes } from 'node:crypto'
 import type { ConnectionOptions } from 'node:tls'
 import { promisify } from 'node:util'
@@ -16,6 +17,9 @@ export const nodeHashes: Hashes = {
     promisify(pbkdf2)(password, salt, iterations, name === 'sha256' ? 32 : 64, name),
 }
 
+/** All clients share it, because Node.js 22 keeps each one that was ever used. */
+export const nodeContext = new AsyncLocalStorage<object>()
+
 /** Throws `CONFIG` for a key or certificate that cannot be used. */
 export const nodeHost = (tls: boolean | ConnectionOptions): Host => ({
   clock: nodeClock,
@@ -25,5 +29,6 @@ export const nodeHost = (tls: boolean | ConnectionOptions): Host => ({
   soon: setImmediate,
   dial: dialerFor(tls),
   keepAlive,
+  context: nodeContext,
   warn: error => process.emitWarning(messageOf(error), 'TidelogWarning'),
 })

@@ -24,7 +24,7 @@ import type { ConnectOptions, Kafka } from '../api/types.ts'
 import { KafkaClient } from '../client.ts'
 import { settingsOf } from '../core/settings.ts'
 import { portableCodecs } from '../node/codecs.ts'
-import { nodeHashes } from '../node/host.ts'
+import { nodeContext, nodeHashes } from '../node/host.ts'
 import { addressOfNode, Network } from './network.ts'
 import { VirtualTime } from './virtual-time.ts'
 
@@ -102,6 +102,7 @@ export class Rig {
         this.#keepAlives.add(release)
         return release
       },
+      context: nodeContext,
       warn: error => this.warnings.push(error),
     }
   }

@@ -42,6 +42,8 @@ export class OpenTransaction {
   hasBegun = false
   /** Whether a call was waiting for a broker when the transaction failed. */
   wasWaiting = false
+  /** Whether it has failed because its time was over. */
+  isOverdue = false
   hasOffsets = false
   readonly #coordinator: Coordinator
   readonly #reporter: Reporter

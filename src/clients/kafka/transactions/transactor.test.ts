@@ -151,6 +151,29 @@ describe('a transaction', () => {
   )
 
   it(
+    'is refused at once inside the callback of another, and not beside it',
+    rigged(one, async rig => {
+      const { send } = producer(rig)
+      const outer = send(0, () => assert.rejects(send(1), { code: 'USAGE', message: /inside another/ }))
+      await Promise.all([outer, send(2)])
+      assert.ok(rig.nowMs < 1000, `it took ${rig.nowMs} ms`)
+      assert.deepEqual(await visible(rig), [0, 2])
+    }),
+  )
+
+  it(
+    'commits after the coordinator has forgotten its idle id',
+    rigged({ ...one, set: { 'transactional.id.expiration.ms': '600000' } }, async rig => {
+      const { send } = producer(rig)
+      await send(0)
+      await rig.sleep(1_900_000)
+      await send(1)
+      const ids = new Set(rig.network.sent(apis.endTxn).map(({ body }) => body.producerId))
+      assert.deepEqual([await visible(rig), ids.size], [[0, 1], 2])
+    }),
+  )
+
+  it(
     'is aborted by the client before its timeout, so the producer can go on',
     rigged(one, async rig => {
       const { send } = producer(rig, { transactionTimeoutMs: 10_000 })
@@ -417,7 +440,7 @@ describe('two clients with one transactionalId', () => {
       `a producer that is replaced ${when} stops for good, and does not fence its successor`,
       rigged(one, async rig => {
         const [old, successor] = [producer(rig, { clientId: 'old' }), producer(rig)]
-        const fenced = { code: 'FENCED', outcome: 'aborted' }
+        const fenced = { code: 'FENCED', outcome: 'aborted', message: /^(?!.*Cannot abort)/ }
         await assert.rejects(
           replace(old, () => successor.send(1)),
           fenced,

@@ -31,6 +31,7 @@ const epochMsMax = 300_000
 const abortWaitMs = 5000
 /** The client aborts before the coordinator would, because a coordinator's abort fences the producer. */
 const timeoutShare = 0.8
+const overdueAdvice = 'Raise transactionTimeoutMs, or do less at once, as with a smaller size for consumeBatches.'
 const wasAborted = 'The transaction was aborted.'
 
 export class Transactor {
@@ -58,6 +59,11 @@ export class Transactor {
       transactionalId,
       Math.min(requestTimeoutMs, transactionTimeoutMs / 4),
     )
+  }
+
+  /** Whether the caller is the open transaction's callback, or something that this has started. */
+  get isInCallback(): boolean {
+    return this.#cluster.host.context.getStore() === this.#open
   }
 
   /** Rejects with what `body` throws, or else with a `TransactionError`. */
@@ -158,14 +164,18 @@ export class Transactor {
     const { host, settings } = this.#cluster
     return within(host.clock, Math.ceil(settings.transactionTimeoutMs * timeoutShare), signals, async limit => {
       const interrupt = () => {
-        const overdue = `${messageOf(limit.reason)} That is near its transactionTimeoutMs.`
-        open.fail(signals.some(one => one.aborted) ? limit.reason : new KafkaError('TIMED_OUT', overdue))
+        const overdue = `${messageOf(limit.reason)} ${overdueAdvice}`
+        open.isOverdue = !signals.some(one => one.aborted)
+        open.fail(open.isOverdue ? new KafkaError('TIMED_OUT', overdue) : limit.reason)
       }
       if (limit.aborted) interrupt()
       else onAbort(limit, interrupt)
       open.signal.throwIfAborted()
       this.#open = open
-      const result = await unlessAborted(body(open), open.signal)
+      const result = await unlessAborted(
+        host.context.run(open, () => body(open)),
+        open.signal,
+      )
       await unlessAborted(open.seal(), open.signal)
       return result
     }).finally(() => (this.#open = null))
@@ -202,7 +212,7 @@ export class Transactor {
     const send = (isCommit: boolean) =>
       attemptIn(epoch, async () => {
         const response = await this.#coordinator.request(requests.endTxn, { ...epoch.identity, committed: isCommit })
-        if (response.errorCode !== 0) throw this.#coordinator.errorOf(isCommit ? 'commit' : 'abort', response)
+        if (response.errorCode !== 0) throw this.#coordinator.errorOf(isCommit ? 'commit' : 'go on with', response)
       })
     const attempt = () =>
       send(committed).catch((error: KafkaError) => {

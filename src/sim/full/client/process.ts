@@ -176,6 +176,8 @@ export class ClientProcess {
           onData: chunk => this.#run(() => listener.onData(chunk)),
           onClose: failure => this.#run(() => listener.onClose(failure)),
         }),
+      // No simulated program nests transactions.
+      context: { run: (_, task) => task(), getStore: () => undefined },
       keepAlive: () => {
         let isHeld = true
         this.#keepAlives++
