@@ -5,6 +5,7 @@
  * Samples are taken in the background, and only while the journal asks, so an idle node pays nothing.
  */
 import { readFile } from 'node:fs/promises'
+import { cgroupsOf } from './cgroups.ts'
 import { loopActiveMs, monotonicMs } from './real-time.ts'
 
 const sampleMs = 1000
@@ -98,20 +99,15 @@ async function coreUsage({ read }: CpuSources): Promise<Usage> {
 }
 
 /**
- * The quotas of this process's cgroup and of those above it, in cgroup v1 or v2. A container may see its own cgroup as
- * the root. Throttled periods reveal a quota that other processes use up, such as the other shards.
+ * The quotas of this process's cgroup and of those above it. Throttled periods reveal a quota that other processes use
+ * up, such as the other shards.
  */
 async function quotaUsage({ read, processCpuMs }: CpuSources, nowMs: number): Promise<Usage[]> {
   const used = processCpuMs()
-  const groups = await read('/proc/self/cgroup')
-  const v1 = /^\d+:(?:\w+,)*cpu(?:,\w+)*:(.*)/m.exec(groups)?.[1]
-  const names = (v1 ?? /^0::(.*)/m.exec(groups)?.[1] ?? '').split('/').filter(name => name !== '')
+  const { isV1, folders } = cgroupsOf(await read('/proc/self/cgroup'), 'cpu')
   const found: Usage[] = []
-  for (let depth = 0; depth <= names.length; depth++) {
-    const folder = [v1 === undefined ? '/sys/fs/cgroup' : '/sys/fs/cgroup/cpu', ...names.slice(0, depth)].join('/')
-    const [quotaUs, periodUs] = (await read(`${folder}/${v1 === undefined ? 'cpu.max' : 'cpu.cfs_quota_us'}`)).split(
-      ' ',
-    )
+  for (const folder of folders) {
+    const [quotaUs, periodUs] = (await read(`${folder}/${isV1 ? 'cpu.cfs_quota_us' : 'cpu.max'}`)).split(' ')
     if (!(Number(quotaUs) > 0)) continue
     const cores = Number(quotaUs) / Number(periodUs ?? (await read(`${folder}/cpu.cfs_period_us`)))
     const stat = await read(`${folder}/cpu.stat`)

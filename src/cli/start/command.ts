@@ -13,6 +13,7 @@ import { exitCodes, fullDiskRemedy, isDiskFull, systemCode, TidelogError } from 
 import { memoryLimit, setMemoryLimit } from '../../base/memory-budget.ts'
 import type { Discard } from '../../engine/stateless/entry.ts'
 import { restartForSmallMemory } from '../../platform/allocator.ts'
+import { lowestMemoryLimit } from '../../platform/cgroups.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { garbageCheck } from '../../platform/garbage.ts'
 import { addressText } from '../../platform/sockets/address.ts'
@@ -39,7 +40,7 @@ export async function start(
 ): Promise<number> {
   const shard = shardPlaceIn(process.env)
   const shards = shard?.peerPorts.length ?? 1
-  const memoryLimitBytes = process.constrainedMemory()
+  const memoryLimitBytes = lowestMemoryLimit()
   setMemoryLimit(memoryLimitBytes / shards)
   restartForSmallMemory(memoryLimit())
   let given: ReturnType<typeof readSettings>
