@@ -106,6 +106,8 @@ export const kafka44 = 17
 export const jaasFiles = 17
 /** The feature level for rebuilding a restored partition's chain from the replicas in the nodes' backups. */
 export const restoredChains = 18
+/** The feature level for a first user that is no super user, and for demoting a super user. */
+export const namedSuperUsers = 18
 /** The highest feature level of which this release knows every command. */
 export const newestFeatureLevel = 18
 

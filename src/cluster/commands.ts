@@ -20,6 +20,7 @@ import {
   jobs,
   kafka44,
   links,
+  namedSuperUsers,
   schemaGuids,
   subnetAcls,
   tables,
@@ -110,6 +111,7 @@ const namesByType = new Map<number, CommandName>(
  */
 export function levelOf(command: Command): number {
   if ('configs' in command && command.configs?.some(({ name }) => isNewInKafka44(name))) return kafka44
+  if (command.do === 'changeUsers' && (command.hasNamedSuperUsers || command.demotions?.length)) return namedSuperUsers
   if (command.do === 'changeUsers' && command.isOfJaasFile) return jaasFiles
   if (command.do === 'changeAcls' && command.matchesSubnets) return subnetAcls
   if (/true/i.test(topicConfigIn(command, 'tidelog.table') ?? '')) return tables

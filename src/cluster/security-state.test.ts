@@ -246,3 +246,59 @@ test("an ACL's host matches as a subnet only if the ACL was added at feature lev
   assert.equal(add(earlier, true), 1)
   assert.deepEqual(verdicts(), ['allowed', 'allowed'])
 })
+
+const supersOf = ({ security }: Metadata) => [...security.users].flatMap(([name, { isSuper }]) => (isSuper ? name : []))
+const named = (command: Command) => ({ ...command, hasNamedSuperUsers: true }) as Command
+const demote = (user: string): Command => ({
+  do: 'changeUsers',
+  removals: [],
+  credentials: [],
+  isFirst: false,
+  demotions: [user],
+})
+
+test('a first user that is no super user, and a demotion, are refused at the feature level of release 0.8.0', () => {
+  const { apply } = machine()
+  apply({ do: 'setFeatureLevel', level: 17 })
+  assert.deepEqual([named(give('alice')), give('alice'), demote('alice')].map(apply), ['FEATURE', 0, 'FEATURE'])
+})
+
+test('where the configs name the super users, the cluster and a tenant need no stored one, but the last user stays', () => {
+  const { metadata, apply } = machine()
+  apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
+  apply({ do: 'changeTenant', name: 'acme', action: 'add', limits: [], adopts: false })
+  assert.equal(apply(named(give('acme/a'))), 'INVALID')
+  // A node with other configs must be able to change users too.
+  const changes = [
+    named(give('alice')),
+    give('bob'),
+    named(give('acme/a')),
+    give('acme/b'),
+    take('acme/a'),
+    take('bob'),
+  ]
+  assert.deepEqual([changes.map(apply), supersOf(metadata)], [[0, 0, 0, 0, 0, 0], []])
+  assert.equal(apply(named(take('alice'))), 'INVALID')
+})
+
+test('the last super user can be demoted only where the configs name others, and cannot be deleted there either', () => {
+  const { metadata, apply } = machine()
+  apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
+  for (const command of [give('alice'), give('bob', 1, true), give('carol')]) apply(command)
+  assert.deepEqual([demote('nobody'), demote('bob'), demote('alice')].map(apply), ['UNKNOWN', 0, 'INVALID'])
+  assert.deepEqual([apply(named(take('alice'))), supersOf(metadata)], ['INVALID', ['alice']])
+  assert.deepEqual([apply(named(demote('alice'))), supersOf(metadata)], [0, []])
+})
+
+test('as in release 0.8.0, a command is refused if a user after its first would begin the cluster or a tenant', () => {
+  const { apply } = machine()
+  apply({ do: 'setFeatureLevel', level: 17 })
+  apply({ do: 'changeTenant', name: 'acme', action: 'add', limits: [], adopts: false })
+  for (const users of [
+    ['acme/a', 'alice'],
+    ['alice', 'acme/a'],
+  ]) {
+    const credentials = users.map(user => ({ user, mechanism: 1, ...keys }))
+    assert.equal(apply({ do: 'changeUsers', removals: [], credentials, isFirst: false }), 'INVALID')
+  }
+})

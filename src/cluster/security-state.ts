@@ -1,7 +1,8 @@
 /**
  * The security part of the metadata: users, ACLs, quotas and tenants. Passwords are stored only as SCRAM keys. The first user is
  * a super user, to which no ACL applies. The last super user cannot be removed: without any users the cluster would be
- * open again, and with users but no super user it would be locked for good.
+ * open again, and with users but no super user it would be locked for good. Only a cluster whose configs name its super
+ * users can do without a stored one (decision 156), and it still keeps its last user.
  *
  * A tenant's first user is a super user only inside the tenant, and so never counts as the cluster's.
  */
@@ -131,10 +132,8 @@ export class SecurityState {
     return [...this.acls.all()].filter(acl => isAclForUserOf(tenant, acl))
   }
 
-  #changeUsers(
-    { removals, credentials, isFirst, isOfJaasFile }: CommandOf<'changeUsers'>,
-    featureLevel: number,
-  ): Outcome {
+  #changeUsers(command: CommandOf<'changeUsers'>, featureLevel: number): Outcome {
+    const { removals, credentials, isFirst, isOfJaasFile, hasNamedSuperUsers = false, demotions = [] } = command
     if (isOfJaasFile && !this.readsJaasFile && this.users.size > 0)
       return refused('EXISTS', 'the cluster has other users')
     const [named] = credentials
@@ -154,9 +153,8 @@ export class SecurityState {
       const mechanism = mechanismsByNumber.get(number)
       if (mechanism === undefined) return refused('INVALID', `there is no mechanism ${number}`)
       const user = userOf(name)
-      const tenant = this.tenants.ofUser(name)
-      const others = tenant === undefined ? this.users.size : this.#usersOf(tenant.name).length
-      const isSuper = user?.isSuper ?? (isFirst || (others === 0 && name === named?.user))
+      const isSuper =
+        user?.isSuper ?? (isFirst || (!hasNamedSuperUsers && name === named?.user && this.wouldBeFirst(name)))
       const other = mechanism === 'SCRAM-SHA-256' ? 'SCRAM-SHA-512' : 'SCRAM-SHA-256'
       const kept = user?.credentials[other]
       const isKept = kept !== undefined && kept === this.users.get(name)?.credentials[other]
@@ -166,9 +164,17 @@ export class SecurityState {
         earlierPassword: isKept && featureLevel >= passwordOrder ? other : undefined,
       })
     }
-    if (!this.#keepsSuperUser(after)) {
-      const why = this.users.size === 0 ? "the cluster's first user cannot be in a tenant" : 'the last super user stays'
-      return refused('INVALID', why)
+    for (const name of demotions) {
+      const user = userOf(name)
+      if (user === null) return refused('UNKNOWN', `there is no user ${name}`)
+      after.set(name, { ...user, isSuper: false })
+    }
+    // Below the level `namedSuperUsers`, the cluster and each tenant always need a super user, as in earlier releases.
+    const mayEndSuper = hasNamedSuperUsers && removals.length === 0
+    const needsSuper = !mayEndSuper && (this.users.size === 0 || this.#clusterHas(user => user.isSuper))
+    if (!this.#clusterHas(user => user.isSuper || !needsSuper, after)) {
+      const last = needsSuper ? 'the last super user stays' : 'the last user stays'
+      return refused('INVALID', this.users.size === 0 ? "the cluster's first user cannot be in a tenant" : last)
     }
     for (const tenant of this.#tenantsOf([...after.keys()].map(prefixOfUser))) {
       const names = new Set([
@@ -177,13 +183,27 @@ export class SecurityState {
       ])
       const left = [...names].flatMap(name => userOf(name) ?? [])
       if (left.length > tenantUsersMax) return refused('LIMIT', `a tenant has at most ${tenantUsersMax} users`)
-      if (left.length > 0 && !left.some(({ isSuper }) => isSuper))
+      const before = [...names].flatMap(name => this.users.get(name) ?? [])
+      const mayLackSuper = mayEndSuper || (before.length > 0 && !before.some(({ isSuper }) => isSuper))
+      if (!mayLackSuper && left.length > 0 && !left.some(({ isSuper }) => isSuper))
         return refused('INVALID', "a tenant's super user stays while the tenant has other users")
     }
     if (this.users.size + after.size > usersMax) return refused('INVALID', `there are at most ${usersMax} users`)
     for (const [name, user] of after) this.#setUser(name, user)
     if (isOfJaasFile) this.putJaasFile()
     return done()
+  }
+
+  /** Whether a new user of this name would be the first of its tenant, or else of the cluster. */
+  wouldBeFirst(name: string): boolean {
+    const tenant = this.tenants.ofUser(name)
+    return (tenant === undefined ? this.users.size : this.#usersOf(tenant.name).length) === 0
+  }
+
+  /** Whether no other stored super user belongs to the same tenant, or else to the cluster. */
+  isLastSuperUser(name: string): boolean {
+    const isPeer = (other: string) => other !== name && this.tenants.ofUser(other) === this.tenants.ofUser(name)
+    return ![...this.users].some(([other, { isSuper }]) => isSuper && isPeer(other))
   }
 
   #tenantsOf(prefixes: readonly string[]): string[] {
@@ -265,8 +285,10 @@ export class SecurityState {
     this.version++
   }
 
-  #keepsSuperUser(after: ReadonlyMap<string, User | null>): boolean {
-    const isOfCluster = (name: string, user: User | null) => user?.isSuper && this.tenants.ofUser(name) === undefined
+  /** Whether there is such a user outside the tenants, once the changes in `after` are applied. */
+  #clusterHas(isSuch: (user: User) => boolean, after: ReadonlyMap<string, User | null> = new Map()): boolean {
+    const isOfCluster = (name: string, user: User | null) =>
+      user !== null && isSuch(user) && this.tenants.ofUser(name) === undefined
     for (const [name, user] of after) if (isOfCluster(name, user)) return true
     for (const [name, user] of this.users) if (isOfCluster(name, user) && !after.has(name)) return true
     return false

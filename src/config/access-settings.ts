@@ -6,6 +6,8 @@ export interface AccessSettings {
   readonly hasAuthorizer: boolean
   /** `super.users`: the principals to which no ACL applies. */
   readonly superUsers: ReadonlySet<string>
+  /** Whether both `authorizer.class.name` and `super.users` are set, as on Kafka. Then no first user is promoted. */
+  readonly namesSuperUsers?: boolean
   /** `allow.everyone.if.no.acl.found` */
   readonly isOpenWithoutRules: boolean
   /** Whether the users of the node's JAAS file imply that config, in a cluster that reads such files. */

@@ -499,6 +499,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
             .split(';')
             .flatMap(name => name.trim() || []),
         ),
+        namesSuperUsers: text('authorizer.class.name') !== '' && /[^;\s]/.test(text('super.users')),
         isOpenWithoutRules: flag('allow.everyone.if.no.acl.found'),
       },
       tiering: {

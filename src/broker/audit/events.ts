@@ -29,6 +29,7 @@ export type ChangeEvent =
   | Of<'schedule set' | 'schedule removed', { topic: string; schedule: string }>
   | Of<'acl created' | 'acl deleted', { acl: Readonly<Record<string, string>> }>
   | Of<'user created' | 'user changed' | 'user deleted', { user: string; set: string[]; removed: string[] }>
+  | Of<'user promoted' | 'user demoted', { user: string }>
   | Of<'sessions ended', { user: string; sessions: number; unreachedNodes: readonly number[] }>
   | Of<'quota changed', { entity: Configs; quota: string; limit: number | null }>
   | Of<'tenant added' | 'tenant changed' | 'tenant removed', { tenant: string; limits: object }>

@@ -4,7 +4,7 @@
  * changes only the tenant's users.
  */
 
-import { passwordOrder } from '../../base/feature-levels.ts'
+import { namedSuperUsers, passwordOrder } from '../../base/feature-levels.ts'
 import { mechanismsByNumber, type User } from '../../cluster/security-state.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { Feature } from '../../engine/api/features.ts'
@@ -99,14 +99,31 @@ export const alterUserScramCredentials = handler({
       })
       const keeping = await keptCredential(deps.storage, user, removals, upsertions)
       if (keeping !== null && 'errorCode' in keeping) return keeping
-      const event = eventOf(user, deps.storage.security.state.users.get(user), removals, upsertions)
-      const changing = deps.storage.security.change({
+      const { security } = deps.storage
+      const hasNamedSuperUsers =
+        credentials.length > 0 &&
+        deps.configs.settings.access.namesSuperUsers === true &&
+        (await preventsPromotion(deps.storage, user))
+      if (typeof hasNamedSuperUsers === 'object') return hasNamedSuperUsers
+      const before = security.state.users.get(user)
+      const mayBePromoted = before === undefined && credentials.length > 0 && !hasNamedSuperUsers
+      // If the outcome is unknown, the user may not exist yet.
+      const isPromoted = () =>
+        mayBePromoted && (security.state.users.get(user)?.isSuper ?? security.state.wouldBeFirst(user))
+      /** Read after the change. */
+      function* events(): Iterable<AuditEvent> {
+        yield eventOf(user, before, removals, upsertions)
+        if (isPromoted()) yield { event: 'user promoted', user }
+      }
+      const changing = security.change({
         do: 'changeUsers',
         removals: removals.map(({ mechanism }) => ({ user, mechanism })),
         credentials,
         isFirst: false,
+        hasNamedSuperUsers,
       })
-      const { error, message } = await audited(context, changing, [event])
+      const { error, message } = await audited(context, changing, events())
+      if (error === 'NONE' && isPromoted()) deps.onEvent?.({ event: 'user promoted', user })
       if (error === 'NONE' && keeping !== null) deps.onEvent?.(keeping)
       const isMissing = error === 'RESOURCE_NOT_FOUND'
       return {
@@ -147,6 +164,21 @@ async function keptCredential(
   const refused = await storage.features.requireLevel(orderedPasswords)
   if (refused?.error === 'COORDINATOR_NOT_AVAILABLE') return refusal('REQUEST_TIMED_OUT', refused.message)
   return { event: 'password kept', user, mechanism: kept, isForAll: refused !== null && kept === 'SCRAM-SHA-256' }
+}
+
+const ordinaryFirstUsers: Feature = { level: namedSuperUsers, name: 'First users that are no super users' }
+
+/**
+ * Whether the command must say that the configs name the super users. The feature level is raised only for a user that
+ * would be promoted otherwise. While that is impossible, the user is refused.
+ */
+async function preventsPromotion(storage: Storage, user: string): Promise<boolean | Result> {
+  if (storage.features.has(ordinaryFirstUsers)) return true
+  if (!(await storage.catchUp())) return refusal('REQUEST_TIMED_OUT', 'The controller did not respond; try again.')
+  if (!storage.security.state.wouldBeFirst(user)) return false
+  const refused = await storage.features.requireLevel(ordinaryFirstUsers)
+  if (refused === null) return true
+  return refusal(refused.error === 'UNSUPPORTED_VERSION' ? refused.error : 'REQUEST_TIMED_OUT', refused.message)
 }
 
 function eventOf(user: string, before: User | undefined, removals: Mechanisms, upsertions: Mechanisms): AuditEvent {

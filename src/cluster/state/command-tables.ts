@@ -302,6 +302,10 @@ export const commandTables = {
       isFirst: bool,
       /** From now on, the nodes take users from their JAAS files. Refused if the cluster already has other users. */
       isOfJaasFile: tagged(0, 0, bool, false),
+      /** The node's configs name the super users. So a first user is not promoted, and the last can be demoted. */
+      hasNamedSuperUsers: tagged(1, 0, bool, false),
+      /** The super users that become ordinary users. */
+      demotions: tagged(2, 0, array(string), []),
     },
     0,
     security,

@@ -301,6 +301,8 @@ export function commandFor(metadata: Metadata, step: Step): Command {
         credentials: isRemoved ? [] : [{ ...named, ...keys }],
         isFirst: pick % 3 === 0,
         isOfJaasFile: amount % 5 === 0,
+        hasNamedSuperUsers: pick % 4 === 1,
+        demotions: amount % 7 === 1 ? [named.user] : [],
       }
     }
     case 'changeAcls': {

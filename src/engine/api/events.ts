@@ -32,6 +32,8 @@ export type BrokerEvent =
    * the kept one, because some nodes run an earlier release.
    */
   | { readonly event: 'password kept'; readonly user: string; readonly mechanism: string; readonly isForAll: boolean }
+  /** A client created the first user of the cluster or of a tenant, which became a super user. */
+  | { readonly event: 'user promoted'; readonly user: string }
   | { readonly event: 'group'; readonly group: string; readonly news: GroupNews }
   /**
    * A partition leader ended a transaction that had no marker after a restore (`transaction left open`) or after

@@ -8,7 +8,7 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { ChangeOutcome } from './change-outcome.ts'
 import type { Feature, Features } from './features.ts'
 
-const subnets: Feature = { level: subnetAcls, name: 'ACLs for subnets' }
+export const subnets: Feature = { level: subnetAcls, name: 'ACLs for subnets' }
 
 export class SecurityStore {
   readonly #state: () => SecurityState

@@ -81,6 +81,10 @@ function lineOf(event: BrokerEvent): Line {
     const message = `a password was set for one mechanism, and the earlier one still works for ${logins}; 'tidelog user password' sets both`
     return { level: 'warn', component: 'security', message, fields: { user: shorten(event.user) } }
   }
+  if (event.event === 'user promoted') {
+    const message = 'a user became a super user, because it is the first of the cluster or of its tenant'
+    return { level: 'warn', component: 'security', message, fields: { user: shorten(event.user) } }
+  }
   const { event: message, ...fields } = event
   return { level: levels[message] ?? 'info', component: 'topics', message: messages[message] ?? message, fields }
 }

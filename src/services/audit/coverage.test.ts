@@ -9,6 +9,7 @@ import { testBroker } from '../../broker/testing/test-broker.ts'
 import { isForTools } from '../../engine/api/peer-api.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { promoteTopicApi } from '../links/messages.ts'
+import { demoteUserApi } from '../principals/messages.ts'
 import {
   cancelJobApi,
   changeJobApi,
@@ -92,7 +93,11 @@ test('every Kafka API records an audit event with the user and the address, or i
   const marker = { producerId: 99, producerEpoch: 0, transactionResult: false, coordinatorEpoch: 0 }
   const protocols = [{ name: 'range', metadata: Buffer.alloc(0) }]
   const instance = { memberId: '', groupInstanceId: 'i' }
+  const keys = { salt: Buffer.alloc(1), iterations: 4096, storedKey: Buffer.alloc(32), serverKey: Buffer.alloc(32) }
+  const credentials = [{ user: 'first', mechanism: 1, ...keys }]
+  await timed(storage.security.change({ do: 'changeUsers', removals: [], credentials, isFirst: true }))
   const cases = [
+    one(demoteUserApi, { user: 'first' }),
     one(retryDeadJobApi, at(0)),
     one(discardDeadJobsApi, { ...at(1), olderThanMs: 0 }),
     one(retryDeadLettersApi, queue),

@@ -1,13 +1,17 @@
-/** Handles DescribePrincipals. Any node serves it. A tenant's super user sees only the tenant's users. */
+/** Handles DescribePrincipals and DemoteUser. Any node serves them. A tenant's super user reaches only the tenant's users. */
+import { namedSuperUsers } from '../../base/feature-levels.ts'
 import { managedBy } from '../../broker/access/acl-authorizer.ts'
-import { accessRules } from '../../broker/access/api-permissions.ts'
+import { accessRules, clusterResource } from '../../broker/access/api-permissions.ts'
+import { auditDenial, audited } from '../../broker/request/audit.ts'
 import { internalHandler } from '../../broker/request/handler.ts'
 import { sharedListeners } from '../../cluster/shared-address.ts'
 import { readsGroups, userPrefixOf } from '../../config/token-settings.ts'
+import type { Feature } from '../../engine/api/features.ts'
+import { subnets } from '../../engine/api/security-store.ts'
 import { textOfAcl } from '../../security/acl.ts'
 import { principalOf, userOf } from '../../security/principal.ts'
-import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { describePrincipalsApi } from './messages.ts'
+import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import { demoteUserApi, describePrincipalsApi } from './messages.ts'
 
 const nothing = {
   readsGroups: false,
@@ -47,5 +51,43 @@ export const describePrincipals = internalHandler(describePrincipalsApi, async (
     matchesSubnets: true,
     ignoredSubnets: ignored.map(textOfAcl),
     hasSharedListener: sharedListeners(deps.storage.nodes()).length > 0,
+    namesSuperUsers: settings.access.namesSuperUsers === true,
+    subnetRefusal: deps.storage.features.whyOutdated(subnets)?.message ?? '',
   }
 })
+
+const feature: Feature = { level: namedSuperUsers, name: 'Demotions of super users' }
+const coded = (error: KafkaErrorName, errorMessage: string | null) => ({ errorCode: kafkaErrors[error], errorMessage })
+
+export const demoteUser = internalHandler(
+  demoteUserApi,
+  async ({ user }, context) => {
+    const { deps, principal } = context
+    const { storage } = deps
+    const rule = accessRules.alterUserScramCredentials
+    const managed = managedBy(deps.access, principal, rule)
+    if (managed === null) return coded(rule.refusal, 'that needs ALTER on the cluster')
+    const foreign = managed.whyNotUser(user)
+    if (foreign !== null) {
+      auditDenial(context, rule, clusterResource)
+      return coded(rule.refusal, foreign)
+    }
+    if (!(await storage.catchUp())) return coded('REQUEST_TIMED_OUT', 'no majority of the nodes responds; try again')
+    const stored = storage.security.state.users.get(user)
+    if (stored === undefined) return coded('RESOURCE_NOT_FOUND', 'there is no such user')
+    const { superUsers, namesSuperUsers: hasNamedSuperUsers = false } = deps.configs.settings.access
+    if (superUsers.has(principalOf(user)))
+      return coded('INVALID_REQUEST', 'super.users names this user; remove it there on every node first')
+    if (!stored.isSuper) return coded('NONE', null)
+    // The level comes last, so that a request that is refused anyway does not prevent a downgrade.
+    if (!hasNamedSuperUsers && storage.security.state.isLastSuperUser(user))
+      return coded('INVALID_REQUEST', 'the last super user stays, unless authorizer.class.name and super.users are set')
+    const command = { do: 'changeUsers', removals: [], credentials: [], isFirst: false } as const
+    const demote = () => storage.security.change({ ...command, hasNamedSuperUsers, demotions: [user] })
+    const { error, message } =
+      (await storage.features.requireLevel(feature)) ??
+      (await audited(context, demote(), [{ event: 'user demoted', user }]))
+    return coded(error, message)
+  },
+  () => ({ errorMessage: 'the request failed; the change may still be applied' }),
+)

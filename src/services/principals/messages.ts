@@ -1,8 +1,8 @@
-/** The request by which `tidelog acl` and `tidelog user` learn what Kafka's responses have no field for. */
+/** The requests of `tidelog acl` and `tidelog user` for what Kafka's protocol has no field for. */
 
 import { toolApi } from '../../engine/api/peer-api.ts'
 import { type Acl, textOfAcl } from '../../security/acl.ts'
-import { array, bool, int16, string, struct, tagged } from '../../wire/messages/schema.ts'
+import { array, bool, int16, nullableString, string, struct, tagged } from '../../wire/messages/schema.ts'
 
 export const describePrincipalsApi = toolApi(
   20_232,
@@ -22,7 +22,18 @@ export const describePrincipalsApi = toolApi(
     /** The ACLs whose subnets an earlier release stored, as `textOfAcl` writes them. */
     ignoredSubnets: tagged(1, 0, array(string), []),
     hasSharedListener: tagged(2, 0, bool, false),
+    /** Whether the node's configs name the super users, so that it promotes no first user. */
+    namesSuperUsers: tagged(3, 0, bool, false),
+    /** Why an ACL for a subnet would be refused now. Empty if it would not, and at release 0.8.0. */
+    subnetRefusal: tagged(4, 0, string, ''),
   },
+)
+
+export const demoteUserApi = toolApi(
+  20_233,
+  'DemoteUser',
+  { user: string },
+  { errorCode: int16, errorMessage: nullableString },
 )
 
 /** Tells from a response whether the broker ignores the subnet that an ACL names. */
