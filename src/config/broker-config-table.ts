@@ -297,6 +297,13 @@ const otherConfigs = [
     doc: 'Whether topics can use tiered storage.',
   },
   {
+    name: 'inter.broker.protocol.version',
+    type: 'string',
+    default: '4.4',
+    fixed: 'tidelog has feature levels of its own',
+    doc: 'The release of Kafka whose requests this broker serves. Tools such as Kafbat UI choose their features by it. A value in a config file is ignored.',
+  },
+  {
     name: 'replica.lag.time.max.ms',
     type: 'long',
     default: '30000',

@@ -112,6 +112,11 @@ test('DescribeConfigs returns only the requested configs, or all of them for an 
   assert.equal((await named([])).length, topicConfigTable.length)
 })
 
+test('a broker shows the release of Kafka that it serves in the config from which Kafbat UI reads it', async () => {
+  const described = await describeOne(await testBroker(), { resourceType: broker!, resourceName: '1' })
+  assert.equal(described.get('inter.broker.protocol.version')?.value, '4.4')
+})
+
 test("a broker's configs show the node's actual values, and are read-only unless they are dynamic", async () => {
   const kafka = await testBroker({ 'num.partitions': '7', 'broker.rack': 'cellar' })
   const described = await describeOne(kafka, { resourceType: broker!, resourceName: '1' })
