@@ -71,6 +71,54 @@ it('the users of a JAAS file apply only to a cluster that had the file configure
   assert.equal(await createAsAda(broker, 'second', 'third'), 0, 'the users keep their rights without the file')
 })
 
+it('a placeholder that was stored as a password stops working, and health notes a node without the JAAS file', async () => {
+  await using dir = await tempDir()
+  const [jaas, client, dataDir] = ['jaas.conf', 'client.properties', 'data'].map(name => join(dir.path, name)) as [
+    string,
+    string,
+    string,
+  ]
+  const placeholder = `\${${'ops.password'}}`
+  await writeFile(jaas, `KafkaServer { ${plain} user_ops="${placeholder}"; };`)
+  const start = (property: string) =>
+    Tidelog.start({
+      dataDir,
+      httpPort: 0,
+      env: { ...image, KAFKA_OPTS: `-Djava.security.auth.login.config=${jaas} ${property}` },
+    })
+  const run = async (broker: Tidelog, password: string, ...command: string[]) => {
+    const line = `${plain} username="ops" password="${password}";`
+    await writeFile(client, `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=${line}`)
+    return await new Cli(broker.address).run([...command, '--client-config', client])
+  }
+  {
+    // Stores the placeholder's text, as release 0.8.0 did.
+    await using broker = await start(`-Dops.password=${placeholder}`)
+    await broker.stop()
+  }
+  {
+    await using broker = await start('')
+    await broker.logs(/took the text of a placeholder .*: ops; that text no longer works/)
+    await broker.logs(/no password works for ops/)
+    assert.match((await run(broker, placeholder, 'topic', 'ls')).stderr, /Authentication failed/)
+    await broker.stop()
+  }
+  const notesOf = async (broker: Tidelog) => {
+    const headers = { authorization: `Basic ${btoa('ops:secret')}` }
+    const response = await fetch(`http://127.0.0.1:${broker.httpPort}/api/v1/health`, { headers })
+    assert.equal(response.status, 200)
+    return response.text()
+  }
+  {
+    await using broker = await start('-Dops.password=secret')
+    assert.equal((await run(broker, 'secret', 'topic', 'ls')).code, 0)
+    assert.doesNotMatch(await notesOf(broker), /JAAS_FILE_MISSING/)
+    await broker.stop()
+  }
+  await using broker = await Tidelog.start({ dataDir, httpPort: 0, env: image })
+  assert.match(await notesOf(broker), /JAAS_FILE_MISSING.*this node has none/)
+})
+
 it('the broker warns of a SASL listener without users', async () => {
   await using dir = await tempDir()
   await using broker = await Tidelog.start({ dataDir: dir.path, env: image })

@@ -108,6 +108,7 @@ export interface ClusterNote {
     | 'USER_HAS_PREFIX'
     | 'TOKEN_KEYS_FAILING'
     | 'SSO_FAILING'
+    | 'JAAS_FILE_MISSING'
     | 'REGISTRY_FILLING'
     | 'COORDINATOR_FILLING'
     | 'COORDINATOR_FULL'

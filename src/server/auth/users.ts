@@ -55,6 +55,7 @@ export function openUsers(
   const singleSignOn = provider === null ? null : openSingleSignOn(provider, tokenLog, watch)
   const claimRules = how ?? provider
   const users = () => store().state.users
+  watch('JAAS_FILE_MISSING', () => (store().state.readsJaasFile ? whyNoJaasFile(settings) : null))
   return new UserAuthenticator({
     users,
     clock: nodeClock,
@@ -66,6 +67,16 @@ export function openUsers(
     onRefusal,
     onAttempt: attempt => authenticationLog.audit(attempt),
   })
+}
+
+/** For a cluster that takes its users from a JAAS file. Null if this node has one, or was set up to do without. */
+function whyNoJaasFile({ jaasFile, jaasUsers, broker }: Settings): string | null {
+  if (jaasFile !== undefined)
+    return jaasFile.users.length > 0
+      ? null
+      : "its JAAS file is unusable, so changes in it do not apply; the node's log says why"
+  if (jaasUsers !== undefined || broker.given.has('allow.everyone.if.no.acl.found')) return null
+  return 'the cluster takes its users from a JAAS file, but this node has none, and may refuse clients that other nodes allow; name the file in KAFKA_OPTS, or set allow.everyone.if.no.acl.found on every node'
 }
 
 /**
@@ -221,9 +232,12 @@ async function putJaasUsers(
 ): Promise<boolean> {
   if (jaasUsers === undefined) return true
   const credentials = []
-  for (const { name, password } of jaasUsers) {
-    if (!(await hasPassword(store.state.users.get(name), password)))
-      credentials.push(...(await credentialsOf(name, password)))
+  const withPlaceholder = []
+  for (const { name, password, placeholder } of jaasUsers) {
+    const stored = store.state.users.get(name)
+    if (await hasPassword(stored, password)) continue
+    credentials.push(...(await credentialsOf(name, password)))
+    if (placeholder !== undefined && (await hasPassword(stored, placeholder))) withPlaceholder.push(name)
   }
   if (credentials.length > 0) {
     const { error, message } = await putAtStart(store, credentials, { isFirst: false, isOfJaasFile }, log)
@@ -232,12 +246,16 @@ async function putJaasUsers(
     if (error !== 'NONE')
       throw new TidelogError('REFUSED', `the users of sasl.jaas.config cannot be created: ${message}`)
   }
-  // Warn of stored users that the JAAS config does not list. Unlike in Kafka, removing a user from the config does not
-  // delete the user.
   const warn = (what: string, names: readonly string[], remedy: string) => {
     const shown = `${names.slice(0, namesShownMax).join(', ')}${names.length > namesShownMax ? ' …' : ''}`
     if (names.length > 0) log.warn({ component: 'security' }, `${what}: ${shown}; ${remedy}`)
   }
+  warn(
+    'an earlier release took the text of a placeholder in the JAAS file for the password of these users',
+    withPlaceholder,
+    "that text no longer works, and clients need the property's value",
+  )
+  // Unlike in Kafka, removing a user from the config does not delete the user.
   const listed = new Set(jaasUsers.map(({ name }) => name))
   const stored = [...store.state.users].filter(
     ([name]) => name !== firstUser?.name && store.state.tenants.ofUser(name) === undefined,

@@ -52,3 +52,39 @@ it('the path of the JAAS file may be quoted, or a URL', () => {
   for (const value of ['/a/b', '"/a/b"', '=/a/b', 'file:/a/b', 'file:///a/b'])
     assert.equal(jaasPathIn(`-Xmx1g -Djava.security.auth.login.config=${value} -Dx=y`), '/a/b')
 })
+
+const withProperties = (properties: string) => ({
+  KAFKA_OPTS: `-Djava.security.auth.login.config=jaas.conf ${properties}`,
+})
+const placeholder = (name: string) => `\${${name}}`
+
+it('the properties of KAFKA_OPTS are expanded in a JAAS file as in Java, but not in an inline config', () => {
+  const [p, q] = [placeholder('ops.p'), placeholder('q')]
+  const options = `user_a="${p}" user_b="<${p}${placeholder('/')}${q}>" user_c="${placeholder('{q}')}" user_d="$q\${q" user_e=${p}`
+  const { users, warnings } = read(`KafkaServer { ${plain} ${options} username="${placeholder('own')}"; };`, {
+    ...withProperties(`-Dops.p=old -Dops.p=s=$& -Dq=${p} -Down=e`),
+    KAFKA_LISTENER_NAME_SASL_PLAINTEXT_PLAIN_SASL_JAAS_CONFIG: `${plain} user_inline="${p}";`,
+  })
+  assert.deepEqual(users, ['e:s=$&', 'a:s=$&', `b:<s=$&/${p}>`, `c:${placeholder('{q}')}`, 'd:$q${q', `inline:${p}`])
+  assert.doesNotMatch(warnings.join(), /s=/)
+})
+
+it('a user whose property is undefined or empty gets a random password, and a warning names the user', () => {
+  const module = `${plain} user_a="x${placeholder('p')}" user_b="${placeholder('empty')}" user_c="3";`
+  const file = `KafkaServer { ${module} }; sasl_plaintext.KafkaServer { ${module} };`
+  const [first, second] = [1, 2].map(() => read(file, withProperties('-Dempty=')))
+  assert.match(first!.users!.join(), /^a:[0-9a-f]{64},b:[0-9a-f]{64},c:3$/)
+  assert.notEqual(first!.users![0], second!.users![0])
+  assert.match(first!.settings.jaasFile!.warnings.join(), /no password works for a, b: .*KAFKA_OPTS/)
+})
+
+it('a user behind # in a JAAS file gets no login, and a password may contain #', () => {
+  const { users } = read(`# KafkaServer { ${plain} user_old="x"; };
+    KafkaServer {
+      ${plain} user_a="1 #2" # user_b="2" isn't used }
+      # user_c="3"
+      user_d=4#5 user_e='6 #7'# user_f="8"
+      ;
+    };`)
+  assert.deepEqual(users, ['a:1 #2', 'd:4#5', 'e:6 #7'])
+})

@@ -3,9 +3,10 @@
  * and a first user changes who may do what. So its users count only in a cluster that began with them
  * (`auth/users.ts`), and nothing in the file prevents a start.
  */
+import { randomBytes } from 'node:crypto'
 import { decodeText, unreadable } from '../../base/text-file.ts'
 import type { FirstUser } from './first-user.ts'
-import type { Findings, GivenSetting } from './given-setting.ts'
+import { type Findings, type GivenSetting, withoutQuotes } from './given-setting.ts'
 import { type GivenJaas, jaasConfig, readJaasUsers } from './jaas-users.ts'
 
 export interface JaasFile {
@@ -22,13 +23,15 @@ export function jaasPathIn(options = ''): string | undefined {
   return found.at(-1)?.[1]
 }
 
-/** Adds a warning if the file gives no users. */
+/** `options` is KAFKA_OPTS. Returns null if it names no file. Adds a warning if the file gives no users. */
 export function readJaasFile(
-  path: string,
+  options: string,
   readFile: (path: string) => Uint8Array,
   given: GivenJaas,
   { warnings }: Findings,
-): JaasFile {
+): JaasFile | null {
+  const path = jaasPathIn(options)
+  if (path === undefined) return null
   const unusable = (why: string) => {
     warnings.push(
       `no users are read from the JAAS file ${path}: ${why}; a new cluster takes them only while it has no topics`,
@@ -41,7 +44,9 @@ export function readJaasFile(
   } catch (error) {
     return unusable(`it cannot be read (${(error as Error).message})`)
   }
-  const sections = serverSections(text, path)
+  const unguessable = randomBytes(32).toString('hex')
+  const expand = (value: string) => expanded(value, options) ?? unguessable
+  const sections = serverSections(text, path).map(section => ({ ...section, expand }))
   if (sections.length === 0) return unusable('it has no section KafkaServer { … };')
   if (sections.some(section => section.text.includes(unreadable))) return unusable('it is not saved as UTF-8')
   if (sections.some(section => /\{\s*$/m.test(section.text))) return unusable('a section does not end with };')
@@ -49,18 +54,46 @@ export function readJaasFile(
   const { users } = readJaasUsers({ ...given, settings: [...sections, ...given.settings] }, own)
   if (own.errors.length > 0) return unusable(own.errors.join(' '))
   if (users.length === 0) return unusable('it lists no users for a listener with SASL')
+  const locked = users.flatMap(({ name, password }) => (password === unguessable ? name : []))
+  if (locked.length > 0)
+    own.warnings.push(
+      `no password works for ${locked.join(', ')}: a property in the JAAS file ${path} has no value; add -DNAME=VALUE to KAFKA_OPTS`,
+    )
   return { path, users, warnings: own.warnings }
 }
 
+/**
+ * Replaces each `${NAME}` by the value of `-DNAME=VALUE`, as Java does. Kafka's script splits the options at white space
+ * and keeps their quotes. Returns null where Java would fail: for an undefined property, or an empty result.
+ */
+function expanded(value: string, options: string): string | null {
+  const properties = new Map([['/', '/']])
+  for (const [, name = '', text = ''] of withoutQuotes(options).matchAll(/(?<!\S)-D([^\s=]+)=?(\S*)/g))
+    properties.set(name, text)
+  let isComplete = true
+  const result = value.replaceAll(/\$\{\{.*?(?:\}\}|$)|\$\{(.*?)\}/gs, (whole, name: string | undefined) => {
+    if (name === undefined) return whole
+    isComplete &&= properties.has(name)
+    return properties.get(name) ?? ''
+  })
+  return isComplete && (result !== '' || value === '') ? result : null
+}
+
 const comment = String.raw`/\*[^]*?\*/|//.*(?![^\r\n])`
+const quoted = String.raw`"(?:[^"\\]|\\.)*"`
+/** The rest of a placeholder after its `$`. Its brace does not end the section. */
+const braced = String.raw`\{[\w.-]+\}`
+/** Java refuses a file with `#` at the start of a word. Its author means a comment. */
+const hashCommentOrOther = new RegExp(String.raw`${comment}|${quoted}|'[^'\r\n]*'|(?<![^\s;"'{}])#.*`, 'g')
 const commentOrSection = new RegExp(
-  String.raw`${comment}|([\w.-]+)"?\s*\{((?:"(?:[^"\\]|\\.)*"|${comment}|/(?![/*])|[^}"/])*)\}`,
+  String.raw`${comment}|([\w.-]+)"?\s*\{((?:${quoted}|${comment}|/(?![/*])|\$${braced}|\$(?!${braced})|[^}"/$])*)\}`,
   'g',
 )
 
 /** The sections `KafkaServer` and `LISTENER.KafkaServer`, as the configs that they stand for. */
 function serverSections(text: string, path: string): GivenSetting[] {
-  return [...text.matchAll(commentOrSection)].flatMap(([, section = '', modules = '']) => {
+  const active = text.replaceAll(hashCommentOrOther, found => (found.startsWith('#') ? '' : found))
+  return [...active.matchAll(commentOrSection)].flatMap(([, section = '', modules = '']) => {
     const [isOfServer, listener] = /^(?:(.+)\.)?KafkaServer$/.exec(section) ?? []
     if (isOfServer === undefined) return []
     const name = listener === undefined ? jaasConfig : `listener.name.${listener.toLowerCase()}.plain.${jaasConfig}`

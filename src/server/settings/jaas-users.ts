@@ -14,9 +14,14 @@ const allowEveryone = 'allow.everyone.if.no.acl.found'
 /** Login modules whose users and keys are configured outside the JAAS config, as in Kafka. */
 const withoutUsers: ReadonlySet<string> = new Set(['ScramLoginModule', 'OAuthBearerLoginModule'])
 
+export interface JaasSetting extends GivenSetting {
+  /** Expands the properties in a value of a JAAS file. */
+  readonly expand?: (value: string) => string
+}
+
 export interface GivenJaas {
   /** The settings from all sources, lowest precedence first. */
-  readonly settings: readonly GivenSetting[]
+  readonly settings: readonly JaasSetting[]
   readonly listeners: readonly KafkaListener[]
   readonly hasFirstUser: boolean
   /** Broker configs as they were given. */
@@ -37,7 +42,7 @@ export function readJaasUsers(
   const { errors, warnings } = findings
   const lines = new Map(settings.filter(({ name }) => name.endsWith(jaasConfig)).map(each => [each.name, each]))
   const withSasl = listeners.filter(({ protocol }) => isSaslProtocol(protocol)).map(({ name }) => name.toLowerCase())
-  const passwords = new Map<string, string>()
+  const byName = new Map<string, FirstUser>()
   const listenersOf = new Map<string, Set<string>>()
   for (const line of lines.values()) {
     const isForAll = line.name === jaasConfig
@@ -47,14 +52,15 @@ export function readJaasUsers(
       errors.push(`${line.place}: no listener uses SASL; add SASL_SSL://:PORT to listeners, or remove ${line.name}.`)
     else if (withSasl.length === 0 && isForAll) warnings.push(`${line.place} has no effect: no listener uses SASL`)
     if (its.length === 0) continue
-    for (const { name, password } of usersIn(line, errors)) {
-      if ((passwords.get(name) ?? password) !== password)
+    for (const user of usersIn(line, errors)) {
+      const { name, password } = user
+      if ((byName.get(name) ?? user).password !== password)
         errors.push(`${line.place}: the user ${name} has two different passwords, and can have only one here.`)
-      passwords.set(name, password)
+      byName.set(name, { ...byName.get(name), ...user })
       listenersOf.set(name, new Set([...(listenersOf.get(name) ?? []), ...its]))
     }
   }
-  const users = [...passwords].map(([name, password]) => ({ name, password }))
+  const users = [...byName.values()]
   const widened = [...listenersOf].filter(([, its]) => its.size < withSasl.length).map(([name]) => name)
   if (widened.length > 0)
     warnings.push(`${widened.join(', ')} can authenticate at every SASL listener: users belong to no single one here`)
@@ -79,7 +85,7 @@ export const needsNoAcls = (configs: GivenJaas['configs']): boolean =>
   !configs.get('authorizer.class.name') && configs.get(allowEveryone)?.toLowerCase() !== 'false'
 
 /** Returns the users of one JAAS config. The broker's own user (`username`) comes first if it is listed. */
-function usersIn({ text, place }: GivenSetting, errors: string[]): readonly FirstUser[] {
+function usersIn({ text, place, expand = value => value }: JaasSetting, errors: string[]): readonly FirstUser[] {
   const modules = parseJaas(text)
   if (modules === null) errors.push(`${place} ${jaasForm}`)
   return (modules ?? []).flatMap(({ name, options }) => {
@@ -88,12 +94,14 @@ function usersIn({ text, place }: GivenSetting, errors: string[]): readonly Firs
       errors.push(`${place}: only PlainLoginModule, ScramLoginModule and OAuthBearerLoginModule are supported.`)
       return []
     }
-    const users = [...options].flatMap(([key, password]) =>
-      key.startsWith('user_') ? [{ name: key.slice('user_'.length), password }] : [],
-    )
+    const users = [...options].flatMap(([key, placeholder]) => {
+      if (!key.startsWith('user_')) return []
+      const password = expand(placeholder)
+      return { name: key.slice('user_'.length), password, ...(password !== placeholder && { placeholder }) }
+    })
     if (users.some(user => user.name === '' || user.password === ''))
       errors.push(`${place}: a user's name and password must not be empty.`)
-    const isOwn = (user: FirstUser) => Number(user.name === options.get('username'))
+    const isOwn = (user: FirstUser) => Number(user.name === expand(options.get('username') ?? ''))
     return users.sort((a, b) => isOwn(b) - isOwn(a))
   })
 }

@@ -20,7 +20,7 @@ import { parseConfigFile } from './config-file.ts'
 import { isInImage, readEnvironment } from './environment.ts'
 import { readFirstUser } from './first-user.ts'
 import { type Findings, type GivenSetting, unknownName } from './given-setting.ts'
-import { jaasPathIn, readJaasFile } from './jaas-file.ts'
+import { readJaasFile } from './jaas-file.ts'
 import { jaasConfig, needsNoAcls, readJaasUsers } from './jaas-users.ts'
 import { fromKafka } from './kafka-file.ts'
 import { type ListenerConfig, listenerConfigs, readKafkaListeners } from './kafka-listeners.ts'
@@ -84,8 +84,8 @@ export function readSettings(sources: SettingSources): { readonly settings: Sett
     knownInFile,
     withinMemory(sources.memoryLimitBytes ?? 0, sources.shards),
   ].map(given => given.map(asOption))
-  const jaasPath = isInImage(sources.environment) ? jaasPathIn(sources.environment['KAFKA_OPTS']) : undefined
-  const settings = interpret(places, findings, path => sources.readFile(path), jaasPath)
+  const javaOptions = isInImage(sources.environment) ? (sources.environment['KAFKA_OPTS'] ?? '') : ''
+  const settings = interpret(places, findings, path => sources.readFile(path), javaOptions)
   const texts = places.flat().map(({ text }) => text)
   const masked = (message: string) => maskedMessage(message, texts)
   if (settings === null) throw new TidelogError('CONFIG', findings.errors.map(masked).join(' '))
@@ -139,7 +139,7 @@ function interpret(
   places: readonly (readonly GivenSetting[])[],
   findings: Findings,
   readFile: SettingSources['readFile'],
-  jaasPath: string | undefined,
+  javaOptions: string,
 ): Settings | null {
   const { errors } = findings
   const findAny = (name: string) =>
@@ -277,7 +277,7 @@ function interpret(
     configs: configs.given,
   }
   const jaas = readJaasUsers(givenJaas, findings)
-  const jaasFile = jaasPath === undefined ? null : readJaasFile(jaasPath, readFile, givenJaas, findings)
+  const jaasFile = readJaasFile(javaOptions, readFile, givenJaas, findings)
   const broker = jaas.configs.length === 0 ? configs : readBrokerConfigs([...withDefaults, jaas.configs], errors)
   if (errors.length > 0 || broker === null) return null
   // Also if the file is unusable now, because its users are stored and must keep their rights.
