@@ -154,3 +154,29 @@ it('the audit trail has the cause of a refused token', async t => {
   await http(broker, { authorization: `Bearer ${issuer.token({ sub: 'ada', exp: 1 })}` })('GET', '/api/v1/topics')
   assert.match(JSON.stringify(recorded()), /"login failed".*ERR_JWT_EXPIRED, claim exp/)
 })
+
+const named = {
+  'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'super.users': 'User:ANONYMOUS;User:root',
+}
+
+it('`user add` and `apply` call a first user no super user if the configs name other ones', async () => {
+  await using broker = await startBroker({ configs: named })
+  const cli = new Cli(broker.bootstrap, { PASSWORD: 'secret' })
+  const plan = (name: string) =>
+    cli.text(['apply', '-', '--dry-run', '--allow', 'first-user'], `users: [{ name: ${name}, passwordEnv: PASSWORD }]`)
+  assert.match(await plan('mailer'), /the first user; all clients/)
+  assert.match(await plan('root'), /a super user/)
+  assert.match(
+    (await cli.run(['user', 'add', 'mailer'], 'secret')).stderr,
+    /added, with only the permissions that ACLs give it/,
+  )
+  assert.equal(broker.engine.security.state.users.get('mailer')?.isSuper, false)
+})
+
+it('`user demote` ends the rights of a super user', async () => {
+  await using broker = await startBroker({ configs: named, users: { admin: 'secret' } })
+  assert.equal((await cliOf(broker).run(['user', 'demote', 'nobody'])).code, 5)
+  await cliOf(broker).text(['user', 'demote', 'admin'])
+  assert.equal((await cliOf(broker).run(['user', 'ls'])).code, 4)
+})

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { startBroker } from '../../src/index.ts'
 import { pause } from '../../src/platform/real-time.ts'
+import { QueueService } from '../../src/services/queues/service.ts'
 import { startCluster } from '../../src/testing.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { Cli } from '../support/cli.ts'
@@ -229,6 +230,16 @@ it('shows, cancels and retries a job by its id, and makes a delayed job ready', 
   assert.deepEqual([missing.code, await queue.get('unwanted')], [5, null])
   const ready = await cli.text(['queue', 'jobs', 'named', 'named', '--state', 'ready'])
   assert.match(ready, /ADDED.*\nnamed\/0\/0 +0 +2\S+Z +"dead".*\nnamed\/0\/1 .*\n$/)
+})
+
+it('waits in `queue ls` for a coordinator that is briefly unavailable', async t => {
+  await using broker = await startBroker()
+  await (await broker.queue('mail')).take({ waitMs: 1 })
+  const describe = t.mock.method(QueueService.prototype, 'describe')
+  describe.mock.mockImplementationOnce(async () => ({ error: 'COORDINATOR_NOT_AVAILABLE', message: 'moving' }))
+  const listed = await new Cli(broker.bootstrap).json(['queue', 'ls', '--json'])
+  assert.partialDeepStrictEqual(listed, [{ id: 'mail', problem: null, queues: [{ topic: 'mail' }] }])
+  assert.equal(describe.mock.callCount(), 2)
 })
 
 it('fails `queue ls` and `group ls` while groups have no coordinator', async () => {

@@ -166,7 +166,7 @@ async function keptCredential(
   return { event: 'password kept', user, mechanism: kept, isForAll: refused !== null && kept === 'SCRAM-SHA-256' }
 }
 
-const ordinaryFirstUsers: Feature = { level: namedSuperUsers, name: 'First users that are no super users' }
+export const ordinaryFirstUsers: Feature = { level: namedSuperUsers, name: 'First users that are no super users' }
 
 /**
  * Whether the command must say that the configs name the super users. The feature level is raised only for a user that

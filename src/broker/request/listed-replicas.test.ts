@@ -17,7 +17,7 @@ const assignedTo = (...brokerIds: number[]) => ({
 /** Creates the topic `t`, and asks node 1 about its first partition. */
 async function withTopic(all: EngineCluster, spec: object) {
   const { ask, engine } = all.node(1)
-  const topics = [{ name: 't', numPartitions: 1, replicationFactor: 3, ...spec }]
+  const topics = [{ name: 't', numPartitions: 1, replicationFactor: 3, assignments: [], configs: [], ...spec }]
   assert.equal(errorIn((await ask(apis.createTopics, 7, { topics, timeoutMs: 30_000 })).topics[0]), 'NONE')
   return {
     partition: () => engine.topicByName('t')!.partitions[0]!,

@@ -22,7 +22,10 @@ export function listedReplicas(partition: PartitionStore, isUp: (nodeId: NodeId)
   const listed = replicas.filter(nodeId => isNeeded(nodeId) || spare-- > 0)
   // A node that has just stopped is replaced before its lease ends, and its segments still count until then.
   const isInDoubt = assignment.some(nodeId => !listed.includes(nodeId) && isUp(nodeId))
-  return { replicas: listed, inSyncReplicas: inSyncReplicas.slice(0, isInDoubt ? Math.max(listed.length - 1, 1) : undefined) }
+  return {
+    replicas: listed,
+    inSyncReplicas: inSyncReplicas.slice(0, isInDoubt ? Math.max(listed.length - 1, 1) : undefined),
+  }
 }
 
 /**

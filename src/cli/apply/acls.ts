@@ -40,6 +40,8 @@ export async function planAcls(
   // An ACL whose subnet an earlier release stored takes effect when it is added again.
   for (const key of known?.ignoredSubnets ?? []) stored.delete(key)
   for (const key of stored) missing.delete(key)
+  const subnet = [...missing.values()].find(({ acl }) => subnetOf(acl.host) !== null)
+  if (subnet && known?.subnetRefusal) plan.awaitUpgrade(subnet.line, `ACL for ${subnet.acl.host}`, known.subnetRefusal)
   const isOpen = missing.size > 0 && (await mayBeOpenWithoutAcls(cluster))
   const changeOf = ({ line, acl }: WantedAcl): Change => {
     const row = rowOf(acl)

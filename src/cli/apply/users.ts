@@ -6,11 +6,19 @@ import { prefixOfUser } from '../../security/tenants.ts'
 import { openBroker } from '../client/broker-connection.ts'
 import { kafkaSecurity, logInAs, type PasswordLogin } from '../client/client-config.ts'
 import type { ClusterConnection } from '../client/connection.ts'
+import { describePrincipals } from '../client/principals.ts'
 import { loginRefusal, unreachable } from '../client/unreachable.ts'
 import { readTenants } from '../tenant/show.ts'
 import { kafkaErrorName } from '../terminal/failure.ts'
 import { counted, note } from '../terminal/output.ts'
-import { aclsOfUsers, earlierPasswords, givePassword, refuseTokenName, usersOf } from '../user/change.ts'
+import {
+  aclsOfUsers,
+  earlierPasswords,
+  givePassword,
+  isFirstUserSuper,
+  refuseTokenName,
+  usersOf,
+} from '../user/change.ts'
 import type { WantedUser } from './file.ts'
 import type { Change, Plan } from './plan.ts'
 
@@ -30,23 +38,27 @@ export async function planUsers(
   const tenants = wanted.some(({ name }) => prefixOfUser(name) !== '') ? await readTenants(cluster.name, null) : []
   const emptyTenants = new Set(tenants.map(({ name }) => name))
   for (const name of existing.keys()) emptyTenants.delete(prefixOfUser(name))
+  const told = existing.size === 0 || emptyTenants.size > 0 ? await describePrincipals(cluster) : null
   for (const user of wanted) {
     const { line, name, password } = user
     const mechanisms = existing.get(name)
     if (mechanisms === undefined) await plan.check(line, `user ${name}`, () => refuseTokenName(cluster, name))
     const sasl = { mechanism: mechanismFor(mechanisms), username: name, password }
     const isFirst = existing.size === 0 && user === wanted[0]
-    const endsConnection = isFirst || name === kafkaSecurity().sasl?.username
+    const isFirstOfTenant = !isFirst && emptyTenants.delete(prefixOfUser(name))
+    if ((isFirst || isFirstOfTenant) && told?.firstUserRefusal)
+      plan.awaitUpgrade(line, `user ${name}`, told.firstUserRefusal)
+    const isSuper = isFirstUserSuper(told, name)
+    const endsConnection = (isFirst && isSuper) || name === kafkaSecurity().sasl?.username
     const run = async (cluster: ClusterConnection) => {
       await givePassword(cluster, name, password)
       if (endsConnection && (await logsIn(cluster, sasl)) !== null) logInAs(sasl)
     }
     const add = (action: Change['action'], detail: string, needs: Change['needs']) =>
       plan.steps.push({ changes: [{ line, action, kind: 'user', name, detail, needs }], endsConnection, run })
-    if (isFirst)
-      add('create', 'a super user, so list an administrator first; all clients must then log in', 'first-user')
-    else if (emptyTenants.delete(prefixOfUser(name)))
-      add('create', `the super user of tenant ${prefixOfUser(name)}`, 'first-user')
+    const role = isSuper ? 'a super user, so list an administrator first' : 'the first user'
+    if (isFirst) add('create', `${role}; all clients must then log in`, 'first-user')
+    else if (isFirstOfTenant && isSuper) add('create', `the super user of tenant ${prefixOfUser(name)}`, 'first-user')
     else if (mechanisms === undefined) {
       const count = oldAcls.get(name)?.length
       add('create', count === undefined ? '' : `with the ${counted(count, 'ACL')} that this name already has`, null)

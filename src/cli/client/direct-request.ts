@@ -10,7 +10,7 @@ import { pollUntil } from './poll-until.ts'
 import { certificateRefusal, loginRefusal } from './unreachable.ts'
 
 /** How long to retry while a coordinator is unavailable, which happens briefly on a busy machine. */
-const unavailableMsMax = 5_000
+export const unavailableMsMax = 5_000
 
 interface Outcome {
   readonly errorCode: number
@@ -49,11 +49,19 @@ export async function sendDirectRequest<A extends Api>(
   )
 }
 
-/**
- * Sends a request that changes nothing, and sends it again while a coordinator is unavailable. Throws the first error
- * among the parts of the last response.
- */
+/** Like `sendUntilCoordinated`, but throws the first error among the parts of the last response. */
 export async function sendDirectQuery<A extends Api>(
+  addresses: readonly Address[],
+  request: DirectRequest<A>,
+  partsOf: (response: Body<A['response']>) => readonly Outcome[],
+): Promise<Body<A['response']>> {
+  const response = await sendUntilCoordinated(addresses, request, partsOf)
+  requireSuccess(request.doing, partsOf(response))
+  return response
+}
+
+/** Sends a request that changes nothing, and sends it again for a while if a coordinator is unavailable. */
+export async function sendUntilCoordinated<A extends Api>(
   addresses: readonly Address[],
   request: DirectRequest<A>,
   partsOf: (response: Body<A['response']>) => readonly Outcome[],
@@ -63,9 +71,7 @@ export async function sendDirectQuery<A extends Api>(
     partsOf(response).every(({ errorCode }) => errorCode !== kafkaErrors.COORDINATOR_NOT_AVAILABLE)
   // The first attempt is made outside `pollUntil`, which would also wait for a broker that lacks the API.
   const first = await send()
-  const response = isAvailable(first) ? first : await pollUntil(unavailableMsMax, send, isAvailable)
-  requireSuccess(request.doing, partsOf(response))
-  return response
+  return isAvailable(first) ? first : await pollUntil(unavailableMsMax, send, isAvailable)
 }
 
 /** Throws the first error among these parts of a response. */

@@ -6,8 +6,10 @@ import { type Api, apis } from '../../wire/api-keys.ts'
 import { consumerAssignment } from '../../wire/groups/consumer-protocol.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import type { ClusterConnection, Node } from '../client/connection.ts'
+import { unavailableMsMax } from '../client/direct-request.ts'
+import { pollUntil } from '../client/poll-until.ts'
 import { attempt, CliError, kafkaErrorName } from '../terminal/failure.ts'
-import { type Membership, shareMembership, streamsMembership } from './members.ts'
+import { type Membership, shareMembership, stoppedAt, streamsMembership } from './members.ts'
 import { startOffsetsOf } from './share-offsets.ts'
 
 export interface GroupFacts extends Membership {
@@ -76,12 +78,13 @@ async function allGroups(cluster: ClusterConnection) {
 
 /**
  * Like `allGroups`, but detects an incomplete list. No node reports the groups of a leaderless `__consumer_offsets`
- * partition. In that case `missing` is the error with which the command should end.
+ * partition. If that lasts, `missing` is the error with which the command should end.
  */
 export async function knownGroups(cluster: ClusterConnection) {
-  const before = await missingGroups(cluster)
+  const missing = () => missingGroups(cluster)
+  const before = (await missing()) && (await pollUntil(unavailableMsMax, missing, error => error === null))
   const groups = [...(await allGroups(cluster)).values()]
-  return { groups, missing: before ?? (await missingGroups(cluster)) }
+  return { groups, missing: before ?? (await missing()) }
 }
 
 async function missingGroups(cluster: ClusterConnection): Promise<CliError | null> {
@@ -181,7 +184,12 @@ const inOrder = (a: Committed, b: Committed) =>
  */
 export function membersSentence({ id, members, state }: GroupFacts): string | null {
   if (members.length === 0) return state === 'Empty' || state === 'Dead' ? null : `group ${id} is in use (${state})`
-  const shown = members.slice(0, 3).map(({ clientId, clientHost }) => `${clientId} at ${clientHost.replace(/^\//, '')}`)
+  const shown = members
+    .slice(0, 3)
+    .map(
+      ({ clientId, clientHost, stopped }) =>
+        `${clientId} at ${clientHost.replace(/^\//, '')}${stopped ? ' until its session ends' : ''}`,
+    )
   const more = members.length > shown.length ? ', …' : ''
   return `group ${id} has ${members.length === 1 ? 'a member' : `${members.length} members`} (${shown.join(', ')}${more})`
 }
@@ -199,6 +207,7 @@ function consumerMembership(group: Body<typeof apis.consumerGroupDescribe.respon
         topic: topicName,
         partitions,
       })),
+      ...stoppedAt(member.memberEpoch),
     })),
   }
 }

@@ -1,4 +1,5 @@
 /** The members of share groups and streams groups. */
+import { staticLeaveEpoch } from '../../coordinator/groups/heartbeat/protocol.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { AssignedTopic } from '../../wire/groups/consumer-protocol.ts'
@@ -14,7 +15,11 @@ export interface MemberFacts {
   readonly assignment: readonly AssignedTopic[] | null
   /** Set only in a streams group. Tasks are named as in Kafka Streams, by subtopology and partition: `0_3`. */
   readonly tasks?: { readonly active: readonly string[]; readonly standby: readonly string[] }
+  /** Set only for a static member that has left. It keeps its assignment until its session ends. */
+  readonly stopped?: boolean
 }
+
+export const stoppedAt = (memberEpoch: number) => (memberEpoch === staticLeaveEpoch ? { stopped: true } : {})
 
 export interface Membership {
   readonly state: string
@@ -54,7 +59,7 @@ export async function streamsMembership(coordinator: Address, id: string): Promi
     state: groupState,
     protocol: '',
     members: members.map(
-      ({ memberId, instanceId, clientId, clientHost, assignment: { activeTasks, standbyTasks } }) => ({
+      ({ memberId, memberEpoch, instanceId, clientId, clientHost, assignment: { activeTasks, standbyTasks } }) => ({
         id: memberId,
         instanceId,
         clientId,
@@ -63,6 +68,7 @@ export async function streamsMembership(coordinator: Address, id: string): Promi
           (inputs.get(subtopologyId) ?? []).map(topic => ({ topic, partitions })),
         ),
         tasks: { active: taskNames(activeTasks), standby: taskNames(standbyTasks) },
+        ...stoppedAt(memberEpoch),
       }),
     ),
   }

@@ -102,7 +102,7 @@ function memberTable(members: readonly MemberFacts[]): string {
   }))
   const table = tableOf<MemberFacts>(
     [
-      { title: 'member', of: member => member.instanceId ?? member.id },
+      { title: 'member', of: member => `${member.instanceId ?? member.id}${member.stopped ? ' (stopped)' : ''}` },
       { title: 'client', of: member => member.clientId },
       { title: 'host', of: member => member.clientHost.replace(/^\//, '') },
       ...(members[0]?.tasks === undefined ? [] : tasks),

@@ -5,7 +5,7 @@ import { type ShownCounts, type ShownQueue, shownQueues } from '../../broker/que
 import { countQueuesApi, groupsPerRequestMax, unpackDescription } from '../../services/queues/messages.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { withCluster } from '../client/connection.ts'
-import { sendDirectQuery, sendDirectRequest } from '../client/direct-request.ts'
+import { sendDirectQuery, sendUntilCoordinated } from '../client/direct-request.ts'
 import { knownGroups, requireQueue } from '../group/describe.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { type Column, counted, type Json, note, paint, printable, show, tableOf } from '../terminal/output.ts'
@@ -26,7 +26,8 @@ export async function listQueues(flags: BrokerFlags & OutputFlags): Promise<void
     const groups: Listed[] = []
     for (let at = 0; at < ids.length; at += groupsPerRequestMax) {
       const body = { groupIds: ids.slice(at, at + groupsPerRequestMax) }
-      const response = await sendDirectRequest(cluster.addresses, { doing: 'list queues', api: countQueuesApi, body })
+      const request = { doing: 'list queues', api: countQueuesApi, body }
+      const response = await sendUntilCoordinated(cluster.addresses, request, ({ groups }) => groups)
       for (const group of response.groups) {
         if (group.errorCode === kafkaErrors.GROUP_ID_NOT_FOUND) continue
         const queues = shownQueues(group.partitions.map(unpackDescription))

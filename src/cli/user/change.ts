@@ -1,6 +1,6 @@
 /**
- * `user ls`, `user add`, `user password` and `user rm`. The broker receives only the salted SCRAM password, never the
- * password itself.
+ * `user ls`, `user add`, `user password`, `user demote` and `user rm`. The broker receives only the salted SCRAM
+ * password, never the password itself.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -12,12 +12,16 @@ import { principalOf } from '../../security/principal.ts'
 import { iterationsOfNew, saltBytes, saltPassword, scramMechanisms } from '../../security/scram.ts'
 import { prefixOfUser } from '../../security/tenants.ts'
 import { tokenNameProblem } from '../../security/token-prefix.ts'
+import { demoteUserApi } from '../../services/principals/messages.ts'
 import { apis } from '../../wire/api-keys.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Draft } from '../../wire/messages/schema.ts'
 import { aclLine, findAcls, rowOf } from '../acl/change.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
+import { requireSuccess } from '../client/direct-request.ts'
 import { describePrincipals } from '../client/principals.ts'
-import { readTenants } from '../tenant/show.ts'
+import { sendToAnyBroker } from '../cluster/any-broker.ts'
+import { readTenants, waitMs } from '../tenant/show.ts'
 import { attempt, CliError, kafkaErrorName } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, note, printable, show, tableOf } from '../terminal/output.ts'
@@ -80,6 +84,8 @@ export async function addUser(name: string, flags: PasswordFlags): Promise<void>
       throw new CliError(exitCodes.runtime, `user ${name} already exists; 'tidelog user password' changes the password`)
     }
     await refuseTokenName(cluster, name)
+    // Ask first, because the first user may end this client's access.
+    const told = all.length === 0 ? await describePrincipals(cluster) : null
     await attempt(doing, async () => givePassword(cluster, name, await readPassword(name, flags.passwordFile)))
     if (name.includes(':'))
       note('warning: a name with a colon cannot log in over HTTP or with TIDELOG_CLIENT_USER; Kafka clients can use it')
@@ -87,12 +93,28 @@ export async function addUser(name: string, flags: PasswordFlags): Promise<void>
     // The prefix may be no tenant, and the broker may know no tenants.
     const [tenant] = prefix === '' ? [] : await readTenants(flags.brokers, prefix).catch(() => [])
     if (tenant?.superUsers.includes(name)) return note(`user ${name} added as the super user of tenant ${prefix}`)
-    if (all.length === 0) return note(`user ${name} added as a super user; from now on all clients must authenticate`)
+    if (all.length === 0) {
+      const how = isFirstUserSuper(told, name) ? ' as a super user' : ', with only the permissions that ACLs give it'
+      return note(`user ${name} added${how}; from now on all clients must authenticate`)
+    }
     const acls = await aclsOfUsers(cluster, [name])
     if (acls === null) return note(`user ${name} added; any ACLs that this name had before still apply`)
     if (acls.length === 0) return note(`user ${name} added, without permissions; grant them with 'tidelog acl add'`)
     noteAcls(`user ${name} added, with the ${counted(acls.length, 'ACL')} that this name already had`, acls)
   })
+}
+
+/** Whether this user would be a super user as the first of the cluster or of its tenant. */
+export function isFirstUserSuper(told: Awaited<ReturnType<typeof describePrincipals>>, name: string): boolean {
+  return told?.namesSuperUsers !== true || told.superPrincipals.includes(principalOf(name))
+}
+
+export async function demoteUser(user: string, { brokers }: BrokerFlags): Promise<void> {
+  const response = await sendToAnyBroker({ brokers, waitMs }, demoteUserApi, { user })
+  if (response.errorCode === kafkaErrors.RESOURCE_NOT_FOUND)
+    throw new CliError(exitCodes.notFound, `there is no user ${user}`)
+  requireSuccess(`demote user ${user}`, [response])
+  note(`user ${user} is no super user now, and may do only what ACLs allow`)
 }
 
 /** Refuses a name with the token prefix. Kafka's API accepts it, but the user would get the ACLs of a token's user. */

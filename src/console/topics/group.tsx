@@ -274,7 +274,21 @@ function Owner({ member }: { readonly member: Member | undefined }) {
 const nameOf = ({ instanceId, clientId, id }: Member) => instanceId || clientId || id
 
 const memberColumns: readonly Column<Member>[] = [
-  { id: 'client', label: 'Client', sortBy: nameOf, cell: member => <Text value={nameOf(member)} max={100} /> },
+  {
+    id: 'client',
+    label: 'Client',
+    sortBy: nameOf,
+    cell: member => (
+      <>
+        <Text value={nameOf(member)} max={100} />{' '}
+        {member.stopped && (
+          <Badge tone="warning" title="It keeps its partitions until its session ends.">
+            stopped
+          </Badge>
+        )}
+      </>
+    ),
+  },
   {
     id: 'host',
     label: 'Host',

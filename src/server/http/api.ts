@@ -176,7 +176,7 @@ function groupView({ described, offsets, leftOut }: GroupView, maySee: (topic: s
     state: described.state,
     protocolType: described.protocolType,
     protocol: described.protocol,
-    members: described.members.map(({ memberId, instanceId, clientId, clientHost, assignment }) => ({
+    members: described.members.map(({ memberId, instanceId, clientId, clientHost, assignment, isStopped }) => ({
       id: memberId,
       instanceId,
       clientId,
@@ -184,6 +184,7 @@ function groupView({ described, offsets, leftOut }: GroupView, maySee: (topic: s
       assignment: hasAssignments
         ? (consumerAssignment(assignment)?.filter(({ topic }) => maySee(topic)) ?? null)
         : null,
+      ...(isStopped && { stopped: true }),
     })),
     offsets,
     // The lag is unknown for a group without committed offsets, which may start at either end of the log.

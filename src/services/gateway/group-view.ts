@@ -13,6 +13,7 @@ import { coordinatorMoved, type KafkaErrorName, kafkaErrorName } from '../../wir
 import {
   array,
   type Body,
+  bool,
   bytes,
   type Draft,
   float64,
@@ -77,6 +78,7 @@ export const viewGroupApi = nodeApi(
         clientHost: string,
         metadata: bytes,
         assignment: bytes,
+        isStopped: tagged(0, 0, bool, false),
       }),
     ),
     offsets: array(

@@ -2,6 +2,7 @@
 import { namedSuperUsers } from '../../base/feature-levels.ts'
 import { managedBy } from '../../broker/access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../../broker/access/api-permissions.ts'
+import { ordinaryFirstUsers } from '../../broker/handlers/scram-credentials.ts'
 import { auditDenial, audited } from '../../broker/request/audit.ts'
 import { internalHandler } from '../../broker/request/handler.ts'
 import { sharedListeners } from '../../cluster/shared-address.ts'
@@ -40,6 +41,8 @@ export const describePrincipals = internalHandler(describePrincipalsApi, async (
   }
   const { acls } = deps.storage.security.state
   const ignored = [...acls.all()].filter(acl => acls.ignoresSubnet(acl) && managed.whyNotAcl(acl) === null)
+  const { namesSuperUsers = false } = settings.access
+  const refusalOf = (feature: Feature) => deps.storage.features.whyOutdated(feature)?.message ?? ''
   return {
     errorCode: kafkaErrors.NONE,
     readsGroups: readsGroups(settings),
@@ -51,8 +54,9 @@ export const describePrincipals = internalHandler(describePrincipalsApi, async (
     matchesSubnets: true,
     ignoredSubnets: ignored.map(textOfAcl),
     hasSharedListener: sharedListeners(deps.storage.nodes()).length > 0,
-    namesSuperUsers: settings.access.namesSuperUsers === true,
-    subnetRefusal: deps.storage.features.whyOutdated(subnets)?.message ?? '',
+    namesSuperUsers,
+    subnetRefusal: refusalOf(subnets),
+    firstUserRefusal: namesSuperUsers ? refusalOf(ordinaryFirstUsers) : '',
   }
 })
 

@@ -26,6 +26,8 @@ export const describePrincipalsApi = toolApi(
     namesSuperUsers: tagged(3, 0, bool, false),
     /** Why an ACL for a subnet would be refused now. Empty if it would not, and at release 0.8.0. */
     subnetRefusal: tagged(4, 0, string, ''),
+    /** Likewise for the first user of the cluster or of a tenant. */
+    firstUserRefusal: tagged(5, 0, string, ''),
   },
 )
 

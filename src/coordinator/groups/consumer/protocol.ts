@@ -11,7 +11,7 @@ import { rangeAssignor } from '../assignors/range.ts'
 import { uniformAssignor } from '../assignors/uniform.ts'
 import type { Assignment, HeldAssignment } from '../heartbeat/assignment.ts'
 import { HeartbeatGroup } from '../heartbeat/group.ts'
-import type { CoreRecord, GroupView, Protocol } from '../heartbeat/protocol.ts'
+import { type CoreRecord, type GroupView, type Protocol, staticLeaveEpoch } from '../heartbeat/protocol.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import type { OffsetToCommit } from '../model/requests.ts'
 import { ClassicProtocolMembers } from './classic-members.ts'
@@ -140,7 +140,8 @@ export class ConsumerProtocol implements Protocol<ConsumerDetails> {
       const topics = this.named(current.assigned).map(({ topicName, partitions }) => ({ topic: topicName, partitions }))
       const { clientId, clientHost } = details
       const assignment = encodeConsumerAssignment(topics)
-      return { memberId, instanceId, clientId, clientHost, metadata: Buffer.alloc(0), assignment }
+      const isStopped = current.epoch === staticLeaveEpoch
+      return { memberId, instanceId, clientId, clientHost, metadata: Buffer.alloc(0), assignment, isStopped }
     })
     return { protocol: this.assignorOf(group), members }
   }

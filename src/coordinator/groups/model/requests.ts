@@ -206,6 +206,8 @@ export interface DescribedGroup {
     readonly clientHost: string
     readonly metadata: Buffer
     readonly assignment: Buffer
+    /** A static member that has left, and keeps its assignment until its session ends. A classic one leaves silently. */
+    readonly isStopped?: boolean
   }[]
 }
 

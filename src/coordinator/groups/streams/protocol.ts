@@ -9,7 +9,7 @@ import type { Moment } from '../../../engine/api/deadline.ts'
 import { encodeConsumerAssignment } from '../../../wire/groups/consumer-protocol.ts'
 import { type Assignment, assignmentOf } from '../heartbeat/assignment.ts'
 import { HeartbeatGroup } from '../heartbeat/group.ts'
-import type { CoreRecord, GroupView, Member, Protocol } from '../heartbeat/protocol.ts'
+import { type CoreRecord, type GroupView, type Member, type Protocol, staticLeaveEpoch } from '../heartbeat/protocol.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import type { OffsetToCommit } from '../model/requests.ts'
 import { type Endpoints, endpointsOf, noEndpoints, partitionsOf } from './endpoints.ts'
@@ -177,7 +177,8 @@ export class StreamsProtocol implements Protocol<StreamsDetails> {
     const members = Array.from(group.members.values(), ({ memberId, instanceId, details, current }) => {
       const { clientId, clientHost } = details
       const assignment = encodeConsumerAssignment(partitionsOf([current.assigned], 'active', this.layout))
-      return { memberId, instanceId, clientId, clientHost, metadata: Buffer.alloc(0), assignment }
+      const isStopped = current.epoch === staticLeaveEpoch
+      return { memberId, instanceId, clientId, clientHost, metadata: Buffer.alloc(0), assignment, isStopped }
     })
     return { protocol: assignor, members }
   }

@@ -111,10 +111,17 @@ async function report(deps: LagDeps, groupId: string, lookups: LookupBudget): Pr
 
 function membersOf({ overview }: LagDeps, { type = 'classic', protocolType, members }: DescribedGroup): Member[] {
   const hasAssignments = type !== 'classic' || protocolType === 'consumer'
-  return members.map(({ memberId: id, instanceId, clientId, clientHost, assignment: bytes }) => {
+  return members.map(({ memberId: id, instanceId, clientId, clientHost, assignment: bytes, isStopped }) => {
     const assignment = hasAssignments ? consumerAssignment(bytes) : null
     const visible = assignment?.filter(({ topic }) => overview.topic(topic) !== null) ?? null
-    return { id, instanceId, clientId, clientHost: clientHost.replace(/^\//, ''), assignment: visible }
+    return {
+      id,
+      instanceId,
+      clientId,
+      clientHost: clientHost.replace(/^\//, ''),
+      assignment: visible,
+      ...(isStopped && { stopped: true }),
+    }
   })
 }
 

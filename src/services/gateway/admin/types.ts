@@ -236,14 +236,19 @@ const position = object({
 
 export type Member = TypeOf<typeof groupMembers>[number]
 export const groupMembers = array(
-  object({
-    id: string(),
-    instanceId: nullable(string()),
-    clientId: string(),
-    clientHost: string(),
-    /** Null if the group does not use the consumer protocol. */
-    assignment: nullable(array(object({ topic: string(), partitions: array(integer()) }))),
-  }),
+  object(
+    {
+      id: string(),
+      instanceId: nullable(string()),
+      clientId: string(),
+      clientHost: string(),
+      /** Null if the group does not use the consumer protocol. */
+      assignment: nullable(array(object({ topic: string(), partitions: array(integer()) }))),
+    },
+    {
+      stopped: boolean('Only for a static member that has left. It keeps its partitions until its session ends.'),
+    },
+  ),
 )
 
 export type GroupDetails = TypeOf<typeof groupDetails>
