@@ -50,7 +50,7 @@ export class SaslLogin implements Login {
     else this.#mechanisms = passwordMechanisms.filter(name => hasTls || name !== 'PLAIN')
   }
 
-  async run(send: Send, broker: string, signal = new AbortController().signal): Promise<Session> {
+  async run(send: Send, broker: string, signal: AbortSignal = new AbortController().signal): Promise<Session> {
     const credentials = this.#credentials
     const mechanism = this.#mechanisms[0] as string
     const { errorCode, mechanisms: offered } = await send(requests.saslHandshake, { mechanism })
