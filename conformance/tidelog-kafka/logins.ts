@@ -1,13 +1,10 @@
 /** `tidelog/kafka` logs in to Apache Kafka with each mechanism, and stays logged in on the same connections. */
-import { pbkdf2Sync, randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { checkServerIdentity } from 'node:tls'
 import { connect, KafkaError } from '../../src/kafka.ts'
-import { apis } from '../../src/wire/api-keys.ts'
-import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { eventually } from '../../test/support/waiting.ts'
-import type { LoginListener } from '../apache-kafka/login-listener.ts'
+import { type LoginListener, setScramPassword } from '../apache-kafka/login-listener.ts'
 import { Unsupported } from '../harness/agent.ts'
 import { same } from '../harness/expect.ts'
 import { type Stage, unique } from '../harness/stage.ts'
@@ -28,13 +25,8 @@ export async function logins(stage: Stage): Promise<void> {
 
 /** Java's login shows that the credentials are those that Kafka's own tools would have stored. */
 async function addScramUser(stage: Stage, { port, caFile, user, password }: LoginListener): Promise<void> {
-  await using client = await KafkaClient.connect(stage.broker.port)
-  for (const [at, bits] of ([256, 512] as const).entries()) {
-    const [salt, iterations] = [randomBytes(16), 4096]
-    const saltedPassword = pbkdf2Sync(password, salt, iterations, bits / 8, `sha${bits}`)
-    const upsertions = [{ name: user, mechanism: at + 1, iterations, salt, saltedPassword }]
-    const { results } = await client.call(apis.alterUserScramCredentials, 0, { deletions: [], upsertions })
-    same('the error of setting a password', results[0]?.errorCode, 0)
+  await setScramPassword(stage.broker.port, user, password)
+  for (const bits of [256, 512] as const) {
     const security = { ca: caFile, mechanism: `SCRAM-SHA-${bits}`, user, password } as const
     const foreign = await stage.elsewhere(`127.0.0.1:${port}`, security, java)
     await eventually(waitMs, "Java's login", () => foreign.ask('login', { security }).catch(() => null))
