@@ -18,6 +18,8 @@ export interface FileCalls {
   read(fd: number, target: Buffer, position: number): Promise<number>
   /** `chunks` must not be empty. */
   write(fd: number, chunks: readonly Buffer[], position: number): Promise<number>
+  /** A write to a descriptor with O_DIRECT and O_DSYNC, for which producers may be waiting. */
+  writeThrough(fd: number, chunk: Buffer, position: number): Promise<number>
   /**
    * Uses fdatasync, which also persists a changed file size (fdatasync(2)). On macOS, libuv requests a full flush of
    * the drive.
@@ -25,10 +27,7 @@ export interface FileCalls {
   sync(fd: number): Promise<void>
   /** A write followed by a sync. The sync is skipped if the write was short. */
   writeAndSync(fd: number, chunks: readonly Buffer[], position: number): Promise<number>
-  /**
-   * Lends a page-aligned buffer that is registered with the kernel, which makes writes from it cheaper. Returns null if
-   * no such buffer of that size is free.
-   */
+  /** Lends a small page-aligned buffer, which spares a short write one of the large ones. Null if none is free. */
   lend(bytes: number): Buffer | null
   giveBack(memory: Buffer): void
 }
@@ -46,6 +45,10 @@ export const threadCalls: FileCalls = {
     new Promise((resolve, reject) => {
       fs.writev(fd, chunks as Buffer[], position, (error, count) => (error ? reject(error) : resolve(count)))
     }),
+
+  writeThrough(fd, chunk, position) {
+    return this.write(fd, [chunk], position)
+  },
 
   sync: fd =>
     new Promise((resolve, reject) => {

@@ -1,6 +1,7 @@
 /** What only the ring does. All that a disk promises is tested on both ways, in `platform/disk/disk.test.ts` and `platform/disk/bulk-writes.test.ts`. */
 import assert from 'node:assert/strict'
-import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { closeSync, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs'
 import { constants } from 'node:os'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
@@ -9,6 +10,7 @@ import { FailingDrive, withoutFailingDrive } from '../../../test/support/failing
 import { smallDisk, withoutSmallDisk } from '../../../test/support/small-disk.ts'
 import { tempDir } from '../../../test/support/temp-dir.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
+import { openDirect } from '../disk/direct-writes.ts'
 import { nodeDisk } from '../disk/disk.ts'
 import { threadCalls } from '../disk/file-calls.ts'
 import { awaitLockFile, tryLockFile } from '../disk/file-lock.ts'
@@ -40,11 +42,41 @@ describe('an io_uring ring', { skip: withoutRing }, () => {
     )
   })
 
+  it('makes a synced write past the page cache without a request to the ring, also while libuv’s threads are busy', async t => {
+    let pushes = 0
+    await using opened = await openRing(changed({ push: (...request) => real.push(...request) ?? void pushes++ }))
+    await using dir = await tempDir()
+    const path = join(dir.path, 'journal')
+    writeFileSync(path, Buffer.alloc(3 * 4096))
+    const direct = await openDirect(path)
+    if (direct === null) return t.skip('this file system has no direct I/O')
+    closeSync(direct)
+    const file = await nodeDisk(dir.path, { calls: () => opened.ring }).open('journal', 'write')
+    const blocks = ['a', 'b', 'c'].map(fill => Buffer.alloc(4096, fill))
+    const write = (index: number) => file.writeSynced([blocks[index]!], index * 4096)
+    await write(0)
+    execFileSync('mkfifo', [join(dir.path, 'pipe')])
+    const pipe = openSync(join(dir.path, 'pipe'), 'r+')
+    const busy = Array.from({ length: threadCalls.threads }, () => threadCalls.read(pipe, Buffer.alloc(1), -1))
+    try {
+      await write(0)
+      assert.equal(pushes, 0)
+      await Promise.all([write(1), write(2)])
+      assert.equal(pushes, 1, 'a write goes to the ring instead of waiting for another write')
+    } finally {
+      writeSync(pipe, Buffer.alloc(busy.length))
+      await Promise.all(busy)
+      closeSync(pipe)
+      await file.close()
+    }
+    assert.deepEqual(readFileSync(path), Buffer.concat(blocks))
+  })
+
   it('fails with the same errors as Node’s own file calls', async () => {
     await using opened = await openRing()
     const full = openSync('/dev/full', 'w')
-    for (const ask of ['read', 'write', 'sync', 'writeAndSync'] as const) {
-      const what = (ask === 'read' ? Buffer.alloc(1) : tide) as Buffer & Buffer[]
+    for (const ask of ['read', 'write', 'writeThrough', 'sync', 'writeAndSync'] as const) {
+      const what = (ask === 'read' || ask === 'writeThrough' ? Buffer.alloc(1) : tide) as Buffer & Buffer[]
       const failures = [threadCalls, opened.ring].map(calls => calls[ask](full, what, 0).catch(error => error))
       const [expected, found] = await Promise.all(failures)
       assert.ok(expected instanceof Error)
@@ -131,20 +163,22 @@ describe('an io_uring ring', { skip: withoutRing }, () => {
     const ring = new IoRing(real, lock.lasting()!, assert.fail)
     let ended = 0
     const writing = ring.writeAndSync(file.fd, tide, 0).then(() => ended++)
+    const inThread = ring.writeThrough(file.fd, Buffer.from('ebb '), 16).then(() => ended++)
     await null
     await ring.close()
-    await writing
+    await Promise.all([writing, inThread])
     await lock.release()
     // On other systems nobody waits for a lock.
     await (await lockDataDir(dir.path, 'darwin')).release()
     await ring.writeAndSync(file.fd, tide, 8)
-    assert.deepEqual([ended, file.text()], [1, 'low tidelow tide'])
+    await ring.writeThrough(file.fd, Buffer.from('flow'), 20)
+    assert.deepEqual([ended, file.text()], [2, 'low tidelow tideebb flow'])
   })
 })
 
 function members(addOn: RingAddOn): RingAddOn {
-  const { open, keep, push, submit, close } = addOn
-  return { open, keep, push, submit, close }
+  const { open, keep, push, submit, writeInThread, close } = addOn
+  return { open, keep, push, submit, writeInThread, close }
 }
 
 async function newFile() {

@@ -8,6 +8,9 @@
  *
  * At most `slots` requests are in the kernel, and others wait in order, as they would for libuv's threads. A request
  * that the kernel did not start falls back to those threads. One that it started and that failed is never repeated.
+ *
+ * Synced writes past the page cache have a thread of their own in the add-on. In the ring, a kernel thread on the core
+ * of the disk's interrupts would finish them, after waiting up to a scheduler tick for another program on that core.
  */
 
 import { availableParallelism, constants } from 'node:os'
@@ -21,11 +24,8 @@ import { type LoadOptions, loadAddOn } from './add-on.ts'
 const slots = 64
 /** The kernel starts at most four workers for each processor. */
 const workers = Math.min(slots, 4 * availableParallelism())
-/**
- * The size of the buffer that is registered with the kernel, and so always resident. It suffices for the journal's
- * commits, except those so large that registration makes no difference.
- */
-const registeredBytes = 512 << 10
+/** The size of the buffer that `lend` keeps. It suffices for the journal's commits, except under a heavy load. */
+const keptBytes = 512 << 10
 
 /** Must match the enum in `io-ring.c`. */
 const kinds = { read: 0, write: 1, fdatasync: 2 } as const
@@ -41,7 +41,7 @@ const isNotDone = (result: number) => result === notBegun || result === -EAGAIN 
 type Handle = { readonly brand: 'ring' }
 
 export interface RingAddOn {
-  open(slots: number, memory: Buffer, onEnd: (slot: number, result: number) => void): Handle
+  open(slots: number, onEnd: (slot: number, result: number) => void): Handle
   keep(ring: Handle, fd: number, byte: number): void
   push(
     ring: Handle,
@@ -53,6 +53,7 @@ export interface RingAddOn {
     at: number,
   ): void
   submit(ring: Handle): number
+  writeInThread(ring: Handle, fd: number, chunk: Buffer, at: number): void
   close(ring: Handle): void
 }
 
@@ -84,6 +85,8 @@ export class IoRing implements FileCalls {
   readonly #underWay: (PendingRequest | null)[] = Array.from({ length: slots }, () => null)
   readonly #free = Array.from({ length: slots }, (_, slot) => slot)
   readonly #waiting: PendingRequest[] = []
+  /** Set while the add-on's thread has a write. */
+  #onWritten: PendingRequest['end'] | null = null
   #isLent = false
   #isDue = false
   /** Whether new requests go to io_uring. False once the ring is closing, or the kernel has rejected a submission. */
@@ -97,8 +100,10 @@ export class IoRing implements FileCalls {
   constructor(addOn: RingAddOn, lock: LastingLock, onRefused: (why: string) => void) {
     this.#addOn = addOn
     this.#onRefused = onRefused
-    this.#memory = alignedMemory(registeredBytes) ?? Buffer.alloc(0)
-    this.#ring = addOn.open(slots, this.#memory, (slot, result) => this.#end(slot, result))
+    this.#memory = alignedMemory(keptBytes) ?? Buffer.alloc(0)
+    this.#ring = addOn.open(slots, (slot, result) =>
+      slot === slots ? this.#endInThread(result) : this.#end(slot, result),
+    )
     try {
       addOn.keep(this.#ring, lock.fd, lock.byte)
     } catch (error) {
@@ -117,6 +122,19 @@ export class IoRing implements FileCalls {
 
   write(fd: number, chunks: readonly Buffer[], position: number): Promise<number> {
     return this.#ask({ call: 'write', fd, chunks, position }, () => threadCalls.write(fd, chunks, position))
+  }
+
+  writeThrough(fd: number, chunk: Buffer, position: number): Promise<number> {
+    // The thread may be busy with background work, for which a commit must not wait.
+    if (!this.#isOn || this.#onWritten !== null) return this.write(fd, [chunk], position)
+    return new Promise((resolve, reject) => {
+      this.#addOn.writeInThread(this.#ring, fd, chunk, position)
+      this.#onWritten = result => {
+        if (result >= 0) resolve(result)
+        else if (isNotDone(result)) resolve(this.write(fd, [chunk], position))
+        else reject(systemError('write', result))
+      }
+    })
   }
 
   async sync(fd: number): Promise<void> {
@@ -152,7 +170,7 @@ export class IoRing implements FileCalls {
   /** Closes the ring when the requests in flight have completed. Later requests use libuv's threads. */
   async close(): Promise<void> {
     this.#turnOff()
-    if (this.#free.length < slots) await new Promise<void>(resolve => (this.#onIdle = resolve))
+    if (!this.#isIdle) await new Promise<void>(resolve => (this.#onIdle = resolve))
     this.#addOn.close(this.#ring)
   }
 
@@ -208,7 +226,18 @@ export class IoRing implements FileCalls {
     this.#free.push(slot)
     end(result)
     if (this.#waiting.length > 0) this.#submitSoon()
-    if (this.#free.length === slots) this.#onIdle?.()
+    if (this.#isIdle) this.#onIdle?.()
+  }
+
+  #endInThread(result: number): void {
+    const end = this.#onWritten as PendingRequest['end']
+    this.#onWritten = null
+    end(result)
+    if (this.#isIdle) this.#onIdle?.()
+  }
+
+  get #isIdle(): boolean {
+    return this.#free.length === slots && this.#onWritten === null
   }
 
   #turnOff(): void {
@@ -236,7 +265,7 @@ async function trial(_source: string, folder: string) {
     const path = ${JSON.stringify(folder)} + '/trial-' + require('node:crypto').randomUUID()
     const fd = fs.openSync(path, 'wx+')
     fs.unlinkSync(path)
-    const ring = addOn.open(4, memory, (slot, result) => {
+    const ring = addOn.open(4, (slot, result) => {
       if (results.push(result) === 4) process.stdout.write(results + ' ' + read)
     })
     addOn.keep(ring, fd, 0)

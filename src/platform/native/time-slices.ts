@@ -32,7 +32,7 @@ export async function requestTimeSlices(options: LoadOptions): Promise<boolean> 
   for (const thread of await readdir('/proc/self/task')) {
     const name = await readFile(`/proc/self/task/${thread}/comm`, 'latin1').catch(() => '')
     if (name.startsWith('V8Worker')) ask(Number(thread), sliceNs.long, v8Yields)
-    else if (/^(libuv-worker|iou-wrk)/.test(name)) ask(Number(thread), sliceNs.short, 0)
+    else if (/^(libuv-worker|iou-wrk|synced-writes)/.test(name)) ask(Number(thread), sliceNs.short, 0)
   }
   return true
 }
