@@ -63,7 +63,7 @@ export class LegacySegmentTimestamps {
     if (this.#asked.has(segment.id)) return false
     // For a sealed segment, the seal file says whether its timestamps are reliable. If that file is lost, they count as
     // unreliable.
-    if (segment.isFlushed) await segment.seal().catch(() => null)
+    if (!segment.isSummedUp) await segment.seal().catch(() => null)
     return !segment.progress.timesSettled
   }
 

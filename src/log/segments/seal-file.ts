@@ -157,6 +157,15 @@ export class SealFile {
     return new SealFile(path, descriptors, body)
   }
 
+  /**
+   * The same file with only what reads need of its summary: of the producers, those with an open transaction. With all
+   * of them, the summaries that a consumer of many partitions needs would evict each other from their cache.
+   */
+  forReads(): SealFile {
+    const producers = this.body.producers.filter(({ transactionStart }) => transactionStart >= 0)
+    return new SealFile(this.#path, this.#descriptors, { ...this.body, producers, producersAtBase: null })
+  }
+
   /** The last index point at or before an offset. */
   atOffset(offset: Offset): Promise<IndexPoint> {
     return this.#lastWhere(point => point.offset <= offset)

@@ -139,6 +139,7 @@ export class SegmentReplica {
   /** The most bytes that a read has had to skip after an index point. It shows whether the seal file's index is sparse. */
   longestScanBytes = 0
   #seal: Promise<SealFile> | null = null
+  #sealUse: 'whole' | 'reads' = 'whole'
   /** The body of `#seal`, once it has been read. */
   #sealBody: SealFile['body'] | null = null
   /**
@@ -466,7 +467,7 @@ export class SegmentReplica {
 
   async #readTransactions(): Promise<SegmentTransactions> {
     try {
-      const { aborted, producers, knowsProducers } = (await this.seal()).body
+      const { aborted, producers, knowsProducers } = (await this.#openSeal('reads')).body
       if (knowsProducers) return { aborted: toAborted(aborted), open: openAmong(toProducers(producers)) }
     } catch (error) {
       if (!isLost(error)) throw error
@@ -525,7 +526,7 @@ export class SegmentReplica {
    */
   async #askIndex<T>(find: (index: SegmentIndex | SealFile) => T | Promise<T>): Promise<T> {
     try {
-      return await find(this.#index ?? (await this.seal()))
+      return await find(this.#index ?? (await this.#openSeal('reads')))
     } catch (error) {
       if (!isLost(error)) throw error
       this.#index ??= this.#sparseIndex(0, toPoints(this.#sealBody?.pages ?? []))
@@ -538,7 +539,7 @@ export class SegmentReplica {
     if (this.#index !== null) return this.#index
     const index = this.#sparseIndex(intervalBytes)
     try {
-      for await (const page of (await this.seal()).pages()) for (const point of page) index.note(point)
+      for await (const page of (await this.#openSeal('reads')).pages()) for (const point of page) index.note(point)
     } catch (error) {
       index.release()
       throw error
@@ -564,19 +565,29 @@ export class SegmentReplica {
   }
 
   /** The seal file, opened at the first use. */
-  async seal(): Promise<SealFile> {
+  seal(): Promise<SealFile> {
+    if (this.#sealUse === 'reads') this.forgetSeal()
+    return this.#openSeal('whole')
+  }
+
+  async #openSeal(use: 'whole' | 'reads'): Promise<SealFile> {
     invariant(this.isFlushed, 'only a flushed segment has a seal file')
-    this.#seal ??= SealFile.open(this.sealPath, this.#descriptors)
+    if (this.#seal === null) {
+      const whole = SealFile.open(this.sealPath, this.#descriptors)
+      this.#seal = use === 'reads' ? whole.then(seal => seal.forReads()) : whole
+      this.#sealUse = use
+    }
+    const opening = this.#seal
     try {
-      const seal = await this.#seal
+      const seal = await opening
       const { segmentId, base, end } = seal.body
       if (segmentId !== this.id || base !== this.base || end !== this.end)
         throw new TidelogError('CORRUPT', `${this.sealPath} is the seal of another segment`)
       if (!this.#knowsSummary) this.#adoptSeal(seal)
-      this.#keepSummary(seal.body)
+      if (this.#seal === opening) this.#keepSummary(seal.body)
       return seal
     } catch (error) {
-      this.#seal = null
+      if (this.#seal === opening) this.#seal = null
       if (isLost(error) && this.bytes === 0 && !this.isEmpty) await this.#takeSizeOfFile()
       throw error
     }

@@ -278,3 +278,27 @@ it('cached summaries of sealed segments stay within their memory budget, however
   await t.trim(12)
   assert.equal(summaries.bytes, 0)
 })
+
+it('consumers of several sealed segments read each summary once, although its producers exceed the budget', async context => {
+  const [segments, producers] = [4, 30]
+  const { t: before, restart } = await written(draftsOf(1), { settings: { journal, cacheBytes: 8 * 20_000 } })
+  for (let sequence = 0; sequence < segments; sequence++) {
+    await before.roll()
+    for (let producerId = 0; producerId < producers; producerId++)
+      await before.acknowledged(testBatch({ producerId, sequence }))
+  }
+  await before.roll()
+  await before.flush()
+  const t = await restart(before)
+  const sealed = t.log.replicas.slice(1, -1)
+  const opens = context.mock.method(SealFile, 'open').mock
+  for (let offset = 0; offset < producers; offset++) {
+    for (const replica of sealed) {
+      await fetch(t, replica.base + offset, 1)
+      await replica.transactions()
+    }
+  }
+  assert.equal(opens.callCount(), segments)
+  assert.ok(t.store.descriptors.memory.summaries.bytes <= 20_000)
+  for (const replica of sealed) assert.equal((await replica.seal()).body.producers.length, producers)
+})
