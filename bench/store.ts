@@ -15,7 +15,7 @@ import { crc32c } from '../src/base/crc32c.ts'
 import type { Offset } from '../src/base/ids.ts'
 import { crc32cOfRope, ropeOf } from '../src/base/rope.ts'
 import { isUploaded } from '../src/chain/segment.ts'
-import { countBuffersWithHeap } from '../src/cli/start/external-memory.ts'
+import { tuneV8 } from '../src/cli/start/v8-flags.ts'
 import type { PartitionStore } from '../src/engine/api/storage.ts'
 import { sleep } from '../src/io/clock.ts'
 import type { ObjectStore } from '../src/io/object-store.ts'
@@ -133,7 +133,7 @@ function sumUp(what: string, all: readonly Round[]): void {
 
 printMachine()
 // As a broker has both, a moment after its start.
-countBuffersWithHeap()
+tuneV8()
 await useFastSums({ tell: why => console.log(`without the add-on for checksums: ${why}`) })
 await using dir = await tempDir()
 await using s3 = values.s3 ? await S3Server.start(`${dir.path}/s3`) : null

@@ -28,8 +28,8 @@ import { reportToParent } from '../shards/refusal.ts'
 import { oneLine, say } from '../terminal/say.ts'
 import { stopSignal } from '../terminal/stop-signal.ts'
 import { version } from '../terminal/version.ts'
-import { countBuffersWithHeap } from './external-memory.ts'
 import { watchStart } from './overdue.ts'
+import { tuneV8 } from './v8-flags.ts'
 
 const garbageCheckMs = 25
 
@@ -140,7 +140,7 @@ function consoleUrl({ http, kafka }: ListenerEndpoints, settings: Settings): str
 function keepCompiled(): void {
   setTimeout(() => {
     flushCompileCache()
-    countBuffersWithHeap()
+    tuneV8()
   }, 2_000).unref()
 }
 

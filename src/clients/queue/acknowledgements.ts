@@ -97,7 +97,7 @@ export class AcknowledgementBatcher {
 
   #end(): void {
     if (--this.#senders > 0) return
-    this.#retries.stopwatch.stop()
+    this.#retries.stopwatch.pause()
     this.#drained?.resolve()
     this.#drained = null
   }

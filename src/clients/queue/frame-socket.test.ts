@@ -6,7 +6,7 @@ import { encodeFrame } from '../../wire/queue-frames.ts'
 import { FrameSocket } from './frame-socket.ts'
 
 function open() {
-  const socket = Object.assign(new Socket(), { write: () => true })
+  const socket = Object.assign(new Socket(), { write: () => true, ref() {}, unref() {} })
   const clock = new ManualClock()
   const frames = new FrameSocket(socket, 'the broker', clock)
   const send = (more: object = {}) => frames.send({ path: 'path', body: '{}', timeoutMs: 60_000, ...more })
@@ -26,6 +26,35 @@ describe("the queue client's multiplexed connection", () => {
         { status: 409, body: 'ü' },
       ])
     }
+  })
+
+  it('shares one timer among requests that end quickly, and still times out one that does not', async t => {
+    const { clock, send, respond } = open()
+    const timers = t.mock.method(clock, 'setTimer').mock
+    for (let id = 1; id <= 100; id++) {
+      const response = send()
+      respond(id)
+      await response
+    }
+    const silent = send({ timeoutMs: 1_600 })
+    assert.equal(timers.callCount(), 1)
+    clock.advance(1_610)
+    await assert.rejects(silent, { code: 'TIMED_OUT' })
+  })
+
+  it('writes an urgent request at once, unless it would overtake another', async t => {
+    const { socket, send } = open()
+    const writes = t.mock.method(socket, 'write').mock
+    void send({ isUrgent: true })
+    assert.equal(writes.callCount(), 1)
+    void send()
+    void send({ isUrgent: true })
+    await new Promise(setImmediate)
+    const frames = [1, 2, 3].map(id => encodeFrame(id, 'path', '{}'))
+    assert.deepEqual(
+      writes.calls.map(call => call.arguments.at(0)),
+      [frames[0], Buffer.concat(frames.slice(1))],
+    )
   })
 
   it('treats a malformed response as a temporary broker failure', async () => {

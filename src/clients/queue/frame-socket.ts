@@ -8,7 +8,7 @@ import type { Clock } from '../../io/clock.ts'
 import { setImmediate } from '../../platform/real-time.ts'
 import { decodeFrame, encodeFrame, frameIdMax, framesInFlightMax, lengthBytes } from '../../wire/queue-frames.ts'
 import { idleMsMax, type JsonRequest, type JsonResponse, lastResponseMsMax } from './json-request.ts'
-import { setWaitTimer } from './stopwatch.ts'
+import { WaitTimers } from './stopwatch.ts'
 
 /** A new connection lets a balancer choose a node again, and lets a proxy check the credentials or finish a reload. */
 const ageMsMax = 300_000
@@ -18,6 +18,7 @@ export class FrameSocket {
   readonly #socket: Socket
   readonly #origin: string
   readonly #clock: Clock
+  readonly #timers: WaitTimers
   readonly #inFlight = new Map<number, (outcome: JsonResponse | TidelogError) => void>()
   /** The start of an incomplete frame, and how many more bytes it is known to need. */
   #arrived: Buffer[] = []
@@ -32,6 +33,7 @@ export class FrameSocket {
     this.#socket = socket
     this.#origin = origin
     this.#clock = clock
+    this.#timers = new WaitTimers(clock)
     this.#openedMs = clock.monotonicMs()
     this.#usedMs = this.#openedMs
     const check = () => {
@@ -68,7 +70,7 @@ export class FrameSocket {
   }
 
   /** Needs `hasCapacity`. Rejects with `OVERLOADED` or `TIMED_OUT`. */
-  send({ path, body, timeoutMs, signal }: JsonRequest): Promise<JsonResponse> {
+  send({ path, body, timeoutMs, signal, isUrgent = false }: JsonRequest): Promise<JsonResponse> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted === true) return reject(this.#timeoutError())
       const id = ++this.#lastId % frameIdMax
@@ -90,14 +92,14 @@ export class FrameSocket {
       const endWait = () => {
         cancel()
         timer.cancel()
-        timer = setWaitTimer(this.#clock, lastResponseMsMax, giveUp)
+        timer = this.#timers.set(lastResponseMsMax, giveUp)
       }
-      let timer = setWaitTimer(this.#clock, timeoutMs, giveUp)
+      let timer = this.#timers.set(timeoutMs, giveUp)
       signal?.addEventListener('abort', endWait)
       if (this.#inFlight.size === 0) this.#socket.ref()
       this.#inFlight.set(id, settle)
       this.#usedMs = this.#clock.monotonicMs()
-      this.#write(encodeFrame(id, path, body))
+      this.#write(encodeFrame(id, path, body), isUrgent)
     })
   }
 
@@ -114,7 +116,8 @@ export class FrameSocket {
   }
 
   /** The frames of one iteration of the event loop share a packet, as a job's acknowledgement and the next take do. */
-  #write(frame: Buffer): void {
+  #write(frame: Buffer, isUrgent = false): void {
+    if (isUrgent && this.#unwritten.length === 0) return void this.#socket.write(frame)
     if (this.#unwritten.push(frame) > 1) return
     setImmediate(() => {
       const frames = this.#unwritten

@@ -48,6 +48,9 @@ const errorCodes: Readonly<Record<string, ErrorCode>> = {
 /** A stray 413 for a small request must not make the client send each item alone from then on. */
 const listBytesMin = 4_096
 
+/** The batcher of adds has already waited for the end of the event loop's iteration. */
+const urgent = { isUrgent: true }
+
 const unnamedMs = 10_000
 
 const earlierRelease = 'the node runs an earlier release, which lacks this feature'
@@ -84,7 +87,7 @@ export class HttpTransport implements Transport {
       once: isNamed ? once : undefined,
       group,
     }
-    const response = await this.#postList(topicPath(queue.topic, 'records'), sent, records.length)
+    const response = await this.#postList(topicPath(queue.topic, 'records'), sent, records.length, urgent)
     if (response === null) return this.#addInHalves(queue, records, once)
     const body = response.body as Partial<Problem> & {
       records?: readonly (Added | null)[]
@@ -175,14 +178,12 @@ export class HttpTransport implements Transport {
   }
 
   /** Posts a body that lists `count` items. Returns null if it is too large, and the caller must split the list. */
-  async #postList(
-    path: string,
-    value: object,
-    count: number,
-    more?: Partial<JsonRequest>,
-  ): Promise<JsonResponse | null> {
+  #postList(path: string, value: object, count: number, more?: Partial<JsonRequest>): Promise<JsonResponse | null> {
+    return count === 1 ? this.#post(path, value, more) : this.#postSeveral(path, value, more)
+  }
+
+  async #postSeveral(path: string, value: object, more?: Partial<JsonRequest>): Promise<JsonResponse | null> {
     const body = JSON.stringify(value)
-    if (count === 1) return this.#send(path, body, more)
     const bytes = Buffer.byteLength(body)
     if (bytes > this.#listBytesMax) return null
     try {
@@ -194,11 +195,13 @@ export class HttpTransport implements Transport {
     }
   }
 
-  async #send(path: string, body: string, more?: Partial<JsonRequest>): Promise<JsonResponse> {
+  #send(path: string, body: string, more?: Partial<JsonRequest>): Promise<JsonResponse> {
     // Check the size here. The broker would close the connection during the upload, which the client would mistake for
     // an outage.
     if (body.length > bodyBytesMax / 3 && Buffer.byteLength(body) > bodyBytesMax) {
-      throw new TidelogError('TOO_LARGE', `The job does not fit into a request of ${bodyBytesMax} bytes.`)
+      return Promise.reject(
+        new TidelogError('TOO_LARGE', `The job does not fit into a request of ${bodyBytesMax} bytes.`),
+      )
     }
     return this.#client.send({ path, body, timeoutMs: this.#timeoutMs, ...more }, this.#report)
   }

@@ -115,7 +115,7 @@ export class JobBatcher {
       await this.#send(this.#batch)
       this.#dropDone()
     } while (this.#first < this.#calls.length)
-    this.#retries.stopwatch.stop()
+    this.#retries.stopwatch.pause()
     this.#batch = null
     this.#sending = null
   }

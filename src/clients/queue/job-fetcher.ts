@@ -73,7 +73,7 @@ export class JobFetcher {
       if (locks.length === 0 && taker.isEnding && !signal.aborted) throw this.#retries.timeoutError()
       return locks
     } finally {
-      if (--this.#takers === 0) this.#retries.stopwatch.stop()
+      if (--this.#takers === 0) this.#retries.stopwatch.pause()
       timer?.cancel()
       signal.removeEventListener('abort', end)
     }

@@ -6,6 +6,8 @@ export interface JsonRequest {
   readonly timeoutMs: number
   /** Aborting asks the broker to end its long poll. A response that is already in flight is still returned. */
   readonly signal?: AbortSignal
+  /** True if the frame need not wait for others, with which it could share a packet. */
+  readonly isUrgent?: boolean
 }
 
 export interface JsonResponse {

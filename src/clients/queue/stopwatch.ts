@@ -13,6 +13,8 @@ export class Stopwatch {
   #countedMs = 0
   #tickedMs = 0
   #timer: Timer | null = null
+  /** Null unless the stopwatch runs. */
+  #onTick: (() => void) | null = null
 
   /** `timeoutMs` is the duration that the caller looks out for. It decides how often the stopwatch ticks. */
   constructor(clock: Clock, timeoutMs: number) {
@@ -21,22 +23,32 @@ export class Stopwatch {
   }
 
   get elapsedMs(): number {
-    if (this.#timer === null) return this.#countedMs
+    if (this.#onTick === null) return this.#countedMs
     return this.#countedMs + Math.min(this.#clock.monotonicMs() - this.#tickedMs, 2 * this.#tickMs)
   }
 
-  /** Counts on from `elapsedMs`, and calls `onTick` regularly until `stop`. */
+  /** Counts on from `elapsedMs`, and calls `onTick` regularly until `pause` or `stop`. */
   start(onTick: () => void): void {
     this.#countedMs = this.elapsedMs
     this.#tickedMs = this.#clock.monotonicMs()
-    this.#timer = this.#clock.setTimer(Math.ceil(this.#tickMs), () => {
+    this.#onTick = onTick
+    this.#timer ??= this.#clock.setTimer(Math.ceil(this.#tickMs), () => {
+      const onTick = this.#onTick
+      this.#timer = null
+      if (onTick === null) return
       this.start(onTick)
       onTick()
     })
   }
 
-  stop(): void {
+  /** Leaves the timer to the next `start`, so that calls in quick succession need none of their own. */
+  pause(): void {
     this.#countedMs = this.elapsedMs
+    this.#onTick = null
+  }
+
+  stop(): void {
+    this.pause()
     this.#timer?.cancel()
     this.#timer = null
   }
@@ -51,4 +63,34 @@ export function setWaitTimer(clock: Clock, timeoutMs: number, task: () => void):
     task()
   })
   return { cancel: () => stopwatch.stop() }
+}
+
+/** How much later than `setWaitTimer` such a timer may fire. */
+const youngMs = 10
+
+/** Sets timers as `setWaitTimer` does. Those that are cancelled within a few milliseconds share one of the clock's. */
+export class WaitTimers {
+  readonly #clock: Clock
+  /** Each starts a stopwatch. */
+  readonly #young = new Set<() => void>()
+  #isDue = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  set(timeoutMs: number, task: () => void): Timer {
+    let timer: Timer | null = null
+    const start = () => (timer = setWaitTimer(this.#clock, timeoutMs, task))
+    this.#young.add(start)
+    if (!this.#isDue) this.#clock.setTimer(youngMs, this.#startYoung)
+    this.#isDue = true
+    return { cancel: () => void (this.#young.delete(start) || timer?.cancel()) }
+  }
+
+  readonly #startYoung = (): void => {
+    this.#isDue = false
+    for (const start of this.#young) start()
+    this.#young.clear()
+  }
 }

@@ -300,9 +300,11 @@ export class Gateway {
     const records = clock.calendar?.isMoved() ? given.map(record => delayedUntilAt(record, clock.nowMs())) : given
     if (!deduplicator.isFor(records, once))
       return addRecords(plainWriter(this, found.topic), found.topic, records, clock.nowMs())
-    return deduplicator
-      .add(found.topic, records, once, groupId)
-      .catch(error => ({ places: [], refusal: this.#failed('add', error) }))
+    try {
+      return await deduplicator.add(found.topic, records, once, groupId)
+    } catch (error) {
+      return { places: [], refusal: this.#failed('add', error) }
+    }
   }
 
   /** A skipped job reveals the state of the queue, and a replacement cancels jobs. */

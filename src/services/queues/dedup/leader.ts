@@ -17,7 +17,6 @@ import { ropeOf } from '../../../base/rope.ts'
 import { asksQueue, type IdRule } from '../../../broker/queues/found-job.ts'
 import { appendBatch, rulesOf } from '../../../broker/records/append.ts'
 import { type Handler, internalHandler } from '../../../broker/request/handler.ts'
-import { within } from '../../../engine/api/deadline.ts'
 import { canWait, isUndecided } from '../../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../../engine/api/forward.ts'
 import { failureOf } from '../../../engine/api/peer-api.ts'
@@ -121,57 +120,58 @@ export class DeduplicatingLeader {
 
   /** The log takes ownership of the batch's bytes. */
   append(request: AppendOnceRequest): Promise<PlacesResponse> {
-    return this.#bounded(request.batch, async () => {
-      const { topicId, batch, hasIds } = request
-      const indexes = indexesIn(request.indexes, readBatchHeader(batch).recordCount)
-      const records = hasIds ? recordsOf(batch) : []
-      const idKeys = records.map(record => idKeyIn(topicId, record))
-      const rules = records.map(ruleIn)
-      const attempt = {
-        request,
-        indexes,
-        idKeys,
-        rules,
-        places: indexes.map(() => null),
-        stored: records.map(() => true),
-      }
-      for (;;) {
-        const response = await this.#claiming(attempt)
-        if (response.errorCode !== mustYield.errorCode) return response
-        await sleep(this.#deps.clock, yieldMs)
-      }
-    })
+    return this.#bounded(request.batch, () => this.#claiming(request))
   }
 
   close(): void {
     this.#caches.close()
   }
 
-  async #bounded({ length }: Buffer, work: () => Promise<PlacesResponse>): Promise<PlacesResponse> {
+  #bounded({ length }: Buffer, work: () => Promise<PlacesResponse>): Promise<PlacesResponse> {
     const bytes = length + requestBytes
-    if (this.#pendingBytes > 0 && this.#pendingBytes + bytes > withinBudget('ceiling', pendingBytesMax)) return crowded
+    if (this.#pendingBytes > 0 && this.#pendingBytes + bytes > withinBudget('ceiling', pendingBytesMax))
+      return Promise.resolve(crowded)
     this.#pendingBytes += bytes
-    const end = <T>(outcome: T) => {
-      this.#pendingBytes -= bytes
-      return outcome
-    }
-    const working = work().then(end, error => this.#failure(end(error)))
-    return (await within(this.#deps.clock, respondMs, working)) ?? timedOut
+    const working = work()
+    return new Promise((resolve, reject) => {
+      const timer = this.#deps.clock.setTimer(respondMs, () => resolve(timedOut))
+      const end = (response: () => PlacesResponse) => {
+        this.#pendingBytes -= bytes
+        timer.cancel()
+        try {
+          resolve(response())
+        } catch (error) {
+          reject(error)
+        }
+      }
+      working.then(
+        response => end(() => response),
+        error => end(() => this.#failure(error)),
+      )
+    })
   }
 
-  async #claiming(attempt: Attempt): Promise<PlacesResponse> {
-    const { request, idKeys } = attempt
-    const { topicId, partition, token } = request
+  async #claiming(request: AppendOnceRequest): Promise<PlacesResponse> {
+    const { topicId, partition, token, batch, hasIds } = request
+    const indexes = indexesIn(request.indexes, readBatchHeader(batch).recordCount)
+    const records = hasIds ? recordsOf(batch) : []
+    const idKeys = records.map(record => idKeyIn(topicId, record))
+    const [places, stored] = [indexes.map(() => null), records.map(() => true)]
+    const attempt: Attempt = { request, indexes, idKeys, rules: records.map(ruleIn), places, stored }
     const keys = [`${topicId} ${partition} ${token}`, ...idKeys.filter(key => key !== null)]
-    for (let other = this.#claimOn(keys); other !== undefined; other = this.#claimOn(keys)) await other.released
-    const { promise: released, resolve: release } = Promise.withResolvers<void>()
-    const claim = { partition, released }
-    for (const key of keys) this.#claims.set(key, claim)
-    try {
-      return await this.#appendClaimed(attempt, claim)
-    } finally {
-      for (const key of keys) this.#claims.delete(key)
-      release()
+    for (;;) {
+      for (let other = this.#claimOn(keys); other !== undefined; other = this.#claimOn(keys)) await other.released
+      const { promise: released, resolve: release } = Promise.withResolvers<void>()
+      const claim = { partition, released }
+      for (const key of keys) this.#claims.set(key, claim)
+      try {
+        const response = await this.#appendClaimed(attempt, claim)
+        if (response.errorCode !== mustYield.errorCode) return response
+      } finally {
+        for (const key of keys) this.#claims.delete(key)
+        release()
+      }
+      await sleep(this.#deps.clock, yieldMs)
     }
   }
 

@@ -2,17 +2,33 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { it } from 'node:test'
 
+it('V8 optimizes a function within 1,500 calls, which it would not by default', {
+  skip: !process.versions.v8.startsWith('13.6.') && 'the flags are set only for V8 13.6',
+}, () => {
+  const isOptimized = (tuning: string) => {
+    const program = `
+      import { tuneV8 } from ${JSON.stringify(new URL('v8-flags.ts', import.meta.url).href)}
+      ${tuning}
+      function sum(a, b) { return a + b }
+      for (let i = 0; i < 1500; i++) Reflect.apply(sum, null, [i, 1])
+      console.log(%ActiveTierIsTurbofan(sum))`
+    const flags = ['--allow-natives-syntax', '--no-concurrent-recompilation', '--no-use-osr', '--input-type=module']
+    return spawnSync(process.execPath, [...flags, '-e', program], { encoding: 'utf8' }).stdout.trim()
+  }
+  assert.deepEqual([isOptimized(''), isOptimized('tuneV8()')], ['false', 'true'])
+})
+
 /** V8 by itself collects nine times on the way. */
 const collectionsMax = 3
 
 it('allocating 512 MiB of buffers causes at most three full garbage collections, and no V8 warning', () => {
   const program = `
     import { constants, PerformanceObserver } from 'node:perf_hooks'
-    import { countBuffersWithHeap } from ${JSON.stringify(new URL('external-memory.ts', import.meta.url).href)}
+    import { tuneV8 } from ${JSON.stringify(new URL('v8-flags.ts', import.meta.url).href)}
     const collections = []
     const observer = new PerformanceObserver(list => collections.push(...list.getEntries()))
     observer.observe({ entryTypes: ['gc'] })
-    countBuffersWithHeap()
+    tuneV8()
     const held = []
     while (held.length < 512) {
       held.push(Buffer.allocUnsafeSlow(1 << 20))

@@ -1,0 +1,22 @@
+/** Tunes V8 for the broker's own process. A program that embeds a broker keeps its flags. */
+import { setFlagsFromString } from 'node:v8'
+
+const flags = [
+  // By default V8 runs a full garbage collection each time external memory grows by 64 MiB. A filling log cache triggers
+  // that constantly, which took a tenth of the cost of producing. With this flag, buffers count towards the heap limit,
+  // which grows with the heap. Later V8 versions do this by default.
+  '--external-memory-accounted-in-global-limit',
+  // A request runs hundreds of functions once each, so by default its path is optimized only after thousands of
+  // requests (decision 155).
+  '--invocation-count-for-maglev=100',
+  '--invocation-count-for-turbofan=300',
+  '--minimum-invocations-after-ic-update=50',
+]
+
+/**
+ * Call this after the compile cache has been saved, because V8 rejects cached code that was saved under different
+ * flags. Other versions of V8 get none, because they would complain about an unknown flag on standard error.
+ */
+export function tuneV8(): void {
+  if (process.versions.v8.startsWith('13.6.')) for (const flag of flags) setFlagsFromString(flag)
+}
