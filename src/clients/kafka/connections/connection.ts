@@ -96,13 +96,16 @@ export class Connection {
     return this.#nowMs() - this.#usedMs > idleMsMax || (!this.#isRenewable && !this.isReady)
   }
 
-  /** Logs in again if the session nears its end (KIP-368). An idle connection does so before its next request. */
-  whenReady(): Promise<void> {
+  /**
+   * Logs in again if the session nears its end (KIP-368). An idle connection does so before its next request, and the
+   * broker then has `timeoutMs` for each response.
+   */
+  whenReady(timeoutMs = Number.POSITIVE_INFINITY): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure)
     if (this.#preparing === null && !this.isReady) {
       this.#prepare(async () => {
         if (this.#sent.length > 0) await new Promise<void>(resolve => (this.#onDrained = resolve))
-        if (this.#isRenewable) await this.#logIn()
+        if (this.#isRenewable) await this.#logIn(timeoutMs)
         else this.#fail({ problem: 'the session is about to end', advice: '' })
       })
     }
@@ -115,7 +118,7 @@ export class Connection {
     timeoutMs = this.#deps.settings.requestTimeoutMs,
   ): Promise<Body<A['response']>> {
     if (this.isReady) return this.#send(request, body, timeoutMs)
-    return this.whenReady().then(() => this.#send(request, body, timeoutMs))
+    return this.whenReady(timeoutMs).then(() => this.#send(request, body, timeoutMs))
   }
 
   /** Sends a request that has no response: a Produce with `acks=0`. Call it while the connection `isReady`. */
@@ -157,14 +160,14 @@ export class Connection {
     )
   }
 
-  async #logIn(): Promise<void> {
+  async #logIn(timeoutMs = Number.POSITIVE_INFINITY): Promise<void> {
     const { login, settings } = this.#deps
     if (login === null || this.#failure !== null) return
     const beganMs = this.#nowMs()
     // This also limits a token function that never returns.
     this.#preparedByMs = beganMs + settings.requestTimeoutMs
     this.#alarm.setBy(this.#preparedByMs)
-    const send: Send = (...call) => this.#send(...call, settings.requestTimeoutMs)
+    const send: Send = (...call) => this.#send(...call, Math.min(timeoutMs, settings.requestTimeoutMs))
     const { lifetimeMs, isRenewable } = await login.run(send, this.#broker, this.#closed.signal)
     this.#isRenewable = isRenewable
     if (lifetimeMs <= 0) this.#loginAtMs = Number.POSITIVE_INFINITY

@@ -177,6 +177,21 @@ describe('a login with a token', () => {
   )
 
   it(
+    'is renewed within the time limit of the request that waits for it, so a frozen broker costs a member no session',
+    withTokens(async rig => {
+      const topic = rig.connect({ token: () => tokenFor(rig, 5000) }).topic('t')
+      let revoked = 0
+      topic.consume(() => {}, { group: 'g', onRevoked: () => void revoked++ })
+      await rig.until(() => rig.network.sent(apis.heartbeat).length > 0)
+      const { connection } = rig.network.sent(apis.heartbeat)[0]!
+      rig.network.on(apis.saslHandshake, sent => (sent.connection === connection ? 'silence' : undefined))
+      await rig.sleep(60_000)
+      assert.notEqual(rig.network.sent(apis.heartbeat).at(-1)?.connection, connection)
+      assert.equal(revoked, 0)
+    }),
+  )
+
+  it(
     'sends the extensions',
     withTokens(async rig => {
       const token = tokenFor(rig, 60_000)
