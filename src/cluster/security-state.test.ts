@@ -302,3 +302,13 @@ test('as in release 0.8.0, a command is refused if a user after its first would 
     assert.equal(apply({ do: 'changeUsers', removals: [], credentials, isFirst: false }), 'INVALID')
   }
 })
+
+test('below feature level 18, users without a super user among them cannot be changed, as in release 0.8.0', () => {
+  const { metadata, apply } = machine()
+  const ordinary = { isSuper: false, credentials: { 'SCRAM-SHA-256': keys } }
+  apply({ do: 'setFeatureLevel', level: 17 })
+  apply({ do: 'changeTenant', name: 'acme', action: 'add', limits: [], adopts: false })
+  metadata.security.putUser('alice', ordinary)
+  metadata.security.putUser('acme/a', ordinary)
+  assert.deepEqual([give('bob'), give('root', 1, true), give('acme/b')].map(apply), ['INVALID', 0, 'INVALID'])
+})

@@ -7,7 +7,7 @@
  * A tenant's first user is a super user only inside the tenant, and so never counts as the cluster's.
  */
 
-import { passwordOrder } from '../base/feature-levels.ts'
+import { namedSuperUsers, passwordOrder } from '../base/feature-levels.ts'
 import { ownCopy } from '../base/own-copy.ts'
 import { type Acl, textOfAcl } from '../security/acl.ts'
 import { AclIndex } from '../security/acl-index.ts'
@@ -170,8 +170,9 @@ export class SecurityState {
       after.set(name, { ...user, isSuper: false })
     }
     // Below the level `namedSuperUsers`, the cluster and each tenant always need a super user, as in earlier releases.
+    const isStrict = featureLevel < namedSuperUsers
     const mayEndSuper = hasNamedSuperUsers && removals.length === 0
-    const needsSuper = !mayEndSuper && (this.users.size === 0 || this.#clusterHas(user => user.isSuper))
+    const needsSuper = isStrict || (!mayEndSuper && (this.users.size === 0 || this.#clusterHas(user => user.isSuper)))
     if (!this.#clusterHas(user => user.isSuper || !needsSuper, after)) {
       const last = needsSuper ? 'the last super user stays' : 'the last user stays'
       return refused('INVALID', this.users.size === 0 ? "the cluster's first user cannot be in a tenant" : last)
@@ -185,7 +186,7 @@ export class SecurityState {
       if (left.length > tenantUsersMax) return refused('LIMIT', `a tenant has at most ${tenantUsersMax} users`)
       const before = [...names].flatMap(name => this.users.get(name) ?? [])
       const mayLackSuper = mayEndSuper || (before.length > 0 && !before.some(({ isSuper }) => isSuper))
-      if (!mayLackSuper && left.length > 0 && !left.some(({ isSuper }) => isSuper))
+      if ((isStrict || !mayLackSuper) && left.length > 0 && !left.some(({ isSuper }) => isSuper))
         return refused('INVALID', "a tenant's super user stays while the tenant has other users")
     }
     if (this.users.size + after.size > usersMax) return refused('INVALID', `there are at most ${usersMax} users`)
