@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { parse, parseAllDocuments } from 'yaml'
 import { exitCodes } from '../src/base/errors.ts'
+import { problemCodes } from '../src/engine/api/cluster-findings.ts'
 import { version } from '../src/platform/version.ts'
 import { exporterMetrics } from '../src/server/http/exporter-metrics.ts'
 import type { Metric } from '../src/server/http/metric.ts'
@@ -13,6 +14,7 @@ import { readSettings } from '../src/server/settings/settings.ts'
 import type { Settings } from '../src/server/settings/types.ts'
 import { dockerfile, imageEnvironment } from './support/dockerfile.ts'
 import { environmentOf, readManifest } from './support/manifest.ts'
+import { alertRules, panels } from './support/monitoring.ts'
 import { root } from './support/source.ts'
 
 const read = (...path: string[]) => readFileSync(join(root, 'deploy', ...path), 'utf8')
@@ -168,12 +170,38 @@ describe('the files in deploy/', () => {
     assert.deepEqual(codes.split(' ').map(Number), [exitCodes.usage, exitCodes.storage, exitCodes.config])
   })
 
-  it('use only existing metrics and labels in the alerts and the dashboard', () => {
-    const rules: { expr: string }[] = yaml('prometheus', 'alerts.yaml').groups.flatMap(
-      ({ rules }: { rules: unknown[] }) => rules,
+  it('have a critical alert for each problem that makes the cluster failing', () => {
+    const critical = alertRules.filter(({ labels }) => labels.severity === 'critical').map(({ expr }) => expr)
+    const ownMetrics: Readonly<Record<string, string>> = {
+      RECORDS_LOST: 'tidelog_cluster_partitions_with_lost_records',
+      LEADER_DISK_FULL: 'tidelog_disk_full',
+      LEADER_DISK_HUNG: 'tidelog_disk_hung',
+    }
+    const words = new Set(critical.join(' ').match(/\w+/g))
+    const failing = Object.entries(problemCodes).flatMap(([code, status]) => (status === 'failing' ? code : []))
+    assert.deepEqual(
+      failing.filter(code => !words.has(ownMetrics[code] ?? code)),
+      [],
     )
-    const panels: { targets?: { expr: string }[] }[] = JSON.parse(read('grafana', 'tidelog.json')).panels
-    const asked = [...rules, ...panels.flatMap(({ targets = [] }) => targets)].map(({ expr }) => expr)
+  })
+
+  it('name an existing section of the manual in each alert, and only existing problems', () => {
+    for (const { alert, expr, annotations } of alertRules) {
+      const [page = '', anchor] = annotations.runbook?.split('#') ?? assert.fail(`${alert} has no runbook`)
+      const headings = readFileSync(join(root, page), 'utf8').match(/(?<=^#+ ).*/gm) ?? []
+      const anchors = headings.map(text =>
+        text
+          .toLowerCase()
+          .replaceAll(/[^\w -]/g, '')
+          .replaceAll(' ', '-'),
+      )
+      assert.ok(anchors.includes(anchor ?? ''), alert)
+      for (const code of expr.match(/\b[A-Z_]{4,}\b/g) ?? []) assert.ok(code in problemCodes, `${code} in ${alert}`)
+    }
+  })
+
+  it('use only existing metrics and labels in the alerts and the dashboard', () => {
+    const asked = [...alertRules, ...panels.flatMap(({ targets = [] }) => targets)].map(({ expr }) => expr)
     assert.ok(asked.length > 30)
     const series = new Map([...nodeMetrics, ...exporterMetrics].flatMap(seriesOf))
     for (const expression of asked) {

@@ -46,7 +46,18 @@ For \`tidelog_group_lag_seconds\`, one scrape looks up at most ${lookupsMax} rec
 Scrape every node. Each node reports the partitions that it leads and the consumer groups that it coordinates, and the controller reports
 partitions without a leader. So each series comes from one node at a time, and sums over all nodes are correct.
 The exceptions are \`tidelog_cluster_*\` and a [tenant's](tenants.md) partitions, stored bytes and limits: every node reports these for the whole cluster, so take their maximum.
-While a partition of \`__consumer_offsets\` has no leader, its groups and queues have no series, and are not counted in \`tidelog_groups\`.
+
+## Unknown values
+
+An unknown value has no series, and neither has a sum with an unknown part. So an alert on such a value ends during an outage, and [another alert](operations.md#monitoring-and-alerts) fires in its place.
+
+| while | these have no series |
+| --- | --- |
+| a partition's leader is missing or does not respond | its offsets, each group's lag in it, and that group's \`kafka_consumergroup_lag_sum\` for the topic. \`tidelog_group_unknown_partitions\` counts such partitions |
+| a node has no controller | its counts of offline and under-replicated partitions, its missing bytes, and the leaders and replicas of its partitions |
+| a partition of \`__consumer_offsets\` has no leader | its groups and queues. \`tidelog_groups\` does not count them |
+
+A sum in PromQL skips missing series. To leave such a sum out, add \`unless on (consumergroup) tidelog_group_unknown_partitions\`.
 
 ## Queues
 
@@ -70,14 +81,47 @@ Each leader reports the deliveries and acknowledgements that it has served, so s
 | free disk space, as a ratio | \`tidelog_disk_free_bytes / tidelog_disk_total_bytes\` |
 `
 
+const fromKafka = `## Alerts and dashboards made for Kafka
+
+One kafka_exporter reports a whole cluster, whereas each node reports its share. So a query works unless it depends on the label \`instance\`:
+
+| query | with tidelog |
+| --- | --- |
+| a threshold, such as \`kafka_consumergroup_lag > 1000\` or \`kafka_topic_partition_under_replicated_partition > 0\` | works. Its \`for\` starts anew when the series moves to another node; \`max without (instance) (…)\` avoids that |
+| \`sum\`, \`min\` or \`max\` by topic or group, also of a \`rate\` or \`delta\` | works. A rate is inexact for one window after a series has moved |
+| \`kafka_brokers < 3\` | works. A node that is cut off reports 1, so \`sum(kafka_brokers)\` still counts it. Nodes with only the storage role do not count |
+| \`count(kafka_broker_info)\` | counts the nodes that Prometheus reaches |
+| arithmetic between a group's series and a partition's | needs \`on (topic, partition)\`, because different nodes report them |
+| a filter on one \`instance\`, as in every panel of the dashboard Kafka Exporter Overview (7589) | shows only that node's share. Remove the filter from the panels and from the variable \`topic\` |
+| \`kafka_consumergroupzookeeper_lag_zookeeper\` | does not exist |
+
+There are no JMX metrics. These replace the usual alerts on them:
+
+| Kafka's metric | tidelog's metric | alert |
+| --- | --- | --- |
+| ActiveControllerCount | \`tidelog_cluster_problems{code="NO_QUORUM"}\` | \`TidelogNoController\` |
+| ActiveBrokerCount, FencedBrokerCount | \`kafka_brokers\`, \`tidelog_cluster_problems{code="NODE_DOWN"}\` | \`TidelogNodeDown\`, \`TidelogClusterDegraded\` |
+| OfflinePartitionsCount | \`tidelog_cluster_offline_partitions\` | \`TidelogPartitionsOffline\` |
+| UnderMinIsrPartitionCount | \`tidelog_cluster_under_min_isr_partitions\` | \`TidelogTooFewInSync\` |
+| UnderReplicatedPartitions | \`tidelog_cluster_under_replicated_partitions\` | \`TidelogCopiesMissing\` |
+| IsrShrinksPerSec | \`tidelog_cluster_slow\` | \`TidelogClusterSlow\` |
+| OfflineLogDirectoryCount | \`tidelog_disk_hung\`, \`tidelog_disk_full\`; a node whose disk fails exits | \`TidelogDiskHung\`, \`TidelogDiskFull\`, \`TidelogNodeDown\` |
+| UncleanLeaderElectionsPerSec | \`tidelog_cluster_partitions_with_lost_records\` | \`TidelogRecordsLost\` |
+| RequestHandlerAvgIdlePercent, NetworkProcessorAvgIdlePercent | \`tidelog_event_loop_delay_seconds\` | \`TidelogOverloaded\` |
+| LogFlushRateAndTimeMs | \`tidelog_journal_sync_seconds\` | \`TidelogSyncsSlow\` |
+| TotalTimeMs, ErrorsPerSec | \`tidelog_request_seconds\`, \`tidelog_request_errors_total\` | |
+| a consumer's records-lag-max | \`kafka_consumergroup_lag\`, \`tidelog_group_lag_seconds\` | \`TidelogConsumersBehind\` |
+`
+
 function page(): string {
   return [
     intro,
     '## Node metrics\n',
     table(nodeMetrics),
     '## Metrics compatible with kafka_exporter\n',
-    'Dashboards and alerts made for [kafka_exporter](https://github.com/danielqsj/kafka_exporter) work unchanged.\n',
+    'These have the names and labels of [kafka_exporter](https://github.com/danielqsj/kafka_exporter).\n',
     table(exporterMetrics),
+    fromKafka,
   ].join('\n')
 }
 

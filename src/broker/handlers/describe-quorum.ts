@@ -17,7 +17,7 @@ import { nodesSeenBy } from '../request/nodes.ts'
 
 type PartitionAnswer = DescribeQuorumResponse['topics'][number]['partitions'][number]
 
-const metadataTopic = '__cluster_metadata'
+export const metadataTopic = '__cluster_metadata'
 
 export const describeQuorum = handler({
   api: apis.describeQuorum,

@@ -8,7 +8,7 @@ import type { NodeId } from '../../base/ids.ts'
 export type ClusterStatus = 'healthy' | 'degraded' | 'failing'
 
 /** The cluster status that each problem causes, most severe first. */
-const problemCodes = {
+export const problemCodes = {
   NO_QUORUM: 'failing',
   RESTORE_WAITING: 'failing',
   RECORDS_LOST: 'failing',

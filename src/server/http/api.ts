@@ -5,12 +5,13 @@ import { accessRules } from '../../broker/access/api-permissions.ts'
 import { type ShownQueue, shownQueues } from '../../broker/queues/counts.ts'
 import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
 import { nearestName } from '../../config/nearest-name.ts'
-import type { SegmentFacts, Topic } from '../../engine/api/storage.ts'
+import type { PartitionStore, SegmentFacts, Topic } from '../../engine/api/storage.ts'
 import { viewCurrentCluster } from '../../engine/health/cluster-view.ts'
 import { survivalOf } from '../../engine/health/survival.ts'
 import { Turns } from '../../io/turns.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import type { GroupView } from '../../services/gateway/group-view.ts'
+import { isKnown, type PartitionView, unknownUnless } from '../../services/gateway/leader-offsets.ts'
 import { consumerAssignment } from '../../wire/groups/consumer-protocol.ts'
 import { loadOf, movesOf } from './balance.ts'
 import { pageByName, pageByNumber, parsePageParams } from './paging.ts'
@@ -27,7 +28,7 @@ const groupBounds = { offsetsMax: 10_000, lookupsMax: 500 }
 /** The most names that an unknown name is compared with, for a "did you mean" hint. */
 const candidatesMax = 500
 
-export async function listTopics({ see, clock }: CallerView, { query }: ReadCall) {
+export async function listTopics({ see, engine, clock }: CallerView, { query }: ReadCall) {
   const ask = parsePageParams(query)
   const overview = see()
   const { items, next } = pageByName(overview.topics(), ({ name }) => name, ask)
@@ -42,13 +43,14 @@ export async function listTopics({ see, clock }: CallerView, { query }: ReadCall
       replicationFactor: replicationOf(topic),
       records: sumOf(partitions, ({ highWatermark, logStartOffset }) => highWatermark - logStartOffset),
       bytes: sumOf(partitions, ({ storedBytes }) => storedBytes),
+      ...flagOf(engine, topic, partitions),
     })
     if (turns.isOver(partitions.length)) await turns.next()
   }
   return { topics, next }
 }
 
-export async function describeTopic({ see }: CallerView, { params, query }: ReadCall) {
+export async function describeTopic({ see, engine }: CallerView, { params, query }: ReadCall) {
   const topic = topicOf(see, params.name)
   const { items, next } = pageByNumber(topic.partitions, parsePageParams(query))
   const overview = see()
@@ -66,12 +68,13 @@ export async function describeTopic({ see }: CallerView, { params, query }: Read
       start: partition.logStartOffset,
       end: partition.highWatermark,
       bytes: partition.storedBytes,
+      ...flagOf(engine, topic, [partition]),
     })),
     next,
   }
 }
 
-export async function describeSegments({ see, clock }: CallerView, { params, query }: ReadCall) {
+export async function describeSegments({ see, engine, clock }: CallerView, { params, query }: ReadCall) {
   const topic = topicOf(see, params.name)
   const { items, next } = pageByNumber(topic.partitions, parsePageParams(query))
   const partitions = []
@@ -83,10 +86,15 @@ export async function describeSegments({ see, clock }: CallerView, { params, que
       partition: partition.index,
       leftOut: chain.length - told.length,
       segments: told.map(segmentView),
+      ...flagOf(engine, topic, [partition]),
     })
     if (turns.isOver(chain.length)) await turns.next()
   }
   return { name: topic.name, partitions, next }
+}
+
+function flagOf(engine: CallerView['engine'], { partitions }: Topic, views: readonly PartitionView[]) {
+  return unknownUnless(views.every(view => isKnown(engine(), partitions[view.index] as PartitionStore, view)))
 }
 
 function segmentView(segment: SegmentFacts) {
@@ -158,16 +166,18 @@ export async function describeGroup({ see, engine, queues, gateway }: CallerView
 function queuesView(queues: readonly ShownQueue[]) {
   const unfinished = queues.flatMap(one => [one.ready, one.locked, one.delayed, one.blocked, one.deadLettersWaiting])
   const ages = queues.map(({ oldestAgeMs }) => oldestAgeMs)
-  const isKnown = (all: (number | null)[]): all is number[] => all.length > 0 && !all.includes(null)
+  const areKnown = (all: (number | null)[]): all is number[] => all.length > 0 && !all.includes(null)
   return {
     queues,
-    lag: isKnown(unfinished) ? sumOf(unfinished, count => count) : null,
-    lagSeconds: isKnown(ages) ? Math.max(...ages) / 1000 : null,
+    lag: areKnown(unfinished) ? sumOf(unfinished, count => count) : null,
+    lagSeconds: areKnown(ages) ? Math.max(...ages) / 1000 : null,
   }
 }
 
 function groupView({ described, offsets, leftOut }: GroupView, maySee: (topic: string) => boolean) {
   const known = offsets.flatMap(({ lagSeconds }) => lagSeconds ?? [])
+  // The lag is unknown for a group without committed offsets, which may start at either end of the log.
+  const hasLag = offsets.length > 0 && leftOut === 0 && !offsets.some(({ unknown }) => unknown)
   const { type = 'classic' } = described
   const hasAssignments = type !== 'classic' || described.protocolType === 'consumer'
   return {
@@ -187,9 +197,8 @@ function groupView({ described, offsets, leftOut }: GroupView, maySee: (topic: s
       ...(isStopped && { stopped: true }),
     })),
     offsets,
-    // The lag is unknown for a group without committed offsets, which may start at either end of the log.
-    lag: offsets.length === 0 ? null : sumOf(offsets, ({ lag }) => lag),
-    lagSeconds: known.length === 0 || known.length < offsets.length ? null : Math.max(...known),
+    lag: hasLag ? sumOf(offsets, ({ lag }) => lag) : null,
+    lagSeconds: hasLag && known.length === offsets.length ? Math.max(...known) : null,
     leftOut,
   }
 }

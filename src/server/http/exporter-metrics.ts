@@ -1,11 +1,13 @@
 /**
- * The metrics that kafka_exporter reports for a Kafka cluster, with its names and labels. Dashboards and alerts built
- * for it work unchanged.
+ * The metrics that kafka_exporter reports for a Kafka cluster, with its names and labels. An unknown value has no
+ * series, and neither has a sum with an unknown part.
  */
 
 import { lacksReplicas } from '../../cluster/redundancy.ts'
 import type { Topic } from '../../engine/api/storage.ts'
+import { sumOf } from '../../services/gateway/admin/extents.ts'
 import type { GroupOffset } from '../../services/gateway/group-view.ts'
+import { isCurrentLeader } from '../../services/gateway/leader-offsets.ts'
 import type { Metric, Sample } from './metric.ts'
 import type { Snapshot } from './snapshot-types.ts'
 
@@ -14,7 +16,12 @@ const ofGroupPartition = ['consumergroup', 'topic', 'partition'] as const
 const ofGroupTopic = ['consumergroup', 'topic'] as const
 
 export const exporterMetrics: readonly Metric[] = [
-  { name: 'kafka_brokers', type: 'gauge', help: 'Brokers.', tell: () => 1 },
+  {
+    name: 'kafka_brokers',
+    type: 'gauge',
+    help: 'Brokers that are up. The controller reports it; of nodes that have none and reach each other, the first counts just those.',
+    tell: ({ brokers }) => brokers ?? [],
+  },
   {
     name: 'kafka_broker_info',
     type: 'gauge',
@@ -35,19 +42,19 @@ export const exporterMetrics: readonly Metric[] = [
     type: 'gauge',
     help: 'The log end offset of a partition.',
     labels: ofPartition,
-    tell: snapshot => byPartition(snapshot, ({ highWatermark }) => highWatermark),
+    tell: snapshot => byLedPartition(snapshot, ({ highWatermark }) => highWatermark),
   },
   {
     name: 'kafka_topic_partition_oldest_offset',
     type: 'gauge',
     help: 'The log start offset of a partition.',
     labels: ofPartition,
-    tell: snapshot => byPartition(snapshot, ({ logStartOffset }) => logStartOffset),
+    tell: snapshot => byLedPartition(snapshot, ({ logStartOffset }) => logStartOffset),
   },
   {
     name: 'kafka_topic_partition_leader',
     type: 'gauge',
-    help: 'The id of the broker that leads a partition.',
+    help: 'The id of the broker that leads a partition, or -1 if it has no leader.',
     labels: ofPartition,
     tell: snapshot => byPartition(snapshot, ({ leader }) => leader),
   },
@@ -109,33 +116,47 @@ export const exporterMetrics: readonly Metric[] = [
     type: 'gauge',
     help: 'The lag of a consumer group on a partition, in records.',
     labels: ofGroupPartition,
-    tell: snapshot => byOffset(snapshot, ({ lag }) => lag),
+    tell: snapshot => byOffset(snapshot, lagOf),
   },
   {
     name: 'kafka_consumergroup_lag_sum',
     type: 'gauge',
     help: 'The lag of a consumer group on a topic, in records.',
     labels: ofGroupTopic,
-    tell: snapshot => sums(snapshot, ({ lag }) => lag),
+    tell: snapshot => sums(snapshot, lagOf),
   },
 ]
 
 type Partition = Topic['partitions'][number]
 
-function* byPartition({ partitions }: Snapshot, figureOf: (partition: Partition) => number): Iterable<Sample> {
-  for (const { labels, of } of partitions) yield { labels, value: figureOf(of) }
+/** A node without a controller does not learn of new leaders or lost replicas. */
+function* byPartition({ partitions, cluster }: Snapshot, figureOf: (partition: Partition) => number): Iterable<Sample> {
+  if (cluster.controller !== null) for (const { labels, of } of partitions) yield { labels, value: figureOf(of) }
 }
 
-function* byOffset({ offsets }: Snapshot, figureOf: (offset: GroupOffset) => number): Iterable<Sample> {
-  for (const { labels, of } of offsets) yield { labels, value: figureOf(of) }
+function* byLedPartition({ partitions, subject }: Snapshot, figureOf: (partition: Partition) => number) {
+  const engine = subject.engine()
+  for (const { labels, of } of partitions) if (isCurrentLeader(engine, of)) yield { labels, value: figureOf(of) }
 }
 
-function* sums({ groups }: Snapshot, figureOf: (offset: GroupOffset) => number): Iterable<Sample> {
-  for (const { described, offsets } of groups) {
-    const sumByTopic = new Map<string, number>()
-    for (const offset of offsets) {
-      sumByTopic.set(offset.topic, (sumByTopic.get(offset.topic) ?? 0) + figureOf(offset))
+type OffsetFigure = (offset: GroupOffset) => number | null
+
+const lagOf: OffsetFigure = ({ lag, unknown }) => (unknown ? null : lag)
+
+function* byOffset({ offsets }: Snapshot, figureOf: OffsetFigure): Iterable<Sample> {
+  for (const { labels, of } of offsets) {
+    const value = figureOf(of)
+    if (value !== null) yield { labels, value }
+  }
+}
+
+function* sums({ groups }: Snapshot, figureOf: OffsetFigure): Iterable<Sample> {
+  for (const { described, offsets, leftOut } of groups) {
+    // The offsets are in order, so the series limit may have cut off a part of the last topic.
+    const partial = leftOut > 0 ? offsets.at(-1)?.topic : undefined
+    for (const [topic, ofTopic] of Map.groupBy(offsets, ({ topic }) => topic)) {
+      const value = topic === partial ? null : sumOf(ofTopic.map(figureOf))
+      if (value !== null) yield { labels: { consumergroup: described.groupId, topic }, value }
     }
-    for (const [topic, value] of sumByTopic) yield { labels: { consumergroup: described.groupId, topic }, value }
   }
 }

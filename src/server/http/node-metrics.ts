@@ -308,13 +308,13 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'tidelog_disk_total_bytes',
     type: 'gauge',
     help: 'Size of the file system that the data directory is on.',
-    tell: ({ disk }) => disk.totalBytes,
+    tell: ({ disk }) => disk?.totalBytes ?? [],
   },
   {
     name: 'tidelog_disk_free_bytes',
     type: 'gauge',
     help: 'Free space on the file system of the data directory.',
-    tell: ({ disk }) => disk.usableBytes,
+    tell: ({ disk }) => disk?.usableBytes ?? [],
   },
   {
     name: 'tidelog_disk_full',
@@ -381,6 +381,16 @@ export const nodeMetrics: readonly Metric[] = [
     *tell({ offsets }) {
       for (const { labels, of } of offsets) if (of.lagSeconds !== null) yield { labels, value: of.lagSeconds }
     },
+  },
+  {
+    name: 'tidelog_group_unknown_partitions',
+    type: 'gauge',
+    help: "Partitions in which a group's lag is unknown, because their leader is missing or does not respond; no series if there are none.",
+    labels: ['consumergroup', 'topic'],
+    tell: ({ groups }) =>
+      groups.flatMap(({ described: { groupId: consumergroup }, offsets }) =>
+        countBy(offsets.flatMap(({ topic, unknown }) => (unknown ? labelText({ consumergroup, topic }) : []))),
+      ),
   },
   {
     name: 'tidelog_metrics_series_max',

@@ -2,9 +2,23 @@
  * Replication metrics. Each node reports its view of the whole cluster, regardless of the series limit. Aggregate
  * across nodes with the maximum, not the sum.
  */
+import type { ClusterView } from '../../engine/health/cluster-view.ts'
 import type { Metric } from './metric.ts'
+import type { Snapshot } from './snapshot-types.ts'
+
+/** A node without a controller does not learn of failures, so its count would be that of an earlier time. */
+const withController =
+  (countOf: (cluster: ClusterView) => number) =>
+  ({ cluster }: Snapshot) =>
+    cluster.controller === null ? [] : countOf(cluster)
 
 export const replicaMetrics: readonly Metric[] = [
+  {
+    name: 'tidelog_cluster_status',
+    type: 'gauge',
+    help: 'The health of the cluster as this node sees it: 0 is healthy, 1 degraded, and 2 failing.',
+    tell: ({ cluster }) => ({ healthy: 0, degraded: 1, failing: 2 })[cluster.status],
+  },
   {
     name: 'tidelog_cluster_problems',
     type: 'gauge',
@@ -17,16 +31,34 @@ export const replicaMetrics: readonly Metric[] = [
       ),
   },
   {
+    name: 'tidelog_cluster_slow',
+    type: 'gauge',
+    help: '1 while health has the note NODE_SLOW, for a slow machine, disk or link.',
+    tell: ({ cluster }) => Number(cluster.notes.some(({ code }) => code === 'NODE_SLOW')),
+  },
+  {
+    name: 'tidelog_cluster_offline_partitions',
+    type: 'gauge',
+    help: 'Partitions in the cluster without a leader.',
+    tell: withController(({ partitions }) => partitions.withoutLeader),
+  },
+  {
+    name: 'tidelog_cluster_under_min_isr_partitions',
+    type: 'gauge',
+    help: 'Partitions in the cluster that have a leader, but fewer in-sync replicas than min.insync.replicas.',
+    tell: withController(({ partitions }) => partitions.tooFewInSync),
+  },
+  {
     name: 'tidelog_cluster_under_replicated_partitions',
     type: 'gauge',
     help: 'Partitions in the cluster with a retained segment that is under-replicated and not in the object store.',
-    tell: ({ cluster }) => cluster.partitions.underReplicated,
+    tell: withController(({ partitions }) => partitions.underReplicated),
   },
   {
     name: 'tidelog_cluster_missing_replica_bytes',
     type: 'gauge',
     help: 'Bytes of sealed segments that must still be copied to restore full replication.',
-    tell: ({ cluster }) => cluster.missingBytes,
+    tell: withController(({ missingBytes }) => missingBytes),
   },
   {
     name: 'tidelog_cluster_partitions_with_lost_records',

@@ -36,7 +36,9 @@ export interface Snapshot {
   readonly figures: ReturnType<ReturnType<NodeAccess['engine']>['figures']>
   readonly nodeId: number
   readonly cluster: ClusterView
-  readonly disk: { readonly totalBytes: number; readonly usableBytes: number }
+  /** The number of brokers that are up. Null if another node reports it. */
+  readonly brokers: number | null
+  readonly disk: { readonly totalBytes: number; readonly usableBytes: number } | null
   /** The number of all topics. Only the topics in `topics` have their own metric series. */
   readonly topicCount: number
   readonly partitionCount: number

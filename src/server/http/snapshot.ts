@@ -9,6 +9,7 @@
  * nodes are correct.
  */
 
+import { hasBrokerRole } from '../../cluster/eligibility.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { viewCluster } from '../../engine/health/cluster-view.ts'
 import type { Tiering } from '../../engine/tiering/tiering.ts'
@@ -43,7 +44,8 @@ export async function takeSnapshot(subject: NodeAccess): Promise<Snapshot> {
   const { linesLeft, measured, rest, ...groups } = await gatherGroups(overview, turns)
   const shareGroups = measured.flatMap(({ type, groupId }) => (type === 'share' ? groupId : []))
   const queues = await gatherQueues(subject, shareGroups, linesLeft)
-  const isToldHere = toldBy(engine)
+  const brokers = await brokersReportedBy(engine, overview)
+  const isToldHere = toldBy(engine, brokers !== null)
   const wanted = all.filter(({ name }) => hasTopic(name)).flatMap(topic => reportedTopicOf(topic, isToldHere) ?? [])
   const topics = topicsWithinLimit(wanted, linesLeft - queues.lines)
   return {
@@ -52,7 +54,8 @@ export async function takeSnapshot(subject: NodeAccess): Promise<Snapshot> {
     figures: engine.figures(),
     nodeId: engine.nodeId,
     cluster: viewCluster(engine, all, 0),
-    disk: disk ?? { totalBytes: 0, usableBytes: 0 },
+    brokers,
+    disk: disk ?? null,
     topicCount: all.length,
     partitionCount: countPartitions(all),
     storedBytes: await storedBytesOf(all, turns),
@@ -83,14 +86,22 @@ export async function takeSnapshot(subject: NodeAccess): Promise<Snapshot> {
 }
 
 /**
- * Selects the partitions that this node reports. Leaderless partitions must not go unreported, so the controller
- * reports them, or every node if there is no controller.
+ * Counts the brokers that are up, if this node reports for the cluster. The controller does. Among the nodes that have
+ * none and reach each other, the one with the lowest id counts just those, so that no broker is counted twice.
  */
-function toldBy(storage: Pick<Storage, 'nodeId' | 'quorum'>): (partition: Partition) => boolean {
-  const { nodeId } = storage
+async function brokersReportedBy(storage: Storage, overview: BrokerOverview): Promise<number | null> {
+  const self = storage.nodeId
   const { leaderId } = storage.quorum()
-  const hasOrphans = leaderId === nodeId || leaderId < 0
-  return ({ leader }) => leader === nodeId || (leader < 0 && hasOrphans)
+  const brokers = storage.nodes().filter(hasBrokerRole)
+  if (leaderId >= 0) return leaderId === self ? brokers.filter(({ isUp }) => isUp).length : null
+  const others = await overview.nodesWithoutController()
+  if (others.some(nodeId => nodeId < self)) return null
+  return brokers.filter(({ nodeId }) => nodeId === self || others.includes(nodeId)).length
+}
+
+/** Selects the partitions that this node reports: its own, and those without a leader if it reports for the cluster. */
+function toldBy({ nodeId }: Storage, isForCluster: boolean): (partition: Partition) => boolean {
+  return ({ leader }) => leader === nodeId || (leader < 0 && isForCluster)
 }
 
 export function reportedTopicOf(

@@ -10,6 +10,7 @@ import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { Turns } from '../../io/turns.ts'
 import { lagIn } from '../gateway/lag.ts'
+import { isCurrentLeader } from '../gateway/leader-offsets.ts'
 import type { GroupLag } from './ring.ts'
 
 /** If a node has more committed offsets than this, its lag is reported as unknown. */
@@ -51,8 +52,11 @@ export async function measureLag(deps: LagDeps): Promise<GroupLag[] | null> {
   return lags
 }
 
-export function rangeHere(storage: Pick<Storage, 'nodeId'>, partition: PartitionStore | undefined): LogRange {
-  const leads = partition?.leader === storage.nodeId && partition.isReady
+export function rangeHere(
+  storage: Pick<Storage, 'nodeId' | 'isLeased'>,
+  partition: PartitionStore | undefined,
+): LogRange {
+  const leads = partition !== undefined && isCurrentLeader(storage, partition)
   return leads ? { start: partition.logStartOffset, end: partition.highWatermark } : { start: -1, end: -1 }
 }
 

@@ -25,6 +25,7 @@ import {
   struct,
   tagged,
 } from '../../wire/messages/schema.ts'
+import { unknownUnless } from './leader-offsets.ts'
 import { errorOf, timeoutMs } from './requests.ts'
 
 export interface GroupView {
@@ -45,6 +46,8 @@ export interface GroupOffset {
   readonly lag: number
   /** Age of the first unconsumed record: 0 if there is none, null if it is unknown. */
   readonly lagSeconds: number | null
+  /** Set if the partition's leader did not respond. `end` and `lag` may then be far too low. */
+  readonly unknown?: true
 }
 
 export interface GroupSummary {
@@ -90,6 +93,7 @@ export const viewGroupApi = nodeApi(
         end: int64,
         lag: int64,
         lagSeconds: float64,
+        unknown: tagged(0, 0, bool, false),
       }),
     ),
     leftOut: int32,
@@ -129,10 +133,11 @@ export function decodeView(groupId: string, answer: Body<typeof viewGroupApi.res
   const error = kafkaErrorName(errorCode)
   return {
     described: { error, message: null, groupId, state: state as GroupState, ...kind, ...rest },
-    offsets: offsets.map(one => ({
+    offsets: offsets.map(({ unknown, ...one }) => ({
       ...one,
       end: one.end as Offset,
       lagSeconds: one.lagSeconds < 0 ? null : one.lagSeconds,
+      ...unknownUnless(!unknown),
     })),
     leftOut,
   }

@@ -81,3 +81,20 @@ test("a group's time lag is zero if only a commit marker is unread, whichever no
     )
   }
 })
+
+test("every node marks a group's lag as unknown while the partition's leader has no lease", async () => {
+  const { all, overview } = await scene()
+  all.node(all.cluster.partition('t', 2).leader).storage.isLeased = false
+  for (const id of [1, 2, 3]) {
+    const group = await passing(all, overview(id).group('g', bounds()))
+    assert.ok(group !== null && group !== 'LOADING')
+    assert.deepEqual(
+      group.offsets.map(({ unknown, lagSeconds }) => [unknown, lagSeconds === null]),
+      [
+        [undefined, false],
+        [undefined, false],
+        [true, true],
+      ],
+    )
+  }
+})

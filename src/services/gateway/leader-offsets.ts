@@ -1,6 +1,6 @@
 /**
  * Fetches the offset ranges and sizes of partitions from their leaders, for display. If a leader does not respond, this
- * node's own view is used.
+ * node's own view is used, which `isKnown` tells from a leader's.
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import type { RecordTimestampCache } from '../../broker/records/record-timestamp-cache.ts'
@@ -69,6 +69,24 @@ const unknown = { start: -1, end: -1, bytes: 0, openBytes: 0, newestMs: -1, writ
 const waitMs = 1_500
 const perRequestMax = 10_000
 
+type Leased = Pick<Storage, 'nodeId' | 'isLeased'>
+
+/**
+ * Whether this node leads the partition and knows its offsets. A leader that is not ready has an end offset that is too
+ * low, and one without a lease may have been replaced.
+ */
+export function isCurrentLeader({ nodeId, isLeased }: Leased, partition: PartitionStore): boolean {
+  return partition.leader === nodeId && partition.isReady && (isLeased || partition.isIrreplaceable)
+}
+
+/** Whether `view` is the leader's. Otherwise it is this node's own replica, which may be far behind or empty. */
+export function isKnown(node: Leased, partition: PartitionStore, view: PartitionView): boolean {
+  return view !== partition || isCurrentLeader(node, partition)
+}
+
+/** The flag beside fields that cannot be null, and have only this node's own view. */
+export const unknownUnless = (isKnown: boolean) => (isKnown ? {} : { unknown: true as const })
+
 export function factsHandler(storage: Storage, times: RecordTimestampCache): Handler {
   return internalHandler(
     factsApi,
@@ -77,8 +95,7 @@ export function factsHandler(storage: Storage, times: RecordTimestampCache): Han
       const told = []
       for (const { topicId, index, timeOf } of partitions) {
         const partition = storage.topicById(topicId)?.partitions[index]
-        // A leader that is not ready would report an end offset that is too low.
-        if (partition?.leader !== storage.nodeId || !partition.isReady) {
+        if (partition === undefined || !isCurrentLeader(storage, partition)) {
           told.push(unknown)
           continue
         }

@@ -3,9 +3,10 @@
  * principal may describe. The caller passes the limits that bound its cost.
  */
 
-import { noTopicId, type Offset } from '../../base/ids.ts'
+import { type NodeId, noTopicId, type Offset } from '../../base/ids.ts'
 import { accessRules, clusterResource, topicRules } from '../../broker/access/api-permissions.ts'
 import { type ConfigSource, describeTopicConfigs } from '../../broker/admin/described-configs.ts'
+import { metadataTopic } from '../../broker/handlers/describe-quorum.ts'
 import type { QueueSubsystem } from '../../broker/queues/node-queues.ts'
 import { queueTroubleApi, troubleNotes } from '../../broker/queues/trouble.ts'
 import type { LookupBudget, RecordTimestampCache } from '../../broker/records/record-timestamp-cache.ts'
@@ -37,7 +38,7 @@ import {
   viewGroupApi,
 } from './group-view.ts'
 import { lagIn } from './lag.ts'
-import { type LeaderFacts, nothingToRead, type PartitionView, viewOf } from './leader-offsets.ts'
+import { isKnown, type LeaderFacts, nothingToRead, type PartitionView, viewOf } from './leader-offsets.ts'
 import type { Routing } from './routing.ts'
 
 export interface TopicConfig {
@@ -95,6 +96,15 @@ export class BrokerOverview {
   /** Returns the leaders' views of the partitions, in the given order. */
   partitions(of: readonly PartitionStore[]): Promise<readonly PartitionView[]> {
     return this.#deps.routing.views(of)
+  }
+
+  /** Returns the other nodes that respond, and have no controller. */
+  async nodesWithoutController(): Promise<NodeId[]> {
+    const topics = [{ topicName: metadataTopic, partitions: [{ partitionIndex: 0 }] }]
+    const responses = await this.#deps.forwarder.askOthers(apis.describeQuorum, { topics }, waitMs)
+    return [...responses].flatMap(([nodeId, quorum]) =>
+      quorum.topics[0]?.partitions[0]?.leaderId === -1 ? nodeId : [],
+    )
   }
 
   /** Returns the groups that this node coordinates, sorted by name. The list is incomplete while groups are loading. */
@@ -240,6 +250,8 @@ export class BrokerOverview {
     const { highWatermark: end, logStartOffset } = view
     // As in Kafka's tools, the lag includes records that were deleted before the group read them.
     const lag = lagIn(view, offset, 'withDeleted')
+    if (!isKnown(this.#deps.storage, store, view))
+      return { topic, partition, offset, metadata, end, lag, lagSeconds: null, unknown: true }
     const first = Math.max(offset, logStartOffset) as Offset
     const writtenMs = first >= end ? noNextRecord : await this.#times.of(store, first, view, lookups)
     const lagSeconds = writtenMs === null ? null : Math.max(this.#deps.clock.nowMs() - writtenMs, 0) / 1000

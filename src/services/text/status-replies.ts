@@ -5,7 +5,7 @@
 import type { LogIndex, NodeId } from '../../base/ids.ts'
 import type { RaftStatus } from '../../cluster/raft-status.ts'
 import type { SegmentFacts } from '../../engine/api/storage.ts'
-import type { PartitionView } from '../gateway/leader-offsets.ts'
+import { type PartitionView, unknownUnless } from '../gateway/leader-offsets.ts'
 import type { Voter } from '../gateway/routing.ts'
 
 /**
@@ -34,7 +34,11 @@ export function chainOf(partition: PartitionView): readonly SegmentFacts[] {
 }
 
 /** Builds the `STATE` reply from a topic's first partitions. `count` is its total number of partitions. */
-export function stateOf(partitions: readonly PartitionView[], count: number): object {
+export function stateOf(
+  partitions: readonly PartitionView[],
+  count: number,
+  isKnown: (view: PartitionView) => boolean,
+): object {
   const first = partitions[0] as PartitionView
   const chain = chainOf(first)
   const numbered = chain.map((segment, i) => [String(i + 1), segment] as const)
@@ -46,7 +50,7 @@ export function stateOf(partitions: readonly PartitionView[], count: number): ob
     sealed_segments: Object.fromEntries(sealed),
     segment_leaders: Object.fromEntries(numbered.map(([number, { writer }]) => [number, writer])),
     partition_count: count,
-    partitions: partitions.map(partitionState),
+    partitions: partitions.map(view => ({ ...partitionState(view), ...unknownUnless(isKnown(view)) })),
   }
 }
 

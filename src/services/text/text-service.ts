@@ -13,6 +13,7 @@ import type { Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Gateway } from '../gateway/gateway.ts'
+import type { PartitionView } from '../gateway/leader-offsets.ts'
 import type { Taken } from '../gateway/take-messages.ts'
 import { helpText, type TextCommand, textRules } from './commands.ts'
 import { type CursorBounds, TextCursors } from './cursors.ts'
@@ -206,7 +207,11 @@ async function withTopic(
 
 async function state(gateway: Gateway, topic: Topic): Promise<TextReply> {
   const told = await gateway.views(topic.partitions.slice(0, partitionsMax))
-  return { text: JSON.stringify(stateOf(told, topic.partitions.length)) }
+  const isKnown = (view: PartitionView) => {
+    const own = topic.partitions[view.index]
+    return view !== own || gateway.marksHere(topic, own) !== null
+  }
+  return { text: JSON.stringify(stateOf(told, topic.partitions.length, isKnown)) }
 }
 
 async function fetch(

@@ -4,7 +4,7 @@ import { isDiskless, type Segment } from '../../../chain/segment.ts'
 import { placeOf } from '../../../engine/api/segment-place.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import type { Engine } from '../../../engine/engine.ts'
-import type { PartitionView } from '../../../services/gateway/leader-offsets.ts'
+import { isKnown, type PartitionView } from '../../../services/gateway/leader-offsets.ts'
 import { HttpProblem } from '../problem.ts'
 import { integerIn, parametersIn } from '../query.ts'
 import type { ReadCall } from '../route.ts'
@@ -75,10 +75,10 @@ function chainOf(
   const record = engine.node.metadata.partition(partition)
   if (record === null) return null
   const { leader, redundancy } = partition
-  const isOfLeader = view !== partition || leader === engine.nodeId
+  const isOfLeader = isKnown(engine, partition, view)
   const openBytes = ({ replicas }: Segment) => {
-    const isKnown = isOfLeader || replicas.some(({ nodeId }) => nodeId === engine.nodeId)
-    return isKnown ? ((hasRolled ? partition : view).segments(1)[0]?.bytes ?? null) : null
+    const hasSize = isOfLeader || replicas.some(({ nodeId }) => nodeId === engine.nodeId)
+    return hasSize ? ((hasRolled ? partition : view).segments(1)[0]?.bytes ?? null) : null
   }
   // The segment chain keeps its newest sealed segment even below the log start offset, for its producer state. Omit
   // that segment.

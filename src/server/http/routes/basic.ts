@@ -27,6 +27,9 @@ import { type Routes, read } from '../route.ts'
 
 const nodeIds = array(integer())
 const unknownCount = nullable(integer())
+const unknownFlag = (fields: string) => ({
+  unknown: boolean(`True if a partition's leader is missing or did not respond: ${fields} may then be far too low.`),
+})
 const reasons = array(
   object({ code: string() }, { message: string('Left out for clients that have not authenticated.') }),
 )
@@ -85,15 +88,18 @@ const group = object(
     protocol: string(),
     members: groupMembers,
     offsets: array(
-      object({
-        topic: string(),
-        partition: integer(),
-        offset: integer(),
-        metadata: nullable(string()),
-        end: integer(),
-        lag: integer(),
-        lagSeconds: nullable(number('The age of the first unread record.')),
-      }),
+      object(
+        {
+          topic: string(),
+          partition: integer(),
+          offset: integer(),
+          metadata: nullable(string()),
+          end: integer(),
+          lag: integer(),
+          lagSeconds: nullable(number('The age of the first unread record.')),
+        },
+        unknownFlag('`end` and `lag`'),
+      ),
     ),
     lag: unknownCount,
     lagSeconds: nullable(number()),
@@ -148,7 +154,12 @@ export const listingRoutes: Routes = {
     summary: 'List the topics that the client may describe',
     query: pageQuery,
     response: object({
-      topics: array(object({ ...topicHead, partitions: integer(), records: integer(), bytes: integer() })),
+      topics: array(
+        object(
+          { ...topicHead, partitions: integer(), records: integer(), bytes: integer() },
+          unknownFlag('`records` and `bytes`'),
+        ),
+      ),
       next: nextPage,
     }),
     rule: onlySeen,
@@ -162,16 +173,19 @@ export const listingRoutes: Routes = {
       {
         ...topicHead,
         partitions: array(
-          object({
-            partition: integer(),
-            leader: integer(),
-            leaderEpoch: integer(),
-            replicas: nodeIds,
-            inSyncReplicas: nodeIds,
-            start: integer('The first readable offset.'),
-            end: integer('The offset after the last record.'),
-            bytes: integer(),
-          }),
+          object(
+            {
+              partition: integer(),
+              leader: integer(),
+              leaderEpoch: integer(),
+              replicas: nodeIds,
+              inSyncReplicas: nodeIds,
+              start: integer('The first readable offset.'),
+              end: integer('The offset after the last record.'),
+              bytes: integer(),
+            },
+            unknownFlag('`end` and `bytes`'),
+          ),
         ),
         next: nextPage,
       },
@@ -191,7 +205,12 @@ export const listingRoutes: Routes = {
     query: pageQuery,
     response: object({
       name: string(),
-      partitions: array(object({ partition: integer(), leftOut: integer(), segments: array(segment) })),
+      partitions: array(
+        object(
+          { partition: integer(), leftOut: integer(), segments: array(segment) },
+          unknownFlag("the open segment's `bytes` and `maxTimestamp`"),
+        ),
+      ),
       next: nextPage,
     }),
     rule: onlySeen,

@@ -201,10 +201,14 @@ async function summarize(seen: CallerView, topics: readonly Topic[], acceptsRece
   const turns = new Turns(seen.clock)
   for (const topic of topics) {
     const groups = (readers.get(topic.name) ?? []).map(({ id, lag, lagSeconds }) => ({ id, lag, lagSeconds }))
-    const { lag = null, lagSeconds = null } = groups.sort(byFigure<'lag'>('-lag'))[0] ?? {}
+    groups.sort(byFigure<'lag'>('-lag'))
+    const size = sizeOf(topic, extents)
+    // The group that reads a partition without a leader may be the one that is furthest behind.
+    const isUnknown = size.unavailable > 0 && groups.some(({ lag }) => lag === null)
+    const { lag = null, lagSeconds = null } = (isUnknown ? undefined : groups[0]) ?? {}
     const rates = activity.get(topic.id) ?? noActivity
     const named = groups.slice(0, namedInRowMax)
-    rows.push({ ...sizeOf(topic, extents), ...rates, groups: named, groupCount: groups.length, lag, lagSeconds })
+    rows.push({ ...size, ...rates, groups: named, groupCount: groups.length, lag, lagSeconds })
     if (turns.isOver(topic.partitions.length)) await turns.next()
   }
   return { rows, groupsComplete }

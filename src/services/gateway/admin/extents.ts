@@ -4,7 +4,7 @@
  */
 import { topicIdText } from '../../../base/ids.ts'
 import type { PartitionStore, Storage, Topic } from '../../../engine/api/storage.ts'
-import type { PartitionView } from '../leader-offsets.ts'
+import { isKnown, type PartitionView } from '../leader-offsets.ts'
 import type { BrokerOverview } from '../overview.ts'
 import type { PartitionSummary, TopicSize } from './types.ts'
 
@@ -24,11 +24,7 @@ export async function extentsOf(
   const extents = new Map<PartitionStore, PartitionView>()
   for (const [i, partition] of partitions.entries()) {
     const view = views[i] ?? partition
-    // Without a lease, this node may have been replaced as the leader.
-    const leads = partition.leader === node.nodeId && partition.isReady && (node.isLeased || partition.isIrreplaceable)
-    // If the leader did not respond, `view` is this node's own replica, which may be far behind or empty. Use that
-    // replica only if this node is the leader.
-    if (view !== partition || leads) extents.set(partition, view)
+    if (isKnown(node, partition, view)) extents.set(partition, view)
   }
   return extents
 }

@@ -52,7 +52,10 @@ const topicFields = {
   bytesInPerSecond: nullable(number()),
   bytesOutPerSecond: nullable(number()),
   lastWriteMs: count(),
-  groups: array(object({ id: string(), ...lag }), "The three with the most lag. The topic's lag is that of the first."),
+  groups: array(
+    object({ id: string(), ...lag }),
+    "The three with the most lag. The topic's lag is that of the first, or null if an unavailable partition hides a group's lag.",
+  ),
   groupCount: integer(),
   ...lag,
 }
