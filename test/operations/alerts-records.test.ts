@@ -17,6 +17,7 @@ import { cliAt, site, waitMs } from '../support/stateless-site.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { skipWithout } from '../support/tools.ts'
+import { TransactionalProducer } from '../support/transactional-producer.ts'
 import { eventually } from '../support/waiting.ts'
 
 const batch = () => buildBatch([{ value: Buffer.alloc(100_000) }], { baseTimestamp: Date.now() })
@@ -173,5 +174,24 @@ describe('within five minutes, a critical alert fires for', { skip: skipWithout(
     }
     await Promise.all(restored.map(node => node.start()))
     await assertPages(restored, 'RESTORE_WAITING', 'TidelogRestoreWaiting')
+  })
+
+  it('a transaction whose coordinator is down', async () => {
+    await using dir = await tempDir()
+    const set = {
+      ...small,
+      'transaction.state.log.num.partitions': 1,
+      'transaction.state.log.replication.factor': 1,
+      'transaction.max.timeout.ms': 10_000,
+    }
+    await using cluster = await Machines.start({ dir: dir.path, canBeCut: false, set })
+    await scrapeWhen(cluster.nodes, allHealthy)
+    await create(cluster.node(1).process, 'orders')
+    const options = { transactionalId: 'billing', topic: 'orders', version: 1, timeoutMs: 10_000 } as const
+    await using producer = await TransactionalProducer.open({ ...options, brokers: cluster.address.split(',') })
+    await producer.send(0, 'open')
+    await (await cluster.leaderOf('__transaction_state', 0)).kill()
+    const alerts = ['TidelogTransactionStuck', 'TidelogNodeDown', 'TidelogPartitionsOffline']
+    await assertPages(cluster.nodes, 'TRANSACTION_STUCK', ...alerts)
   })
 })
