@@ -63,6 +63,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
   console: ['test/console/*.test.ts'],
   site: ['test/site/*.test.ts'],
   upgrades: ['test/operations/*upgrade*.test.ts'],
+  alerts: ['test/operations/alerts-*.test.ts'],
   operations: ['test/operations/*.test.ts'],
   kubernetes: ['test/kubernetes/*.test.ts'],
   degraded: ['test/degraded/*.test.ts'],
