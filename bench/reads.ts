@@ -1,7 +1,7 @@
 /**
- * Consumers that catch up, by default and with sendfile: records that were just written, cold records, and records that others have read.
+ * Consumers that catch up: records that were just written, cold records, and records that others have read.
  *
- *     node bench/reads.ts [fresh] [cold] [beside] [warm] [groups] [--sendfile] [--kafka] [--against DIR] [--profile] [--rounds 5] [--scale 1] [--fetch-bytes N]
+ *     node bench/reads.ts [fresh] [cold] [beside] [warm] [groups] [--kafka] [--against DIR] [--profile] [--rounds 5] [--scale 1] [--fetch-bytes N]
  *
  * All parts by default. librdkafka reads 600 MB times `--scale` from six partitions, and `fresh` also measures what producing them costs.
  * `--profile` prints a profile of this checkout's last read in each part. Needs Linux, a C compiler and librdkafka, `perf` for the kernel's
@@ -19,7 +19,6 @@ import { columns, Figures } from './table/figures.ts'
 
 const { values, positionals } = parseArgs({
   options: {
-    sendfile: { type: 'boolean', default: false },
     kafka: { type: 'boolean', default: false },
     against: { type: 'string' },
     profile: { type: 'boolean', default: false },
@@ -31,7 +30,6 @@ const { values, positionals } = parseArgs({
 })
 const nodeOptions = values.profile ? profiledNodeOptions : ''
 const checkouts: Checkout[] = [{ column: columns.tidelog, dir: root, nodeOptions }]
-if (values.sendfile) checkouts.push({ column: columns.sendfile, dir: root, set: { 'tidelog.fetch.sendfile': 'true' } })
 if (values.against !== undefined) checkouts.push({ column: columns.against, dir: resolve(values.against), nodeOptions })
 
 // The programs that it starts are ended at its exit.
@@ -41,7 +39,6 @@ await using stack = new AsyncDisposableStack()
 // A profiled V8 leaves a log in the working directory.
 process.chdir(stack.use(await tempDir()).path)
 const deployments = await Promise.all(checkouts.map(async one => stack.use(await deployTidelog(one, 1))))
-if (values.sendfile) await deployments[1]?.tidelogs[0]?.logs(/by sendfile/)
 if (values.kafka) deployments.push(stack.use(await deployKafka(1)))
 for (const [name, measure] of Object.entries({
   cold: measureCold,
@@ -60,7 +57,5 @@ for (const [name, measure] of Object.entries({
     settings: { 'fetch.message.max.bytes': values['fetch-bytes'] },
   })
   console.log(`\n${figures}\n`)
-  for (const ours of [columns.tidelog, columns.sendfile]) {
-    for (const other of [columns.against, columns.kafka]) figures.printRatios(/CPU|median|MB\/s/, ours, other)
-  }
+  for (const other of [columns.against, columns.kafka]) figures.printRatios(/CPU|median|MB\/s/, columns.tidelog, other)
 }

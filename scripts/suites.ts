@@ -53,7 +53,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/server/data-dir/{last-writes,lock,take-data-dir}.test.ts',
     'src/platform/native/*.test.ts',
     'src/embed/queue-crashes.test.ts',
-    'src/server/{net/file-responses,net/unsent-bytes,peers/network,peers/tls-transport}.test.ts',
+    'src/server/{net/unsent-bytes,peers/network,peers/tls-transport}.test.ts',
     'src/{cli/cluster/processes,platform/compute/compute,platform/disk/slow-removal,security/users}.test.ts',
   ],
   test: ['src/**/*.test.ts', 'test/*.test.ts'],

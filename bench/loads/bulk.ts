@@ -7,7 +7,7 @@ import { tempDir } from '../../test/support/temp-dir.ts'
 import { steadyPort } from '../../test/support/tidelog.ts'
 import { median, watchIdle } from '../machine.ts'
 import { buildPaced, produceBeside } from '../pace.ts'
-import { diskReadBytes } from '../process.ts'
+import { diskReadBytes, endedChildrenCpuMs } from '../process.ts'
 import { buildClient, type Client } from '../rdkafka.ts'
 import { forgetFiles } from '../systems/throughput.ts'
 import { Figures } from '../table/figures.ts'
@@ -40,6 +40,7 @@ const rowsOf = (name: string) => ({
   name,
   cpu: `${name}: CPU ms per MB`,
   main: `${name}: main thread, CPU ms per MB`,
+  both: `${name}: broker and clients, CPU ms per MB`,
   rate: `${name}: MB/s`,
   idle: `${name}: ${idleName}`,
 })
@@ -111,7 +112,7 @@ export async function measureFresh(deployments: readonly Deployment[], bulk: Bul
     before: async ({ deployment, address }, round) => {
       await quiet.get(deployment)
       await createTopic(deployment, `fresh-${round}`, partitions)
-      const [beforeMs, idleSince] = [usedCpuMs(deployment), watchIdle()]
+      const [beforeMs, mainBeforeMs, idleSince] = [usedCpuMs(deployment), eventLoopCpuMs(deployment), watchIdle()]
       const { ms } = await clients.produce({ deployment, address }, `fresh-${round}`, records)
       const idleShare = idleSince()
       await Promise.all([sleep(settleMs), run('sync')])
@@ -120,6 +121,8 @@ export async function measureFresh(deployments: readonly Deployment[], bulk: Bul
       bulk.figures.note(bulkRows.written.idle, deployment.column, idleShare * 100)
       bulk.figures.note(bulkRows.written.rate, deployment.column, (megabytes / ms) * 1000)
       bulk.figures.note(bulkRows.written.cpu, deployment.column, (usedCpuMs(deployment) - beforeMs) / megabytes)
+      const mainMs = eventLoopCpuMs(deployment) - mainBeforeMs
+      if (mainMs > 0) bulk.figures.note(bulkRows.written.main, deployment.column, mainMs / megabytes)
     },
   })
 }
@@ -267,11 +270,12 @@ function inTurns(
     const stopProfile = isProfiled && way === ways[0] && round === rounds ? await startProfile(pids) : null
     const stopCounts = await startCounts(deployment)
     const [beforeMs, beforeBytes, idleSince] = [usedCpuMs(deployment), readBytes(), watchIdle()]
-    const mainBeforeMs = eventLoopCpuMs(deployment)
+    const [mainBeforeMs, clientsBeforeMs] = [eventLoopCpuMs(deployment), endedChildrenCpuMs()]
     const { records, ms } = await move(way, round)
     const idleShare = idleSince()
     const cpuMs = usedCpuMs(deployment) - beforeMs
     const mainMs = eventLoopCpuMs(deployment) - mainBeforeMs
+    const clientsMs = endedChildrenCpuMs() - clientsBeforeMs
     const counts = (await stopCounts()).set('MB from the disk', (readBytes() - beforeBytes) / 1e6)
     if (stopProfile !== null) await printProfile(await stopProfile())
     const megabytes = (records * valueBytes) / 1e6
@@ -281,7 +285,10 @@ function inTurns(
     if (mainMs > 0) into.note(rows.main, deployment.column, mainMs / megabytes)
     for (const [name, count] of counts)
       into.note(`${rows.name}: ${name} per GB`, deployment.column, (count / megabytes) * 1000)
-    return lateMs => into.note(rows.cpu, deployment.column, (cpuMs + lateMs) / megabytes)
+    return lateMs => {
+      into.note(rows.cpu, deployment.column, (cpuMs + lateMs) / megabytes)
+      into.note(rows.both, deployment.column, (cpuMs + lateMs + clientsMs) / megabytes)
+    }
   })
 }
 

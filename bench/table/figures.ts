@@ -5,7 +5,6 @@ import { median } from '../machine.ts'
 export const columns = {
   tidelog: 'tidelog',
   fromLibrdkafka: 'tidelog, from librdkafka',
-  sendfile: 'tidelog with sendfile',
   replicated: 'tidelog with replicated topics',
   release: 'last release',
   against: 'the other checkout',

@@ -18,7 +18,6 @@ import { decodeRequest, encodeResponse } from '../wire/exchange.ts'
 import { type ArrivedFrame, frameLengthBytes } from '../wire/frame.ts'
 import { peekRequest, type RequestHeader } from '../wire/headers.ts'
 import { ProtocolError } from '../wire/protocol-error.ts'
-import type { SentRope } from '../wire/records-in-file.ts'
 import type { Access } from './access/api-permissions.ts'
 import type { ClientQuotas } from './access/client-quotas.ts'
 import type { TenantTraffic } from './access/tenant-traffic.ts'
@@ -46,10 +45,10 @@ const requestMsMax = 300_000
 const staleMs = 1000
 
 /** An encoded response, including its length prefix. */
-export interface ResponseFrame extends SentRope {
+export interface ResponseFrame extends Rope {
   /**
    * Call once when the bytes have been sent or will never be sent, so that the log can reuse their memory. Without this
-   * call, the memory is merely garbage-collected, but files that the response refers to stay open.
+   * call, the memory is merely garbage-collected.
    */
   readonly release?: () => void
   /** Throttle time: how long the connection must stop reading, because the client exceeded its quota. */
@@ -330,7 +329,7 @@ async function meet(
 }
 
 /** Encodes a response. A violated invariant of the encoder becomes non-fatal, because encoding changes no state. */
-function encodeOrFail(api: Api, version: number, correlationId: number, body: HandlerResponse<Api>): SentRope {
+function encodeOrFail(api: Api, version: number, correlationId: number, body: HandlerResponse<Api>): Rope {
   try {
     return encodeResponse(api, version, correlationId, body)
   } catch (cause) {
@@ -338,14 +337,12 @@ function encodeOrFail(api: Api, version: number, correlationId: number, body: Ha
   }
 }
 
-function withReleases(answer: SentRope, releases: readonly (() => void)[]): ResponseFrame {
+function withReleases(answer: Rope, releases: readonly (() => void)[]): ResponseFrame {
   if (releases.length === 0) return answer
   const release = () => {
     for (const one of releases) one()
   }
-  return answer.inFiles === undefined
-    ? { chunks: answer.chunks, length: answer.length, release }
-    : { ...answer, release }
+  return { chunks: answer.chunks, length: answer.length, release }
 }
 
 /**

@@ -473,7 +473,14 @@ const otherConfigs = [
     name: 'tidelog.fetch.sendfile',
     type: 'boolean',
     default: 'false',
-    doc: 'Whether old records are sent to consumers with sendfile. Records that were verified since startup are not verified again. Needs Linux, and does not apply to TLS connections.',
+    unused: 'the broker verifies every record that it sends (see tidelog.fetch.threads)',
+    doc: 'Whether old records are sent to consumers with sendfile.',
+  },
+  {
+    name: 'tidelog.fetch.threads',
+    type: 'boolean',
+    default: 'true',
+    doc: 'Whether the threads of a C add-on read, verify and send large fetch responses, instead of the main thread. Needs Linux, and does not apply to TLS connections.',
   },
   {
     name: 'tidelog.fetch.wait.max.ms',

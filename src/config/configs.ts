@@ -66,7 +66,7 @@ export interface BrokerSettings {
   readonly arrivalsPerSecondMax: number
   readonly fetchBytesMax: number
   readonly fetchWaitMsMax: number
-  readonly fetchSendsFiles: boolean
+  readonly hasFetchThreads: boolean
   readonly sumsByAddOn: boolean
   readonly asksForSlices: boolean
   readonly asksForHugePages: boolean
@@ -429,7 +429,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       arrivalsPerSecondMax: number('max.connection.creation.rate'),
       fetchBytesMax: number('fetch.max.bytes'),
       fetchWaitMsMax: number('tidelog.fetch.wait.max.ms'),
-      fetchSendsFiles: flag('tidelog.fetch.sendfile'),
+      hasFetchThreads: flag('tidelog.fetch.threads'),
       sumsByAddOn: flag('tidelog.checksums.add.on'),
       asksForHugePages: flag('tidelog.huge.pages'),
       asksForSlices: flag('tidelog.time.slices'),

@@ -6,6 +6,9 @@
  * last resolved `syncDirectory` of their folder. A resolved `write` without a sync survives a process crash, but not a
  * machine crash.
  */
+import type { BufferPool } from '../base/buffer-pool.ts'
+import type { Offset } from '../base/ids.ts'
+
 export interface Disk {
   open(path: string, mode: OpenMode): Promise<DiskFile>
   /** The names in a folder, sorted; empty when the folder does not exist. */
@@ -73,24 +76,30 @@ export interface DiskFile {
   size(): Promise<number>
   close(): Promise<void>
   /**
-   * Returns a handle for sending file bytes to a socket without reading them (sendfile). Returns null, or is absent, if
-   * that is unsupported. Also returns null while too many such handles are in use.
+   * Has another thread read a range and verify its batches, as `wire/verify-batches.ts` does. Resolves to null if there
+   * is no such thread. The memory is the disk's own, or from `pool`. An I/O error looks like a corrupt first batch.
    */
-  lend?(): Promise<LentFile | null>
+  readBatches?(position: number, length: number, expected: BatchRange, pool: BufferPool): Promise<ReadBatches | null>
 }
 
-/** A file handle whose contents stay readable until `giveBack`, even if the file is closed or removed meanwhile. */
-export interface LentFile {
-  /**
-   * Sends `head` and then `length` bytes from `position` to a socket, as far as the socket accepts them now. Resolves
-   * to the total number of bytes sent. Never rejects: the caller continues with ordinary reads and writes, which report
-   * any error. `socket` is called before each step, and returns the descriptor, or null once the socket is closed.
-   */
-  send(socket: () => number | null, head: Buffer, position: number, length: number): Promise<number>
-  read(target: Buffer, position: number): Promise<number>
-  /**
-   * Releases the handle. Must not be called before pending `send` and `read` calls have ended. A second call does
-   * nothing.
-   */
-  giveBack(): void
+export interface ReadBatches {
+  /** Only the verified batches at its start can be trusted. */
+  readonly bytes: Buffer
+  readonly run: VerifiedBatches
+  readonly release: () => void
+}
+
+export interface BatchRange {
+  /** The base offset of the first batch. Each later one must continue its predecessor. */
+  readonly base: Offset
+  readonly leaderEpoch: number
+  /** Stops before a batch that ends above this offset. */
+  readonly limit?: number
+}
+
+export interface VerifiedBatches {
+  readonly bytes: number
+  readonly end: Offset
+  /** -1 if no batch has a later one. */
+  readonly maxTimestamp: number
 }

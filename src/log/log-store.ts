@@ -31,7 +31,6 @@ import { findJournalFiles, type ReplayEnd, settleLastGroup } from './journal/jou
 import type { LogStoreHooks } from './log-hooks.ts'
 import { describeDamage, whyFull } from './problem-texts.ts'
 import { ReadAhead, type ReadAheadSettings } from './reading/read-ahead.ts'
-import { VerifiedRanges } from './reading/verified-ranges.ts'
 import { JournalFindings } from './recovery/journal-findings.ts'
 import { loadCheckpointTable, saveCheckpointTable } from './segments/checkpoint.ts'
 import { FileDescriptorCache } from './segments/descriptors.ts'
@@ -49,8 +48,6 @@ export interface LogStoreSettings {
   readonly acceptDataLoss: boolean
   /** Overwrites memory that readers have released, to expose a use after release. For tests and simulations. */
   readonly wipesMemory?: boolean
-  /** The minimum size of a read that may be sent directly from the segment file. */
-  readonly lentBytesMin?: number
   /** Absent disables read-ahead. */
   readonly readAhead?: ReadAheadSettings | undefined
 }
@@ -95,7 +92,6 @@ export class LogStore {
   readonly readBuffers: BufferPool
   /** Bytes appended to cache copies since the start. They reach the flusher without the journal. */
   cacheCopyBytes = 0
-  readonly checked: VerifiedRanges
   readonly readAhead: ReadAhead | null
   readonly files: JournalFiles
   readonly flusher: Flusher
@@ -139,7 +135,6 @@ export class LogStore {
     this.descriptors = new FileDescriptorCache(io.disk, settings.openFilesMax, new SegmentMemory(settings.cacheBytes))
     this.readBuffers = new BufferPool(Math.min(idleReadBytesMax, settings.cacheBytes / 16), settings.wipesMemory)
     this.findings = new JournalFindings(Math.min(replayCacheBytesMax, settings.cacheBytes / 8))
-    this.checked = new VerifiedRanges(settings.lentBytesMin)
     this.readAhead = settings.readAhead === undefined ? null : new ReadAhead(settings.readAhead, this, io.clock)
     this.files = new JournalFiles({
       ...io,

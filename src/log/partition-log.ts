@@ -47,8 +47,8 @@ export interface ReadRequest {
   readonly from: Offset
   readonly bytesMax: number
   readonly minOne: boolean
-  /** True if the caller only forwards the records without reading them. See `SegmentReadRequest`. */
-  readonly isUnseen?: boolean
+  /** See `SegmentReadRequest`. */
+  readonly byThread?: boolean
 }
 
 export class PartitionLog implements BatchOwner<SegmentReplica> {
@@ -260,7 +260,6 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
       if (batch.end <= replica.durableEnd) this.letGo(batch)
     }
     this.store.straight.forget(replica)
-    this.store.checked.forget(replica)
   }
 
   /**

@@ -2,11 +2,13 @@
  * The startup phases that open the client ports. HTTP opens first, so that it can report progress. Kafka and the text
  * protocol open last.
  */
+
 import { asError } from '../base/errors.ts'
 import { isFatal } from '../engine/api/faults.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { type Address, addressText } from '../platform/sockets/address.ts'
 import { isAddressInUse } from '../platform/sockets/bind.ts'
+import type { ThreadSend } from '../platform/sockets/thread-writes.ts'
 import { version } from '../platform/version.ts'
 import type { Authenticator } from '../security/authentication.ts'
 import type { EngineAndBroker } from './backend.ts'
@@ -58,7 +60,7 @@ export interface ListenerDeps extends HttpPorts {
   /** The listeners look up the backend's engine and broker for each request, because `Server.swap` replaces them. */
   readonly backend: EngineAndBroker
   readonly authenticator: Authenticator
-  readonly sendsFiles: () => boolean
+  readonly threadSend: () => ThreadSend | null
   /**
    * Called when the listeners close. Returns false if waiting for requests in flight would only delay their clients'
    * retries.
@@ -104,7 +106,7 @@ export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpPort
 
 export async function openListeners(startup: Startup, deps: ListenerDeps): Promise<Listeners> {
   const { settings, host, log, authenticationLog, onFatal, opened } = startup
-  const { http, metrics, tls, backend, authenticator, sendsFiles } = deps
+  const { http, metrics, tls, backend, authenticator, threadSend } = deps
   const broker = () => backend.broker
   const graceMs = () => (deps.canFinishRequests() ? graceMsMax : 0)
   // A node of a cluster first has to learn the current metadata, or it would tell clients that their topics are gone.
@@ -114,7 +116,7 @@ export async function openListeners(startup: Startup, deps: ListenerDeps): Promi
   const kafka = await KafkaListeners.open({
     service: opensLater ? recoveryOnly(service, () => isServing) : service,
     opensLater,
-    sendsFiles,
+    threadSend,
     settings,
     authenticator,
     credentialsOf: tls.credentialsOf,

@@ -91,8 +91,9 @@ export async function openDisk({ settings, host, log, signal }: Startup, addOns:
       'the journal goes through the page cache, as this file system or the memory of this process allows no direct writes: producing takes more CPU',
     )
   await addOns?.prepare(signal)
-  const { lent, calls } = addOns ?? { lent: null, calls: () => threadCalls }
-  const diskAt = (path: string) => nodeDisk(path, { onUnsyncedFolders, onCachedWrites, lent, calls })
+  const calls = addOns?.calls ?? (() => threadCalls)
+  const threadReads = () => addOns?.fetchThreads?.reads ?? null
+  const diskAt = (path: string) => nodeDisk(path, { onUnsyncedFolders, onCachedWrites, threadReads, calls })
   const { dataDir, journalDir } = settings
   return journalDir === undefined ? diskAt(dataDir) : withJournalOn(diskAt(dataDir), diskAt(journalDir))
 }

@@ -149,7 +149,7 @@ export class Server implements AsyncDisposable {
       tls,
       backend,
       authenticator,
-      sendsFiles: () => addOns?.lent?.isOn === true,
+      threadSend: () => addOns?.fetchThreads?.send ?? null,
       canFinishRequests: () => stateless?.isDiscarded !== true,
       onKafka: bound => {
         kafka = bound

@@ -15,7 +15,6 @@ import {
 } from './headers.ts'
 import type { Body, Draft } from './messages/schema.ts'
 import { WireReader } from './reader.ts'
-import type { SentRope } from './records-in-file.ts'
 
 /**
  * A response may have far more array elements than any request, such as every partition of a cluster with its replicas.
@@ -45,7 +44,7 @@ export function encodeResponse<A extends Api>(
   version: number,
   correlationId: number,
   body: Draft<A['response']>,
-): SentRope {
+): Rope {
   return writeFrame(to => {
     writeResponseHeader(to, responseHeaderVersion(api, version), correlationId)
     writeBody<A['response']>(api.response, version, to, body)

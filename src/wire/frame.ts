@@ -8,7 +8,6 @@ import { type BufferPool, type PooledBuffer, pooledBytesMin, pooledUnder } from 
 import { invariant } from '../base/invariant.ts'
 import { type Rope, ropeFrom } from '../base/rope.ts'
 import { ProtocolError } from './protocol-error.ts'
-import type { SentRope } from './records-in-file.ts'
 import { WireWriter } from './writer.ts'
 
 export const frameLengthBytes = 4
@@ -247,7 +246,7 @@ export class FrameReader {
 }
 
 /** Builds a frame: the length prefix, followed by what `write` writes. */
-export function writeFrame(write: (to: WireWriter) => void, capacity?: number): SentRope {
+export function writeFrame(write: (to: WireWriter) => void, capacity?: number): Rope {
   const to = new WireWriter(capacity)
   to.int32(0)
   write(to)

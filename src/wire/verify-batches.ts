@@ -6,25 +6,14 @@
  */
 import { crc32cOfRange } from '../base/crc32c.ts'
 import type { Offset } from '../base/ids.ts'
+import type { BatchRange, VerifiedBatches } from '../io/disk.ts'
 import { batchCrcFrom, batchHeaderBytes, batchPrefixBytes, readInt64, readMaxTimestamp } from './record-batch.ts'
 
-export interface ExpectedBatches {
-  /** The base offset of the first batch. Each later one must continue its predecessor. */
-  readonly base: Offset
-  readonly leaderEpoch: number
-  /** Stops before a batch that ends above this offset. */
-  readonly limit?: number
+export interface ExpectedBatches extends BatchRange {
   /** Stops before a batch whose maximum timestamp is this or later. */
   readonly untilMs?: number
   /** Stops after the batch with which this many bytes are verified. */
   readonly enoughBytes?: number
-}
-
-export interface VerifiedBatches {
-  readonly bytes: number
-  readonly end: Offset
-  /** -1 if no batch has a later one. */
-  readonly maxTimestamp: number
 }
 
 /**

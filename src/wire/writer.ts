@@ -7,14 +7,12 @@ import { invariant } from '../base/invariant.ts'
 import { type Rope, ropeFrom } from '../base/rope.ts'
 import { ProtocolError } from './protocol-error.ts'
 import { stringBytesMax } from './reader.ts'
-import { RecordsInFile, type SentRope } from './records-in-file.ts'
 
 const capacityMin = 64
 
 export class WireWriter {
   readonly #chunks: Buffer[] = []
-  readonly #inFiles: { readonly before: number; readonly records: RecordsInFile }[] = []
-  /** Bytes in `#chunks` and in files. */
+  /** Bytes in `#chunks`. */
   #chunked = 0
   #buffer: Buffer
   /** The range `[#from, #at)` of the buffer has been written but is not yet in `#chunks`. */
@@ -31,10 +29,9 @@ export class WireWriter {
   }
 
   /** Returns everything that was written. The writer must not be used afterwards. */
-  finish(): SentRope {
+  finish(): Rope {
     this.#cut()
-    if (this.#inFiles.length === 0) return ropeFrom(this.#chunks)
-    return { chunks: this.#chunks, length: this.#chunked, inFiles: this.#inFiles }
+    return ropeFrom(this.#chunks)
   }
 
   /** Returns what was written since the last call. Later writes follow it in the same memory, while that lasts. */
@@ -174,8 +171,7 @@ export class WireWriter {
   rope(rope: Rope): void {
     if (rope.length === 0) return
     this.#cut()
-    if (rope instanceof RecordsInFile) this.#inFiles.push({ before: this.#chunks.length, records: rope })
-    else for (const chunk of rope.chunks) this.#chunks.push(chunk)
+    for (const chunk of rope.chunks) this.#chunks.push(chunk)
     this.#chunked += rope.length
   }
 

@@ -89,12 +89,12 @@ describe('the container image', { skip }, () => {
       PATH=/usr/local/bin tidelog start 2>/dev/shm/log & broker=$!
       until grep 'native add-ons' /dev/shm/log; do kill -0 $broker || exit; sleep 0.1; done
       kill $broker; wait $broker`
-    const given = ['TIDELOG_INSECURE_LISTEN=true', 'TIDELOG_FETCH_SENDFILE=true']
+    const given = ['TIDELOG_INSECURE_LISTEN=true']
     const { output } = await runInImage('tuned', given, 'sh', '-c', script)
     const used = /native add-ons in use: ([^;"]*)/.exec(output)?.[1]?.split(', ') ?? []
     const expected = [
       'time slices',
-      'sendfile',
+      'fetch threads',
       ...(withoutRing ? [] : ['io_uring']),
       ...(hasHugePages ? ['huge pages'] : []),
       ...(hasFastSums ? ['checksums'] : []),

@@ -131,7 +131,7 @@ describe('the npm package', () => {
     assert.ok(readFileSync(tarball).length < 2.5 * 2 ** 20, 'small')
     const files = (await mustRun({ cwd: dir.path }, 'tar', 'tzf', tarball)).trim().split('\n')
     for (const needed of ['index.d.ts', 'compute-worker.js']) assert.ok(files.includes(`package/dist/${needed}`))
-    for (const name of ['send-file', 'crc32c'])
+    for (const name of ['fetch-threads', 'crc32c'])
       assert.ok(files.includes(`package/src/platform/native/${name}.c`), 'what is compiled where it runs')
     const strangers = files.filter(file => /\.test\.|\/testing\/|\/sim\/|(?<!\.d)\.ts$/.test(file))
     assert.deepEqual(strangers, [])
@@ -170,8 +170,8 @@ describe('the npm package', () => {
     ])
   })
 
-  const noSendFile = process.platform === 'linux' ? skipWithout('cc') : 'needs Linux'
-  it('compiles its sendfile add-on where it is installed, and enables it', { skip: noSendFile }, async t => {
+  const noAddOns = process.platform === 'linux' ? skipWithout('cc') : 'needs Linux'
+  it('compiles its add-ons where it is installed, and uses them', { skip: noAddOns }, async t => {
     const why = await missing(project, tarball)
     if (why !== null) return t.skip(why)
     await using tidelog = await Tidelog.start({
@@ -179,9 +179,8 @@ describe('the npm package', () => {
       program: join(project, 'node_modules', 'tidelog', 'bin', 'tidelog.cjs'),
       dataDir: join(dir.path, 'data'),
       env: { XDG_CACHE_HOME: join(dir.path, 'cache') },
-      set: { 'tidelog.fetch.sendfile': 'true' },
     })
-    await tidelog.logs(/old records go to consumers by sendfile/)
+    await tidelog.logs(/native add-ons in use: [^;]*fetch threads/)
   })
 
   it('has type declarations that compile without @types/node or special compiler options', async t => {

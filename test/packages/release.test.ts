@@ -183,9 +183,8 @@ describe('a release', { skip }, () => {
       dataDir: join(home, 'data'),
       httpPort: 0,
       env: { PATH, XDG_CACHE_HOME: join(home, 'cache') },
-      set: { 'tidelog.fetch.sendfile': 'true' },
     })
-    await broker.logs(/old records go to consumers by sendfile/)
+    await broker.logs(/native add-ons in use: [^;]*fetch threads/)
     await broker.logs(new RegExp(`"version":"${version()}"`))
     await storesRecords(broker)
     assert.equal(await registryAt(`http://127.0.0.1:${broker.httpPort}`).add('s', avroOf('a')), 1)
@@ -202,7 +201,7 @@ describe('a release', { skip }, () => {
     // The broker tests an add-on in a child process, which qemu does not emulate. So they are loaded here.
     const addOns = readdirSync(join(home, 'add-ons')).filter(name => name.includes(`-${otherArch}-`))
     const loading = `${JSON.stringify(addOns)}.filter(name => Object.getOwnPropertyNames(require('./add-ons/' + name)).length > 0).join()`
-    assert.match(await mustRun({ cwd: home }, ...under, '-p', loading), /io-ring.*send-file.*time-slices/)
+    assert.match(await mustRun({ cwd: home }, ...under, '-p', loading), /fetch-threads.*io-ring.*time-slices/)
     await using broker = await Tidelog.start({
       under,
       program: join(home, 'bin/tidelog.cjs'),

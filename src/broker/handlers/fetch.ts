@@ -21,7 +21,6 @@ import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { FetchRequest, FetchResponse } from '../../wire/messages/fetch.ts'
-import { RecordsInFile } from '../../wire/records-in-file.ts'
 import { accessRules } from '../access/api-permissions.ts'
 import {
   bytesOf,
@@ -334,12 +333,11 @@ async function find(
   const bytesMissing = isCut && bytes > 0 ? 0 : Math.min(request.minBytes, bytesMax) - bytes
   const waitMs = waitMsWithin(context, Math.min(request.maxWaitMs, fetchWaitMsMax))
   // Respond now if a read is late: the fetch has already waited for the object store or is full, and the next fetch finds
-  // the data. Also respond now for records sent directly from a file, whose range may end before the available data
-  // does.
+  // the data.
   const isEnough =
     bytesMissing <= 0 ||
     wanted.some(({ referral }) => referral !== undefined) ||
-    found.some(({ error, isLate, records }) => error !== 'NONE' || isLate === true || records instanceof RecordsInFile)
+    found.some(({ error, isLate }) => error !== 'NONE' || isLate === true)
   const hasNoPartitions = wanted.length === 0 && (idle === null || idle.size + idle.woken.length === 0)
   if (isEnough || waitMs === 0 || hasNoPartitions) return checked(found)
   // The records are fewer than `minBytes`. Release them and read them again later, so that a waiting fetch holds no
@@ -422,8 +420,8 @@ function wantedOf(
 ): PartitionRead[] {
   const byId = context.version >= topicIdsSince
   const isFollower = isOfFollower(request)
-  const isUnseen = context.connection.takesFiles === true
-  const how = { isCommitted: request.isolationLevel === readCommitted, isUnseen }
+  const byThread = context.connection.usesThreads === true
+  const how = { isCommitted: request.isolationLevel === readCommitted, byThread }
   const isNear = isOwnRack(request.rackId, context)
   const wanted: PartitionRead[] = []
   let topic: Topic | KafkaErrorName = accessRules.fetch.refusal

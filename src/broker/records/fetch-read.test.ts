@@ -4,10 +4,8 @@ import { type Offset, offset } from '../../base/ids.ts'
 import { emptyRope, ropeOf } from '../../base/rope.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import type { ReadOutcome, ReadRequest } from '../../engine/api/storage.ts'
-import type { LentFile } from '../../io/disk.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
-import { RecordsInFile } from '../../wire/records-in-file.ts'
 import { settle } from '../testing/test-broker.ts'
 import { TestStorage } from '../testing/test-storage.ts'
 import { bytesOf, type ResponseMemory, readInOrder, wantedFrom } from './fetch-read.ts'
@@ -214,32 +212,6 @@ async function withHundredRecords() {
   await partition.add(Array(100).fill('x'))
   return partition
 }
-
-test('a read_committed fetch lists aborted transactions for records that are sent straight from a file', async () => {
-  const partition = await withHundredRecords()
-  const file: LentFile = { send: async () => 0, read: async () => 0, giveBack: () => undefined }
-  const records = new RecordsInFile({ file, position: 0, length: 500, end: offset(60), failed: () => undefined })
-  const asked: unknown[] = []
-  Object.assign(partition, {
-    mayHaveAborted: () => true,
-    abortedIn: async (from: Offset, to: Offset) => {
-      asked.push([from, to])
-      return [{ producerId: 7, firstOffset: offset(20) }]
-    },
-    read: async (request: ReadRequest) => {
-      asked.push([request.isUnseen, request.to])
-      return { error: 'NONE', records, highWatermark: offset(100), logStartOffset: offset(0) }
-    },
-  })
-  const wanted = wantedFrom(partition, offset(10), 1_000, { isCommitted: true, isUnseen: true })
-  const [found] = await readInOrder([wanted], 1_000, new Set())
-  assert.equal(found?.records, records)
-  assert.deepEqual(found?.aborted, [{ producerId: 7, firstOffset: 20 }])
-  assert.deepEqual(asked, [
-    [true, 100],
-    [10, 60],
-  ])
-})
 
 test('a fetch releases its record buffers if the lookup of aborted transactions fails', async () => {
   for (const code of ['EIO', 'EACCES', 'ESTALE']) {

@@ -8,7 +8,6 @@ import type { AbortedTransaction, PartitionStore, ReadOutcome } from '../../engi
 import { FetchBudget } from '../../objects/fetch-budget.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { batchHeaderBytes, readBatchBytes, readBatchEnd } from '../../wire/record-batch.ts'
-import { RecordsInFile } from '../../wire/records-in-file.ts'
 
 export interface PartitionRead {
   /** Null if the partition cannot be read; `error` says why. */
@@ -18,8 +17,8 @@ export interface PartitionRead {
   readonly bytesMax: number
   /** True for `read_committed`, which reads only up to the last stable offset. */
   readonly isCommitted: boolean
-  /** True if the broker only sends the records on, so they may stay in their file. See `ReadRequest.isUnseen`. */
-  readonly isUnseen: boolean
+  /** See `ReadRequest.byThread`. */
+  readonly byThread: boolean
   /** The partition's leader at the time of the lookup. If the leader changes, the partition must be looked up again. */
   readonly leader: NodeId
   readonly leaderEpoch: LeaderEpoch
@@ -43,10 +42,10 @@ export function wantedFrom(
   partition: PartitionStore,
   from: Offset,
   bytesMax: number,
-  { isCommitted = false, isUnseen = false, isFollowed = false } = {},
+  { isCommitted = false, byThread = false, isFollowed = false } = {},
 ): PartitionRead {
   const { leader, leaderEpoch } = partition
-  return { partition, error: 'NONE', from, bytesMax, isCommitted, isUnseen, leader, leaderEpoch, isFollowed }
+  return { partition, error: 'NONE', from, bytesMax, isCommitted, byThread, leader, leaderEpoch, isFollowed }
 }
 
 export function notWanted(error: KafkaErrorName, from: Offset): PartitionRead {
@@ -56,7 +55,7 @@ export function notWanted(error: KafkaErrorName, from: Offset): PartitionRead {
     from,
     bytesMax: 0,
     isCommitted: false,
-    isUnseen: false,
+    byThread: false,
     leader: -1 as NodeId,
     leaderEpoch: -1 as LeaderEpoch,
     isFollowed: false,
@@ -216,10 +215,10 @@ function begin(
   const { lastStableOffset } = partition
   const to = want.isCommitted ? lastStableOffset : null
   const end = to ?? partition.highWatermark
-  const { from, isUnseen } = want
+  const { from, byThread } = want
   const bytesMax = Math.min(want.bytesMax, left, memory.roomBytes)
   const request =
-    to === null ? { from, bytesMax, minOne, budget, isUnseen } : { from, bytesMax, minOne, budget, isUnseen, to }
+    to === null ? { from, bytesMax, minOne, budget, byThread } : { from, bytesMax, minOne, budget, byThread, to }
   const storeReads = budget.reads
   const read = charged(memory, bytesMax, () => partition.read(request))
   // Prevent an unhandled rejection; the caller awaits the read later and gets the error then.
@@ -243,7 +242,7 @@ function charged(
   const expected = Math.min(bytesMax, readBytesMax)
   const held = (outcome: ReadOutcome): ReadOutcome => {
     const { records, release } = outcome
-    const bytes = records instanceof RecordsInFile ? 0 : records.length
+    const bytes = records.length
     memory.release(expected - bytes)
     if (bytes === 0) return outcome
     return {
@@ -280,8 +279,7 @@ function isAllCommitted(partition: PartitionStore, to: Offset, outcome: ReadOutc
   const { records } = outcome
   if (records.length === 0) return true
   if (to < outcome.highWatermark || outcome.isReplaced?.() === true) return false
-  const end =
-    records instanceof RecordsInFile ? records.place.end : readBatchEnd(peekRope(records, 0, batchHeaderBytes), 0)
+  const end = readBatchEnd(peekRope(records, 0, batchHeaderBytes), 0)
   return !partition.mayHaveAborted((end - 1) as Offset)
 }
 
@@ -324,11 +322,6 @@ async function committedOnly(
  * Returns the size and end offset of the leading batches that end at or below `limit`. `end` is null if there are none.
  */
 export function wholeBatches(records: Rope, limit = Number.POSITIVE_INFINITY): { bytes: number; end: Offset | null } {
-  if (records instanceof RecordsInFile) {
-    const { end } = records.place
-    invariant(end <= limit, 'only reads of this disk leave records in files, and they end at their limit')
-    return { bytes: records.length, end }
-  }
   let end: Offset | null = null
   const cursor = new RopeCursor(records)
   let at = 0

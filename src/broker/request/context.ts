@@ -48,8 +48,8 @@ export interface ConnectionContext extends QueuedInput, Identity {
    * is created lazily, so read this field only when about to wait.
    */
   readonly signal: AbortSignal
-  /** Whether records may be sent to the client directly from their segment files (`wire/records-in-file.ts`). */
-  readonly takesFiles?: boolean
+  /** Whether other threads read, verify and send the records of large fetches (decision 154). */
+  readonly usesThreads?: boolean
   /** The memory budget for responses. Undefined means unlimited. */
   readonly answerMemory?: ResponseMemory | undefined
   /** When the server accepted the connection, in monotonic time. By default, when its first request arrived. */

@@ -307,8 +307,8 @@ export interface ReadRequest {
   readonly to?: Offset
   readonly bytesMax: number
   readonly minOne: boolean
-  /** True if the caller passes the records on without inspecting them, so they may be returned as `RecordsInFile`. */
-  readonly isUnseen?: boolean
+  /** True if another thread should read and verify a large range of a file. The result is the same. */
+  readonly byThread?: boolean
   /** True if the broker only needs the batch's header, so the read does not count as traffic. */
   readonly isLookup?: boolean
   /** True if another node is reading this node's own replica, so the read is served only from local data. */

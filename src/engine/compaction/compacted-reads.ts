@@ -28,11 +28,10 @@ export function readWithRecords(record: Partition | null, request: ReadRequest, 
  * segment. The consumer then gets one empty batch, or it would never reach the end of the log.
  */
 export async function readPastEmpty(record: Partition | null, request: ReadRequest, read: Read): Promise<ReadOutcome> {
-  const seen = { ...request, isUnseen: false }
   let end = request.from
-  const outcome = await withoutEmpty(read(seen), from => {
+  const outcome = await withoutEmpty(read(request), from => {
     end = from
-    return read({ ...seen, from })
+    return read({ ...request, from })
   })
   const isAtEnd = outcome.error === 'NONE' && outcome.records.length === 0 && outcome.isLate !== true
   if (!isAtEnd || end === request.from || !request.minOne) return outcome

@@ -50,9 +50,6 @@ export class ReplicaVerifier {
     try {
       const why = await verifyReplica(log, replica, { memory, isAligned: pages !== null, checksum, afterPiece })
       this.check(replica)
-      // Forget the replica's byte ranges that were verified earlier, or fetches would keep sending them with sendfile,
-      // unchecked.
-      if (why !== null) log.store.checked.forget(replica)
       return why
     } finally {
       if (pages !== null) this.#idlePages.push(pages)

@@ -38,7 +38,7 @@ function watchedFile(file: DiskFile, detector: HangDetector, run: Run, path: str
   const isJournal = isOfJournal(path)
   // Compaction, repairs and the filling of seal files write in synced pieces, under a temporary name.
   const syncedUse = path.endsWith('.tmp') ? 'other' : 'flush'
-  const [scan, lend] = [file.scan?.bind(file), file.lend?.bind(file)]
+  const [scan, readBatches] = [file.scan?.bind(file), file.readBatches?.bind(file)]
   return {
     read: (target, position) => run('other', () => detector.watch(file.read(target, position))),
     write: (chunks, position) => run('flush', () => detector.watch(file.write(chunks, position))),
@@ -52,6 +52,6 @@ function watchedFile(file: DiskFile, detector: HangDetector, run: Run, path: str
     size: () => detector.watch(file.size()),
     close: () => detector.watch(file.close()),
     ...(scan && { scan: (target, position) => run('other', () => detector.watch(scan(target, position))) }),
-    ...(lend && { lend }),
+    ...(readBatches && { readBatches: (...what) => run('other', () => detector.watch(readBatches(...what))) }),
   }
 }

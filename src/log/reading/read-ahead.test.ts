@@ -26,14 +26,14 @@ async function onDisk(bytesMax = 8 * windowBytes, sharedBytesMax = 0) {
     disk.reads++
     return disk.isBroken ? { error: 'EIO' } : null
   }
-  const settings = { lentBytesMin: 1, readAhead: { readBytesMin: 2 * batchBytes, bytesMax, sharedBytesMax } }
+  const settings = { readAhead: { readBytesMin: 2 * batchBytes, bytesMax, sharedBytesMax } }
   const restarted = await written.restart()
   const t = await TestPartition.open(restarted.disk.kill({ fault, schedule: gate.schedule }), restarted.chain, {
     settings,
   })
   const replica = t.log.replicas[0] as SegmentReplica
-  const read = async (from: number, { limit = drafts.length, batches = 2, isUnseen = false } = {}) => {
-    const request = { from: from as Offset, bytesMax: batches * batchBytes, minOne: true, isUnseen }
+  const read = async (from: number, { limit = drafts.length, batches = 2 } = {}) => {
+    const request = { from: from as Offset, bytesMax: batches * batchBytes, minOne: true }
     const { error, records, release } = await t.log.readReplica(replica, request, limit as Offset)
     const bytes = Buffer.from(flattenRope(records))
     release?.()
@@ -65,17 +65,6 @@ describe('reading ahead', () => {
       await rest()
     }
     assert.deepEqual([hits(), disk.reads, t.store.readBuffers.lentBytes], [18, 20, 0])
-  })
-
-  it('also serves a sendfile reader, and remembers that the checksums of the range were verified', async () => {
-    const { t, replica, read, hits } = await onDisk()
-    for (const from of [0, 2, 4, 6]) assert.deepEqual(await read(from, { isUnseen: true }), stored(from, from + 2))
-    const verified = t.store.checked.find(replica, {
-      from: 0 as Offset,
-      limit: 40 as Offset,
-      bytesMax: 12 * batchBytes,
-    })
-    assert.deepEqual([hits(), verified?.to.offset], [2, 8])
   })
 
   it('is not done for readers that seek, change their fetch size or read little', async () => {

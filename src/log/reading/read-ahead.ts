@@ -73,12 +73,8 @@ export class ReadAhead {
   }
 
   /** Like `readFile`, with read-ahead. */
-  async read(
-    replica: SegmentReplica,
-    request: SegmentReadRequest,
-    borders: BatchBoundary[] = [],
-  ): Promise<SegmentRead> {
-    if (request.bytesMax < this.#settings.readBytesMin) return readFile(replica, this.#deps, request, null, borders)
+  async read(replica: SegmentReplica, request: SegmentReadRequest): Promise<SegmentRead> {
+    if (request.bytesMax < this.#settings.readBytesMin) return readFile(replica, this.#deps, request)
     const bookmark = this.#take(replica, request)
     // What is read ahead for a slower consumer could be dropped before it comes back.
     const isPrompt = bookmark !== null && this.#clock.monotonicMs() - bookmark.leftAtMs < keepMs
@@ -90,7 +86,6 @@ export class ReadAhead {
     const fits = read.records.length <= Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
     const end = read.borders.at(-1)
     if (end !== undefined && fits) this.#leave(replica, end, request, isPrompt)
-    borders.push(...read.borders)
     return read
   }
 
@@ -177,7 +172,7 @@ export class ReadAhead {
 
   async #readAhead({ replica, border, request }: Bookmark): Promise<BoundedRead | null> {
     const bytesMax = Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
-    const next = { from: border.offset, limit: request.limit, bytesMax, minOne: false }
+    const next = { ...request, from: border.offset, bytesMax, minOne: false }
     this.#underWay++
     const read = await this.#readShared(readChecked, replica, next, border).catch(() => null)
     this.#underWay--

@@ -38,7 +38,6 @@ export const smallStore: LogStoreSettings = {
   openFilesMax: 100,
   acceptDataLoss: false,
   wipesMemory: true,
-  lentBytesMin: 1,
 }
 
 /** What the metadata knows of a partition. */

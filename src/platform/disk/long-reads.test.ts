@@ -3,10 +3,11 @@ import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { it, mock } from 'node:test'
 import { tempDir } from '../../../test/support/temp-dir.ts'
+import { BufferPool } from '../../base/buffer-pool.ts'
+import { offset } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import { alignedMemory } from './aligned-memory.ts'
-import { nodeDisk } from './disk.ts'
-import { SendfileReservations } from './sendfile-leases.ts'
+import { nodeDisk, type ThreadReads } from './disk.ts'
 
 const kib = 1024
 
@@ -22,9 +23,14 @@ it('a large file read is split into 256 KiB reads while synced writes are going 
   })
   syncBuiltinESMExports()
   try {
-    const lent = new SendfileReservations(() => assert.fail('refused'))
-    lent.begin(async () => [0, 0])
-    const disk = nodeDisk(dir.path, { lent })
+    const pieces: number[] = []
+    const readByThread: ThreadReads['read'] = async (_fd, _buffers, _position, pieceBytes) => {
+      pieces.push(pieceBytes)
+      return null
+    }
+    const disk = nodeDisk(dir.path, {
+      threadReads: () => ({ read: readByThread, view: memory => Buffer.alloc(memory.length) }),
+    })
     const [segment, journal] = [await disk.open('segment', 'create'), await disk.open('journal', 'create')]
     const bytes = new Prng(1).bytes(900 * kib)
     await segment.write([bytes], 0)
@@ -39,12 +45,12 @@ it('a large file read is split into 256 KiB reads while synced writes are going 
     assert.equal(count, bytes.length)
     assert.deepEqual(target.subarray(0, count), bytes)
     assert.equal(lengths[0], 256 * kib)
-    lengths.length = 0
-    const borrowed = (await segment.lend?.()) ?? assert.fail('it is lent')
-    await journal.writeSynced([Buffer.from('a record')], 0)
-    assert.equal(await borrowed.read(target, 0), bytes.length)
-    borrowed.giveBack()
-    assert.equal(lengths[0], 256 * kib)
+    const writingMore = journal.writeSynced([Buffer.from('a record')], 0)
+    await Promise.all([
+      segment.readBatches?.(0, bytes.length, { base: offset(0), leaderEpoch: 0 }, new BufferPool(0)),
+      writingMore,
+    ])
+    assert.deepEqual(pieces, [256 * kib])
     await Promise.all([segment.close(), journal.close()])
   } finally {
     spy.mock.restore()

@@ -3,7 +3,6 @@ import { closeSync, fstatSync, openSync, truncateSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { tempDir } from '../../../test/support/temp-dir.ts'
-import { SendfileReservations } from './sendfile-leases.ts'
 import { removalPace, removeSlowly } from './slow-removal.ts'
 
 const mib = 1 << 20
@@ -28,34 +27,16 @@ it('removing a large file unlinks it, and then truncates it in steps', {
   assert.deepEqual([...new Set(sizes)], [3, 2, 1])
 })
 
-it('a removed file that sendfile still uses is truncated only after sendfile has released it', {
-  skip: process.platform === 'win32',
-}, async () => {
+it('a removed file is truncated only at multiples of `cutBytes`', { skip: process.platform === 'win32' }, async () => {
   await using dir = await tempDir()
-  const path = join(dir.path, 'lent')
-  writeFileSync(path, Buffer.alloc(8 * mib))
+  const path = join(dir.path, 'long')
+  writeFileSync(path, Buffer.alloc(7.5 * mib))
   const fd = openSync(path, 'r')
-  const { ino } = fstatSync(fd)
-  const lent = new SendfileReservations(() => assert.fail('refused'))
-  lent.begin(async () => [0, 0])
-  lent.take(ino)
-  lent.take(ino)
-  const sizes: number[] = []
-  const { promise: ended, resolve: end } = Promise.withResolvers<void>()
-  const isWaitedFor = () => {
-    sizes.push(fstatSync(fd).size / mib)
-    if (sizes.at(-1) === 2) end()
-    return false
-  }
-  const removal = { isWaitedFor, cutBytes: 2 * mib, untilBack: (inode: number) => lent.untilBack(inode) }
-  assert.equal(await new Promise(resolve => removeSlowly(path, removal, resolve)), null)
-  lent.giveBack(ino)
-  await new Promise(setImmediate)
-  assert.deepEqual([fstatSync(fd).size / mib, sizes], [8, []])
-  lent.giveBack(ino)
-  await ended
+  const sizes = new Set<number>()
+  const isWaitedFor = () => sizes.add(fstatSync(fd).size / mib).size === 0
+  assert.equal(await new Promise(resolve => removeSlowly(path, { isWaitedFor, cutBytes: 2 * mib }, resolve)), null)
   closeSync(fd)
-  assert.deepEqual([...new Set(sizes)], [6, 4, 2])
+  assert.deepEqual([...sizes], [6, 4, 2])
 })
 
 it('large files are removed one at a time, and a small file does not wait for them', {

@@ -43,14 +43,9 @@ export interface Removal {
   readonly isUrgent?: boolean
   /** The file is truncated only at multiples of this size. */
   readonly cutBytes?: number
-  /** Resolves when the file with this inode may be truncated. Returns null if it may be now. */
-  readonly untilBack?: (inode: number) => Promise<void> | null
 }
 
-/**
- * Calls back like `unlink`, once the space is free. If the file may not be truncated yet, calls back as soon as it is
- * unlinked.
- */
+/** Calls back like `unlink`, once the space is free. */
 export function removeSlowly(path: string, removal: Removal, done: fs.NoParamCallback): void {
   const removeAtOnce = () => fs.unlink(path, done)
   // On Windows an open file keeps its name.
@@ -79,13 +74,7 @@ export function removeSlowly(path: string, removal: Removal, done: fs.NoParamCal
 function free(fd: number, removal: Removal, close: (then: () => void) => void, done: () => void): void {
   fs.fstat(fd, (unknown, stats) => {
     if (unknown !== null || stats.nlink > 0) return close(done)
-    const file = { ...removal, fd, bytes: stats.size }
-    const back = removal.untilBack?.(stats.ino) ?? null
-    if (back === null) return shrink({ ...file, done: () => close(done) })
-    // Keep the descriptor open until sendfile is done with the file. Otherwise the last close would free the whole file
-    // at once.
-    void back.then(() => shrink({ ...file, done: () => close(() => undefined) }))
-    done()
+    shrink({ ...removal, fd, bytes: stats.size, done: () => close(done) })
   })
 }
 

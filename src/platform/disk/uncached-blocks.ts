@@ -8,6 +8,7 @@
  * block, because blocks that are read ahead for it would be read twice.
  */
 
+import { registerReused } from '../../base/buffer-pool.ts'
 import { invariant } from '../../base/invariant.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { monotonicMs } from '../real-time.ts'
@@ -16,6 +17,9 @@ import { DirectReader } from './direct-reads.ts'
 import type { FileCalls } from './file-calls.ts'
 
 const blockBytes = 1 << 20
+export const pageBytes = 4096
+/** A megabyte that begins inside a page takes one page more. */
+const spaceBytes = blockBytes + pageBytes
 const blocksMax = 32
 /** Blocks read ahead per file, so that the disk works while the consumer is busy. */
 const aheadBlocks = 2
@@ -23,12 +27,16 @@ const idleMsMax = 1000
 
 interface Block {
   readonly memory: Buffer
+  /** The same memory and the page after it. */
+  readonly space: Buffer
+  /** `space` as responses get it. */
+  lent: LentBlock | null
   /** The file that owns the block. Null while it is free. */
   holder: DirectReadAhead | null
   index: number
   /** Resolves to whether the whole block was read. */
   loading: Promise<boolean>
-  /** The number of reads that are copying from the block or filling it. */
+  /** The number of reads that are copying from the block or filling it, and of the holders of a lent block. */
   users: number
   usedAtMs: number
 }
@@ -45,6 +53,8 @@ export class DirectReadAhead {
   /** One bit for each block, set if it is cold. */
   #cold = 0n
   #hasRead = false
+  /** Where a thread's last read past the page cache began. */
+  #firstReadAt = -1
   readonly #held = new Map<number, Block>()
   readonly #loading = new Set<Promise<unknown>>()
   /** Open while the file holds or fills a block, so there are no more of these than blocks. */
@@ -100,6 +110,21 @@ export class DirectReadAhead {
   }
 
   /**
+   * Whether a thread should read the range past the page cache, which counts as its first read. Once a second reader
+   * appears, the whole file is read normally, so that readers who follow each other share the cache.
+   */
+  isFirstRead(position: number, length: number): boolean {
+    if (position <= this.#firstReadAt) this.forgetFrom(0)
+    if (this.#cold === 0n) return false
+    const first = Math.floor(position / blockBytes)
+    const wanted = bitOf(Math.ceil((position + length) / blockBytes)) - bitOf(first)
+    if ((this.#cold & wanted) !== wanted) return false
+    this.#firstReadAt = position
+    this.#cold &= -bitOf(first)
+    return true
+  }
+
+  /**
    * Waits for pending block reads. Must finish before the file's descriptor is closed, because that number may soon
    * refer to another file.
    */
@@ -117,16 +142,8 @@ export class DirectReadAhead {
   }
 
   #take(index: number): Block | null {
-    if (blocks === null || (blocks[0] !== undefined && isOutdated(blocks[0].memory))) {
-      for (const block of blocks ?? []) block.holder?.release(block)
-      blocks = makeBlocks()
-    }
-    const idleBefore = monotonicMs() - idleMsMax
-    const block =
-      blocks.find(({ users, holder }) => users === 0 && holder === null) ??
-      blocks.find(({ users, holder, usedAtMs }) => users === 0 && holder !== this && usedAtMs < idleBefore)
+    const block = freeBlock(this)
     if (block === undefined) return null
-    block.holder?.forgetFrom(0)
     block.holder = this
     block.index = index
     this.#held.set(index, block)
@@ -167,14 +184,55 @@ export class DirectReadAhead {
   }
 }
 
+export interface LentBlock {
+  readonly bytes: Buffer
+  giveBack(): void
+}
+
+/**
+ * Lends a block that a thread reads into, and that a response is then sent from. Returns null if none is free, as when
+ * slow consumers hold them all. `view` gives each block an `ArrayBuffer` of its own, by which `holdMemory` finds it.
+ */
+export function lendBlock(view: (memory: Buffer) => Buffer): LentBlock | null {
+  const block = freeBlock(null)
+  if (block === undefined) return null
+  if (block.lent === null) {
+    const giveBack = () => invariant(--block.users >= 0, 'a block is given back once by each who holds it')
+    block.lent = { bytes: view(block.space), giveBack }
+    // This also keeps the block's memory alive for as long as its view.
+    registerReused(block.lent.bytes, () => {
+      block.users++
+      return giveBack
+    })
+  }
+  block.users++
+  return block.lent
+}
+
+/** Takes the block of an idle reader other than `reader` if none is unused. */
+function freeBlock(reader: DirectReadAhead | null): Block | undefined {
+  if (blocks === null || (blocks[0] !== undefined && isOutdated(blocks[0].memory))) {
+    for (const block of blocks ?? []) block.holder?.release(block)
+    blocks = makeBlocks()
+  }
+  const idleBefore = monotonicMs() - idleMsMax
+  const block =
+    blocks.find(({ users, holder }) => users === 0 && holder === null) ??
+    blocks.find(({ users, holder, usedAtMs }) => users === 0 && holder !== reader && usedAtMs < idleBefore)
+  block?.holder?.forgetFrom(0)
+  return block
+}
+
 const bitOf = (index: number): bigint => 1n << BigInt(index)
 
 function makeBlocks(): Block[] {
   const count = Math.floor(withinBudget('coldBlocks', blocksMax * blockBytes) / blockBytes)
-  const memory = bulkMemory(count * blockBytes)
+  const memory = bulkMemory(count * spaceBytes)
   if (memory === null) return []
   return Array.from({ length: count }, (_, i) => ({
-    memory: memory.subarray(i * blockBytes, (i + 1) * blockBytes),
+    memory: memory.subarray(i * spaceBytes, i * spaceBytes + blockBytes),
+    space: memory.subarray(i * spaceBytes, (i + 1) * spaceBytes),
+    lent: null,
     holder: null,
     index: 0,
     loading: Promise.resolve(false),

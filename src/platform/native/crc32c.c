@@ -5,6 +5,7 @@
  *   crc32c(bytes: Uint8Array, previous: number): number
  *   threeWay: the same, always with SSE4.2 alone
  *   verifyBatches(bytes: Uint8Array, state: Float64Array): void, as `wire/verify-batches.ts` describes it
+ *   walker: the same routine for the threads of `fetch-threads.c`
  *
  * A CRC is the remainder of a polynomial division. So 16 bytes can be folded forward: replaced by a value that leaves
  * the same remainder 128 bytes further on, and XORed into the bytes there. Eight such 16-byte lanes are folded in
@@ -115,29 +116,24 @@ static inline int64_t int64_at(const uint8_t *at) {
   return (int64_t)__builtin_bswap64(word);
 }
 
-static napi_value verify_batches(napi_env env, napi_callback_info info) {
+/* The fastest routine that this processor has. */
+static routine *best;
+
+static void walk(const uint8_t *bytes, size_t length, double *state) {
   enum { header_bytes = 61, prefix_bytes = 12, crc_from = 21 };
   const double safe_max = 9007199254740991;
-  size_t count = 2, length, fields, at = 0;
-  napi_value args[2];
-  napi_typedarray_type type;
-  void *bytes, *numbers, *chosen;
-  napi_get_cb_info(env, info, &count, args, NULL, &chosen);
-  if (napi_get_buffer_info(env, args[0], &bytes, &length) != napi_ok ||
-      napi_get_typedarray_info(env, args[1], &type, &fields, &numbers, NULL, NULL) != napi_ok ||
-      type != napi_float64_array || fields < 5)
-    return refuse(env, "verifyBatches(bytes, state)");
-  double *state = numbers, offset = state[0], max_timestamp = -1;
+  size_t at = 0;
+  double offset = state[0], max_timestamp = -1;
   const double epoch = state[1], limit = state[2], until_ms = state[3], enough_bytes = state[4];
   while (at < enough_bytes && at + header_bytes <= length) {
-    const uint8_t *batch = (const uint8_t *)bytes + at;
+    const uint8_t *batch = bytes + at;
     int64_t size = (int64_t)int32_at(batch + 8) + prefix_bytes;
     double end = offset + int32_at(batch + 23) + 1, timestamp = (double)int64_at(batch + 35);
     timestamp = timestamp > safe_max ? safe_max : timestamp < -safe_max ? -safe_max : timestamp;
     if (size < header_bytes || (size_t)size > length - at || end <= offset || end > limit) break;
     if ((double)int64_at(batch) != offset || int32_at(batch + 12) != epoch || batch[16] != 2) break;
     if (timestamp >= until_ms) break;
-    if (~((routine *)chosen)(~0u, batch + crc_from, size - crc_from) != (uint32_t)int32_at(batch + 17)) break;
+    if (~best(~0u, batch + crc_from, size - crc_from) != (uint32_t)int32_at(batch + 17)) break;
     if (timestamp > max_timestamp) max_timestamp = timestamp;
     offset = end;
     at += size;
@@ -145,6 +141,19 @@ static napi_value verify_batches(napi_env env, napi_callback_info info) {
   state[0] = offset;
   state[1] = at;
   state[2] = max_timestamp;
+}
+
+static napi_value verify_batches(napi_env env, napi_callback_info info) {
+  size_t count = 2, length, fields;
+  napi_value args[2];
+  napi_typedarray_type type;
+  void *bytes, *state;
+  napi_get_cb_info(env, info, &count, args, NULL, NULL);
+  if (napi_get_buffer_info(env, args[0], &bytes, &length) != napi_ok ||
+      napi_get_typedarray_info(env, args[1], &type, &fields, &state, NULL, NULL) != napi_ok ||
+      type != napi_float64_array || fields < 5)
+    return refuse(env, "verifyBatches(bytes, state)");
+  walk(bytes, length, state);
   return NULL;
 }
 
@@ -153,6 +162,8 @@ static napi_value verify_batches(napi_env env, napi_callback_info info) {
  * bit-reflected values is one bit short, and by 32 because a CRC is shifted by 32 bits against its bytes.
  */
 __attribute__((constructor)) static void prepare(void) {
+  __builtin_cpu_init();
+  best = __builtin_cpu_supports("avx2") && __builtin_cpu_supports("vpclmulqdq") ? folded : three_way;
   first_half = times_power(0x80000000, 8 * step + 32 - 1);
   second_half = times_power(0x80000000, 8 * step - 32 - 1);
   for (int bit = 0; bit < 32; bit++) {
@@ -163,14 +174,14 @@ __attribute__((constructor)) static void prepare(void) {
 
 NAPI_MODULE_INIT() {
   napi_value value;
-  __builtin_cpu_init();
   if (!__builtin_cpu_supports("sse4.2")) return refuse(env, "this processor has no SSE4.2");
-  routine *best = __builtin_cpu_supports("avx2") && __builtin_cpu_supports("vpclmulqdq") ? folded : three_way;
   napi_create_function(env, "crc32c", NAPI_AUTO_LENGTH, crc32c, best, &value);
   napi_set_named_property(env, exports, "crc32c", value);
   napi_create_function(env, "threeWay", NAPI_AUTO_LENGTH, crc32c, three_way, &value);
   napi_set_named_property(env, exports, "threeWay", value);
-  napi_create_function(env, "verifyBatches", NAPI_AUTO_LENGTH, verify_batches, best, &value);
+  napi_create_function(env, "verifyBatches", NAPI_AUTO_LENGTH, verify_batches, NULL, &value);
   napi_set_named_property(env, exports, "verifyBatches", value);
+  napi_create_external(env, walk, NULL, NULL, &value);
+  napi_set_named_property(env, exports, "walker", value);
   return exports;
 }

@@ -1,7 +1,7 @@
 /**
  * Computes checksums with the add-on `crc32c.c`, which is three times as fast as the npm package on processors that
  * support it. Every byte is checksummed when it arrives, when it is written to the journal and when it is read again,
- * all on the event loop.
+ * mostly on the event loop.
  */
 import { readFile } from 'node:fs/promises'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
@@ -14,6 +14,7 @@ import { openAddOn } from './open-add-on.ts'
 export interface SumsAddOn {
   readonly crc32c: Crc32c
   readonly verifyBatches: VerifyRoutine
+  readonly walker: unknown
 }
 
 const pathKey = 'tidelog.crc32c'
@@ -22,6 +23,8 @@ const pathKey = 'tidelog.crc32c'
  * steps, and each length of the remaining tail.
  */
 const trialBytesMax = 1600
+
+let installedWalker: unknown = null
 
 /**
  * Loads the add-on, and returns whether this thread uses it from now on. Threads that start later use it if they call
@@ -40,6 +43,9 @@ export async function useFastSums(options: LoadOptions): Promise<boolean> {
   return true
 }
 
+/** The add-on's routine that verifies batches, for `fetch-threads.c`. Null while the add-on is not in use. */
+export const batchWalker = (): unknown => installedWalker
+
 export function inheritFastSums(): void {
   const path = getEnvironmentData(pathKey)
   if (typeof path !== 'string') return
@@ -50,7 +56,8 @@ export function inheritFastSums(): void {
   }
 }
 
-function install({ crc32c, verifyBatches }: SumsAddOn): void {
+function install({ crc32c, verifyBatches, walker }: SumsAddOn): void {
+  installedWalker = walker
   setLongCrc32c(crc32c)
   setVerifyRoutine(verifyBatches)
 }

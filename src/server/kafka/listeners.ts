@@ -9,6 +9,7 @@ import type { ConnectionContext } from '../../broker/request/context.ts'
 import type { ConnectionQuotas } from '../../config/dynamic-configs.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
+import type { ThreadSend } from '../../platform/sockets/thread-writes.ts'
 import type { Authenticator } from '../../security/authentication.ts'
 import { requestPrefixBytes } from '../../wire/headers.ts'
 import type { AuthenticationLog } from '../logging/authentication-log.ts'
@@ -28,8 +29,8 @@ export interface KafkaListenersOptions {
   readonly service: Service
   /** If true, clients are served only after `admit`. See `ListenerOptions.opensLater`. */
   readonly opensLater: boolean
-  /** Whether fetch responses may use sendfile. See `ListenerOptions.sendsFiles`. */
-  readonly sendsFiles: () => boolean
+  /** See `ListenerOptions.threadSend`. */
+  readonly threadSend: () => ThreadSend | null
   readonly settings: Settings
   readonly authenticator: Authenticator
   /** Loads a listener's certificate files. Listeners with the same TLS settings share the result. */
@@ -208,7 +209,7 @@ async function openListener(
   {
     service: broker,
     opensLater,
-    sendsFiles,
+    threadSend,
     settings,
     authenticator,
     credentialsOf,
@@ -256,7 +257,7 @@ async function openListener(
     // An explicitly configured listener uses SASL only if its security protocol says so.
     service: isShortWay || isSaslProtocol(protocol) ? service : broker,
     opensLater,
-    sendsFiles,
+    threadSend,
     framing: kafkaFraming,
     limits: limitsOf(settings),
     requestBudgetBytesMax,

@@ -289,8 +289,8 @@ function ofUser(connection: ConnectionContext, login: () => Login | null): Conne
     get input() {
       return connection.input
     },
-    get takesFiles() {
-      return connection.takesFiles ?? false
+    get usesThreads() {
+      return connection.usesThreads ?? false
     },
     answerMemory: connection.answerMemory,
   }

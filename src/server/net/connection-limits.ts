@@ -31,11 +31,6 @@ export interface ConnectionLimits {
   readonly loginMsMax: number
   /** The idle timeout, or -1 for none. */
   readonly idleMsMax: number
-  /**
-   * How long a sendfile response may keep files open. After that, its unsent part is read into memory, as soon as
-   * memory is available.
-   */
-  readonly fromFilesMsMax: number
   /** How long a client may read nothing of its response while response memory is short. */
   readonly untakenMsMax: number
   /** How long a closing connection may take to send the responses to its earlier requests. */
@@ -53,7 +48,6 @@ export const defaultLimits: ConnectionLimits = {
   frameBytesPerSecondMin: 64 * 1024,
   loginMsMax: 10_000,
   idleMsMax: 600_000,
-  fromFilesMsMax: 30_000,
   untakenMsMax: 30_000,
   closingMsMax: 500,
 }

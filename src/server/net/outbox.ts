@@ -9,7 +9,7 @@
 import { writeSync, writevSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { nextTick } from '../../platform/real-time.ts'
-import { descriptorOf } from './file-responses.ts'
+import { descriptorOf } from '../../platform/sockets/thread-writes.ts'
 
 export interface Outgoing {
   readonly chunks: readonly Buffer[]

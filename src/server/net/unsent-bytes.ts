@@ -29,8 +29,8 @@ export class UnsentBytes {
   }
 
   /**
-   * Records that the client has read data. Needed for sendfile, which bypasses the socket's write queue and leaves its
-   * length unchanged.
+   * Records that the client has read data. Needed for a long response, whose pieces can leave the length of the
+   * socket's write queue unchanged.
    */
   took(nowMs: number): void {
     this.#sinceMs = nowMs

@@ -257,7 +257,6 @@ export function settingsOf(tuning: NodeTuning, acceptDataLoss: boolean): EngineS
       openFilesMax: tuning.openFilesMax,
       acceptDataLoss,
       wipesMemory: true,
-      lentBytesMin: 1,
       readAhead: tuning.readAhead,
     },
     retentionCheckMs: tuning.retentionCheckMs,

@@ -10,7 +10,6 @@ import type { Prng } from '../../base/prng.ts'
 import { ropeFrom } from '../../base/rope.ts'
 import type { Acks, FoundRecord, PartitionStore, ReadOutcome, Topic } from '../../engine/api/storage.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { RecordsInFile } from '../../wire/records-in-file.ts'
 import {
   type BatchSpec,
   fingerprint,
@@ -43,8 +42,7 @@ export interface Profile {
   readonly recordsMax: number
   readonly fillBytesMax: number
   /**
-   * If set, catch-up readers always request this many bytes, as real consumers do, and no read uses sendfile. If
-   * omitted, read sizes vary.
+   * If set, catch-up readers always request this many bytes, as real consumers do. If omitted, read sizes vary.
    */
   readonly steadyReadBytes?: number
   /** One batch in `hugeEvery` has `hugeBytes`. 0 disables huge batches. */
@@ -352,9 +350,7 @@ export class Workload {
     this.world.record({ type: 'reading', request, partition: partition.key, from })
     this.world.count('reads')
     this.open.set(request, `read of ${partition.key} from ${from}`)
-    // Every second read is treated as going straight to a socket, so that it may use sendfile.
-    const isUnseen = request % 2 === 0 && this.profile.steadyReadBytes === undefined
-    const answer = await this.world.ask(process, () => store.read({ from: from as Offset, bytesMax, minOne, isUnseen }))
+    const answer = await this.world.ask(process, () => store.read({ from: from as Offset, bytesMax, minOne }))
     this.open.delete(request)
     if (answer.kind === 'failed') this.#noteFailure('read', answer.error)
     if (answer.kind !== 'answered') return null
@@ -363,21 +359,11 @@ export class Workload {
     const error = isLate === true ? 'KAFKA_STORAGE_ERROR' : answer.value.error
     if (isLate === true) this.world.count('late reads')
     const marks = { highWatermark, logStartOffset }
-    const isInFile = records instanceof RecordsInFile
-    // For a sendfile read, waits long enough for its segment to be deleted, appended to, truncated or compacted.
-    if (lingerMs > 0) await this.world.sleep(isInFile ? 40 * lingerMs : lingerMs)
-    const bytes = isInFile ? await sentFrom(records) : Buffer.concat(records.chunks as Buffer[])
-    if (bytes === null) return null
-    // The documented risk of sendfile: it does not notice corruption that happens after a range was verified.
-    if (isInFile && this.world.hasFlipped(process, records.place.position, records.length)) {
-      this.world.count('reads out of files that may have become corrupt')
-      if (process.alive) release?.()
-      return null
-    }
-    if (isInFile) this.world.count(process.alive ? 'reads out of files' : 'reads out of files of a dead process')
+    if (lingerMs > 0) await this.world.sleep(lingerMs)
+    const bytes = Buffer.concat(records.chunks as Buffer[])
     const sent = (id: number) => (this.#specs.has(id) ? makeBatch(this.#specs.get(id) as BatchSpec) : undefined)
     const batches = readBatches(bytes, partition.plan.rules, { erased: { below: logStartOffset, sent } })
-    if (process.alive && (isInFile || !forgets)) release?.()
+    if (process.alive && !forgets) release?.()
     this.world.record({ type: 'read', request, error, marks, batches, bytesMax, minOne })
     if (error !== 'NONE') this.world.count(`read: ${error}`)
     return { error, marks, batches: typeof batches === 'string' ? [] : batches }
@@ -436,14 +422,6 @@ function textOf(configs: ReadonlyMap<string, string>): string {
     .map(([name, value]) => `${name}=${value}`)
     .sort()
     .join(' ')
-}
-
-/** Returns the bytes that a client would receive from a sendfile of these records. */
-async function sentFrom({ place, length }: RecordsInFile): Promise<Buffer | null> {
-  const bytes = Buffer.alloc(length)
-  const count = await place.file.read(bytes, place.position)
-  // No bytes means that the machine has lost power.
-  return count === 0 ? null : bytes.subarray(0, count)
 }
 
 function toFound(record: FoundRecord | null): FoundOffset | null {

@@ -113,7 +113,6 @@ export class World {
   readonly #reuse = new OffsetReuseChecker(this)
   #process: LiveProcess | null = null
   #processes = 0
-  readonly #flips: { readonly process: number; readonly position: number }[] = []
   #onUp: (() => void)[] = []
   #seenViolations = 0
 
@@ -168,18 +167,10 @@ export class World {
   /** Corrupts one byte of a file. */
   flip(path: string, position: number, mask: number): void {
     this.files.flip(path, position, mask)
-    this.#flips.push({ process: this.#processes, position })
     this.damaged = true
     this.count('flipped bytes')
     this.scheduler.note('rot', path, position, mask)
     this.record({ type: 'rot' })
-  }
-
-  /** Whether a byte at these positions of any file has flipped since the process started. */
-  hasFlipped({ number }: Process, from: number, length: number): boolean {
-    return this.#flips.some(
-      ({ process, position }) => process >= number && position >= from && position < from + length,
-    )
   }
 
   /** Truncates a file to the fraction `share` of its length, or deletes it if `share` is null. */

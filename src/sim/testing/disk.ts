@@ -12,7 +12,7 @@
 import { crc32c } from '../../base/crc32c.ts'
 import { Prng } from '../../base/prng.ts'
 import { sliceRope } from '../../base/rope.ts'
-import type { Disk, DiskFile, DiskSpace, LentFile, OpenMode } from '../../io/disk.ts'
+import type { Disk, DiskFile, DiskSpace, OpenMode } from '../../io/disk.ts'
 import { type FileMark, type FileNode, FileSystem, type PowerLossReport, systemError } from './file-system.ts'
 
 export const operationKinds = [
@@ -476,27 +476,6 @@ class OpenFile implements DiskFile {
     const closing = this.#run('close', 0, 0, () => ({ apply, fail: apply }))
     this.#closed = true
     return closing
-  }
-
-  /**
-   * There are no sockets here, so `send` transfers nothing. The borrower reads the file instead, as late as a slow
-   * client would, and sees its contents at that time. Such reads still work after the process has ended, but not after
-   * a power loss.
-   */
-  async lend(): Promise<LentFile> {
-    const { files } = this.#deps
-    const node = this.#node
-    const { powerLosses } = files
-    files.acquire(node)
-    let isLent = true
-    return {
-      send: async () => 0,
-      read: async (target, position) => (files.powerLosses === powerLosses ? files.read(node, target, position) : 0),
-      giveBack: () => {
-        if (isLent) files.release(node)
-        isLent = false
-      },
-    }
   }
 
   /**

@@ -85,8 +85,6 @@ export class FileSystem {
   readBytes = 0
   capacityBytes: number
   fullAtSync: boolean
-  /** The number of power losses so far. */
-  powerLosses = 0
   #usedBytes = 0
   #ids = 0
   #root: FolderNode
@@ -424,7 +422,6 @@ export class FileSystem {
 
   /** Models a power loss: durable data survives, and each unsynced change survives or not at random. */
   losePower(prng: Prng): PowerLossReport {
-    this.powerLosses++
     const report = { filesTorn: 0, sectorsKept: 0, sectorsLost: 0, namesKept: 0, namesLost: 0 }
     const keepNames = prng.pick([0, 0.5, 0.5, 0.9, 1])
     this.#settleNames(this.#root, prng, keepNames, report)
