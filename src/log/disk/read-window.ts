@@ -13,7 +13,7 @@ export class BufferedFileReader {
   #windowBytes: number
   #grows = false
   /** A single buffer for all windows, for callers that do not keep the views. */
-  readonly #reused: Buffer | null
+  #reused: Buffer | null
   readonly #larger: (bytes: number) => Buffer
   #window: Buffer = Buffer.alloc(0)
   #from = 0
@@ -64,8 +64,9 @@ export class BufferedFileReader {
     if (start >= 0 && start + length <= this.#window.length) return this.#window.subarray(start, start + length)
     if (position + length > this.end) return null
     const wanted = Math.min(Math.max(length, this.#windowBytes), this.end - position)
-    const fits = this.#reused !== null && wanted <= this.#reused.length
-    const window = fits ? this.#reused.subarray(0, wanted) : this.#larger(wanted).subarray(0, wanted)
+    // `larger` may release the buffer that it replaces, so that one must not be used again.
+    if (this.#reused !== null && wanted > this.#reused.length) this.#reused = this.#larger(wanted)
+    const window = (this.#reused ?? this.#larger(wanted)).subarray(0, wanted)
     const count = await this.#file.read(window, position)
     this.#window = window.subarray(0, count)
     this.#from = position

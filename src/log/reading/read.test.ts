@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Offset } from '../../base/ids.ts'
+import type { Offset, Position } from '../../base/ids.ts'
+import { flattenRope } from '../../base/rope.ts'
 import { storedAt, type TestBatch, TestPartition, testBatch } from '../testing/log.ts'
 import { batchesSince } from './batch-lookup.ts'
+import { readFile } from './read.ts'
 
 /** A partition whose segment is in its file only: open, or sealed. */
 async function onDisk(drafts: readonly TestBatch[], isSealed: boolean): Promise<TestPartition> {
@@ -72,6 +74,21 @@ describe('corrupt data in a segment file', () => {
       t.disk.files.flip(segment.logPath, at, 2)
     }
   })
+})
+
+it('a read that scans past a batch larger than its window returns no memory that it has released', async () => {
+  const drafts = [testBatch({ records: 1, fill: 200_000 }), testBatch({ records: 1, fill: 500 })]
+  const t = await onDisk(drafts, true)
+  const replica = segmentOf(t)
+  const request = { from: 1 as Offset, limit: replica.nextOffset, bytesMax: 1000, minOne: true }
+  const { records, release } = await readFile(replica, t.store, request, {
+    offset: 0 as Offset,
+    position: 0 as Position,
+  })
+  // Another read takes a buffer of the first window's size.
+  t.store.readBuffers.take(64 * 1024).bytes.fill(0)
+  assert.ok(flattenRope(records).equals(storedAt(1, drafts[1] as TestBatch)))
+  release?.()
 })
 
 it('a batch that is larger than the fetch size is read into a pooled buffer', async () => {
