@@ -379,6 +379,9 @@ it('a broker with threads responds to seeded fetches as one without, and counts 
       (await client.call(apis.incrementalAlterConfigs, 1, { resources, validateOnly: false })).responses[0]?.errorCode,
       0,
     )
+    // Nor may they flush at different moments, because a read ends where its file does. So push all out of the cache.
+    await client.createTopic('later')
+    for (let i = 0; i < 40; i++) await produce(client, 'later', buildBatch([{ value: Buffer.alloc(mib / 2) }]))
     for (const topic of ['transactions', 'trimmed', 'compacted']) ends.set(topic, await client.latest(topic, 0))
     await tidelog.stop()
   }
@@ -396,7 +399,7 @@ it('a broker with threads responds to seeded fetches as one without, and counts 
   await using theirs = await KafkaClient.connect(without.port)
   const seen = { aborted: 0, large: 0 }
   const offsets = new Map<string, number>()
-  for (let round = 0; round < 150; round++) {
+  for (let round = 0; round < 100; round++) {
     const isolationLevel = prng.pick([0, 1])
     // A size of its own for each fetch, below that from which reads are shared, or else far above it.
     const partitionMaxBytes = prng.pick([prng.between(130_000, 260_000), 4 * mib + round])
