@@ -30,11 +30,21 @@ const inLatin1 = {
   renderChunk: code => code.replace(/[\u0100-\uffff]/g, one => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`),
 }
 
-/** Indentation would add about 40 kB to the tarball. The sources indent with spaces, so no leading tab is part of a string. */
-const unindented = {
-  name: 'unindented',
+/** White space would add over 100 kB to the tarball. Only a line for each statement stays, for stack traces. */
+const inLines = {
+  name: 'in-lines',
   generateBundle(_options, files) {
-    for (const file of Object.values(files)) file.code &&= file.code.replace(/^\t+/gm, '')
+    for (const file of Object.values(files)) {
+      const { code } = file
+      const starts = [0]
+      const visit = node => {
+        if (Array.isArray(node.body)) for (const { start } of node.body) starts.push(start)
+        for (const key in node) if (typeof node[key] === 'object' && node[key] !== null) visit(node[key])
+      }
+      if (code) visit(this.parse(code))
+      const cuts = [...new Set(starts)].sort((a, b) => a - b)
+      file.code &&= cuts.map((start, at) => code.slice(start, cuts[at + 1])).join('\n')
+    }
   },
 }
 
@@ -74,7 +84,7 @@ function bundle({ names, format, ending, bundled = [], plugins = [] }) {
       !isResolved && /^[^./]/.test(name) && !name.startsWith('@oxc-project/runtime/') && !bundled.includes(name),
     logLevel: 'warn',
     experimental: { attachDebugInfo: 'none' },
-    plugins: [inLatin1, unindented, format === 'esm' && privateNamesKept, ...plugins],
+    plugins: [inLatin1, format === 'esm' && [inLines, privateNamesKept], ...plugins],
     output: {
       dir: 'dist',
       format,
@@ -87,7 +97,7 @@ function bundle({ names, format, ending, bundled = [], plugins = [] }) {
       minify: {
         mangle: { toplevel: true, keepNames },
         compress: { keepNames },
-        codegen: { removeWhitespace: format === 'cjs' },
+        codegen: { removeWhitespace: true },
       },
     },
   })
