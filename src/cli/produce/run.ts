@@ -9,7 +9,7 @@
  */
 import { exitCodes } from '../../base/errors.ts'
 import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
-import { CliError, failureOf, interruptedExitCode, kafkaErrorName } from '../terminal/failure.ts'
+import { CliError, failureOf, interruptedExitCode, isConnectionFailure, kafkaErrorName } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
 import { linesOf } from '../terminal/lines.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
@@ -71,8 +71,10 @@ export async function produce(name: string, files: readonly string[], flags: Pro
     try {
       await sendAll(sender, records, { signal, flags, isTyped, heldUp })
     } catch (error) {
-      const { message, exitCode } = failureOf(error, `produce to ${name}`)
       const { reason } = heldUp
+      // What the cluster has said explains more than a connection that was lost afterwards.
+      const isExplained = reason !== null && isConnectionFailure(error)
+      const { message, exitCode } = failureOf(isExplained ? new Error(reason) : error, `produce to ${name}`)
       const why = reason === null || message.includes(reason) ? '' : `: ${reason}`
       if (!signal.aborted) throw new CliError(exitCode, `${message}${why}; ${sender.summary()}, nothing after that`)
     }
