@@ -3,7 +3,7 @@ import { protocolErrors } from '@platformatic/kafka'
 import type { Result } from './command-runs.ts'
 
 const librarySentences = [
-  ...Object.values(protocolErrors).map(({ message }) => message.replace(/[.\s]+$/, '')),
+  ...Object.values(protocolErrors).flatMap(({ message }) => message.replace(/[.\s]+$/, '') || []),
   'Cannot find a suitable SASL mechanism.',
   'Connection to $BROKER failed.',
   'Connection closed',
