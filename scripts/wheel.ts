@@ -1,4 +1,4 @@
-/** Packs a Python wheel: the package in `python/`, with the broker and Node from the folder of a release's archive. */
+/** Packs a Python wheel: `languages/python/`, with the broker and Node from the folder of a release's archive. */
 import { hash } from 'node:crypto'
 import { globSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join, sep } from 'node:path'
@@ -32,7 +32,7 @@ export function packWheel({ archive, node, tag }: WheelParts, target: string): v
   const [home, info] = ['tidelog/_broker', `tidelog-${version}.dist-info`]
   const executable = `${home}/${node.endsWith('.exe') ? 'node.exe' : 'node'}`
   const files = new Map<string, Buffer>()
-  for (const [name, path] of filesIn(join(root, 'python'), ['tidelog/*.{py,typed}']))
+  for (const [name, path] of filesIn(join(root, 'languages/python'), ['tidelog/*.{py,typed}']))
     files.set(name, readFileSync(path))
   for (const [name, path] of filesIn(archive, ['{package.json,LICENSE}', '{add-ons,bin,dist,node_modules,src}/**']))
     if (!/\.(?:d\.ts|map)$/.test(name)) files.set(name === node ? executable : `${home}/${name}`, readFileSync(path))

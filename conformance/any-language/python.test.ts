@@ -45,7 +45,7 @@ describe('the Python wheel', () => {
       join(here, 'requirements.txt'),
     )
     for (const file of [
-      join(root, 'python/pyproject.toml'),
+      join(root, 'languages/python/pyproject.toml'),
       ...globSync([join(here, '*.py'), join(root, 'examples/pytest/*.py')]),
     ])
       cpSync(file, at('tests', file.replace(/.*\//, '')))
@@ -65,7 +65,7 @@ describe('the Python wheel', () => {
   }
 
   it('passes ruff and mypy, and so do the tests that use its types', async () => {
-    const sources = [join(root, 'python/tidelog'), '.']
+    const sources = [join(root, 'languages/python/tidelog'), '.']
     await mustRun(place(), at('venv/bin/ruff'), 'format', '--no-cache', '--check', ...sources)
     await mustRun(place(), at('venv/bin/ruff'), 'check', '--no-cache', ...sources)
     for (const source of sources) await mustRun(place(), at('venv/bin/mypy'), source)
