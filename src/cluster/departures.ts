@@ -1,5 +1,5 @@
 /**
- * The command by which a node leaves the cluster (docs/internals/decisions/0046-nodes-join-and-find-each-other.md).
+ * The command by which a node leaves the cluster (decision 46).
  *
  *     active ⇄ draining ──► removed        when other nodes have all that it holds
  *     any, while it is down ──► lost ──► removed

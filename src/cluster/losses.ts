@@ -1,6 +1,6 @@
 /**
  * The commands with which a cluster continues after replicas are permanently lost
- * (docs/internals/decisions/0040-recover-after-a-loss.md). The proposing node has asked the surviving nodes which
+ * (decision 40). The proposing node has asked the surviving nodes which
  * offsets they hold, and lists them in the command. These functions only store the result in the metadata.
  *
  *     open, too few replicas to fence    its longest replica becomes its only one, and an ordinary recovery seals it there

@@ -1,6 +1,6 @@
 /**
  * The error for a data directory that the cluster refuses at startup
- * (docs/internals/decisions/0012-members-are-node-and-disk.md).
+ * (decision 12).
  */
 import { TidelogError } from '../base/errors.ts'
 

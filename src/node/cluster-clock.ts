@@ -1,5 +1,5 @@
 /**
- * The clock of a cluster node (docs/internals/decisions/0039-a-cluster-goes-by-the-time-of-its-majority.md). It
+ * The clock of a cluster node (decision 39). It
  * measures the other nodes' wall clocks, a few each second, and `nowMs` returns the time on which the majority agrees
  * (`cluster/clock-agreement.ts`). So a node with a wrong clock writes the same timestamps as the others, and a timeout
  * that began on one node ends at the right moment on another.

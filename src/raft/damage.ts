@@ -1,6 +1,6 @@
 /**
  * The rules for a member whose disk has lost some of its newest writes to corruption
- * (docs/internals/decisions/0150-a-damaged-voter-makes-no-majority.md).
+ * (decision 150).
  *
  * It may have forgotten a vote, so it skips every term that it may have been in. That also deposes a leader that still
  * counts on what it had acknowledged.

@@ -1,6 +1,6 @@
 /**
  * Plans which partitions get another writer, so that nodes serve about the same bytes per second and, secondarily, lead
- * about the same number of partitions (docs/internals/decisions/0048-balance-by-rolls.md). This is a pure function of a
+ * about the same number of partitions (decision 48). This is a pure function of a
  * snapshot, and `balancer.ts` decides when to call it.
  *
  * Every threshold has hysteresis: starting to move needs a larger imbalance than continuing. A plan therefore ends well

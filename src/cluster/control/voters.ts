@@ -1,6 +1,6 @@
 /**
  * Decides which nodes vote in the metadata quorum, and the next step towards that
- * (docs/internals/decisions/0047-three-or-five-voters.md). Pure. Every node is a Raft member, and those that do not
+ * (decision 47). Pure. Every node is a Raft member, and those that do not
  * vote are learners.
  *
  * Below feature level 10 every node votes, because a controller of an earlier release would promote the learners again.

@@ -1,6 +1,6 @@
 /**
  * Assigns a new disk id to a data directory that the cluster refuses, and keeps its files
- * (docs/internals/decisions/0012-members-are-node-and-disk.md). No vote, acknowledgement or replica under the old disk id
+ * (decision 12). No vote, acknowledgement or replica under the old disk id
  * counts for the new one. At its first start the node offers the cluster the data that no other node has
  * (`recovery/take-back.ts`).
  */

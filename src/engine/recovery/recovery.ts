@@ -1,6 +1,6 @@
 /**
  * Runs `tidelog cluster recover` on the node that receives the request
- * (docs/internals/decisions/0040-recover-after-a-loss.md). The node surveys the other surviving nodes' replicas, makes
+ * (decision 40). The node surveys the other surviving nodes' replicas, makes
  * a plan, and applies it as one metadata command, so that it is atomic across a crash.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Runs at the first start after `tidelog rejoin` (docs/internals/decisions/0012-members-are-node-and-disk.md). The node
+ * Runs at the first start after `tidelog rejoin` (decision 12). The node
  * has the current metadata, but replication has not started, so none of its files has been truncated or deleted yet.
  * The node adds to the metadata its replicas of data that the cluster lacks. Records that it cannot add are
  * saved to separate files. Every step is idempotent.

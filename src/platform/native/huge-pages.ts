@@ -1,7 +1,7 @@
 /**
  * Puts the buffers of direct I/O into huge pages, through the add-on `huge-pages.c`. For a megabyte in ordinary pages,
  * the kernel pins 256 pages and gives the drive as many addresses. In a huge page it is one piece
- * (`docs/internals/decisions/0033-checksums-by-an-add-on.md`).
+ * (decision 33).
  */
 import { readFile } from 'node:fs/promises'
 import { type AdviseHugePages, hugePageBytes, setHugePages } from '../disk/aligned-memory.ts'

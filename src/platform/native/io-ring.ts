@@ -4,7 +4,7 @@
  *
  * The event loop never waits for the disk here; the kernel's workers do. An io_uring request can outlive its process,
  * so the ring itself keeps the data directory locked until the last request has completed
- * (`docs/internals/decisions/0033-checksums-by-an-add-on.md`).
+ * (decision 33).
  *
  * At most `slots` requests are in the kernel, and others wait in order, as they would for libuv's threads. A request
  * that the kernel did not start falls back to those threads. One that it started and that failed is never repeated.

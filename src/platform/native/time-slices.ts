@@ -2,7 +2,7 @@
  * Requests short scheduler time slices for the threads on the write path, through the add-on `time-slices.c`, so that
  * they get a CPU as soon as they wake up. Linux runs the thread with the shorter slice first. With equal slices, a
  * record can wait one scheduler tick (4 ms) at each thread while V8 compiles or collects garbage. No thread gets a
- * larger share of CPU time this way (`docs/internals/decisions/0026-no-thread-is-idle-work.md`).
+ * larger share of CPU time this way (decision 26).
  */
 import { readdir, readFile } from 'node:fs/promises'
 import { type LoadOptions, loadAddOn } from './add-on.ts'
