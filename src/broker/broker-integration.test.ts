@@ -60,7 +60,7 @@ test('Metadata auto-creates a topic, and acknowledged records keep their offsets
   const fetched = await fetch(node, id, 0)
   assert.deepEqual(recordsIn(fetched.records), ['0:a0', '1:b0', '2:a1', '3:b1', '4:a2', '5:b2'])
   assert.equal(fetched.highWatermark, 6)
-  assert.deepEqual(recordsIn((await fetch(node, id, 3)).records), ['2:a1', '3:b1', '4:a2', '5:b2'], 'pitfall 1')
+  assert.deepEqual(recordsIn((await fetch(node, id, 3)).records), ['2:a1', '3:b1', '4:a2', '5:b2'], 'a fetch inside a batch returns the whole batch')
   assert.equal(errorIn(await fetch(node, id, 7)), 'OFFSET_OUT_OF_RANGE')
 })
 
@@ -122,7 +122,7 @@ test('a waiting fetch returns after an append, and fails when its topic is delet
   assert.equal(errorIn(responses[0]), 'NONE')
   assert.equal(errorIn(await doomed), 'UNKNOWN_TOPIC_ID')
   assert.equal(errorIn(await fetch(node, id, 0)), 'UNKNOWN_TOPIC_ID')
-  assert.notEqual(await topicIdOf(node, 't'), id, 'pitfall 46')
+  assert.notEqual(await topicIdOf(node, 't'), id, 'a recreated topic has a new id')
 })
 
 test("LogAppendTime stamps a batch with the broker's time and keeps its checksum valid", async () => {

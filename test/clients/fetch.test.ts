@@ -127,7 +127,7 @@ describe('fetch', () => {
     assert.equal(bytes.length, 690)
   })
 
-  it('Q10: respects its byte limits, but returns the first batch whatever its size', async () => {
+  it('respects its byte limits, but returns the first batch whatever its size', async () => {
     await client.createTopic('limits', 2)
     for (let i = 0; i < 10; i++) await put('limits', batchOf(['x'.repeat(10_000)]))
     const all = await client.fetch('limits', 0, 0)
@@ -139,7 +139,7 @@ describe('fetch', () => {
     assert.deepEqual(valuesOf(first.batches), ['x'.repeat(10_000)])
   })
 
-  it('Q10: reads partitions in the order of the request, so that none starves', async () => {
+  it('reads partitions in the order of the request, so that none starves', async () => {
     await client.createTopic('ordered', 3)
     for (const partition of [0, 1, 2]) await put('ordered', batchOf(['x'.repeat(10_000)]), partition)
     for (const order of [
@@ -183,7 +183,7 @@ describe('fetch', () => {
   }
 
   for (const version of [13, 16, 18]) {
-    it(`Q7: accepts topic ids in version ${version}, and returns UNKNOWN_TOPIC_ID for an unknown one`, async () => {
+    it(`accepts topic ids in version ${version}, and returns UNKNOWN_TOPIC_ID for an unknown one`, async () => {
       const name = `by-id-${version}`
       const topicId = await client.createTopic(name)
       await put(name, batchOf(['x']))
@@ -201,7 +201,7 @@ describe('fetch', () => {
     })
   }
 
-  it('Q9: in a session, returns exactly the partitions that have changed', async () => {
+  it('in a session, returns exactly the partitions that have changed', async () => {
     await client.createTopic('session', 3)
     const fetch = (sessionId: number, sessionEpoch: number, partitions: readonly (readonly [number, number])[]) =>
       client.call(apis.fetch, 12, {
@@ -261,7 +261,7 @@ describe('fetch', () => {
     assert.equal(gone.errorCode, kafkaErrors.FETCH_SESSION_ID_NOT_FOUND)
   })
 
-  it('Q9: in a session, stops waiting when records arrive in a partition that only an earlier fetch listed', async () => {
+  it('in a session, stops waiting when records arrive in a partition that only an earlier fetch listed', async () => {
     await client.createTopic('session-wait', 2)
     const topics = [
       {

@@ -1,4 +1,4 @@
-/** The pitfalls of consumer groups and their offsets, each by its number; `pitfalls.test.ts` has the others. */
+/** What other Kafka-compatible brokers got wrong about consumer groups and their offsets; `pitfalls.test.ts` has the others. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { apis } from '../../src/wire/api-keys.ts'
@@ -47,7 +47,7 @@ describe('pitfalls of groups', () => {
     return groups[0]!
   }
 
-  it('pitfall 5: commit metadata is returned, and oversized metadata gets OFFSET_METADATA_TOO_LARGE', async () => {
+  it('commit metadata is returned, and oversized metadata gets OFFSET_METADATA_TOO_LARGE', async () => {
     await client.createTopic('g5')
     assert.equal(await commit(client, 'g5', 'g5', 7, 'häppy'), 'NONE')
     assert.deepEqual(await committed(client, 'g5', 'g5'), { error: 'NONE', offset: 7, metadata: 'häppy' })
@@ -56,7 +56,7 @@ describe('pitfalls of groups', () => {
     assert.equal((await committed(client, 'g5', 'g5')).offset, 8)
   })
 
-  it('pitfall 6: only members of the current generation may commit, or any client while the group is empty', async () => {
+  it('only members of the current generation may commit, or any client while the group is empty', async () => {
     await client.createTopic('g6')
     assert.equal(await commit(client, 'g6', 'g6', 1), 'NONE')
     const only = await member('g6')
@@ -75,7 +75,7 @@ describe('pitfalls of groups', () => {
     assert.equal(await commit(client, 'g6', 'g6', 6), 'NONE')
   })
 
-  it('pitfall 7: OffsetFetch returns offset -1 and no error for an unknown group or partition', async () => {
+  it('OffsetFetch returns offset -1 and no error for an unknown group or partition', async () => {
     assert.deepEqual(await committed(client, 'nobody', 'nothing'), { error: 'NONE', offset: -1, metadata: '' })
     await client.createTopic('g7', 2)
     await commit(client, 'g7', 'g7', 1)
@@ -114,7 +114,7 @@ describe('pitfalls of groups', () => {
     )
   })
 
-  it('pitfall 8: members that join before others have synced enter the same generation and get assignments', async () => {
+  it('members that join before others have synced enter the same generation and get assignments', async () => {
     await client.createTopic('g8')
     const [first, second, third] = await Promise.all([member('g8'), member('g8'), member('g8')])
     await first.enter()
@@ -139,7 +139,7 @@ describe('pitfalls of groups', () => {
     )
   })
 
-  it('pitfall 9: a member that rejoins too late is removed in one rebalance, and gets UNKNOWN_MEMBER_ID', async () => {
+  it('a member that rejoins too late is removed in one rebalance, and gets UNKNOWN_MEMBER_ID', async () => {
     await client.createTopic('g9')
     const slow = await member('g9', { rebalanceTimeoutMs: 10_000 })
     const quick = await member('g9', { rebalanceTimeoutMs: 10_000 })
@@ -159,7 +159,7 @@ describe('pitfalls of groups', () => {
     assert.equal(quick.generation, generation + 1)
   })
 
-  it('pitfall 10: a new member gets MEMBER_ID_REQUIRED with its id, and then joins with that id', async () => {
+  it('a new member gets MEMBER_ID_REQUIRED with its id, and then joins with that id', async () => {
     const fresh = await member('g10')
     const first = await fresh.join()
     assert.equal(kafkaErrorName(first.errorCode), 'MEMBER_ID_REQUIRED')
@@ -167,7 +167,7 @@ describe('pitfalls of groups', () => {
     assert.equal(kafkaErrorName((await fresh.join()).errorCode), 'NONE')
   })
 
-  it('pitfall 11: a static member rejoins without a rebalance, and its previous instance is fenced', async () => {
+  it('a static member rejoins without a rebalance, and its previous instance is fenced', async () => {
     const before = await alone('g11', { instanceId: 'i1' })
     const after = await member('g11', { instanceId: 'i1' })
     const joined = await after.join()
@@ -186,7 +186,7 @@ describe('pitfalls of groups', () => {
     assert.equal((await stateOf('g11')).groupState, 'Empty')
   })
 
-  it('pitfall 13: an offset committed with `retentionTimeMs` expires, and an active group’s offset does not', async () => {
+  it('an offset committed with `retentionTimeMs` expires, and an active group’s offset does not', async () => {
     // That the clock starts when the group is empty is tested where a test can let days go by, beside the handlers.
     const only = await alone('g13')
     assert.equal(await only.commit('g13', 3), 'NONE')
@@ -204,7 +204,7 @@ describe('pitfalls of groups', () => {
     assert.equal((await committed(client, 'g13', 'g13')).offset, 3)
   })
 
-  it('pitfall 44: DeleteGroups refuses a group with members, and an unknown one with GROUP_ID_NOT_FOUND', async () => {
+  it('DeleteGroups refuses a group with members, and an unknown one with GROUP_ID_NOT_FOUND', async () => {
     const only = await alone('g44')
     await only.commit('g44', 1)
     const remove = async () => {
@@ -218,7 +218,7 @@ describe('pitfalls of groups', () => {
     assert.equal(await only.leave(), 'UNKNOWN_MEMBER_ID')
   })
 
-  it('pitfall 45: OffsetDelete refuses a topic that the group subscribes to', async () => {
+  it('OffsetDelete refuses a topic that the group subscribes to', async () => {
     const only = await alone('g45')
     await client.createTopic('g45-other')
     await only.commit('g45', 1)

@@ -64,7 +64,7 @@ describe('kafkajs', () => {
       .flatMap(batch => batch.records)
       .map(({ value }) => value?.toString() ?? null)
 
-  it('Q11: auto-creates a topic with its first send, and logs no warning', async () => {
+  it('auto-creates a topic with its first send, and logs no warning', async () => {
     const before = complaints.length
     const answers = await withProducer({}, producer =>
       producer.send({ topic: 'made-by-sending', messages: [{ value: 'one' }, { value: 'two' }] }),

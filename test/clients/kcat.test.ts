@@ -1,4 +1,4 @@
-/** kcat 1.7 with librdkafka 2.0, as people type it: produce, consume, look around. Q1 and Q2 are about this client. */
+/** kcat 1.7 with librdkafka 2.0, as people type it: produce, consume, look around. */
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -39,7 +39,7 @@ describe('kcat', { skip: withoutKcat }, () => {
   })
 
   for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const) {
-    it(`Q1 Q2: -z ${codec} is stored with that codec and read back`, async () => {
+    it(`-z ${codec} is stored with that codec and read back`, async () => {
       const topic = `codec-${codec}`
       // Each alone compresses, too: librdkafka sends a batch as it is when compressing does not make it shorter.
       const values = Array.from({ length: 200 }, (_, i) => `${'a value that compresses well '.repeat(10)}${i}`)

@@ -1,9 +1,5 @@
-/**
- * What other compatible brokers got wrong, each as one test by its number in our list of pitfalls; seen as a client sees it,
- * over sockets. Those of groups are in `group-pitfalls.test.ts`. `withoutTest` lists the tests of the other numbers.
- */
+/** What other Kafka-compatible brokers got wrong, as a client sees it over sockets. `group-pitfalls.test.ts` has groups. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { after, before, describe, it } from 'node:test'
 import { gzipSync, zstdCompressSync } from 'node:zlib'
 import { compressFrameSync } from 'lz4-napi'
@@ -18,16 +14,6 @@ import { KafkaClient } from '../support/kafka-client.ts'
 import { type TempDir, tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { soonMs, within } from '../support/waiting.ts'
-
-/** The pitfalls that have no test with their number, each with the test that covers it. */
-const withoutTest: Readonly<Record<number, string>> = {
-  35: 'src/server/kafka/sasl.test.ts: may use SaslHandshake v0, after which SASL messages come without a Kafka request header',
-  36: 'test/clients/logins.test.ts: authenticates kafkajs with scram-sha-256 and with scram-sha-512, as the same user',
-  40: 'src/log/compaction/round-work.test.ts: compaction keeps the newest record of each key, and a tombstone for delete.retention.ms',
-  42: 'test/clients/compaction.test.ts: kafkajs reads past compacted offsets at the log start and between segments',
-  48: 'src/broker/request/long-responses.test.ts: the work that a request does after yielding counts toward its quota',
-  49: 'src/broker/handlers/group-migration.test.ts: a classic member hands over partitions, commits while migrating, and regains all after a rollback',
-}
 
 const now = Date.now()
 
@@ -66,14 +52,14 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     return [offset, found]
   }
 
-  it('pitfall 1: a fetch from an offset inside a batch returns the whole batch', async () => {
+  it('a fetch from an offset inside a batch returns the whole batch', async () => {
     await client.createTopic('p1')
     await client.produce('p1', 0, batchOf(['a', 'b', 'c']))
     const { batches } = await client.fetch('p1', 0, 2)
     assert.deepEqual([batches[0]?.baseOffset, valuesOf(batches)], [0, ['a', 'b', 'c']])
   })
 
-  it('pitfall 2: ListOffsets finds the first record at or after a time, or -1, in both isolation levels', async () => {
+  it('ListOffsets finds the first record at or after a time, or -1, in both isolation levels', async () => {
     await client.createTopic('p2')
     const at = (ms: number) => ({ value: 'x', timestampMs: now + ms })
     await client.produce('p2', 0, batchOf([at(10), at(30)]))
@@ -86,7 +72,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     }
   })
 
-  it('pitfall 3: ListOffsets 0 is neither advertised nor served', async () => {
+  it('ListOffsets 0 is neither advertised nor served', async () => {
     const { apiKeys } = await client.call(apis.apiVersions, 0, {})
     assert.equal(apiKeys.find(({ apiKey }) => apiKey === 2)?.minVersion, 1)
     await using other = await KafkaClient.connect(tidelog.port)
@@ -94,7 +80,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     await within(soonMs, 'the end of the connection', other.closed)
   })
 
-  it('pitfall 4: ListOffsets serves the special timestamps: max, earliest local, latest tiered, pending upload', async () => {
+  it('ListOffsets serves the special timestamps: max, earliest local, latest tiered, pending upload', async () => {
     await client.createTopic('p4')
     await client.produce('p4', 0, batchOf([30, 50, 40].map(ms => ({ value: 'x', timestampMs: now + ms }))))
     assert.deepEqual(await timeOf('p4', -3), [1, now + 50])
@@ -103,7 +89,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.deepEqual(await timeOf('p4', -6), [-1, -1])
   })
 
-  it('pitfall 18: a batch of a producer’s older epoch is refused with INVALID_PRODUCER_EPOCH', async () => {
+  it('a batch of a producer’s older epoch is refused with INVALID_PRODUCER_EPOCH', async () => {
     await client.createTopic('p18')
     const { producerId } = await client.call(apis.initProducerId, 4, { transactionalId: null, transactionTimeoutMs: 0 })
     const send = (producerEpoch: number, baseSequence: number) =>
@@ -113,7 +99,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.equal((await send(0, 1)).error, 'INVALID_PRODUCER_EPOCH')
   })
 
-  it('pitfall 20: after a kill, a retry of any of the last five batches gets its original offset', async () => {
+  it('after a kill, a retry of any of the last five batches gets its original offset', async () => {
     await using own = await tempDir()
     const sent = (producerId: number, baseSequence: number) =>
       batchOf([`s${baseSequence}`], { producerId, producerEpoch: 0, baseSequence })
@@ -144,7 +130,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     )
   })
 
-  it('pitfall 21: concurrent writes all get their real offsets, and a refused batch gets offset -1, not 0', async () => {
+  it('concurrent writes all get their real offsets, and a refused batch gets offset -1, not 0', async () => {
     await client.createTopic('p21')
     const answers = await Promise.all(
       Array.from({ length: 200 }, (_, i) => client.produce('p21', 0, batchOf([`v${i}`]))),
@@ -161,7 +147,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.deepEqual([refused.error, refused.baseOffset], ['INVALID_RECORD', -1])
   })
 
-  it('pitfall 22: a topic’s max.message.bytes applies to the compressed size of a batch', async () => {
+  it('a topic’s max.message.bytes applies to the compressed size of a batch', async () => {
     await client.createTopic('p22', 1, { 'max.message.bytes': 2_000 })
     const plain = batchOf(['x'.repeat(3_000)])
     assert.equal((await client.produce('p22', 0, plain)).error, 'MESSAGE_TOO_LARGE')
@@ -172,7 +158,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.equal((await client.produce('p22', 0, exactly)).error, 'NONE')
   })
 
-  it('pitfall 23: a produce request may exceed max.message.bytes if each of its batches is within that limit', async () => {
+  it('a produce request may exceed max.message.bytes if each of its batches is within that limit', async () => {
     await client.createTopic('p23', 4, { 'max.message.bytes': 2_000_000 })
     const records = ropeOf(batchOf([Buffer.alloc(1_900_000, 'x').toString()]))
     const partitionData = [0, 1, 2, 3].map(index => ({ index, records }))
@@ -184,7 +170,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     )
   })
 
-  it('pitfall 24: a compacted topic refuses a record without a key, and the error has its index', async () => {
+  it('a compacted topic refuses a record without a key, and the error has its index', async () => {
     await client.createTopic('p24', 1, { 'cleanup.policy': 'compact' })
     const records = ropeOf(batchOf([{ key: 'k', value: 'v' }, { value: 'no key' }, { key: 'k', value: null }]))
     const topicData = [{ name: 'p24', partitionData: [{ index: 0, records }] }]
@@ -198,7 +184,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.equal((await client.produce('p24', 0, batchOf([{ key: 'k', value: 'v' }]))).error, 'NONE')
   })
 
-  it('pitfall 25: a produce error lists the index of each invalid record', async () => {
+  it('a produce error lists the index of each invalid record', async () => {
     await client.createTopic('p25')
     const late = { value: 'x', timestampMs: now + 2 * 3_600_000 }
     const records = ropeOf(batchOf(['a', late, 'b', late]))
@@ -213,7 +199,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.match(errorMessage ?? '', /timestamp/)
   })
 
-  it('pitfall 26: DescribeConfigs has every config, with value, source, type and synonyms', async () => {
+  it('DescribeConfigs has every config, with value, source, type and synonyms', async () => {
     await client.createTopic('p26', 1, { 'retention.ms': 1_000 })
     const { results } = await client.call(apis.describeConfigs, 4, {
       resources: [{ resourceType: 2, resourceName: 'p26', configurationKeys: null }],
@@ -236,7 +222,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     )
   })
 
-  it('pitfall 27: APPEND and SUBTRACT work on lists only; AlterConfigs resets what it does not name', async () => {
+  it('APPEND and SUBTRACT work on lists only; AlterConfigs resets what it does not name', async () => {
     await client.createTopic('p27', 1, { 'cleanup.policy': 'delete', 'retention.ms': 1_000 })
     const change = async (name: string, configOperation: number, value: string | null) => {
       const configs = [{ name, configOperation, value }]
@@ -265,7 +251,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     )
   })
 
-  it('pitfall 28: CreatePartitions has a result per topic, and INVALID_PARTITIONS if the count does not grow', async () => {
+  it('CreatePartitions has a result per topic, and INVALID_PARTITIONS if the count does not grow', async () => {
     for (const [name, partitions] of Object.entries({ p28a: 1, p28b: 3, p28c: 2 }))
       await client.createTopic(name, partitions)
     const topics = ['p28a', 'p28b', 'p28c', 'p28d'].map(name => ({ name, count: 2, assignments: null }))
@@ -279,7 +265,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.equal((await client.produce('p28a', 1, batchOf(['x']))).error, 'NONE')
   })
 
-  it('pitfall 29: CreateTopics handles defaults, assignments, validateOnly, and invalid topics among valid ones', async () => {
+  it('CreateTopics handles defaults, assignments, validateOnly, and invalid topics among valid ones', async () => {
     const topic = (name: string, more: object = {}) => ({
       ...{ name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] },
       ...more,
@@ -309,7 +295,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     }
   })
 
-  it('pitfall 30: Metadata auto-creates a topic only if client and broker both allow it', async () => {
+  it('Metadata auto-creates a topic only if client and broker both allow it', async () => {
     const ask = async (name: string, allowAutoTopicCreation: boolean) => {
       const { topics } = await client.call(apis.metadata, 9, { topics: [{ name }], allowAutoTopicCreation })
       return kafkaErrorName(topics[0]!.errorCode)
@@ -323,7 +309,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.equal(kafkaErrorName(topics[0]!.errorCode), 'UNKNOWN_TOPIC_OR_PARTITION')
   })
 
-  it('pitfall 31: clients that race to auto-create a topic get the same topic id or a retriable error', async () => {
+  it('clients that race to auto-create a topic get the same topic id or a retriable error', async () => {
     const clients = await Promise.all(Array.from({ length: 10 }, () => KafkaClient.connect(tidelog.port)))
     try {
       const answers = await Promise.all(
@@ -340,7 +326,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     }
   })
 
-  it('pitfall 32: a new topic is visible on other connections at once', async () => {
+  it('a new topic is visible on other connections at once', async () => {
     await using other = await KafkaClient.connect(tidelog.port)
     for (let i = 0; i < 20; i++) {
       await client.createTopic(`p32-${i}`)
@@ -353,7 +339,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     }
   })
 
-  it('pitfall 33: an unknown ApiVersions version gets UNSUPPORTED_VERSION, and the connection stays open', async () => {
+  it('an unknown ApiVersions version gets UNSUPPORTED_VERSION, and the connection stays open', async () => {
     await using other = await KafkaClient.connect(tidelog.port)
     other.write(Buffer.from([0, 0, 0, 11, 0, 18, 0, 90, 0, 0, 0, 5, 0xff, 0xff, 0]))
     const { body } = decodeResponse(apis.apiVersions, 0, await within(30_000, 'an answer', other.expectAnswer(5)))
@@ -361,7 +347,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.equal((await other.call(apis.metadata, 9, { topics: [] })).brokers.length, 1)
   })
 
-  it('pitfall 34: any request may be the first of a connection', async () => {
+  it('any request may be the first of a connection', async () => {
     for (const first of ['metadata', 'listOffsets', 'findCoordinator'] as const) {
       await using other = await KafkaClient.connect(tidelog.port)
       if (first === 'metadata') await other.call(apis.metadata, 1, { topics: [] })
@@ -370,7 +356,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     }
   })
 
-  it('pitfall 37: an idle connection is closed after ten minutes by default, and a long poll is not idleness', async () => {
+  it('an idle connection is closed after ten minutes by default, and a long poll is not idleness', async () => {
     const { results } = await client.call(apis.describeConfigs, 4, {
       resources: [{ resourceType: 4, resourceName: '1', configurationKeys: ['connections.max.idle.ms'] }],
     })
@@ -384,7 +370,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     await within(20_000, 'the end of the idle connection', there.closed)
   })
 
-  it('pitfall 38: batches of every codec are accepted and returned byte for byte', async () => {
+  it('batches of every codec are accepted and returned byte for byte', async () => {
     await client.createTopic('p38')
     const codecs: Record<Exclude<Codec, 'none'>, (bytes: Buffer) => Buffer> = {
       gzip: gzipSync,
@@ -401,7 +387,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     }
   })
 
-  it('pitfall 39: DeleteRecords moves the log start at once, to the end for -1, and not beyond it', async () => {
+  it('DeleteRecords moves the log start at once, to the end for -1, and not beyond it', async () => {
     await client.createTopic('p39')
     for (const value of ['a', 'b', 'c', 'd']) await client.produce('p39', 0, batchOf([value]))
     const remove = async (offset: number) => {
@@ -420,7 +406,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.equal(await client.earliest('p39', 0), 4)
   })
 
-  it('pitfall 41: a fetch session returns every partition that changed', async () => {
+  it('a fetch session returns every partition that changed', async () => {
     const topicId = await client.createTopic('p41', 3)
     const ask = async (sessionId: number, sessionEpoch: number, from: readonly number[]) => {
       const partitions = from.map((fetchOffset, partition) => ({
@@ -444,7 +430,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.deepEqual((await ask(sessionId, 3, [])).changed, [0, 1, 2], 'what was not read on is said again')
   })
 
-  it('pitfall 43: FindCoordinator resolves several keys in one request', async () => {
+  it('FindCoordinator resolves several keys in one request', async () => {
     const coordinatorKeys = ['a', 'b', 'c']
     const { coordinators } = await client.call(apis.findCoordinator, 4, { keyType: 0, coordinatorKeys })
     assert.deepEqual(
@@ -453,7 +439,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     )
   })
 
-  it('pitfall 46: a recreated topic has a new id, and the old id is unknown', async () => {
+  it('a recreated topic has a new id, and the old id is unknown', async () => {
     const before = await client.createTopic('p46')
     await client.produce('p46', 0, batchOf(['old']))
     await client.deleteTopic('p46')
@@ -468,7 +454,7 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.deepEqual([await fetchOf(before), await fetchOf(after)], ['UNKNOWN_TOPIC_ID', 'NONE'])
   })
 
-  it('pitfall 47: LogAppendTime is set in the produce response and in the batch, with a valid checksum', async () => {
+  it('LogAppendTime is set in the produce response and in the batch, with a valid checksum', async () => {
     await client.createTopic('p47', 1, { 'message.timestamp.type': 'LogAppendTime' })
     const records = ropeOf(batchOf(['a'], { baseTimestamp: 5 }))
     const topicData = [{ name: 'p47', partitionData: [{ index: 0, records }] }]
@@ -479,24 +465,11 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
     assert.deepEqual([batches[0]?.maxTimestampMs, batches[0]!.bytes.readInt16BE(21) & 8], [logAppendTimeMs, 8])
   })
 
-  it('pitfall 50: localhost is served on 127.0.0.1 and ::1', async () => {
+  it('localhost is served on 127.0.0.1 and ::1', async () => {
     for (const host of ['127.0.0.1', '::1']) {
       await using other = await KafkaClient.connect(tidelog.port, host)
       assert.equal((await other.call(apis.metadata, 9, { topics: [] })).brokers.length, 1)
     }
-  })
-
-  it('each of the 50 has a test with its number, or is listed with another test', () => {
-    const files = ['pitfalls.test.ts', 'group-pitfalls.test.ts', 'transactional-producers.test.ts']
-    const tested = files.flatMap(file => {
-      const text = readFileSync(new URL(file, import.meta.url), 'utf8')
-      return [...text.matchAll(/ it\('pitfalls? ([^:]+): /g)].flatMap(match => match[1]!.match(/\d+/g)!.map(Number))
-    })
-    const all = [...tested, ...Object.keys(withoutTest).map(Number)].sort((a, b) => a - b)
-    assert.deepEqual(
-      all,
-      Array.from({ length: 50 }, (_, place) => place + 1),
-    )
   })
 
   it('the broker logged no errors', () => {

@@ -56,7 +56,7 @@ describe('@platformatic/kafka', () => {
   const valuesOf = async (topic: string, partition = 0) =>
     (await recordsOf(topic, partition)).map(({ value }) => value?.toString() ?? null)
 
-  it('Q11: auto-creates a topic with its first send', async () => {
+  it('auto-creates a topic with its first send', async () => {
     const { offsets } = await withProducer({ autocreateTopics: true }, producer =>
       producer.send({ messages: [{ topic: 'made-by-sending', value: 'one' }] }),
     )

@@ -119,7 +119,7 @@ describe('requests', () => {
   const software = { clientSoftwareName: 'test', clientSoftwareVersion: '1.0' }
   const closesSoon = (broken: KafkaClient) => within(soonMs, 'the end of the connection', broken.closed)
 
-  it('Q2: ApiVersions advertises exactly the implemented APIs, with the version ranges of Kafka 4.4.0', async () => {
+  it('ApiVersions advertises exactly the implemented APIs, with the version ranges of Kafka 4.4.0', async () => {
     for (const version of [0, 1, 2, 3, 4]) {
       const { errorCode, apiKeys } = await client.call(apis.apiVersions, version, software)
       assert.equal(errorCode, 0)
@@ -136,7 +136,7 @@ describe('requests', () => {
     assert.match(clusterId, /^[\w-]{22}$/)
   })
 
-  it('Q3: an unknown ApiVersions version gets a version 0 error response, and the connection stays open', async () => {
+  it('an unknown ApiVersions version gets a version 0 error response, and the connection stays open', async () => {
     await using fresh = await KafkaClient.connect(tidelog.port)
     const body = Buffer.from('whatever a future version says')
     const header = Buffer.from([0, 18, 0, 99, 0, 0, 0, 77, 0, 1, 0x61])
@@ -152,14 +152,14 @@ describe('requests', () => {
     assert.equal((await fresh.call(apis.apiVersions, 4, software)).errorCode, 0)
   })
 
-  it('Q4: ApiVersions with an invalid client software name gets INVALID_REQUEST', async () => {
+  it('ApiVersions with an invalid client software name gets INVALID_REQUEST', async () => {
     for (const name of ['', '-', 'a b', 'käfka']) {
       const body = { ...software, clientSoftwareName: name }
       assert.equal((await client.call(apis.apiVersions, 3, body)).errorCode, kafkaErrors.INVALID_REQUEST, name)
     }
   })
 
-  it('Q6: an unknown API and a version that is not served close the connection', async () => {
+  it('an unknown API and a version that is not served close the connection', async () => {
     const unserved: readonly (readonly [number, number])[] = [
       [9999, 0],
       [-1, 0],
@@ -183,7 +183,7 @@ describe('requests', () => {
     }
   })
 
-  it('Q7: Metadata before version 12 refuses a topic that is given by id or has no name', async () => {
+  it('Metadata before version 12 refuses a topic that is given by id or has no name', async () => {
     const topicId = await client.createTopic('with-id')
     for (const version of [10, 11]) {
       for (const topic of [
@@ -200,7 +200,7 @@ describe('requests', () => {
     assert.equal(byName[0]?.topicId, topicId)
   })
 
-  it('Q7: Produce takes topic ids from version 13 on', async () => {
+  it('Produce takes topic ids from version 13 on', async () => {
     const topicId = await client.createTopic('produce-by-id')
     const produce = (id: TopicId) =>
       client.call(apis.produce, 13, {
@@ -213,7 +213,7 @@ describe('requests', () => {
     assert.equal(stranger.responses[0]?.partitionResponses[0]?.errorCode, kafkaErrors.UNKNOWN_TOPIC_ID)
   })
 
-  it('Q10: an empty topic list means all topics in Metadata version 0, and no topics in later versions', async () => {
+  it('an empty topic list means all topics in Metadata version 0, and no topics in later versions', async () => {
     await client.createTopic('listed')
     const names = async (version: number, topics: readonly { name: string }[] | null) =>
       (await client.call(apis.metadata, version, { topics })).topics.map(({ name }) => name)
@@ -223,7 +223,7 @@ describe('requests', () => {
     assert.ok((await names(13, null)).includes('listed'))
   })
 
-  it('Q11: the first Metadata response for an auto-created topic already names its leader', async () => {
+  it('the first Metadata response for an auto-created topic already names its leader', async () => {
     const ask = (name: string, allowAutoTopicCreation: boolean) =>
       client.call(apis.metadata, 9, { topics: [{ name }], allowAutoTopicCreation })
     const { topics } = await ask('asked-for', true)
@@ -235,7 +235,7 @@ describe('requests', () => {
     assert.equal((await ask('not-asked-for', false)).topics[0]?.errorCode, kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION)
   })
 
-  it('Q11: a hundred Metadata requests for the same new topic all get the same topic id', async () => {
+  it('a hundred Metadata requests for the same new topic all get the same topic id', async () => {
     const asks = Array.from({ length: 100 }, () => client.call(apis.metadata, 12, { topics: [{ name: 'raced-for' }] }))
     const answers = await Promise.all(asks)
     assert.deepEqual([...new Set(answers.map(({ topics }) => topics[0]?.errorCode))], [0])
@@ -256,7 +256,7 @@ describe('requests', () => {
     '__cluster_metadata',
   ]
   for (const name of hostileNames) {
-    it(`Q11: no topic can be called ${JSON.stringify(name.slice(0, 30))}`, async () => {
+    it(`no topic can be called ${JSON.stringify(name.slice(0, 30))}`, async () => {
       const topic = { name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }
       const made = await client.call(apis.createTopics, 7, { topics: [topic] })
       assert.equal(made.topics[0]?.errorCode, kafkaErrors.INVALID_TOPIC_EXCEPTION)
@@ -267,7 +267,7 @@ describe('requests', () => {
     })
   }
 
-  it('Q11: a client cannot create __consumer_offsets, but Metadata makes the broker create it', async () => {
+  it('a client cannot create __consumer_offsets, but Metadata makes the broker create it', async () => {
     const name = '__consumer_offsets'
     const topic = { name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }
     const made = await client.call(apis.createTopics, 7, { topics: [topic] })
@@ -276,12 +276,12 @@ describe('requests', () => {
     assert.deepEqual([asked?.errorCode, asked?.isInternal], [0, true])
   })
 
-  it('Q11: names that differ only in a dot and an underscore collide', async () => {
+  it('names that differ only in a dot and an underscore collide', async () => {
     await client.createTopic('a.b')
     await assert.rejects(client.createTopic('a_b'), /collides/)
   })
 
-  it('Q15: responses come in the order of the requests, however long each takes', async () => {
+  it('responses come in the order of the requests, however long each takes', async () => {
     await client.createTopic('pipelined')
     const answered: string[] = []
     const ask = async <A extends Api>(api: A, version: number, body: Draft<A['request']>) => {
@@ -297,7 +297,7 @@ describe('requests', () => {
     assert.deepEqual(answered, ['Fetch', 'Metadata', 'FindCoordinator'])
   })
 
-  it('Q15: a thousand pipelined produce requests keep their order, and so do their offsets', async () => {
+  it('a thousand pipelined produce requests keep their order, and so do their offsets', async () => {
     await client.createTopic('thousand')
     const sent = Array.from({ length: 1000 }, (_, i) => client.produce('thousand', 0, batchOf([`${i}`])))
     const outcomes = await Promise.all(sent)
@@ -312,7 +312,7 @@ describe('requests', () => {
     )
   })
 
-  it('Q15: a request that arrives byte by byte gets a normal response', async () => {
+  it('a request that arrives byte by byte gets a normal response', async () => {
     await using fresh = await KafkaClient.connect(tidelog.port)
     const request = encodeRequest(apis.metadata, 9, { correlationId: 5, clientId: 'drip' }, { topics: [] })
     for (let i = 0; i < request.length; i++) fresh.write(sliceRope(request, i, i + 1))
@@ -320,7 +320,7 @@ describe('requests', () => {
     assert.equal(decodeResponse(apis.metadata, 9, frame).body.brokers.length, 1)
   })
 
-  it('Q15: a produce request with acks=0 gets no response, and the next request gets one', async () => {
+  it('a produce request with acks=0 gets no response, and the next request gets one', async () => {
     await client.createTopic('acks-0')
     const data = (topic: string) => ({
       acks: 0,
@@ -332,7 +332,7 @@ describe('requests', () => {
     await eventually(30_000, 'all of ten records', async () => (await client.latest('acks-0', 0)) === 10)
   })
 
-  it('Q15: a failed produce request with acks=0 closes the connection', async () => {
+  it('a failed produce request with acks=0 closes the connection', async () => {
     await using fresh = await KafkaClient.connect(tidelog.port)
     fresh.tell(apis.produce, 9, {
       acks: 0,

@@ -48,7 +48,7 @@ for (const brokers of [1, 3]) {
       return seen
     }
 
-    it('pitfalls 12, 14 and 19: consume-transform-produce is exactly-once although every third transaction aborts', async () => {
+    it('consume-transform-produce is exactly-once although every third transaction aborts', async () => {
       const values = Array.from({ length: 30 }, (_, i) => String(i))
       await cluster.createTopic('in')
       await cluster.createTopic('out', { partitions: 3 })
@@ -97,7 +97,7 @@ for (const brokers of [1, 3]) {
       assert.equal(offsets?.partitions[0]?.offset, '30')
     })
 
-    it('pitfall 15: the last stable offset does not go back after the leader restarts', async () => {
+    it('the last stable offset does not go back after the leader restarts', async () => {
       await cluster.createTopic('stable')
       const producer = await producerOf('open')
       const committed = await producer.transaction()
@@ -143,7 +143,7 @@ for (const brokers of [1, 3]) {
       await producer.disconnect()
     })
 
-    it('pitfalls 16 and 17: kcat produces in a transaction, unless its transaction timeout exceeds the maximum', {
+    it('kcat produces in a transaction, unless its transaction timeout exceeds the maximum', {
       skip: withoutKcat,
     }, async () => {
       await cluster.createTopic('piped')

@@ -34,7 +34,7 @@ for (const version of versionsOf(api.request)) {
     assert.equal(errorIn(answer), 'NONE')
     assert.equal(answer?.errorMessage, null)
     const made = broker.storage.topicByName('t')
-    assert.equal(made?.partitions.length, 2, 'pitfall 32: a client that goes on at once finds it')
+    assert.equal(made?.partitions.length, 2, 'a client that goes on at once finds it')
     assert.equal(made?.settings.retentionMs, 1000)
     assert.equal(answer?.topicId, version >= 7 ? made?.id : noTopicId)
     assert.deepEqual([answer?.numPartitions, answer?.replicationFactor], version >= 5 ? [2, 1] : [-1, -1])

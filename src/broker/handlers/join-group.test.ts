@@ -27,7 +27,7 @@ for (const version of versionsOf(api.request)) {
     let memberId = ''
     if (version >= 4) {
       const first = await answerTo(broker, joinOnce(broker, {}, version))
-      assert.equal(errorIn(first), 'MEMBER_ID_REQUIRED', 'pitfall 10: it is told its id first')
+      assert.equal(errorIn(first), 'MEMBER_ID_REQUIRED', 'it is told its id first')
       assert.match(first.memberId, /^a client-[0-9a-f-]{36}$/)
       memberId = first.memberId
     }
