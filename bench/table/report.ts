@@ -31,19 +31,13 @@ const bullMqRows = Object.values(jobSteps).flatMap(step => Object.values(jobRows
 const byTls = [bulkRows.writtenByTls, bulkRows.readByTls]
 const tlsColumns = [tidelog, kafka]
 
+/** The README's few rows. Keep the worst loss among them. */
 const headlines: readonly (readonly [row: string, name: string, peer: Column])[] = [
   [footprint.start, 'start, until the first record is stored: s', kafka],
   [footprint.idle, 'memory when idle: MiB', kafka],
   [bulkRows.written.rate, 'writing large batches: MB/s', kafka],
-  [bulkRows.fresh.rate, 'reading them back: MB/s', kafka],
-  [bulkRows.fresh.cpu, 'reading them back: CPU ms per MB', kafka],
   [bulkRows.cold.cpu, 'reading them from the disk: CPU ms per MB', kafka],
-  [cpuRow(javaProducer, 1), 'Java producer at 20 MB/s with a consumer: CPU ms per MB', kafka],
-  [cpuRow(singleRecords, 1), 'kafkajs, 2,000 single records a second: CPU µs per record', kafka],
-  [latencyRow(singleRecords), 'the same: median ms until the acknowledgement', kafka],
   [jobRows(jobSteps.addOne).rate, 'jobs added one at a time, a second', bullMq],
-  [jobRows(jobSteps.workOne).rate, 'jobs of one worker, a second', bullMq],
-  [jobRows(jobSteps.workUnshared).rate, 'the same with a sync for each job', bullMq],
   [jobRows(jobSteps.workMany).rate, 'jobs of 100 workers, a second', bullMq],
 ]
 

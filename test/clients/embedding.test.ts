@@ -16,6 +16,7 @@ import { tempDir } from '../support/temp-dir.ts'
 import { eventually, within } from '../support/waiting.ts'
 
 const index = pathToFileURL(join(root, 'src', 'index.ts')).href
+const client = pathToFileURL(join(root, 'src', 'kafka.ts')).href
 const testing = pathToFileURL(join(root, 'src', 'testing.ts')).href
 
 /** What a program prints that ends by itself. */
@@ -142,18 +143,22 @@ describe('the documentation', () => {
   const outputs = {
     'clock.advance': /^How was it\?\n$/,
     openLog: /^0 something happened\n$/,
+    '.topic(': /^ada \{ amount: 3 \}\n$/,
     '.queue(': /^sent Welcome!\n$/,
     startBroker: /^\d 0 ada \{"amount":3\}\n$/,
     startCluster: /^before\nafter\n$/,
   }
-  for (const page of ['docs/embedding.md', 'README.md']) {
+  for (const page of ['docs/embedding.md', 'README.md', 'docs/getting-started.md']) {
     const blocks = [...readFileSync(join(root, page), 'utf8').matchAll(/```ts\n([\s\S]*?)```/g)]
     const programs = blocks.map(([, text = '']) => text).filter(text => /from 'tidelog(?:\/testing)?'/.test(text))
     for (const [i, program] of programs.entries()) {
       if (program.includes('globalThis')) continue
       it(`${page}: example program ${i + 1} runs as written`, async () => {
         await using dir = await tempDir()
-        const source = program.replace("'tidelog'", `'${index}'`).replace("'tidelog/testing'", `'${testing}'`)
+        const source = program
+          .replace("'tidelog'", `'${index}'`)
+          .replace("'tidelog/testing'", `'${testing}'`)
+          .replace("'tidelog/kafka'", `'${client}'`)
         const args = ['--input-type=module', '--eval', source]
         const options = { cwd: dir.path, encoding: 'utf8', timeout: 50_000 } as const
         const { status, stdout, stderr } = spawnSync(process.execPath, args, options)

@@ -1,4 +1,4 @@
-/** The first pages are true: the session of docs/getting-started.md runs as written, and docs/running.md names every option. */
+/** The first pages are true: the sessions of the README and of docs/getting-started.md run as written, and docs/running.md names every option. */
 
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -8,6 +8,7 @@ import { describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { connect } from '../../src/queue.ts'
 import { optionTable } from '../../src/server/settings/settings.ts'
+import { commandsOf, type Typed } from '../operations/page.ts'
 import { root } from '../support/source.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
@@ -15,63 +16,69 @@ import { Tidelog } from '../support/tidelog.ts'
 const gettingStarted = readFileSync(join(root, 'docs/getting-started.md'), 'utf8')
 const running = readFileSync(join(root, 'docs/running.md'), 'utf8')
 
-interface Step {
-  readonly command: string
-  readonly output: string
+/** Types a command at this broker, and checks what it prints. */
+function type(tidelog: Tidelog, { command, output }: Typed): void {
+  const words = command
+    .replace(/(?:bin\/)?tidelog /, 'bin/tidelog ')
+    .replaceAll('localhost:8080', `localhost:${tidelog.httpPort}`)
+  const env = { ...process.env, TIDELOG_BROKERS: tidelog.address }
+  const shell = { cwd: root, env, encoding: 'utf8', timeout: 120_000 } as const
+  const { stdout, status } = spawnSync('sh', ['-c', `{ ${words}; } 2>&1`], shell)
+  assert.deepEqual({ stdout, status }, { stdout: output, status: 0 }, command)
 }
 
-/** The commands of the session under a heading, each with what it prints. */
-function sessionOf(heading: string): Step[] {
-  const from = gettingStarted.indexOf(`\n## ${heading}\n`)
-  assert.ok(from >= 0, heading)
-  const block = /```console\n([\s\S]*?)```/.exec(gettingStarted.slice(from))?.[1] ?? ''
-  return block
-    .split(/^\$ /m)
-    .slice(1)
-    .map(part => {
-      const [command = '', ...output] = part.split('\n')
-      return { command, output: output.join('\n') }
-    })
+/** The broker's ready line, with the default ports and directory. */
+function usualReadyLine(tidelog: Tidelog, dataDir: string): string {
+  const defaults = [
+    [tidelog.port, 9092],
+    [tidelog.textPort, 9091],
+    [tidelog.httpPort, 8080],
+  ]
+  const usual = (line: string, [port, usually]: number[]) => line.replace(`:${port} `, `:${usually} `)
+  return defaults.reduce(usual, tidelog.stdout).replace(dataDir, './data')
 }
 
 /** What a group has read stays read. */
-function afterRestart(step: Step): Step {
+function afterRestart(step: Typed): Typed {
   return step.command.includes(' --group ') ? { ...step, output: '' } : step
 }
+
+describe('the README', () => {
+  it('its commands print the output shown', async () => {
+    await using dir = await tempDir()
+    await using tidelog = await Tidelog.start({ dataDir: dir.path, textPort: 0, httpPort: 0 })
+    const [start, ...rest] = commandsOf('README.md')
+    assert.equal(start?.output, usualReadyLine(tidelog, dir.path))
+    const session = rest.filter(({ command }) => command !== 'npm test')
+    assert.equal(session.length, 2)
+    for (const step of session) type(tidelog, step)
+  })
+})
 
 describe('docs/getting-started.md', () => {
   it('its example commands print the output shown, before and after a kill', async () => {
     await using dir = await tempDir()
     const options = { dataDir: dir.path, httpPort: 0 }
     let tidelog = await Tidelog.start(options)
-    const run = ({ command, output }: Step) => {
-      const words = command
-        .replace('tidelog ', 'bin/tidelog ')
-        .replaceAll('localhost:8080', `localhost:${tidelog.httpPort}`)
-      const env = { ...process.env, TIDELOG_BROKERS: tidelog.address }
-      const shell = { cwd: root, env, encoding: 'utf8', timeout: 120_000 } as const
-      const { stdout, status } = spawnSync('sh', ['-c', `{ ${words}; } 2>&1`], shell)
-      assert.deepEqual({ stdout, status }, { stdout: output, status: 0 }, command)
-    }
     try {
-      const session = sessionOf('Produce and consume')
+      const session = commandsOf('docs/getting-started.md').filter(({ heading }) => heading === 'Produce and consume')
       assert.equal(session.length, 6)
-      for (const step of session) run(step)
+      for (const step of session) type(tidelog, step)
       await tidelog.kill()
       tidelog = await Tidelog.start(options)
-      for (const step of session.filter(({ command }) => !command.includes(' produce '))) run(afterRestart(step))
+      for (const step of session.filter(({ command }) => !command.includes(' produce ')))
+        type(tidelog, afterRestart(step))
     } finally {
       await tidelog.kill()
     }
   })
 })
 
-describe('the queue example of the README', () => {
+describe('the queue example of docs/getting-started.md', () => {
   it('runs in another process against the HTTP port, and at the Kafka port its error names the wrong port', async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path, httpPort: 0 })
-    const readme = readFileSync(join(root, 'README.md'), 'utf8')
-    const [, call = '', program = ''] = /with `(connect\(.*?\))`.*?```ts\n.*?\n(.*?)```/s.exec(readme) ?? []
+    const [, call = '', program = ''] = /with `(connect\(.*?\))`.*?```ts\n.*?\n(.*?)```/s.exec(gettingStarted) ?? []
     const source = `import { connect } from '${pathToFileURL(join(root, 'src/queue.ts'))}'
       ${program.replace('startBroker()', call.replace('8080', String(tidelog.httpPort)))}`
     const args = ['--input-type=module', '--eval', source]
@@ -88,13 +95,7 @@ describe('docs/running.md', () => {
   it('shows the ready line that a broker really prints', async () => {
     await using dir = await tempDir()
     await using tidelog = await Tidelog.start({ dataDir: dir.path, textPort: 0, httpPort: 0 })
-    const defaults = [
-      [tidelog.port, 9092],
-      [tidelog.textPort, 9091],
-      [tidelog.httpPort, 8080],
-    ]
-    const usual = (line: string, [port, usually]: number[]) => line.replace(`:${port} `, `:${usually} `)
-    const shown = defaults.reduce(usual, tidelog.stdout).replace(dir.path, './data')
+    const shown = usualReadyLine(tidelog, dir.path)
     assert.ok(running.includes(shown), shown)
   })
 

@@ -90,9 +90,11 @@ describe('the Dockerfile', { skip: isRoot ? skipWithout('buildah', 'debootstrap'
     })
   }
 
-  it('builds an image in which the first commands of the README work', async () => {
+  it('builds an image in which the first commands of the README and of Getting started work', async () => {
     const { config } = JSON.parse(await buildah('inspect', '--type', 'image', 'tidelog')).Docker
-    const typed = commandsOf('README.md').map(({ command }) => command.replace('bin/', ''))
+    const typed = ['README.md', 'docs/getting-started.md']
+      .flatMap(commandsOf)
+      .map(({ command }) => command.replace('bin/', ''))
     const [produce, consume, cluster] = ['produce', 'consume', 'cluster start'].map(
       verb => typed.find(line => line.includes(`tidelog ${verb}`)) ?? assert.fail(verb),
     )

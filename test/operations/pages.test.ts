@@ -33,7 +33,8 @@ const elsewhere: readonly (readonly [page: string, beginning: string, why: strin
   ['', 'sudo ', 'changes the machine'],
   ['', 'journalctl ', 'takes a systemd; test/clients/failed-sync.test.ts has a disk that fails'],
   ['README.md', 'npm ', 'is how these tests are run'],
-  ['README.md', 'echo ', 'test/packages/release.test.ts produces and consumes with the installed package'],
+  ['docs/getting-started.md', 'npm ', 'as the line before it'],
+  ['README.md', 'echo ', 'test/clients/readme.test.ts types it'],
   ['README.md', 'bin/tidelog consume ', 'as the line before it'],
   ['docs/operations.md', 'npm install ', 'changes the machine; test/packages/ installs what is packed'],
   [
@@ -155,8 +156,8 @@ describe('the documented commands', () => {
       ['bin/tidelog cluster start', 'bin/tidelog cluster add'],
     )
     assert.deepEqual(
-      typedOf('README.md', /^(?:npx |bin\/)/).map(({ command }) => command.replace('npx ', 'bin/')),
-      [start?.command, 'bin/tidelog start'],
+      typedOf('docs/getting-started.md').map(({ command }) => command),
+      [start?.command],
     )
     const printed = await reader.type(`${start?.command} --base-port 0 --no-restart`)
     assert.equal(shapeOf(printed), shapeOf(start?.output ?? ''))

@@ -122,14 +122,15 @@ describe('a release', { skip }, () => {
   })
 
   for (const source of ['the package', 'git']) {
-    it(`runs the README's command and examples when installed from ${source}`, async () => {
+    it(`runs the command, and the examples of the README and of Getting started, when installed from ${source}`, async () => {
       const { cwd, node } = await projectWith(
         source,
         source === 'git' ? `git+file://${dir.path}/checkout` : built('tidelog'),
       )
       const outputs = []
-      for (const program of programsOf(join(root, 'README.md'))) outputs.push(await node(program))
-      assert.match(outputs.join('|'), /^\d 0 ada \{"amount":3\}\n\|sent Welcome!\n\|before\nafter\n$/)
+      const programs = ['README.md', 'docs/getting-started.md'].flatMap(page => programsOf(join(root, page)))
+      for (const program of programs) outputs.push(await node(program))
+      assert.match(outputs.join('|'), /^ada \{ amount: 3 \}\n\|sent Welcome!\n\|before\nafter\n$/)
       assert.equal(
         await mustRun({ cwd }, 'npx', '--loglevel=error', '--no-install', 'tidelog', '--version'),
         `${version()}\n`,

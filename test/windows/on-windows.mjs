@@ -71,12 +71,14 @@ const lines = Array.from({ length: 2000 }, (_, i) => `${i}\n`).join('')
 /** The global `fetch` cannot connect under Wine 8. */
 const page = async url => text((await once(get(url, { agent: new Agent() }), 'response'))[0])
 
-it("runs the README's examples", async () => {
-  const examples = fs.readFileSync(join(installed, 'README.md'), 'utf8').matchAll(/```ts\n(.*?)```/gs)
+it('runs the examples of the README and of Getting started', async () => {
+  const pages = ['README.md', 'docs/getting-started.md'].map(name => fs.readFileSync(join(installed, name), 'utf8'))
+  const examples = pages.join('').matchAll(/```ts\n(.*?)```/gs)
   let output = ''
   for (const [, code] of examples) {
     // Node 22 has no `await using`.
-    fs.writeFileSync('example.mts', code.replace(/await using (\w+)(.*)/s, 'const $1$2await $1.close()'))
+    const closes = [...code.matchAll(/await using (\w+)/g)].map(([, name]) => `await ${name}.close()\n`).reverse()
+    fs.writeFileSync('example.mts', code.replaceAll('await using', 'const') + closes.join(''))
     output += await outputOf(['example.mts'], { cwd: project })
   }
   assert.match(output, /ada .*sent Welcome!.*before\nafter/s)
