@@ -166,6 +166,20 @@ describe('a folder as an object store', () => {
     assert.deepEqual(await readdir(left), ['young'])
   })
 
+  for (const days of [-9, 9]) {
+    it(`keeps the drafts of running puts, although the node's clock is ${days} days from the file system's`, async () => {
+      await using folder = await tempDir()
+      await open(folder.path)
+      const left = join(folder.path, '.unfinished')
+      for (const name of ['old', 'running']) await writeFile(join(left, name), 'half')
+      await utimes(join(left, 'old'), 1, 1)
+      const clock: Clock = { ...nodeClock, nowMs: () => Date.now() + days * 86_400_000 }
+      const store = await FolderStore.open(folder.path, clock, defaultTimeLimits)
+      await store.removeDrafts(3_600_000)
+      assert.deepEqual(await readdir(left), ['running'])
+    })
+  }
+
   it('lists no unfinished uploads, and deletes old ones that a killed process left', async () => {
     await using folder = await tempDir()
     await open(folder.path)

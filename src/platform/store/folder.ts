@@ -252,12 +252,30 @@ export class FolderStore implements ObjectStore {
       try {
         const found = await stat(path)
         // A time in the future comes from a wrong clock, and must not keep the file.
-        if (found.isFile() && Math.abs(this.#clock.nowMs() - found.mtimeMs) > ageMs) await unlink(path)
+        const isOldAt = (nowMs: number) => Math.abs(nowMs - found.mtimeMs) > ageMs
+        if (found.isFile() && isOldAt(this.#clock.nowMs()) && isOldAt(await this.#fileSystemMs())) await unlink(path)
       } catch (error) {
         if (!isMissing(error)) failure = error
       }
     }
     if (failure !== undefined) throw failure
+  }
+
+  /**
+   * The time that a new file gets. A file server has a clock of its own, and a node that trusted only its own wrong
+   * clock would delete the drafts of all running puts. A full disk gives no time, but no put succeeds on it either.
+   */
+  async #fileSystemMs(): Promise<number> {
+    const path = join(this.#root, unfinished, randomUUID())
+    try {
+      await using file = await open(path, 'wx', 0o644)
+      return (await file.stat()).mtimeMs
+    } catch (error) {
+      if (isDiskFull(error)) return this.#clock.nowMs()
+      throw error
+    } finally {
+      await unlink(path).catch(() => undefined)
+    }
   }
 
   /**
