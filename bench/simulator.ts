@@ -4,9 +4,9 @@
  * segments, short ticks and bad networks make five times the events.
  */
 
-import type { Conditions } from '../src/sim/cores/conditions.ts'
-import { type ClusterScenario, runCluster } from '../src/sim/cores/run.ts'
-import { storm } from '../src/sim/cores/scenarios/storm.ts'
+import type { Conditions } from '../sim/cores/conditions.ts'
+import { type ClusterScenario, runCluster } from '../sim/cores/run.ts'
+import { storm } from '../sim/cores/scenarios/storm.ts'
 
 const simulatedMs = Number(process.argv[2] ?? 300) * 1000
 

@@ -2,7 +2,7 @@
  * Runs a suite of `suites.ts` on all cores: `node scripts/test.ts SUITE [FILE | FOLDER | --OPTION=VALUE]...`. Options go to
  * Node's test runner.
  *
- * Neighbouring files in `src/` share a process. Loading the broker's modules and compiling its hot functions takes
+ * Neighbouring files in `src/` and `sim/` share a process. Loading the broker's modules and compiling its hot functions takes
  * longer than most files' tests, so a process for each file would spend most of its time on that.
  */
 import { spawn } from 'node:child_process'
@@ -34,7 +34,7 @@ const needsOwnProcess =
 /** The files of each process. */
 function groupsOf(files: readonly string[]): string[][] {
   const { shared = [], alone = [] } = Object.groupBy(files, file =>
-    file.startsWith('src') && !needsOwnProcess.test(readFileSync(file, 'utf8')) ? 'shared' : 'alone',
+    /^(?:src|sim)\b/.test(file) && !needsOwnProcess.test(readFileSync(file, 'utf8')) ? 'shared' : 'alone',
   )
   const groups = [...Map.groupBy(shared, file => suiteOf.get(file))].flatMap(([suite = '', all]) => {
     const size = Math.min(filesPerProcessMax[suite] ?? 1, Math.ceil(all.length / availableParallelism()))

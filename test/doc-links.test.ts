@@ -39,7 +39,7 @@ it('all links in the documentation lead to existing pages and headings', () => {
   assert.deepEqual(pages.flatMap(broken), [])
 })
 
-const files = ['src', 'test', 'bench', 'scripts', 'deploy', 'examples', 'bin', '.ci'].flatMap(filesIn)
+const files = ['src', 'sim', 'test', 'bench', 'scripts', 'deploy', 'examples', 'bin', '.ci'].flatMap(filesIn)
 const folderNames = new Set([...files.flatMap(path => dirname(path).split('/')), 'docs', 'conformance'])
 
 /** Folders that a broker creates in its data directory or object store, or that a build creates. */
@@ -54,7 +54,7 @@ function sourcePathsOf(page: string): string[] {
       return word.includes('/') || /^docs\/(?:internals|formats)\//.test(page)
     return (
       /^[\w.-]+\/[\w./-]*$/.test(word) &&
-      /\/$|\.txt$|^src\//.test(word) &&
+      /\/$|\.txt$|^(?:src|sim)\//.test(word) &&
       !runtimeFolder.test(word) &&
       folderNames.has(word.split('/')[0] as string)
     )
@@ -79,7 +79,7 @@ it('every source file and folder that the documentation names exists', () => {
 })
 
 it('every documentation page and heading that the source code names exists', () => {
-  const sources = filesIn('src').filter(path => /\.(?:ts|c|cjs)$/.test(path))
+  const sources = ['src', 'sim'].flatMap(filesIn).filter(path => /\.(?:ts|c|cjs)$/.test(path))
   const named = sources.flatMap(source =>
     [...textOf(source).matchAll(/(?<![\w/])(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)].map(([text, page = '', anchor]) => ({
       source,

@@ -14,12 +14,12 @@ const lineOf = (suite: string) =>
 it('every test file belongs to a suite, and every file pattern of a suite matches a file', () => {
   // The suite `packages` runs its consumers and the examples in projects of their own.
   const exclude = ['test/packages/consumers', '**/node_modules']
-  const files = globSync('{src,test,conformance,bench,scripts}/**/*.test.*', { cwd: root, exclude })
+  const files = globSync('{src,sim,test,conformance,bench,scripts}/**/*.test.*', { cwd: root, exclude })
   assert.deepEqual([...suiteOf.keys()].sort(), files.sort())
   for (const pattern of Object.values(suites).flat()) assert.ok(globSync(pattern, { cwd: root }).length > 0, pattern)
 })
 
-it('.ci/full runs every suite, and .ci/run runs every test in src/ and at the top of test/', () => {
+it('.ci/full runs every suite, and .ci/run runs every test in src/, in sim/ and at the top of test/', () => {
   const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> }
   for (const suite of Object.keys(suites)) {
     assert.match(
@@ -28,7 +28,7 @@ it('.ci/full runs every suite, and .ci/run runs every test in src/ and at the to
     )
     assert.match(read('.ci/full'), lineOf(suite))
   }
-  const gated = [...filesAt('src'), ...globSync('test/*.test.ts', { cwd: root })]
+  const gated = [...filesAt('src'), ...filesAt('sim'), ...globSync('test/*.test.ts', { cwd: root })]
   for (const suite of new Set(gated.map(file => suiteOf.get(file)))) assert.match(read('.ci/run'), lineOf(`${suite}`))
 })
 
@@ -40,7 +40,7 @@ it('npm test covers every folder of src/ that has tests, and uses a real client'
 })
 
 it("the test runner selects the suite's files in a given folder, and runs a named file of any suite", () => {
-  const [folder, slow] = [normalize('src/sim/single'), normalize('src/sim/single/determinism.test.ts')]
+  const [folder, slow] = [normalize('sim/single'), normalize('sim/single/determinism.test.ts')]
   const [quick, simulated] = [select('test', [folder]), select('simulated', [folder])]
   assert.deepEqual([...quick, ...simulated].sort(), filesAt(folder).sort())
   assert.ok(simulated.includes(slow))

@@ -35,12 +35,13 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   link: ['base', 'io', 'wire', 'log', 'config', 'broker', 'services'],
   platform: pure,
   server: [...pure, 'platform'],
-  sim: [...pure, 'clients'],
   clients: ['base', 'io', 'wire', 'platform'],
   embed: [...pure, 'platform', 'server', 'clients'],
-  cli: [...pure, 'platform', 'server', 'clients', 'sim', 'embed'],
+  cli: [...pure, 'platform', 'server', 'clients', 'embed'],
   // It runs in the browser, and shares only the types of responses with the broker.
   console: [],
+  // It lies beside src/.
+  sim: [...pure, 'clients'],
 }
 
 /**
@@ -85,7 +86,17 @@ const supportNames = /[./](?:test-\w+|fakes|mocks|fixtures)[./]/
 const linesMax = 700
 
 /** In these folders classes refer to each other, so no move of a type ends their cycles. Only there may an import of a type close a cycle. */
-const typeCycleFolders: ReadonlySet<string> = new Set(['src/sim/cores', 'src/sim/full'])
+const typeCycleFolders: ReadonlySet<string> = new Set(['sim/cores', 'sim/full'])
+
+/** The test support that simulators may import. */
+const simulatorFakes = [
+  'sim/testing/',
+  'src/io/testing/',
+  'src/broker/testing/shared-connection.ts',
+  'src/chain/testing/lent-batches.ts',
+  'src/link/testing/model-source.ts',
+  'src/node/testing/disk-image.ts',
+]
 
 const filesMax = 35
 /** One file for each Kafka API, twice. */
@@ -127,7 +138,7 @@ interface Manifest {
   readonly devDependencies: Readonly<Record<string, string>>
 }
 
-const sources = sourcesIn('src')
+const sources = [...sourcesIn('src'), ...sourcesIn('sim')]
 const tests = [...sourcesIn('test'), ...sourcesIn('bench')]
 /** The simulators are held to the rules of the product, and so are their fakes. */
 const shipped = sources.filter(({ path }) => !isTest(path) || isSimulatorFake(path))
@@ -136,14 +147,13 @@ function isTest(path: string): boolean {
   return path.endsWith('.test.ts') || path.includes('/testing/')
 }
 
-/** The simulated clock, disk and object store, which the simulators share with unit tests. */
 function isSimulatorFake(path: string): boolean {
-  return dirname(path) === 'src/sim/testing' && !path.endsWith('.test.ts')
+  return simulatorFakes.some(start => path.startsWith(start)) && !path.endsWith('.test.ts')
 }
 
-/** The module of a path under src/, null for what is in none. */
+/** The module of a path under src/ or sim/, null for what is in none. */
 function moduleOf(path: string): string | null {
-  return /^src\/([^/]+)\//.exec(path)?.[1] ?? null
+  return path.startsWith('sim/') ? 'sim' : (/^src\/([^/]+)\//.exec(path)?.[1] ?? null)
 }
 
 /** Fails with every finding on a line of its own. */
@@ -186,6 +196,15 @@ describe('the code base', () => {
     assertNone('Each module imports only from those before it:', findings)
   })
 
+  it('imports nothing from sim/ or conformance/ in src/, even in tests', () => {
+    const inSrc = sources.filter(({ path }) => path.startsWith('src/'))
+    const findings = eachImport(inSrc, (source, entry) => {
+      const target = targetOf(source, entry)
+      return target !== null && /^(?:sim|conformance)\//.test(target) ? `imports ${target}` : null
+    })
+    assertNone('A fake belongs beside its interface, and a test that needs a simulator in sim/:', findings)
+  })
+
   it("lets the Kafka client's core import only base/, io/, wire/ and itself, and no package", () => {
     const core = shipped.filter(({ path }) => isClientCore(path))
     const findings = eachImport(core, (source, entry) => {
@@ -208,7 +227,8 @@ describe('the code base', () => {
   it('imports no test code from product code', () => {
     const findings = eachImport(shipped, (source, entry) => {
       const target = targetOf(source, entry)
-      if (target === null || (moduleOf(source.path) === 'sim' && isSimulatorFake(target))) return null
+      const mayUseFakes = moduleOf(source.path) === 'sim' || isSimulatorFake(source.path)
+      if (target === null || (mayUseFakes && isSimulatorFake(target))) return null
       return isTest(target) ? `imports ${target}` : null
     })
     assertNone('Only tests import what is for tests:', findings)
@@ -225,7 +245,7 @@ describe('the code base', () => {
       return isOnlyForTests || supportNames.test(path) || imports.some(({ specifier }) => specifier === 'node:test')
     })
     assertNone(
-      'Under src/, a file that serves only tests is a *.test.ts file or is in a testing/ folder:',
+      'Under src/ and sim/, a file that serves only tests is a *.test.ts file or is in a testing/ folder:',
       misplaced.map(({ path }) => path),
     )
   })
@@ -283,7 +303,7 @@ describe('the code base', () => {
       if (isBuiltin(specifier)) return specifier.startsWith('node:') ? null : `imports ${specifier} without node:`
       const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
       if (dependencies.has(name)) return null
-      const mayUseDev = isBundled || isTest(source.path) || !source.path.startsWith('src/')
+      const mayUseDev = isBundled || isTest(source.path) || !/^(?:src|sim)\//.test(source.path)
       if (mayUseDev && devDependencies.has(name)) return null
       return `imports ${name}, which package.json does not have under dependencies`
     })
@@ -299,7 +319,8 @@ describe('the code base', () => {
   })
 
   it('uses no real clock, timer, randomness or I/O in the simulated modules and the Kafka client’s core', () => {
-    const pure = shipped.filter(({ path }) => pureModules.has(moduleOf(path) ?? '') || isClientCore(path))
+    const product = shipped.filter(({ path }) => !isSimulatorFake(path))
+    const pure = product.filter(({ path }) => pureModules.has(moduleOf(path) ?? '') || isClientCore(path))
     const modules = eachImport(pure, ({ path }, { specifier, isTypeOnly }) => {
       // The client's public options include those of node:tls.
       if (isTypeOnly && isClientCore(path)) return null
@@ -330,7 +351,7 @@ describe('the code base', () => {
   it('begins each file with a comment that says what it is for', () => {
     // A scenario says it in its title.
     const silent = shipped.filter(
-      ({ path, text }) => !path.startsWith('src/sim/single/scenarios/') && !/^\s*\/\*\*/.test(text),
+      ({ path, text }) => !path.startsWith('sim/single/scenarios/') && !/^\s*\/\*\*/.test(text),
     )
     assertNone(
       'A file begins with a comment that says what it is for:',
@@ -343,7 +364,7 @@ describe('the code base', () => {
   })
 
   it('has no to-do markers, and disables no type check or lint for a file', () => {
-    const files = [...filesIn('src'), ...filesIn('test'), ...filesIn('bench'), ...filesIn('bin'), ...filesIn('docs')]
+    const files = ['src', 'sim', 'test', 'bench', 'bin', 'docs'].flatMap(filesIn)
     const findings = files.flatMap(path => {
       const text = readFileSync(join(root, path), 'utf8')
       return [...text.matchAll(marks), ...text.matchAll(escapes)].map(
@@ -417,7 +438,7 @@ describe('the source scanner behind the code base checks', () => {
     ]
     assert.equal(cycles(pair('src/broker')).length, 1)
     assert.equal(cycles(pair('src/log')).length, 1)
-    assert.deepEqual(cycles(pair('src/sim/cores')), [])
+    assert.deepEqual(cycles(pair('sim/cores')), [])
   })
 
   it('finds an import cycle between a folder and its subfolder, even if no files form a cycle', () => {

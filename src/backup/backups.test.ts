@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
+import { ManualClock } from '../io/testing/clock.ts'
+import { MemoryDisk } from '../io/testing/disk.ts'
+import { FileSystem } from '../io/testing/file-system.ts'
 import { BackgroundIoQueue } from '../log/disk/background-throttle.ts'
 import type { FileNow } from '../log/files-now.ts'
-import { ManualClock } from '../sim/testing/clock.ts'
-import { MemoryDisk } from '../sim/testing/disk.ts'
-import { FileSystem } from '../sim/testing/file-system.ts'
 import { BackupService, type BackupSnapshot, type Piece, type Refusal } from './backups.ts'
 import { keptFolder, SnapshotDisk } from './snapshot-disk.ts'
 

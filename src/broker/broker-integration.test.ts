@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TopicId } from '../base/ids.ts'
 import { flattenRope, type Rope, sliceRope } from '../base/rope.ts'
-import { MemoryDisk } from '../sim/testing/disk.ts'
+import { MemoryDisk } from '../io/testing/disk.ts'
 import { apis } from '../wire/api-keys.ts'
 import { batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import { readRecords } from '../wire/records.ts'
@@ -60,7 +60,11 @@ test('Metadata auto-creates a topic, and acknowledged records keep their offsets
   const fetched = await fetch(node, id, 0)
   assert.deepEqual(recordsIn(fetched.records), ['0:a0', '1:b0', '2:a1', '3:b1', '4:a2', '5:b2'])
   assert.equal(fetched.highWatermark, 6)
-  assert.deepEqual(recordsIn((await fetch(node, id, 3)).records), ['2:a1', '3:b1', '4:a2', '5:b2'], 'a fetch inside a batch returns the whole batch')
+  assert.deepEqual(
+    recordsIn((await fetch(node, id, 3)).records),
+    ['2:a1', '3:b1', '4:a2', '5:b2'],
+    'a fetch inside a batch returns the whole batch',
+  )
   assert.equal(errorIn(await fetch(node, id, 7)), 'OFFSET_OUT_OF_RANGE')
 })
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import type { NodeId, TopicId } from '../base/ids.ts'
-import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
+import { type Fault, MemoryDisk, type Operation } from '../io/testing/disk.ts'
 import { loadIdentity, type NodeIdentity, newIdentity, randomId, saveIdentity } from './identity.ts'
 
 const random = { bytes: (length: number) => Buffer.alloc(length, 0xab) }

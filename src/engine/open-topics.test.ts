@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startNode, type TestNode } from '../broker/testing/engine-broker.ts'
 import { batchOf, errorIn } from '../broker/testing/test-broker.ts'
-import { ManualClock } from '../sim/testing/clock.ts'
-import { MemoryDisk } from '../sim/testing/disk.ts'
+import { ManualClock } from '../io/testing/clock.ts'
+import { MemoryDisk } from '../io/testing/disk.ts'
 import { apis } from '../wire/api-keys.ts'
 
 async function create({ ask }: TestNode, ...names: string[]) {

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import type { Command } from '../cluster/commands.ts'
-import { ManualClock } from '../sim/testing/clock.ts'
+import { ManualClock } from '../io/testing/clock.ts'
 import { ProducerIdAllocator } from './producer-ids.ts'
 import { skipProducerIds } from './recovery/new-generation.ts'
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { startNode } from '../broker/testing/engine-broker.ts'
 import { batchOf } from '../broker/testing/test-broker.ts'
-import { MemoryDisk } from '../sim/testing/disk.ts'
+import { MemoryDisk } from '../io/testing/disk.ts'
 import { readBatchHeaderOfRope } from '../wire/record-batch.ts'
 import type { PartitionStore } from './api/storage.ts'
 

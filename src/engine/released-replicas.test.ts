@@ -5,8 +5,8 @@ import type { Offset } from '../base/ids.ts'
 import { mortalClock, startNode, type TestNode } from '../broker/testing/engine-broker.ts'
 import { batchOf } from '../broker/testing/test-broker.ts'
 import { isReleased, isUploaded, type Partition, type Segment } from '../chain/segment.ts'
+import { MemoryDisk } from '../io/testing/disk.ts'
 import { folderOfPartition } from '../log/disk/paths.ts'
-import { MemoryDisk } from '../sim/testing/disk.ts'
 import { readBatchHeaderOfRope } from '../wire/record-batch.ts'
 
 const configs = new Map([['file.delete.delay.ms', '0']])

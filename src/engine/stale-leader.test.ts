@@ -9,7 +9,7 @@ import { machineClock, startNode } from '../broker/testing/engine-broker.ts'
 import { EngineCluster } from '../broker/testing/engine-cluster.ts'
 import { batchOf, errorIn, type TestClient } from '../broker/testing/test-broker.ts'
 import { TestCluster } from '../broker/testing/test-cluster.ts'
-import { MemoryDisk } from '../sim/testing/disk.ts'
+import { MemoryDisk } from '../io/testing/disk.ts'
 import { apis } from '../wire/api-keys.ts'
 
 type Client = Pick<TestClient, 'ask'>

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
-import { ManualClock } from '../sim/testing/clock.ts'
 import { asOneService, ServiceLifetime } from './lifetime.ts'
+import { ManualClock } from './testing/clock.ts'
 
 test('a recurring task counts as failing from an unexpected error until its next success', async () => {
   const lifetime = new ServiceLifetime(new ManualClock())

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { ManualClock } from '../sim/testing/clock.ts'
+import { ManualClock } from './testing/clock.ts'
 import { TimeSlicer } from './time-slicer.ts'
 
 describe('the time slicer', () => {

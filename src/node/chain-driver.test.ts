@@ -6,7 +6,7 @@ import type { Peer } from '../chain/messages.ts'
 import type { PartitionId } from '../chain/segment.ts'
 import { defaultChainSettings } from '../chain/settings.ts'
 import { Metadata } from '../cluster/metadata.ts'
-import { ManualClock } from '../sim/testing/clock.ts'
+import { ManualClock } from '../io/testing/clock.ts'
 import { ChainDriver } from './chain-driver.ts'
 import type { NodePorts } from './ports.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../base/ids.ts'
-import { ManualClock } from '../sim/testing/clock.ts'
+import { ManualClock } from '../io/testing/clock.ts'
 import { type ClockMessage, ClusterClock } from './cluster-clock.ts'
 
 const hourMs = 3_600_000

@@ -6,7 +6,7 @@ import type { PartitionId } from '../chain/segment.ts'
 import { placeNext } from '../cluster/control/placement.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import { TestCluster } from '../cluster/testing/cluster.ts'
-import { ManualClock } from '../sim/testing/clock.ts'
+import { ManualClock } from '../io/testing/clock.ts'
 import { ShutdownHandOver } from './hand-over.ts'
 import type { NodeView } from './view.ts'
 

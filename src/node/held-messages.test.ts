@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { NodeId } from '../base/ids.ts'
 import type { ChainMessage } from '../chain/messages.ts'
-import { ManualClock } from '../sim/testing/clock.ts'
+import { ManualClock } from '../io/testing/clock.ts'
 import { HeldPeerMessages } from './held-messages.ts'
 
 function setUp() {

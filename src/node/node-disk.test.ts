@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { MemoryDisk } from '../io/testing/disk.ts'
 import { openStore, smallStore } from '../log/testing/log.ts'
-import { MemoryDisk } from '../sim/testing/disk.ts'
 import { DiskBackedNodeStore } from './node-disk.ts'
 
 it('a disk is reported as full when it has no space, not when a file cannot be opened', async () => {

@@ -6,7 +6,7 @@ import type { NewBatch, ProduceResult } from '../chain/events.ts'
 import { placeTopic } from '../cluster/control/placement.ts'
 import { standaloneAdvice } from '../cluster/refused-disk.ts'
 import type { Snapshot } from '../raft/events.ts'
-import { DiskImage } from '../sim/cores/image.ts'
+import { DiskImage } from './testing/disk-image.ts'
 import { LoneNode, self, topicId } from './testing/lone-node.ts'
 
 const batch: NewBatch = {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
+import { MemoryDisk } from '../io/testing/disk.ts'
 import { folderOfPartition } from '../log/disk/paths.ts'
 import { FileDescriptorCache } from '../log/segments/descriptors.ts'
-import { MemoryDisk } from '../sim/testing/disk.ts'
 import { StagedReplicas } from './staged-replicas.ts'
 
 test('the files of a discarded segment are removed later if a full disk prevents it at first', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ropeOf } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
-import { ManualClock } from '../sim/testing/clock.ts'
+import { ManualClock } from '../io/testing/clock.ts'
 import { BlockCache, type HeldBlock, wantedMs } from './block-cache.ts'
 
 const blockBytes = 16 * 1024

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
 import { ropeOf } from '../base/rope.ts'
 import type { ObjectStore } from '../io/object-store.ts'
-import { ManualClock } from '../sim/testing/clock.ts'
+import { ManualClock } from '../io/testing/clock.ts'
 import { withSecondAttempts } from './hedged-requests.ts'
 
 const body = ropeOf(Buffer.alloc(1_000_000))

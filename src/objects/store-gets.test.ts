@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
 import { ropeOf } from '../base/rope.ts'
-import { ManualClock } from '../sim/testing/clock.ts'
+import { ManualClock } from '../io/testing/clock.ts'
 import { RetryingStoreGets } from './store-gets.ts'
 
 type Latency = (request: number) => number

@@ -10,8 +10,8 @@ import { groupId, ok, topic } from '../../src/broker/queues/testing/queue-world.
 import { machineClock, startNode, type TestNode } from '../../src/broker/testing/engine-broker.ts'
 import { brokerConfigs } from '../../src/config/configs.ts'
 import { type GroupConfigValues, setGroupConfigs } from '../../src/engine/api/group-configs.ts'
+import { MemoryDisk } from '../../src/io/testing/disk.ts'
 import { queuesOf } from '../../src/services/queues/service.ts'
-import { MemoryDisk } from '../../src/sim/testing/disk.ts'
 import { delayHeader } from '../../src/wire/queue-frames.ts'
 
 const million = 1_000_000

@@ -6,10 +6,10 @@ import { machineClock, startNode } from '../../src/broker/testing/engine-broker.
 import { inlineCompute } from '../../src/broker/testing/inline-compute.ts'
 import type { PartitionStore } from '../../src/engine/api/storage.ts'
 import type { Compute } from '../../src/io/compute.ts'
+import { MemoryDisk } from '../../src/io/testing/disk.ts'
 import { scanRecords } from '../../src/platform/compute/record-scan.ts'
 import { readPage } from '../../src/services/gateway/browse/pages.ts'
 import type { Selection } from '../../src/services/gateway/browse/selection.ts'
-import { MemoryDisk } from '../../src/sim/testing/disk.ts'
 import { buildBatch, updateBatchCrc } from '../../src/wire/build-batch.ts'
 import { readBatchHeader, writeInt64 } from '../../src/wire/record-batch.ts'
 

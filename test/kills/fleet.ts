@@ -3,7 +3,7 @@
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { HealthDeadline } from '../../src/sim/full/health-deadline.ts'
+import { HealthDeadline } from '../../sim/full/health-deadline.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { ask } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'

@@ -1,9 +1,7 @@
 /** Restores, the sweep and small disks with stored topics: simulations that are too long for `npm test`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { NodeId } from '../../src/base/ids.ts'
-import { isSeal, journalObjectKey, parseJournalKey, sharedObjectKey, sharedRef } from '../../src/objects/keys.ts'
-import { DisklessFixture } from '../../src/sim/full/diskless/fixture.ts'
+import { DisklessFixture } from '../../sim/full/diskless/fixture.ts'
 import {
   appendAll,
   createAt,
@@ -12,7 +10,9 @@ import {
   restore,
   setFlush,
   valuesOf,
-} from '../../src/sim/full/diskless/testing/steps.ts'
+} from '../../sim/full/diskless/testing/steps.ts'
+import type { NodeId } from '../../src/base/ids.ts'
+import { isSeal, journalObjectKey, parseJournalKey, sharedObjectKey, sharedRef } from '../../src/objects/keys.ts'
 
 test('a restore from the object store fences the running cluster, and has all its acknowledged records', async () => {
   using ground = await DisklessFixture.start({ sharedMs: 500 })

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { Prng } from '../../src/base/prng.ts'
 import type { Clock } from '../../src/io/clock.ts'
 import { pagesOf } from '../../src/io/object-store.ts'
-import { fairWeather, SimulatedBucket, type StoreFaultRates } from '../../src/sim/testing/object-store.ts'
+import { fairWeather, SimulatedBucket, type StoreFaultRates } from '../../src/io/testing/object-store.ts'
 import { put, storeContract, textOf } from './contract.ts'
 
 /** Whatever takes time is due at the next turn, in order. */

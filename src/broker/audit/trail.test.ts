@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import type { AuditEntry } from './events.ts'
 import { countMs, rowsMax, rowsPerClientMax } from './repeat-counter.ts'
 import { AuditTrail } from './trail.ts'

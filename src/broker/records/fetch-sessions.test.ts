@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { noTopicId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { FetchSessions, partitionsByKey } from './fetch-sessions.ts'
 import type { FetchPartition } from './idle-partitions.ts'
 

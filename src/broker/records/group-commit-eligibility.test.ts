@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { ProduceOrderGuard } from './produce-order.ts'
 
 test('a batch may wait to share a disk sync only if its producer pipelines requests or sends infrequently', () => {

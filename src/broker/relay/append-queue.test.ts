@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AppendOutcome, PartitionStore, Refused } from '../../engine/api/storage.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { notLeaderYet } from '../records/append.ts'
 import { settle } from '../testing/test-broker.ts'
 import { ForwardingAppendQueue } from './append-queue.ts'

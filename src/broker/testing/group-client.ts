@@ -1,6 +1,6 @@
 /** Members of consumer groups, as requests to a test broker: one step each, in whatever version. */
 
-import type { ManualClock } from '../../sim/testing/clock.ts'
+import type { ManualClock } from '../../io/testing/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'

@@ -9,7 +9,7 @@ import type { Rope } from '../../base/rope.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Calls } from '../../io/network.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { ScriptedCluster, type ScriptedNode } from './scripted-cluster.ts'
 import { clientOf, noCompute, type TestClient } from './test-broker.ts'
 

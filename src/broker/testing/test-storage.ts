@@ -30,7 +30,7 @@ import type {
 import { endOfEpoch, epochOf } from '../../engine/partition/leader-epochs.ts'
 import { nodeLogSettings } from '../../engine/settings.ts'
 import type { Clock } from '../../io/clock.ts'
-import { MemoryDisk } from '../../sim/testing/disk.ts'
+import { MemoryDisk } from '../../io/testing/disk.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { buildMarker } from '../../wire/control-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'

@@ -12,7 +12,6 @@ import {
   type PartitionChange,
   resumeAfterRestart,
 } from '../../cluster/chain-changes.ts'
-import { lendMessage, messageKept, recordKept } from '../../sim/cores/lent-batches.ts'
 import { type Chain, commitAsWriter, createChain, step } from '../core.ts'
 import type { ChainCommand, ChainEffect, ChainEvent, ProposalOutcome, RestoredSegment } from '../events.ts'
 import type { ChainMessage, Peer } from '../messages.ts'
@@ -25,6 +24,7 @@ import {
   type ReplicationConfig,
 } from '../segment.ts'
 import { type ChainSettings, chainSettings } from '../settings.ts'
+import { lendMessage, messageKept, recordKept } from './lent-batches.ts'
 import { MemoryStore } from './memory-store.ts'
 import { effectText, eventText } from './trace.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it, mock } from 'node:test'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { graceMs, watchStart } from './overdue.ts'
 
 function watched() {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { timedCluster } from '../../broker/testing/timed-cluster.ts'
 import type { Clock } from '../../io/clock.ts'
-import { MemoryDisk } from '../../sim/testing/disk.ts'
+import { MemoryDisk } from '../../io/testing/disk.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 
 const mb = 1e6

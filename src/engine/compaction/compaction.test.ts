@@ -9,7 +9,7 @@ import { machineClock, mortalClock } from '../../broker/testing/engine-broker.ts
 import { inlineCompute } from '../../broker/testing/inline-compute.ts'
 import { brokerConfigs, topicSettings } from '../../config/configs.ts'
 import type { Clock } from '../../io/clock.ts'
-import { MemoryDisk } from '../../sim/testing/disk.ts'
+import { MemoryDisk } from '../../io/testing/disk.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { BrokerEvent } from '../api/events.ts'

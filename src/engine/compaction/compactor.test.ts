@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { inlineCompute } from '../../broker/testing/inline-compute.ts'
+import { MemoryDisk } from '../../io/testing/disk.ts'
 import { folderOfPartition, segmentPath } from '../../log/disk/paths.ts'
 import { replaceFile } from '../../log/disk/whole-file.ts'
 import { openStore, topicId } from '../../log/testing/log.ts'
 import { StagedReplicas } from '../../node/staged-replicas.ts'
-import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { Compactor } from './compactor.ts'
 
 const settings = { isOn: true, idleMs: 5, mapBytesMax: 1 << 20 }

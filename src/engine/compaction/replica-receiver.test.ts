@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { inlineCompute } from '../../broker/testing/inline-compute.ts'
+import { MemoryDisk } from '../../io/testing/disk.ts'
 import { backgroundIoOf } from '../../log/disk/background-throttle.ts'
 import { folderOfPartition } from '../../log/disk/paths.ts'
 import { PartitionFiles } from '../../log/flushing/partition-files.ts'
 import { openStore, topicId } from '../../log/testing/log.ts'
 import { StagedReplicas } from '../../node/staged-replicas.ts'
-import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { CompactedReplicaReceiver } from './replica-receiver.ts'
 
 const segment = { partition: { topicId, index: 0 }, id: 9 as SegmentId, base: 0 as Offset }

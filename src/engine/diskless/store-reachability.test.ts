@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { forwarding } from '../../base/feature-levels.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import type { DisklessDeps } from './deps.ts'
 import { StoreReachability } from './store-reachability.ts'
 

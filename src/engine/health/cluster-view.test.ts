@@ -4,7 +4,7 @@ import { beforeEach, describe, it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
 import { ScriptedCluster } from '../../broker/testing/scripted-cluster.ts'
 import { brokerConfigs } from '../../config/configs.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { viewCluster } from './cluster-view.ts'
 
 let cluster: ScriptedCluster

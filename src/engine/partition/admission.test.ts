@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { ropeOf } from '../../base/rope.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { testBatch } from '../../log/testing/log.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
 import type { AppendOutcome, Batch } from '../api/storage.ts'
 import { AppendAdmission, type AppendAdmissionDeps } from './admission.ts'
 

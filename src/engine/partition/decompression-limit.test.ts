@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { DecompressionLimit } from './decompression-limit.ts'
 
 const limits = { atOnceMax: 2, bytesMax: 100, waitMsMax: 50 }

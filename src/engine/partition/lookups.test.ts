@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TestStorage } from '../../broker/testing/test-storage.ts'
 import { brokerConfigs } from '../../config/configs.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { Turns, turnItemsMax } from '../../io/turns.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
 
 test('lookups by time in a partition with many segments yield to other requests', async t => {
   const [segments, lookups] = [201, 20]

@@ -3,12 +3,12 @@ import { describe, it } from 'node:test'
 import type { NodeId, Term } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import { loadIdentity, newIdentity, saveIdentity } from '../../cluster/identity.ts'
+import { MemoryDisk } from '../../io/testing/disk.ts'
 import { entryKinds } from '../../log/journal/journal-format.ts'
 import type { FoundRaft } from '../../log/recovery/found-segment.ts'
 import { DiskBackedNodeStore, type DiskBackedNodeStoreDeps } from '../../node/node-disk.ts'
 import type { RaftSave } from '../../node/ports.ts'
 import { encodeHardState } from '../../raft/storage.ts'
-import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { noteDamage } from './damaged-log.ts'
 
 const identity = newIdentity(new Prng(1), 1 as NodeId)

@@ -10,8 +10,8 @@ import { beginGenerationCommand } from '../../cluster/generations.ts'
 import { inGeneration, loadIdentity, type NodeIdentity, newIdentity, ofOlderState } from '../../cluster/identity.ts'
 import { encodeMetadata } from '../../cluster/snapshot.ts'
 import { id, node, TestCluster } from '../../cluster/testing/cluster.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
-import { MemoryDisk } from '../../sim/testing/disk.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
+import { MemoryDisk } from '../../io/testing/disk.ts'
 import { beginGenerationIfNeeded, noteSegmentId } from './new-generation.ts'
 
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { merges } from '../../base/feature-levels.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { mergePermission } from './merge-level.ts'
 
 test('segment merging is allowed only twelve hours after the last node was upgraded to support it', async () => {

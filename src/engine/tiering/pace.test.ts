@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { isClosed } from '../../base/errors.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { ByteRateLimiter } from '../../objects/byte-rate-limiter.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
 
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { isClosed } from '../../base/errors.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { type BackgroundUse, StoreRequestLimiter } from './request-limiter.ts'
 
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
 import { isUploaded, type Segment } from '../../chain/segment.ts'
+import type { MemoryDisk } from '../../io/testing/disk.ts'
 import { loadDirectory } from '../../objects/directory.ts'
 import { parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'
-import type { MemoryDisk } from '../../sim/testing/disk.ts'
 import { MemoryStore, startTiered, type TieredNode } from './testing/tiering.ts'
 
 const sealed = (chain: readonly Segment[]) => chain.filter(({ end }) => end !== null)

@@ -8,13 +8,13 @@ import { endOf } from '../../log/segments/scan.ts'
 import { messageCodecs as codecs } from '../../platform/compute/message-codecs.ts'
 import { splitBatches } from '../../services/links/copied-batches.ts'
 import { linkSummaryOf } from '../../services/links/summary.ts'
-import { ModelSource, type SourceLog, sourceAddress, withoutEpoch } from '../../sim/full/links/source.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type BatchOptions, buildBatch } from '../../wire/build-batch.ts'
 import { Copier } from '../copier.ts'
 import { promote } from '../promotion.ts'
 import { type Connection, RemoteCluster } from '../remote-cluster.ts'
 import { describeLinks } from '../target-links.ts'
+import { ModelSource, type SourceLog, sourceAddress, withoutEpoch } from './model-source.ts'
 
 /** A source, and a node in virtual time that is to copy it. */
 export async function world(set: Record<string, string> = {}, more: EngineClusterOptions = {}) {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemCode } from '../../base/errors.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
-import { MemoryDisk } from '../../sim/testing/disk.ts'
-import { FileSystem } from '../../sim/testing/file-system.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
+import { MemoryDisk } from '../../io/testing/disk.ts'
+import { FileSystem } from '../../io/testing/file-system.ts'
 import { rest } from '../testing/journal.ts'
 import { DiskSpaceMonitor } from './disk-space-monitor.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Prng } from '../../base/prng.ts'
-import { MemoryDisk } from '../../sim/testing/disk.ts'
+import { MemoryDisk } from '../../io/testing/disk.ts'
 import type { LogStoreSettings } from '../log-store.ts'
 import type { SegmentReplica } from '../segments/segment-replica.ts'
 import { rest } from '../testing/journal.ts'

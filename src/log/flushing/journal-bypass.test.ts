@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
-import { type Fault, MemoryDisk, type Operation } from '../../sim/testing/disk.ts'
+import { type Fault, MemoryDisk, type Operation } from '../../io/testing/disk.ts'
 import { sectorBytes } from '../journal/journal-format.ts'
 import { Gate, rest, until } from '../testing/journal.ts'
 import {

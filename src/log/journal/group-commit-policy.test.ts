@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ropeOf } from '../../base/rope.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { freshJournal } from '../testing/journal.ts'
 import { commitPaceSettings } from './group-commit-policy.ts'
 import type { JournalEntry } from './journal-entry.ts'

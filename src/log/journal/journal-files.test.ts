@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { ManualClock } from '../../sim/testing/clock.ts'
-import type { Operation } from '../../sim/testing/disk.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
+import type { Operation } from '../../io/testing/disk.ts'
 import { pieceBytes } from '../disk/background-throttle.ts'
 import { batchOfBytes, freshJournal, Gate, rest, TestEntry, until } from '../testing/journal.ts'
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { crc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
-import { MemoryDisk } from '../../sim/testing/disk.ts'
-import { FileSystem } from '../../sim/testing/file-system.ts'
+import { MemoryDisk } from '../../io/testing/disk.ts'
+import { FileSystem } from '../../io/testing/file-system.ts'
 import {
   batchOfBytes,
   freshJournal,

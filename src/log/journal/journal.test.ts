@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from '../../base/testing/fast-check.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
-import { type Fault, MemoryDisk, type Operation } from '../../sim/testing/disk.ts'
-import { FileSystem } from '../../sim/testing/file-system.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
+import { type Fault, MemoryDisk, type Operation } from '../../io/testing/disk.ts'
+import { FileSystem } from '../../io/testing/file-system.ts'
 import {
   batchOfBytes,
   bodyText,

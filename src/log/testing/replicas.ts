@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
-import { MemoryDisk } from '../../sim/testing/disk.ts'
+import { MemoryDisk } from '../../io/testing/disk.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { folderOfPartition } from '../disk/paths.ts'
 import type { LogEvent } from '../log-hooks.ts'

@@ -4,11 +4,11 @@ import { Prng } from '../../base/prng.ts'
 import { defaultChainSettings } from '../../chain/settings.ts'
 import { defaultControllerSettings } from '../../cluster/control/controller.ts'
 import { defaultLivenessSettings } from '../../cluster/control/liveness.ts'
-import { DiskImage, type DiskRecord } from '../../sim/cores/image.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { Node } from '../node.ts'
 import type { PeerMessage } from '../peer-messages.ts'
 import type { IncarnationIdentity, NodeHooks, NodeSettings, NodeStart, NodeStore } from '../ports.ts'
+import { DiskImage, type DiskRecord } from './disk-image.ts'
 
 export const testSettings: NodeSettings = {
   raft: {

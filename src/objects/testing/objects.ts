@@ -4,7 +4,7 @@ import type { LeaderEpoch, NodeId, Offset, SegmentId, TopicId } from '../../base
 import { flattenRope, type Rope, ropeOf } from '../../base/rope.ts'
 import type { PartitionId, UploadedRange } from '../../chain/segment.ts'
 import type { ObjectRange } from '../../io/object-store.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { partitionObjectKey, partitionRef } from '../keys.ts'

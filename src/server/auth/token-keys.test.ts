@@ -11,7 +11,7 @@ import { pino } from 'pino'
 import { tempDir } from '../../../test/support/temp-dir.ts'
 import { TokenIssuer } from '../../../test/support/tokens.ts'
 import { brokerConfigs } from '../../config/configs.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { OAuthTokenValidator } from './tokens.ts'
 
 const [first, second] = [new TokenIssuer('first'), new TokenIssuer('second')]

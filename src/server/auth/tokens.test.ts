@@ -10,7 +10,7 @@ import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { pino } from 'pino'
 import { brokerConfigs } from '../../config/configs.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { OAuthTokenValidator } from './tokens.ts'
 
 const url = 'sasl.oauthbearer.jwks.endpoint.url'

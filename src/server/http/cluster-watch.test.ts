@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { OperatedCluster } from '../../engine/testing/health.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { watchCluster } from './cluster-watch.ts'
 import { NodeReadiness } from './health.ts'
 

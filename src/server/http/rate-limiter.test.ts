@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { RequestRateLimiter } from './rate-limiter.ts'
 
 function paced(bounds = { perSecond: 100, burst: 2, waitMsMax: 1_000 }) {

@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import { pino } from 'pino'
 import { flattenRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import {
   AuthenticationBusy,
   AuthenticationFailed,
@@ -11,7 +12,6 @@ import {
   type Login,
 } from '../../security/authentication.ts'
 import { anonymous } from '../../security/principal.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'

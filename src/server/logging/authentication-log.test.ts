@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { pino } from 'pino'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { AuthenticationLog } from './authentication-log.ts'
 
 test('failed authentications and closed connections are logged in at most one line per ten seconds, with counts', async () => {

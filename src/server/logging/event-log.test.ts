@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { pino } from 'pino'
 import type { BrokerEvent } from '../../engine/api/events.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { EventLog } from './event-log.ts'
 
 function logged(level = 'info') {

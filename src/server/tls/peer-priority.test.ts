@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { PeerHandshakePriority } from './peer-priority.ts'
 
 /** An event loop that works for `share` of its time. */

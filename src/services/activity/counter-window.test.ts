@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { CounterDeltaWindow } from './counter-window.ts'
 
 test('a recent request rate forgets the startup burst after three minutes, and older load after fifteen', () => {

@@ -5,7 +5,7 @@ import { settle } from '../../broker/testing/test-broker.ts'
 import { TestStorage } from '../../broker/testing/test-storage.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import type { AppendOutcome } from '../../engine/api/storage.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { AuditSubsystem } from './node-audit.ts'
 import { lateMs, queueBytesMax } from './topic-writer.ts'
 

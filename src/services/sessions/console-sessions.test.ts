@@ -5,8 +5,8 @@ import type { NodeId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import type { AskNode } from '../../engine/api/peer-api.ts'
 import { sleep } from '../../io/clock.ts'
+import { ManualClock } from '../../io/testing/clock.ts'
 import { type Session, SessionTable, sessionBounds, sessionIdOf } from '../../security/sessions.ts'
-import { ManualClock } from '../../sim/testing/clock.ts'
 import { ConsoleSessions } from './console-sessions.ts'
 
 const { lifetimeMsMax, unusedMsMax, usePrecisionMs, perUserMax, sessionsMax, endedMax } = sessionBounds

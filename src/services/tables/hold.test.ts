@@ -9,7 +9,7 @@ import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
 import { isReleased } from '../../chain/segment.ts'
 import type { Partition } from '../../engine/partition/partition.ts'
 import type { Clock } from '../../io/clock.ts'
-import { SimulatedBucket } from '../../sim/testing/object-store.ts'
+import { SimulatedBucket } from '../../io/testing/object-store.ts'
 import { progressOf, totalsOf } from './metadata.ts'
 
 const hourMs = 3_600_000

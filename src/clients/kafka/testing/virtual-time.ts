@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { settle } from '../../../broker/testing/test-broker.ts'
 import type { Timer } from '../../../io/clock.ts'
-import { ManualClock } from '../../../sim/testing/clock.ts'
+import { ManualClock } from '../../../io/testing/clock.ts'
 
 /** More timers than this at one instant are a busy loop, which would keep time from passing. */
 const timersAtOnceMax = 50_000

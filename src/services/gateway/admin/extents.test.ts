@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { offset } from '../../../base/ids.ts'
 import { TestStorage } from '../../../broker/testing/test-storage.ts'
 import { brokerConfigs } from '../../../config/configs.ts'
-import { ManualClock } from '../../../sim/testing/clock.ts'
+import { ManualClock } from '../../../io/testing/clock.ts'
 import { summaryOf } from './extents.ts'
 
 test("a partition's size is the sum of its retained segments, computed without listing them all", async t => {

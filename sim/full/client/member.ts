@@ -1,0 +1,179 @@
+/** A program that consumes in a group, with slow and failing handlers. It checks what must hold within one member. */
+import type { KafkaError } from '../../../src/clients/kafka/api/errors.ts'
+import type {
+  Attempt,
+  ConsumedRecord,
+  ConsumeOptions,
+  Consumer,
+  Kafka,
+  TopicPartition,
+} from '../../../src/clients/kafka/api/types.ts'
+import { formatError } from '../../single/world.ts'
+import type { NodesCluster } from '../cluster.ts'
+import { topicName } from '../run.ts'
+import { tableTopic } from '../table.ts'
+import type { Delivered, GroupOracle } from './group-oracle.ts'
+import { partitionName } from './logs.ts'
+import type { ClientNetwork } from './network.ts'
+import { ClientProcess, handlerFailure } from './process.ts'
+import { kindOf } from './producer.ts'
+
+export interface MemberPlan {
+  readonly topics: readonly string[]
+  readonly options: ConsumeOptions & { readonly concurrency: number; readonly graceMs: number }
+  /** Draws how long a handler takes. */
+  readonly drawMs: () => number
+  /** Null to consume record by record. */
+  readonly batchSize: number | null
+}
+
+/** Only the main topic has JSON. */
+const openTopic = (kafka: Kafka, name: string) =>
+  name === topicName ? kafka.topic<string>(name) : kafka.topic(name, { codec: 'string' })
+
+/** A record's value as the log has it. */
+const storedValue = ({ topic, value }: ConsumedRecord<string>) =>
+  topic === topicName ? JSON.stringify(value) : (value ?? '')
+
+export class Member {
+  readonly process: ClientProcess
+  readonly consumer: Consumer
+  /** Whether a broker has executed an abandoned join with this member's instance id. */
+  mayBeFenced = false
+  readonly #cluster: NodesCluster
+  readonly #plan: MemberPlan
+  readonly #oracle: GroupOracle
+  /** By assigned partition, the last offset that was finished in each lane since the assignment. */
+  readonly #assigned = new Map<string, Map<string, number>>()
+  readonly #running = new Set<{ readonly record: Delivered; readonly signal: AbortSignal }>()
+  #isStopped = false
+
+  constructor(network: ClientNetwork, name: string, plan: MemberPlan, oracle: GroupOracle) {
+    this.#cluster = network.cluster
+    this.#plan = plan
+    this.#oracle = oracle
+    this.process = new ClientProcess(network, name, {})
+    const { kafka } = this.process
+    const topics = plan.topics.map(topic => openTopic(kafka, topic))
+    const options: ConsumeOptions = {
+      ...plan.options,
+      onAssigned: partitions => this.#assign(partitions),
+      onRevoked: (partitions, { isLost }) => this.#revoke(partitions, isLost),
+    }
+    this.consumer =
+      plan.batchSize === null
+        ? kafka.consume(topics, record => this.#handle([record], record), options)
+        : kafka.consumeBatches(topics, (records, batch) => this.#handle(records, batch), {
+            ...options,
+            size: plan.batchSize,
+          })
+    this.#cluster.spawn(() => this.#watch())
+  }
+
+  /** Stops the consumer first or leaves that to `close`, as programs do. */
+  async stop(timeoutMs: number): Promise<void> {
+    const { process } = this
+    process.state = 'closing'
+    if (process.prng.chance(0.5)) {
+      process.note('stops', timeoutMs)
+      await process.within(timeoutMs, 'stop', this.consumer.stop({ timeoutMs }))
+      this.#isStopped = true
+    }
+    await process.close(timeoutMs)
+    if (!this.#isStopped) process.broken('deadline missed', 'done is pending after close')
+    if (this.#active.length > 0) process.broken('leak', 'a handler runs after close, and its signal is not aborted')
+  }
+
+  async #watch(): Promise<void> {
+    const { process } = this
+    process.after(1, () => process.state === 'running' && process.mustBeKeptAlive('consume'))
+    try {
+      await this.consumer.done
+      if (process.state === 'running') process.broken('consumer ends', 'done resolves without a stop')
+    } catch (error) {
+      if (!this.mayBeFenced || (error as KafkaError).brokerError !== 'FENCED_INSTANCE_ID')
+        return process.broken('consumer ends', formatError(error))
+      this.#cluster.count('client: static members fenced by a late join')
+      if (process.state === 'running') this.#cluster.spawn(() => process.close(1000))
+    }
+    this.#isStopped = true
+  }
+
+  #assign(partitions: readonly TopicPartition[]): void {
+    const names = partitions.map(partitionName)
+    this.process.note(`is assigned ${names}`)
+    this.#cluster.count('client: assignments')
+    for (const name of names) {
+      if (this.#assigned.has(name)) this.process.broken('wrong hooks', `${name} is assigned twice`)
+      this.#assigned.set(name, new Map())
+    }
+  }
+
+  #revoke(partitions: readonly TopicPartition[], isLost: boolean): void {
+    const names = partitions.map(partitionName)
+    this.process.note(`${isLost ? 'loses' : 'gives up'} ${names}`)
+    if (isLost) this.#cluster.count('client: assignments lost')
+    for (const name of names)
+      if (!this.#assigned.delete(name)) this.process.broken('wrong hooks', `${name} is revoked, and was not assigned`)
+    if (this.#assigned.size > 0) this.#cluster.count('client: revocations that keep other partitions')
+    if (this.#active.some(({ record }) => names.includes(record.partition)))
+      this.process.broken('wrong hooks', `${names} are revoked while a handler runs whose signal is not aborted`)
+  }
+
+  /** The client no longer waits for a handler whose signal it has aborted. */
+  get #active() {
+    return [...this.#running].filter(({ signal }) => !signal.aborted)
+  }
+
+  async #handle(consumed: readonly ConsumedRecord<string>[], { attempt, signal }: Attempt): Promise<void> {
+    const { process } = this
+    const { prng } = process
+    const { scheduler } = this.#cluster
+    const records = consumed.map(record => this.#delivered(record))
+    const record = records[0] as Delivered
+    const lanes = this.#assigned.get(record.partition)
+    process.note(`starts ${record.partition}`, record.offset, records.length)
+    this.#checkStart(record, lanes)
+    this.#oracle.started(records, scheduler.nowMs)
+    const running = { record, signal }
+    this.#running.add(running)
+    // The compacted topic gets records faster than slow handlers could take them.
+    const waitMs = record.partition.startsWith(tableTopic) ? 0 : this.#plan.drawMs()
+    if (waitMs > 0) await process.sleep(waitMs)
+    this.#running.delete(running)
+    if (signal.aborted) this.#cluster.count('client: handlers aborted')
+    const kinds = records.map(({ value }) => kindOf(value))
+    const fails = kinds.includes('poison') || (kinds.includes('flaky') && attempt < 3 && prng.chance(0.7))
+    // Some handlers ignore their signal.
+    if (fails || (signal.aborted && prng.chance(0.5))) {
+      process.note(`fails ${record.partition}`, record.offset, attempt)
+      this.#cluster.count('client: handlers failed')
+      throw handlerFailure
+    }
+    process.note(`finishes ${record.partition}`, record.offset, records.length)
+    for (const one of records) {
+      this.#cluster.count(`client: records handled${this.#oracle.finished(one, scheduler.nowMs) ? ' again' : ''}`)
+      if (one.lane !== null && !signal.aborted) lanes?.set(one.lane, one.offset)
+    }
+  }
+
+  #delivered(record: ConsumedRecord<string>): Delivered {
+    const isByKey = this.#plan.batchSize === null && this.#plan.options.order === 'key'
+    const lane = isByKey ? record.key : 'partition'
+    return { partition: partitionName(record), offset: record.offset, value: storedValue(record), lane }
+  }
+
+  #checkStart({ partition, offset, lane }: Delivered, lanes: ReadonlyMap<string, number> | undefined): void {
+    const broken = (kind: string, why: string) => this.process.broken(kind, `${partition}@${offset} starts ${why}`)
+    const active = this.#active
+    if (this.#isStopped) broken('handled without assignment', 'after the consumer has stopped')
+    if (this.consumer.isPaused) broken('handled while paused', 'between pause and resume')
+    if (lanes === undefined) broken('handled without assignment', 'while its partition is not assigned')
+    if (active.length >= this.#plan.options.concurrency) broken('too many handlers', `beside ${active.length} others`)
+    if (active.length > 0) this.#cluster.count('client: handlers started beside others')
+    if (lane === null) return
+    const rival = active.find(({ record }) => record.partition === partition && record.lane === lane)
+    if (rival !== undefined) broken('handled out of order', `while offset ${rival.record.offset} runs`)
+    if (offset <= (lanes?.get(lane) ?? -1)) broken('handled out of order', `after offset ${lanes?.get(lane)} was done`)
+  }
+}
