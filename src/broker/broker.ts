@@ -28,7 +28,7 @@ import { catchUpFor } from './request/catch-up.ts'
 import type { BrokerDeps } from './request/context.ts'
 import { type ConnectionContext, isOfClient, peerConnection, type RequestContext } from './request/context.ts'
 import type { Handler, HandlerResponse, Subsystem } from './request/handler.ts'
-import type { Intercept, Verdict } from './request/intercept.ts'
+import { handleWith, type Intercept } from './request/intercept.ts'
 import { type Overlap, overlapOf, type RequestOrder, type RequestOrders } from './request/request-order.ts'
 import { RequestStats } from './request/request-stats.ts'
 import { unservedApi, unservedVersion } from './request/unserved.ts'
@@ -216,8 +216,12 @@ export class Broker implements AsyncDisposable {
         const dropped = isDropped ? handler.failed(body, 'REQUEST_TIMED_OUT', context) : null
         if (dropped !== null) return encode(dropped)
       }
-      const verdict = this.#deps.intercept?.({ api, version, clientId: header.clientId, body, connection }) ?? null
-      if (verdict !== null) return encode(await meet(verdict, handler, body, context))
+      const { intercept } = this.#deps
+      if (intercept !== null) {
+        const call = { api, version, clientId: header.clientId, body, connection, handler, context }
+        const verdict = intercept(call)
+        if (verdict !== null) return encode(await handleWith(verdict, call))
+      }
       const answering = handler.handle(body, context)
       // The handler's time up to its first `await` counts towards the quota. The rest is small, or in `laterWork`.
       if (this.#quotas.isOn) busyMs = this.#handlerDeps.clock.monotonicMs() - workMs
@@ -309,23 +313,6 @@ function byKey(handlers: readonly Handler[]): ReadonlyMap<number, Handler> {
 function isAbandoned(order: RequestOrder, api: Api, waitedMs: number, connection: ConnectionContext): boolean {
   order.isAbandoned ||= (waitedMs >= staleMs || api === apis.endTxn) && connection.signal.aborted
   return order.isAbandoned
-}
-
-async function meet(
-  verdict: Verdict | Promise<Verdict | null>,
-  handler: Handler,
-  body: Parameters<Handler['handle']>[0],
-  context: RequestContext,
-): Promise<HandlerResponse<Api>> {
-  const met = verdict instanceof Promise ? await verdict : verdict
-  if (met === null) return handler.handle(body, context)
-  if (met.do === 'wrap') return (await met.run(async () => handler.handle(body, context))) as HandlerResponse<Api>
-  if (met.do === 'lose') await handler.handle(body, context)
-  if (met.do !== 'answer') throw new ProtocolError(`${handler.api.name} is dropped by an injected fault`)
-  const answer = handler.refused?.(body, met.error, context) ?? handler.failed(body, met.error, context)
-  if (answer === null)
-    throw new ProtocolError(`the response to ${handler.api.name} cannot carry the error ${met.error}`)
-  return answer
 }
 
 /** Encodes a response. A violated invariant of the encoder becomes non-fatal, because encoding changes no state. */

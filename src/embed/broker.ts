@@ -435,7 +435,7 @@ export class EmbeddedBroker implements AsyncDisposable {
 
   /** @internal */
   async queueCall<T>(work: (gateway: Gateway) => Promise<T>, call: QueueCall<T>): Promise<T> {
-    const fault = this.#faults.meetQueueCall(call.action, call.signal)
+    const fault = this.#faults.meetQueueCall(call.action, () => call.body.topic, call.signal)
     const verdict = fault && (await fault)
     const run = () => this.#pass(() => work(this.#currentGateway()), call)
     if (verdict === null) return run()

@@ -1,17 +1,19 @@
 /**
  * Fault injection: lets a test trigger the failures that clients occasionally see from a network or a broker.
  *
- * A fault rule applies to one API or all, and to one client id or all, either once or until it is removed. If several
- * rules match a request, the oldest applies.
+ * A fault rule applies to one API or all, and may be limited to a client id, a topic, a partition and a number of
+ * requests. If several rules match a request, the oldest applies.
  */
 
 import type { ConnectionContext } from '../broker/request/context.ts'
-import type { FaultVerdict, Intercept } from '../broker/request/intercept.ts'
+import type { Call, FaultVerdict, Intercept } from '../broker/request/intercept.ts'
 import { nearestName } from '../config/nearest-name.ts'
 import type { Clock } from '../io/clock.ts'
 import { apiList } from '../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../wire/kafka-errors.ts'
 import { shown, wrongUse } from './failure.ts'
+import { unknownNames } from './options.ts'
+import { canLimit, failMatching, isAbout, type Matches } from './partition-faults.ts'
 
 /** What happens to a request: at least one of `error`, `delayMs`, `drop` and `loseResponse`. */
 export interface Fault {
@@ -31,6 +33,12 @@ export interface Fault {
   readonly loseResponse?: boolean
   /** Restricts the fault to clients with this `client.id`. */
   readonly clientId?: string
+  /** Restricts the fault to requests about this topic. An `error` then fails only this topic, and the rest is handled. */
+  readonly topic?: string
+  /** Like `topic`, for the partitions with this index. */
+  readonly partition?: number
+  /** The fault ends after this many requests. The default is 1 for `once`, and no limit for `always`. */
+  readonly times?: number
 }
 
 /** A handle to an installed fault. */
@@ -44,7 +52,9 @@ export interface FaultRule {
 interface Rule {
   readonly api: string
   readonly fault: Fault
-  readonly isOnce: boolean
+  /** Null if the fault is not limited to a topic or a partition. */
+  readonly matches: Matches | null
+  readonly times: number
   met: number
 }
 
@@ -57,6 +67,16 @@ const apiOfAction: Readonly<Record<string, string>> = {
 
 const everyApi = '*'
 const delayMsMax = 3_600_000
+const optionNames: ReadonlySet<string> = new Set([
+  'error',
+  'delayMs',
+  'drop',
+  'loseResponse',
+  'clientId',
+  'topic',
+  'partition',
+  'times',
+] satisfies (keyof Fault)[])
 
 export class Faults {
   readonly #clock: Clock
@@ -76,15 +96,15 @@ export class Faults {
    * Applies a fault to the next request of an API (`'Produce'`, `'Fetch'`, … as in Kafka's documentation; `'*'` for
    * any). A queue's calls count as `'Produce'`, `'ShareFetch'` and `'ShareAcknowledge'`.
    *
-   * Throws `USAGE` for an unsupported API or an invalid fault.
+   * Throws `USAGE` for an unsupported API or an invalid fault. An option without effect gives a warning.
    */
   once(api: string, fault: Fault): FaultRule {
-    return this.#add(api, fault, true)
+    return this.#add(api, fault, 1)
   }
 
   /** Applies a fault to every request of an API until the fault is removed or the broker is reset. */
   always(api: string, fault: Fault): FaultRule {
-    return this.#add(api, fault, false)
+    return this.#add(api, fault, Number.POSITIVE_INFINITY)
   }
 
   /** Closes all Kafka client connections now, even with requests in flight. Clients may reconnect immediately. */
@@ -104,14 +124,17 @@ export class Faults {
     this.#held = new WeakMap()
   }
 
-  /** @internal */
-  readonly meet: Intercept = call => {
-    const rule = this.#use(call.api.name, call.clientId)
+  /** @internal `others` gets the part of a request that an error for a topic or a partition leaves over. */
+  meet(call: Call, others: Intercept): ReturnType<Intercept> {
+    const rule = this.#use(call.api.name, call.clientId, matches => isAbout(call, matches))
     if (rule === undefined) {
       // Wait behind a delayed request of the same connection, because a slow network does not reorder requests.
       return this.#held.get(call.connection)?.then(() => null) ?? null
     }
-    const verdict = verdictOf(rule.fault)
+    const { matches } = rule
+    const whole = verdictOf(rule.fault)
+    const verdict =
+      whole?.do === 'answer' && matches !== null ? failMatching(call, matches, whole.error, others) : whole
     const before = this.#held.get(call.connection)
     const { delayMs } = rule.fault
     if (delayMs === undefined) return before === undefined ? verdict : before.then(() => verdict)
@@ -124,17 +147,19 @@ export class Faults {
   }
 
   /** @internal Null if no fault applies. */
-  meetQueueCall(action: string, signal?: AbortSignal): Promise<FaultVerdict | null> | null {
-    const fault = this.#use(apiOfAction[action], null)?.fault
+  meetQueueCall(action: string, topicOf: () => unknown, signal?: AbortSignal): Promise<FaultVerdict | null> | null {
+    const fault = this.#use(apiOfAction[action], null, matches => matches(String(topicOf()), undefined))?.fault
     return fault === undefined ? null : this.#wait(fault.delayMs ?? 0, signal).then(() => verdictOf(fault))
   }
 
-  #use(name: string | undefined, clientId: string | null): Rule | undefined {
+  #use(name: string | undefined, clientId: string | null, hasMatch: (matches: Matches) => boolean): Rule | undefined {
     const rule = this.#rules.find(
-      ({ api, fault }) => (api === everyApi || api === name) && (fault.clientId ?? clientId) === clientId,
+      ({ api, fault, matches }) =>
+        (api === everyApi || api === name) &&
+        (fault.clientId ?? clientId) === clientId &&
+        (matches === null || hasMatch(matches)),
     )
-    if (rule !== undefined) rule.met++
-    if (rule?.isOnce) this.#rules = this.#rules.filter(each => each !== rule)
+    if (rule !== undefined && ++rule.met === rule.times) this.#rules = this.#rules.filter(each => each !== rule)
     return rule
   }
 
@@ -152,10 +177,12 @@ export class Faults {
     })
   }
 
-  #add(api: string, fault: Fault, isOnce: boolean): FaultRule {
+  #add(api: string, fault: Fault, timesDefault: number): FaultRule {
     checkApi(api)
     checkFault(fault)
-    const rule: Rule = { api, fault: { ...fault }, isOnce, met: 0 }
+    for (const problem of unknownNames(fault, optionNames, 'A fault')) warnOfIgnored(problem)
+    const { times = timesDefault } = fault
+    const rule: Rule = { api, fault: { ...fault }, matches: matchesOf(api, fault), times, met: 0 }
     this.#rules = [...this.#rules, rule]
     const remove = () => {
       this.#rules = this.#rules.filter(each => each !== rule)
@@ -175,6 +202,20 @@ function verdictOf({ error, drop, loseResponse }: Fault): FaultVerdict | null {
   return error === undefined ? null : { do: 'answer', error }
 }
 
+function matchesOf(api: string, fault: Fault): Matches | null {
+  const [topic, partition] = (['topic', 'partition'] as const).map(option => {
+    if (fault[option] === undefined || api === everyApi || canLimit(api, option)) return fault[option]
+    return warnOfIgnored(`A fault for ${api} cannot be limited to a ${option}`)
+  })
+  if (topic === undefined && partition === undefined) return null
+  return (name, index) => (topic ?? name) === name && (partition ?? index) === index
+}
+
+/** Not an error, because earlier releases accepted any option. */
+function warnOfIgnored(problem: string): undefined {
+  process.emitWarning(`${problem}${problem.endsWith('?') ? '' : '.'} The option is ignored.`, 'TidelogWarning')
+}
+
 function checkApi(api: string): void {
   const names = apiList.map(({ name }) => name)
   if (api === everyApi || names.includes(api)) return
@@ -184,7 +225,7 @@ function checkApi(api: string): void {
 
 function checkFault(fault: Fault): void {
   const isObject = typeof fault === 'object' && fault !== null
-  const { error, delayMs, drop, loseResponse, clientId } = isObject ? fault : ({} as Fault)
+  const { error, delayMs, drop, loseResponse, clientId, topic, partition, times } = isObject ? fault : ({} as Fault)
   if (error === undefined && delayMs === undefined && drop !== true && loseResponse !== true) {
     const example = "{ error: 'NOT_LEADER_OR_FOLLOWER' }"
     throw wrongUse(`A fault needs an error, a delayMs, drop: true or loseResponse: true, as in ${example}.`)
@@ -200,5 +241,14 @@ function checkFault(fault: Fault): void {
   }
   if (clientId !== undefined && typeof clientId !== 'string') {
     throw wrongUse(`clientId must be a string, not ${shown(clientId)}.`)
+  }
+  if (topic !== undefined && (typeof topic !== 'string' || topic === ''))
+    throw wrongUse(`topic must be the name of one topic, not ${shown(topic)}.`)
+  for (const [name, value, min] of [
+    ['partition', partition, 0],
+    ['times', times, 1],
+  ] as const) {
+    if (value !== undefined && !(Number.isSafeInteger(value) && value >= min))
+      throw wrongUse(`${name} must be a whole number from ${min} on, not ${shown(value)}.`)
   }
 }

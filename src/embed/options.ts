@@ -220,10 +220,16 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
 /** Throws `CONFIG` for an unknown option name. */
 export function checkNames(options: object, known: ReadonlySet<string>, of: string): void {
   if (typeof options !== 'object' || options === null) throw wrongOption(`${of} takes an object with options.`)
+  const [problem] = unknownNames(options, known, of)
+  if (problem !== undefined) throw wrongOption(problem)
+}
+
+/** A sentence for each unknown option name. */
+export function* unknownNames(options: object, known: ReadonlySet<string>, of: string): Generator<string> {
   for (const name of Object.keys(options)) {
     if (known.has(name)) continue
     const nearest = nearestName(name, known) ?? [...known].find(other => wordsOf(other) === wordsOf(name)) ?? null
-    throw wrongOption(`${of} has no option ${shown(name)}${nearest === null ? '' : `; did you mean ${nearest}?`}`)
+    yield `${of} has no option ${shown(name)}${nearest === null ? '' : `; did you mean ${nearest}?`}`
   }
 }
 

@@ -128,7 +128,7 @@ export async function openParts(
       usesAddOns: false,
       hostsWorkers: member === undefined && dir !== null,
       sizes,
-      interceptQueueCall: action => faults.meetQueueCall(action),
+      interceptQueueCall: (action, topicOf) => faults.meetQueueCall(action, topicOf),
       service: broker => {
         opened.gate = new PausableRequestGate(nodeClock, broker)
         return opened.gate
@@ -148,7 +148,7 @@ export async function openParts(
       keptGroups.note(call)
       keptProducers.note(call)
       starts.note(call)
-      const fault = faults.meet(call)
+      const fault = faults.meet(call, rest => decide(rest, null))
       return fault instanceof Promise ? fault.then(met => decide(call, met)) : decide(call, fault)
     },
   })

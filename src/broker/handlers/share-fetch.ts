@@ -111,7 +111,7 @@ async function fetch(
   const { groupId, memberId, signal } = session
   const errorOf = topicChecker(context)
   const all = [...session.partitions.values()]
-  const partitions = all.filter(({ topicId }) => errorOf(topicId) === 'NONE')
+  const partitions = all.filter(id => errorOf(id) === 'NONE')
   const acquired = await queues.acquire({
     groupId,
     memberId,
@@ -126,7 +126,7 @@ async function fetch(
   let bytes = 0
   let place = 0
   const fetched = all.map((id): Fetched => {
-    const error = errorOf(id.topicId)
+    const error = errorOf(id)
     const result = error === 'NONE' ? acquired[place++]! : nothing(error)
     const { records, ranges } = result
     if (ranges.length > 0) shareSessions.noteServed(session, id)
@@ -177,7 +177,8 @@ function responseOf(
   const hints = new LeaderHints(context)
   const responses = byTopic(results.values(), one => {
     const acknowledgeError = acknowledgeErrors.get(partitionKey(one)) ?? 'NONE'
-    const isExpected = partitionErrors.has(one.error)
+    const isExpected =
+      partitionErrors.has(one.error) || one.error === context.injectedError?.(one.topicId, one.partition)
     return {
       partitionIndex: one.partition,
       errorCode: kafkaErrors[isExpected ? one.error : 'UNKNOWN_SERVER_ERROR'],

@@ -83,16 +83,16 @@ export function partitionsOf({ topics }: ShareRequest): NamedPartition[] {
 }
 
 /**
- * Returns a function that gives the error for reading a topic, or NONE. It caches its results, so use it for one
+ * Returns a function that gives the error for reading a partition, or NONE. It caches its results, so use it for one
  * request only.
  */
-export function topicChecker(context: RequestContext): (topicId: TopicId) => KafkaErrorName {
+export function topicChecker(context: RequestContext): (id: QueuePartition) => KafkaErrorName {
   const errors = new Map<TopicId, KafkaErrorName>()
-  return topicId => {
+  return ({ topicId, partition }) => {
     const found = errors.get(topicId) ?? findTopic(context, topicRules.read, true, '', topicId)
     const error = typeof found === 'string' ? found : 'NONE'
     errors.set(topicId, error)
-    return error
+    return context.injectedError?.(topicId, partition) ?? error
   }
 }
 
@@ -110,7 +110,7 @@ export function acknowledge(
   const isFinal = shareSessionEpoch === shareEpochs.final
   const errorOf = topicChecker(context)
   const all = partitions.map(async ({ topicId, partition, ranges }): Promise<Acknowledged> => {
-    let error = errorOf(topicId)
+    let error = errorOf({ topicId, partition })
     if (error === 'NONE' && !isRenewAck && ranges.some(range => range.acknowledgeTypes.includes(renewType)))
       error = 'INVALID_REQUEST'
     if (error !== 'NONE') return { topicId, partition, error }

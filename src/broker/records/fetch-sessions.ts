@@ -63,6 +63,11 @@ export class FetchSessions {
     return this.#sessions.size
   }
 
+  /** Empty for an unknown session. */
+  partitionsOf(id: number): Iterable<FetchPartition> {
+    return this.#sessions.get(id)?.partitions.values() ?? []
+  }
+
   /** Opens a new session. Returns null if the cache is full. */
   open(principal: string, byTopicId: boolean, partitions: Map<string, FetchPartition>): FetchSession | null {
     if (!this.#makeRoom(partitions.size)) return null

@@ -60,6 +60,11 @@ export class ShareSessions {
     return this.#sessions.size
   }
 
+  /** Empty if the member has no session. */
+  partitionsOf(member: Member): Iterable<QueuePartition> {
+    return this.#sessions.get(memberKey(member))?.partitions.values() ?? []
+  }
+
   /**
    * Opens a session, replacing the member's previous one if there is one. The member keeps its locked records, and can
    * acknowledge them in the new session.

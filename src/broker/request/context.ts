@@ -3,6 +3,7 @@
  * components.
  */
 
+import type { TopicId } from '../../base/ids.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
@@ -16,6 +17,7 @@ import type { ProducerIdAllocator } from '../../engine/producer-ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import { type Identity, principalOf } from '../../security/principal.ts'
 import type { Api } from '../../wire/api-keys.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { FetchRequest } from '../../wire/messages/fetch.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 import type { AclAuthorizer } from '../access/acl-authorizer.ts'
@@ -84,6 +86,8 @@ export interface RequestContext {
   readonly releaseRequest?: (() => void) | undefined
   /** If set, this signal ends a fetch's wait instead of the connection's signal. */
   readonly endOfWait?: AbortSignal
+  /** A test's fault for single partitions of a share session. */
+  readonly injectedError?: (topicId: TopicId, partition: number) => KafkaErrorName | undefined
   /** The time that the handler worked after it first yielded. Only set while quotas are enforced. */
   readonly laterWork?: { ms: number } | undefined
   /** As it was when the request arrived. Only for a client of a cluster (`relay/late-requests.ts`). */

@@ -139,14 +139,14 @@ export class HttpWriteService implements Writes {
     try {
       const reading = exchange.read()
       if (!(reading instanceof Promise ? await reading : reading)) return
-      const fault = this.#faultOf(found)
+      let parsed: unknown
+      const body = () => (parsed ??= exchange.parse())
+      const fault = this.#faultOf(found, params.name, body)
       const verdict = fault && (await fault)
       if (verdict?.do === 'drop') return void request.socket.destroy()
       if (verdict?.do === 'answer') return exchange.respond(refusedReply(injected(verdict.error)))
       // Check the credentials again, because the body may have taken seconds to arrive.
       callers.confirm(caller)
-      let parsed: unknown
-      const body = () => (parsed ??= exchange.parse())
       const run = () => {
         const gateway = this.#gateways.of(subject.broker(), caller)
         return gateway.timed(() =>
@@ -199,10 +199,10 @@ export class HttpWriteService implements Writes {
     }
   }
 
-  #faultOf({ key }: FoundRoute) {
+  #faultOf({ key }: FoundRoute, name: string, body: () => unknown) {
     const { intercept } = this.#deps
     const action = intercept && queueRoute.exec(key)?.[2]
-    return action === undefined ? null : intercept?.(action)
+    return action === undefined ? null : intercept?.(action, () => queueCallOf(key, name, body)?.body.topic)
   }
 
   #admit(socket: Socket): OpenConnection {
