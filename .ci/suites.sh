@@ -1,7 +1,10 @@
 # What .ci/run and .ci/full share: installing the tools, running a suite within its minutes, and the summary. A suite runs
-# whatever became of those before it. The last lines of the output name what failed.
+# whatever became of those before it, unless the script calls `stop_if_failed`. The last lines of the output name what failed.
 set -u -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+# A contributor's machine gets system packages only on request. This reads CI before the next line sets it for the tests.
+may_install=no
+[ "${CI:-false}" = false ] && [ "$(id -u)" -ne 0 ] && [ "${INSTALL_PACKAGES-}" != yes ] || may_install=yes
 export CI=true NO_COLOR=1 TEST_KAFKA_MESSAGES=required TEST_HISTORY=required
 
 wanted=()
@@ -24,11 +27,24 @@ list_suites() {
   awk '/^(suite|begin) /{ print $2 }' ".ci/${0##*/}"
 }
 
-# want_part K/N: wants every Nth suite of the script, beginning with the Kth. N machines can so share its work.
+# Prints the seconds and the name of each suite. One that .ci/durations lacks is assumed to take half of its time limit.
+list_durations() {
+  awk -v script="${0##*/}" '
+    NR == FNR { if ($1 == script) seconds[$2] = $3; next }
+    /^(suite|begin) / { print ($2 in seconds ? seconds[$2] : $3 * 30), $2 }' .ci/durations ".ci/${0##*/}"
+}
+
+# want_part K/N: wants the Kth of N parts, so that N machines can share the script's work. The longest suite is dealt first,
+# and each goes to the part with the least work so far.
 want_part() {
   [[ ${1-} =~ ^([1-9][0-9]*)/([1-9][0-9]*)$ ]] || give_up 'a part is given as in --part 1/3'
-  mapfile -t wanted < <(list_suites | sed -n "${BASH_REMATCH[1]}~${BASH_REMATCH[2]}p")
-  ((BASH_REMATCH[1] <= BASH_REMATCH[2] && ${#wanted[@]} > 0)) || give_up "there is no part $1"
+  mapfile -t wanted < <(list_durations | LC_ALL=C sort -k1,1nr -k2 | awk -v part="${1%/*}" -v parts="${1#*/}" '{
+    least = 1
+    for (each = 2; each <= parts; each++) if (work[each] + 0 < work[least] + 0) least = each
+    work[least] += $1
+    if (least == part) print $2
+  }')
+  [ ${#wanted[@]} -gt 0 ] || give_up "there is no part $1"
 }
 
 # suite NAME MINUTES COMMAND...
@@ -69,6 +85,12 @@ finish() {
     record "$name" "$minutes" $status "$((SECONDS - began)) s more"
   done
   begun=()
+}
+
+stop_if_failed() {
+  [ ${#failed[@]} -gt 0 ] || return 0
+  printf '\n=== the other suites were not run\n'
+  summary
 }
 
 # record NAME MINUTES STATUS DURATION
@@ -116,6 +138,8 @@ install_packages() {
   local missing sudo=()
   mapfile -t missing < <(missing_packages)
   [ ${#missing[@]} -eq 0 ] && return 0
+  [ $may_install = yes ] ||
+    give_up "the tests need these Debian packages: ${missing[*]}. Install them, or set INSTALL_PACKAGES=yes to let this script use sudo"
   [ "$(id -u)" -eq 0 ] || sudo=(sudo -n)
   "${sudo[@]}" timeout 120 apt-get update -qq </dev/null
   "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive timeout 400 apt-get install -y -qq --no-install-recommends "${missing[@]}" </dev/null >/dev/null

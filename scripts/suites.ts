@@ -49,7 +49,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
   ],
   // They start programs, or wait in real time.
   processes: [
-    'test/{audit,cli,downgrade,must-end,oauth-tokens,provider-proxy,table-writer,produce-order,registry*,released*,repeated-options,test-server}.test.ts',
+    'test/{audit,ci-scripts,cli,downgrade,must-end,oauth-tokens,provider-proxy,table-writer,produce-order,registry*,released*,repeated-options,test-server}.test.ts',
     'src/server/data-dir/{last-writes,lock,take-data-dir}.test.ts',
     'src/platform/native/*.test.ts',
     'src/embed/queue-crashes.test.ts',

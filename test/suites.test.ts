@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { globSync, readFileSync } from 'node:fs'
 import { join, normalize, sep } from 'node:path'
 import { it } from 'node:test'
+import { affectedSuites, subjects } from '../scripts/subjects.ts'
 import { filesAt, root, select, suiteOf, suites } from '../scripts/suites.ts'
 
 const read = (path: string) => readFileSync(join(root, path), 'utf8')
@@ -51,4 +52,26 @@ it('the test runner fails if it is given a path without tests', () => {
   const { status, stderr } = spawnSync(process.execPath, ['scripts/test.ts', 'test', 'src/lo'], { cwd: root })
   assert.equal(status, 2)
   assert.match(String(stderr), /no test file at .*lo\./)
+})
+
+it('a changed source calls for the suites of its subject, and a changed test only for its own suite', () => {
+  const suitesFor = (...files: string[]) => [...affectedSuites(files).keys()].join(' ')
+  assert.equal(
+    suitesFor('src/raft/core.ts'),
+    'integration simulated processes sim-cluster search sim-nodes kills-cluster',
+  )
+  assert.equal(suitesFor('src/raft/core.test.ts', 'test/clients/fetch.test.ts'), 'simulated clients')
+  assert.equal(suitesFor('test/operations/reader.ts').split(' ').sort().join(' '), 'alerts operations upgrades')
+  assert.equal(suitesFor('test/tidy.test.ts', 'docs/internals/hacking.md'), '')
+})
+
+it('every pattern of a subject matches a file, and some change calls for each suite of .ci/full', () => {
+  for (const pattern of subjects.flatMap(([patterns]) => patterns))
+    assert.ok(globSync(pattern, { cwd: root, exclude: ['**/node_modules'] }).length > 0, pattern)
+  const selectable = new Set([...subjects.flatMap(([, names]) => names.split(' ')), ...Object.keys(suites)])
+  const inFull = [...read('.ci/full').matchAll(/^suite (\S+)/gm)].map(([, name]) => name)
+  assert.deepEqual(
+    [...selectable].filter(name => name !== 'test').sort(),
+    inFull.filter(name => name !== 'check' && name !== 'unit').sort(),
+  )
 })
