@@ -9,7 +9,7 @@
  *     tidelog-chart-VERSION.tgz             the Helm chart
  *     SHA256SUMS
  *
- * It needs Linux, a registry, and a C compiler for each architecture (docs/internals/hacking.md). With `--only`, the
+ * It needs Linux, a registry, and a C compiler for each architecture (docs/internals/releasing.md). With `--only`, the
  * archive, the wheel and the add-ons are those of one platform.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
