@@ -108,6 +108,8 @@ export const jaasFiles = 17
 export const restoredChains = 18
 /** The feature level for a first user that is no super user, and for demoting a super user. */
 export const namedSuperUsers = 18
+/** The feature level for the time zones of tables, and for the columns that release 0.8.0 would name or type otherwise. */
+export const refinedColumns = 18
 /** The highest feature level of which this release knows every command. */
 export const newestFeatureLevel = 18
 

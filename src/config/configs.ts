@@ -328,10 +328,12 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
             commitMs: number('tidelog.table.commit.ms'),
             retentionMs: number('tidelog.table.retention.ms'),
             holdMs: number('tidelog.table.hold.ms'),
+            timeZone: text('tidelog.table.time.zone'),
             ...tableOptions,
           }
         : null,
     ...(hasTableOptions && { tableOptions }),
+    ...(overrides.has('tidelog.table.time.zone') && { hasTableTimeZone: true }),
     ...(link !== null && { link }),
   }
 }

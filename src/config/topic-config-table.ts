@@ -26,7 +26,7 @@ export interface ConfigDefinition {
    * The required form of a string, or of each item of a list, as a description and as a pattern. Such a list may also
    * be the single item `*`.
    */
-  readonly items?: { readonly form: string; readonly pattern: RegExp }
+  readonly items?: { readonly form: string; readonly pattern: Pick<RegExp, 'test'> }
   /** Overrides the default limit on the value's length. */
   readonly charsMax?: number
   /** Why the config has no effect. */
@@ -533,6 +533,14 @@ export const topicConfigTable = [
     doc: 'How long rows stay after they were written to the table; -1 for no limit. It applies while tidelog.table is true.',
   },
   {
+    name: 'tidelog.table.time.zone',
+    type: 'string',
+    default: 'UTC',
+    items: { form: 'UTC, a zone such as Europe/Berlin, or an offset such as +05:30', pattern: { test: isTimeZone } },
+    synonyms: [],
+    doc: 'The time zone in which the table reads a date and time that has no offset. A change applies to later rows.',
+  },
+  {
     name: 'tidelog.table.value.subject',
     type: 'string',
     default: '',
@@ -547,5 +555,15 @@ export const topicConfigTable = [
     doc: "Whether an open segment with one replica is given up without an operator when that replica's node comes back with an empty disk. The partition always waits while that node is down.",
   },
 ] as const satisfies readonly TopicConfigDefinition[]
+
+/** Abbreviations are refused, because one such as CST or IST means several zones. */
+function isTimeZone(timeZone: string): boolean {
+  if (timeZone === 'UTC') return true
+  try {
+    return /^[+-]|\//.test(timeZone) && Boolean(new Intl.DateTimeFormat('en-US', { timeZone }))
+  } catch {
+    return false
+  }
+}
 
 export type TopicConfigName = (typeof topicConfigTable)[number]['name']

@@ -88,6 +88,8 @@ export interface TopicSettings {
   readonly table: TableSettings | null
   /** Present if the topic sets one of these configs, even while its table is off. They need a later feature level. */
   readonly tableOptions?: Pick<TableSettings, 'historyMs' | 'valueSubject'>
+  /** Likewise for `tidelog.table.time.zone`, whose feature level is later still. */
+  readonly hasTableTimeZone?: true
   /** Left out for a topic that was never linked. */
   readonly link?: TopicLink
 }
@@ -100,4 +102,6 @@ export interface TableSettings {
   readonly historyMs: number
   /** The subject whose JSON Schema decodes the values that name no schema. */
   readonly valueSubject: string | null
+  /** The zone of times that have no offset. */
+  readonly timeZone: string
 }

@@ -75,6 +75,25 @@ export interface EncodedRows {
   /** The number of rows that have an error. */
   readonly errorRows: number
   readonly lastError: string | null
+  /** The fields that most often were the first of their row not to fit. */
+  readonly misfits?: readonly FieldMisfits[]
+  /** Whether a time had no offset, and so was read in the table's time zone. */
+  readonly hasLocalTimes?: boolean
+}
+
+export interface FieldMisfits {
+  /** The names from the outermost field on, joined by dots. */
+  readonly field: string
+  readonly rows: number
+  /** The latest reason. It has none of the record's values. */
+  readonly why: string
+}
+
+export interface EncoderOptions {
+  /** Whether a column may get a name or type that release 0.8.0 would not give it. */
+  readonly hasRefinedColumns?: boolean | undefined
+  /** The zone of times without an offset; UTC by default. */
+  readonly timeZone?: string | undefined
 }
 
 export interface RowEncoder {
@@ -95,7 +114,7 @@ export interface TableFormat {
    * `columns` is null for a new table. Only with `isUpgraded` may the encoder add columns that release 0.7.0 would write
    * wrongly.
    */
-  encoder(columns: Columns | null, isUpgraded?: boolean): RowEncoder
+  encoder(columns: Columns | null, isUpgraded?: boolean, options?: EncoderOptions): RowEncoder
   /** Writes all rows of `files`, which may have earlier columns, into one file. */
   merge(columns: Columns, files: readonly Uint8Array[]): DataFile
 }

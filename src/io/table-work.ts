@@ -1,6 +1,6 @@
 /** The jobs of the child process that writes the data files of tables. It has one encoder, so tables take turns. */
 import type { KnownSchema, SchemaKey, SchemasById } from './schemas.ts'
-import type { Columns, DataFile, EncodedRows } from './table-format.ts'
+import type { Columns, DataFile, EncodedRows, EncoderOptions } from './table-format.ts'
 
 export interface BatchesJob {
   readonly partition: number
@@ -25,7 +25,7 @@ export interface AddedBatches {
 }
 
 /** What holds for all rows of one commit. `TableFormat` and `RowEncoder` describe the fields. */
-export interface BeginJob {
+export interface BeginJob extends EncoderOptions {
   readonly columns: Columns | null
   readonly isUpgraded?: boolean
   readonly plain?: KnownSchema | string | undefined

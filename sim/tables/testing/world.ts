@@ -36,6 +36,7 @@ export class TableWorld {
     holdMs: 0,
     historyMs: hourMs,
     valueSubject: null,
+    timeZone: 'UTC',
   }
   readerUrl = 's3://bucket/'
   ownsStore = true
@@ -101,6 +102,7 @@ export class TableWorld {
       schemas: async () => new Map(),
       subject: async name => `${name} is not registered`,
       isUpgraded: () => true,
+      hasRefinedColumns: () => true,
       upgrade: async () => {},
       catchUp: async () => {
         refresh()

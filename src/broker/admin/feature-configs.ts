@@ -3,13 +3,14 @@ import { schemaValidation } from '../../base/feature-levels.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { type Feature, newConfigs } from '../../engine/api/features.ts'
 import type { RequestContext } from '../request/context.ts'
-import { newColumns, refuseAtLevel, refuseSubject, refuseTable, type TableRefusal } from './table-config.ts'
+import { newColumns, refuseAtLevel, refuseSubject, refuseTable, type TableRefusal, timeZones } from './table-config.ts'
 
 const validation: Feature = { level: schemaValidation, name: 'Topics that validate schema ids' }
 
 export const usesFeatures = (settings: TopicSettings): boolean =>
   settings.table !== null ||
   settings.tableOptions !== undefined ||
+  settings.hasTableTimeZone === true ||
   settings.schemaValidation !== null ||
   settings.hasNewConfigs === true
 
@@ -26,6 +27,7 @@ export async function refuseFeatures(
     refuseSubject(context, topic, before, after) ??
     (after.hasNewConfigs ? await refuseAtLevel(context.deps.storage, newConfigs, validateOnly) : null) ??
     (becomesTable ? await refuseTable(context, topic, validateOnly) : null) ??
+    (after.hasTableTimeZone ? await refuseAtLevel(context.deps.storage, timeZones, validateOnly) : null) ??
     (after.tableOptions ? await refuseAtLevel(context.deps.storage, newColumns, validateOnly) : null)
   if (noTable !== null || after.schemaValidation === null) return noTable
   return refuseAtLevel(context.deps.storage, validation, validateOnly)

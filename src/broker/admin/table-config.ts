@@ -1,5 +1,5 @@
 /** Decides whether a topic may get `tidelog.table=true`, and the other configs of its table. */
-import { tableColumns, tables } from '../../base/feature-levels.ts'
+import { refinedColumns, tableColumns, tables } from '../../base/feature-levels.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import type { Storage } from '../../engine/api/storage.ts'
@@ -12,6 +12,8 @@ export const newColumns: Feature = {
   level: tableColumns,
   name: 'tidelog.table.history.ms and tidelog.table.value.subject',
 }
+/** Also covers the names and types of columns that release 0.8.0 would not give. */
+export const timeZones: Feature = { level: refinedColumns, name: 'Time zones of tables (tidelog.table.time.zone)' }
 /** Limits the tables in the metadata. The partition limit does not, because the tables of deleted topics remain. */
 const tablesMax = 100_000
 

@@ -102,6 +102,7 @@ export interface ClusterNote {
     | 'TENANT_FULL'
     | 'TABLE_HOLDING'
     | 'TABLE_GAP'
+    | 'TABLE_COLUMN_FAILING'
     | 'TABLE_HISTORY_SHORT'
     | 'DENY_INEFFECTIVE'
     | 'CONFIGS_DIFFER'

@@ -10,6 +10,8 @@ export type BrokerEvent =
   | ClusterEvent
   | CompactionEvent
   | ReplicaEvent
+  /** A table has read a time without an offset in this zone, for the first time. */
+  | { readonly event: 'time zone assumed'; readonly topic: string; readonly zone: string }
   /** The state of idempotent producers that were idle for too long was dropped. */
   | {
       readonly event: 'producers expired'

@@ -5,12 +5,12 @@
  * rename relabels all earlier rows, so in any doubt the field gets a new column.
  */
 import type { Column, Columns, ColumnType } from '../../io/table-format.ts'
-import { type Field, limits, type Shape, type Struct, tooWide } from './decoders/shapes.ts'
+import { type Field, layersOf, limits, type Shape, type Struct, tooWide } from './decoders/shapes.ts'
 import { membersOf, widerOf } from './parquet/file.ts'
 
 /**
  * Which fields a column holds. `Columns.sources` has these by column id. Release 0.7.0 drops `owner` and `isRenumbered`
- * from each column that it writes.
+ * from each column that it writes, and releases up to 0.8.0 drop `isJsonText`.
  */
 interface Source {
   /** The names and aliases of the fields. The first is the current name. */
@@ -22,6 +22,8 @@ interface Source {
   readonly owner?: string | null | undefined
   /** Set once a name of its Protobuf message has moved to another number. */
   readonly isRenumbered?: true | undefined
+  /** Whether the strings of a JSON field are JSON, or plain text. The column's type cannot tell. Absent if unknown. */
+  readonly isJsonText?: boolean | undefined
 }
 
 type Sources = Record<number, Source>
@@ -33,6 +35,8 @@ export interface Version {
   readonly names: readonly string[]
   /** Whether a new column may get a type that release 0.7.0 would not give it. */
   readonly isUpgraded: boolean
+  /** Whether a column may get a name or type that release 0.8.0 would not give it. */
+  readonly hasRefinedColumns: boolean
   /** Returns the `names` of one of the `renamingSchemas`. */
   namesOf(id: number): readonly string[]
 }
@@ -40,6 +44,8 @@ export interface Version {
 export interface Matched {
   readonly columns: Columns
   readonly ids: ReadonlyMap<Field, number>
+  /** The shapes whose columns have their `unrefined` form. */
+  readonly unrefined: ReadonlySet<Shape>
 }
 
 export const noColumns: Columns = { fields: [], lastId: 0, sources: '{}' }
@@ -70,7 +76,8 @@ export const renamingSchemas = ({ sources }: Columns): number[] =>
 export function match(before: Columns, root: Struct, version: Version): Matched {
   const sources: Sources = JSON.parse(before.sources)
   const ids = new Map<Field, number>()
-  const { id: schema } = version
+  const unrefined = new Set<Shape>()
+  const { id: schema, hasRefinedColumns } = version
   let { lastId } = before
 
   function evolved(type: ColumnType | undefined, shape: Shape): ColumnType {
@@ -88,6 +95,32 @@ export function match(before: Columns, root: Struct, version: Version): Matched 
     return { type: 'map', ...key, 'value-id': second.id, value: second.type, 'value-required': false }
   }
 
+  /** The forms that a field's column may have. An existing column of the first form is preferred. */
+  const formsOf = ({ shape }: Field): Shape[] =>
+    shape.unrefined === undefined ? [shape] : hasRefinedColumns ? [shape.unrefined, shape] : [shape.unrefined]
+  // Release 0.8.0 writes JSON into a column of plain text, and all writers must agree until the level is raised.
+  const holds = ({ id, type }: Column, field: Field, form: Shape) =>
+    fits(type, form) &&
+    !(hasRefinedColumns && form !== field.shape && isJsonText(form) && sources[id]!.isJsonText === false)
+
+  /**
+   * Finds the existing column of each field. Each rule is tried for all fields before the next rule, so that a number
+   * or an alias cannot take the column of another field.
+   */
+  function columnsOf(fields: readonly Field[], columns: readonly Column[], rules: readonly Rule[]) {
+    const found = new Map<Field, Column>()
+    const free = new Set(columns)
+    for (const rule of rules) {
+      for (const field of fields.filter(each => !found.has(each))) {
+        const [column] = formsOf(field).flatMap(
+          form => free.values().find(each => rule(field, sources[each.id]!) && holds(each, field, form)) ?? [],
+        )
+        if (column && free.delete(column)) found.set(field, column)
+      }
+    }
+    return found
+  }
+
   function fieldsOf(old: readonly Column[], fields: readonly Field[], forbidden: readonly string[]): Column[] {
     const message = messageOf(fields[0]?.number)
     const isOfMessage = (number: string) => message !== '' && messageOf(number) === message
@@ -99,7 +132,7 @@ export function match(before: Columns, root: Struct, version: Version): Matched 
     // Converters number their fields by position. The numbers of such a message identify nothing.
     const isRenumbered = siblings.some(source => source.isRenumbered || hasMoved(source))
     const owners = message === '' ? version.names : [message]
-    const found = columnsOf(fields, old, sources, rulesOf(version, owners, isRenumbered ? null : siblings))
+    const found = columnsOf(fields, old, rulesOf(version, owners, isRenumbered ? null : siblings))
     // Release 0.7.0 matches by number. If it gets the table, it still writes the message's newest version correctly.
     const keepsNumbers = !isRenumbered || siblings.every(source => source.schema <= schema)
     if (isRenumbered && keepsNumbers)
@@ -114,6 +147,7 @@ export function match(before: Columns, root: Struct, version: Version): Matched 
       if (mayRename && field.name !== source.names[0]) renamed.add(column)
     }
     const taken = new Set([...forbidden, ...old.filter(each => !renamed.has(each)).map(each => each.name)].map(folded))
+    const ofFields = new Set(hasRefinedColumns ? fields.map(({ name }) => folded(name)) : [])
     // Renamed columns choose their names before new columns do.
     for (const field of [...found.keys(), ...fields.filter(each => !found.has(each))]) {
       const column = found.get(field)
@@ -121,27 +155,32 @@ export function match(before: Columns, root: Struct, version: Version): Matched 
       const source = sources[id] ?? { names: [], numbers: [], schema, owner: owners[0] ?? null }
       const isNamed = column === undefined || renamed.has(column)
       if (isOwn(field) && !old.some(each => each.name === field.name)) taken.delete(folded(field.name))
-      const name = isNamed ? freeName(field.name, taken) : column.name
+      const name = isNamed ? freeName(field.name, taken, ofFields) : column.name
       taken.add(folded(name))
       const names = isOwn(field) ? [] : [field.name, ...(field.aliases ?? [])]
       const isNewNumber = field.number !== undefined && keepsNumbers && !source.numbers.includes(field.number)
       const isUnknown = source.owner === undefined && source.numbers.length === 0 && message === ''
+      const form = column ? formsOf(field).find(each => holds(column, field, each))! : formsOf(field).at(-1)!
+      if (form !== field.shape) for (const layer of layersOf(field.shape)) unrefined.add(layer)
+      // An earlier schema with plain text says nothing about what a later one has written.
+      const isPlain = isJsonText(form) === false && schema >= source.schema
       sources[id] = {
         names: remembered(isNamed ? [...names, ...source.names] : [...source.names, ...names]),
         numbers: isNewNumber ? remembered([field.number!, ...source.numbers]) : source.numbers,
         schema: isNamed || field.name === source.names[0] ? Math.max(schema, source.schema) : source.schema,
         owner: isUnknown || isOwnedBy(source, owners) ? source.owner : null,
         isRenumbered: source.isRenumbered || isRenumbered || undefined,
+        isJsonText: isJsonText(form) || (source.isJsonText ?? (isPlain ? false : undefined)),
       }
       ids.set(field, id)
-      columns.set(id, { id, name, required: false, type: evolved(column?.type, field.shape) })
+      columns.set(id, { id, name, required: false, type: evolved(column?.type, form) })
     }
     return [...columns.values()]
   }
 
   const fields = fieldsOf(before.fields, root.fields, reserved)
   if (widthOf({ type: 'struct', fields }) > limits.columns) throw tooWide()
-  return { columns: { fields, lastId, sources: JSON.stringify(sources) }, ids }
+  return { columns: { fields, lastId, sources: JSON.stringify(sources) }, ids, unrefined }
 }
 
 const messageOf = (number = '') => number.split('#')[0]!
@@ -178,21 +217,7 @@ function rulesOf({ id, namesOf }: Version, owners: readonly string[], siblings: 
   ]
 }
 
-/**
- * Finds the existing column of each field. Each rule is tried for all fields before the next rule, so that a number or
- * an alias cannot take the column of another field.
- */
-function columnsOf(fields: readonly Field[], columns: readonly Column[], sources: Sources, rules: readonly Rule[]) {
-  const found = new Map<Field, Column>()
-  const free = new Set(columns)
-  for (const rule of rules) {
-    for (const field of fields.filter(each => !found.has(each))) {
-      const column = free.values().find(({ id, type }) => rule(field, sources[id]!) && fits(type, field.shape))
-      if (column && free.delete(column)) found.set(field, column)
-    }
-  }
-  return found
-}
+const isJsonText = (shape: Shape) => layersOf(shape).find(layer => layer.kind === 'scalar')?.isJsonText
 
 function fits(type: ColumnType, shape: Shape): boolean {
   if (shape.kind === 'scalar' && shape.former && fits(type, shape.former)) return true
@@ -207,12 +232,13 @@ function fits(type: ColumnType, shape: Shape): boolean {
 
 /**
  * Returns an unused column name without punctuation. Spark refuses names that differ only by case, and Iceberg cannot
- * tell a dot in a name from one between names.
+ * tell a dot in a name from one between names. A name that is changed avoids those in `ofFields` too.
  */
-function freeName(wanted: string, taken: ReadonlySet<string>): string {
+function freeName(wanted: string, taken: ReadonlySet<string>, ofFields: ReadonlySet<string>): string {
   const base = wanted.replace(/[^\p{L}\p{M}\p{N}_]/gu, '_') || '_'
   let name = base
-  for (let count = 2; taken.has(folded(name)); count++) name = `${base}_${count}`
+  const isUsed = () => taken.has(folded(name)) || (name !== wanted && ofFields.has(folded(name)))
+  for (let count = 2; isUsed(); count++) name = `${base}_${count}`
   return name
 }
 

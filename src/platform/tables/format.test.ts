@@ -238,7 +238,7 @@ describe('an Iceberg table of JSON Schema records', () => {
       '{"i":1e400}': 'field i: a value is out of the range of its column',
       '{"i":1.5}': 'field i: an integer has a fraction',
       '{"d":9007199254740993}': 'field d: a number has more digits than a double holds',
-      '{"d":1e-400}': 'field d: a number has more digits than a double holds',
+      '{"d":1e400}': 'field d: a number has more digits than a double holds',
       '{"d":"1"}': 'field d: the schema allows no string here',
       '{"d":1,}': 'the record is not JSON',
       '{"d":1} 2': 'the record has text after its last value',
@@ -482,7 +482,7 @@ describe('the Iceberg columns that were introduced after release 0.7.0', () => {
       cases.map(each => each.slice(2)),
     )
     assert.equal(table.errorRows, 1)
-    assert.equal(rows[4]!._kafka['error'], 'schema 1: field at: a string is no date and time with an offset')
+    assert.equal(rows[4]!._kafka['error'], 'schema 1: field at: a string is no date and time')
   })
 
   it('do not change the types of existing columns after an upgrade', async () => {

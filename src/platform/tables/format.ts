@@ -5,15 +5,33 @@
 import { isUtf8 } from 'node:buffer'
 import { type Framed, framedIn } from '../../io/schema-framing.ts'
 import type { KnownSchema, SchemasById } from '../../io/schemas.ts'
-import type { Columns, EncodedRows, RowEncoder, TableFormat, TableRecord } from '../../io/table-format.ts'
-import { hasOwnColumn, type Matched, match, noColumns, ownNumber, renamingSchemas } from './columns.ts'
-import { attempt, avroNamesOf, type Decoded, decode } from './decoders/by-schema.ts'
-import { listOf, type RowFindings, type Shape, type Struct, scalar, structOf, type Value } from './decoders/shapes.ts'
+import type {
+  Columns,
+  EncodedRows,
+  EncoderOptions,
+  FieldMisfits,
+  RowEncoder,
+  TableFormat,
+  TableRecord,
+} from '../../io/table-format.ts'
+import { hasOwnColumn, type Matched, match, noColumns, ownNumber, renamingSchemas, type Version } from './columns.ts'
+import { attempt, avroNamesOf, type Decoded, decode, decodeAgain, fieldAndReasonOf } from './decoders/by-schema.ts'
+import {
+  limits,
+  listOf,
+  type RowFindings,
+  type Shape,
+  type Struct,
+  scalar,
+  structOf,
+  type Value,
+} from './decoders/shapes.ts'
+import { TimeZone } from './decoders/times.ts'
 import { ParquetFile } from './parquet/file.ts'
 import { fieldWriters, type Write, writeNull } from './rows.ts'
 
 export const tableFormat: TableFormat = {
-  encoder: (columns, isUpgraded = false) => new Encoder(columns, isUpgraded),
+  encoder: (columns, isUpgraded = false, options = {}) => new Encoder(columns, isUpgraded, options),
   merge({ fields }, files) {
     const merged = new ParquetFile(fields)
     for (const file of files) merged.addFile(file)
@@ -55,11 +73,14 @@ const ownFields = Object.entries({ _kafka: kafka, _timestamp: scalar('timestampt
 /** The year 10000. Python cannot read a later time. */
 const timestampMsEnd = 253_402_300_800_000
 const errorLengthMax = 500
+const misfitFieldsMax = 8
+/** Until a schema has a plan, its refined fields are read in the form that takes the most values. */
+const allShapes = { has: () => true }
 /** For tidelog's own columns, which convert nothing. */
 const noFindings: RowFindings = { hasMore: false, problem: null }
 
 /** How the values of one schema get into the columns. */
-interface Plan extends Pick<Matched, 'ids'> {
+interface Plan extends Pick<Matched, 'ids' | 'unrefined'> {
   readonly root: Struct
 }
 
@@ -69,27 +90,37 @@ interface Typed extends Decoded {
 
 class Encoder implements RowEncoder {
   readonly neededSchemas: readonly number[]
-  readonly #isUpgraded: boolean
+  readonly #level: Pick<Version, 'isUpgraded' | 'hasRefinedColumns'>
+  readonly #zone: TimeZone | undefined
   #columns: Columns
   #file: ParquetFile
   readonly #own: Plan
   /** The plan for each decoder, or the reason why its schema gets no columns. */
   readonly #plans = { key: new WeakMap<object, Plan | string>(), value: new WeakMap<object, Plan | string>() }
+  readonly #unrefinedOf = { key: unrefinedIn(this.#plans.key), value: unrefinedIn(this.#plans.value) }
   /** Each plan's writers for the columns of the current `#file`. */
   #writers = new WeakMap<Plan, readonly (Write | undefined)[]>()
   #errorRows = 0
   #lastError: string | null = null
+  readonly #misfits = new Map<string, FieldMisfits>()
+  #hasLocalTimes = false
 
-  constructor(before: Columns | null, isUpgraded: boolean) {
+  constructor(before: Columns | null, isUpgraded: boolean, { hasRefinedColumns = false, timeZone }: EncoderOptions) {
+    this.#level = { isUpgraded, hasRefinedColumns }
+    this.#zone = timeZone === undefined || timeZone === 'UTC' ? undefined : new TimeZone(timeZone)
     // A table that began without `_timestamp` and `_type` never gets them, because a filter on them would miss its old rows.
     const hasAll = before === null ? isUpgraded : hasOwnColumn(before, '_type')
     const root: Struct = { kind: 'struct', fields: hasAll ? ownFields : ownFields.slice(0, 1) }
-    const { columns, ids } = match(before ?? noColumns, root, { id: 0, names: [], isUpgraded, namesOf: () => [] })
+    const { columns, ...placement } = match(before ?? noColumns, root, {
+      id: 0,
+      names: [],
+      ...this.#level,
+      namesOf: () => [],
+    })
     this.neededSchemas = renamingSchemas(columns)
-    this.#isUpgraded = isUpgraded
     this.#columns = columns
     this.#file = new ParquetFile(columns.fields)
-    this.#own = { root, ids }
+    this.#own = { root, ...placement }
   }
 
   get bytes(): number {
@@ -102,7 +133,9 @@ class Encoder implements RowEncoder {
 
   finish(): EncodedRows {
     const files = this.#file.rows > 0 ? [this.#file.finish()] : []
-    return { columns: this.#columns, files, errorRows: this.#errorRows, lastError: this.#lastError }
+    const misfits = [...this.#misfits.values()].sort((a, b) => b.rows - a.rows).slice(0, misfitFieldsMax)
+    const findings = { errorRows: this.#errorRows, lastError: this.#lastError, misfits }
+    return { columns: this.#columns, files, ...findings, hasLocalTimes: this.#hasLocalTimes }
   }
 
   #add(record: TableRecord, schemas: SchemasById, plainSchema: KnownSchema | string | undefined): void {
@@ -127,6 +160,8 @@ class Encoder implements RowEncoder {
       else if (!ofOwn[at]) writeNull(places[at]!, 0)
     }
 
+    if (typed?.hasLocalTime || typedKey?.hasLocalTime) this.#hasLocalTimes = true
+    if (typed?.problem) this.#countMisfit(typed.problem)
     const why = typeof found === 'string' ? found : (typed?.problem ?? null)
     const schemaId =
       typeof source === 'object' ? source.id : typeof framedValue?.schema === 'number' ? framedValue.schema : null
@@ -164,6 +199,12 @@ class Encoder implements RowEncoder {
     this.#file.rows++
   }
 
+  #countMisfit(problem: string): void {
+    const [field, why] = fieldAndReasonOf(problem)
+    const rows = this.#misfits.get(field)?.rows ?? 0
+    if (rows > 0 || this.#misfits.size < limits.columns) this.#misfits.set(field, { field, why, rows: rows + 1 })
+  }
+
   /** A key that does not fit is no error: a binary key may only seem to name a schema, and the row has its bytes. */
   #decodeKey(framed: Framed, schemas: SchemasById): Typed | null {
     const source = sourceOf(framed, schemas)
@@ -173,12 +214,19 @@ class Encoder implements RowEncoder {
 
   /** Only a record that is not malformed adds columns, so stray bytes that name a schema leave none behind. */
   #decode(part: 'key' | 'value', source: KnownSchema, bytes: Buffer, schemas: SchemasById): Typed | string {
-    const decoded = decode(source, bytes)
+    const unrefinedOf = this.#unrefinedOf[part]
+    const first = decode(source, bytes, unrefinedOf)
+    if (typeof first === 'string') return first
+    if (part === 'key' && first.problem !== null) return first.problem
+    const known = this.#plans[part].get(first.decoder)
+    const plan = known ?? this.#plan(part, first.decoder, source, schemas)
+    if (typeof plan === 'string') return plan
+    // Only the plan tells in which form to read refined fields.
+    const decoded = known === undefined && source.type === 'JSON' ? decodeAgain(first, bytes, unrefinedOf) : first
     if (typeof decoded === 'string') return decoded
     const { decoder, value, typeName, hasMore, problem } = decoded
     if (part === 'key' && problem !== null) return problem
-    const plan = this.#plans[part].get(decoder) ?? this.#plan(part, decoder, source, schemas)
-    return typeof plan === 'string' ? plan : { decoder, value, typeName, hasMore, problem, plan }
+    return { decoder, value, typeName, hasMore, problem, plan, hasLocalTime: false, zone: this.#zone }
   }
 
   #plan(part: 'key' | 'value', decoder: Decoded['decoder'], source: KnownSchema, schemas: SchemasById): Plan | string {
@@ -189,9 +237,9 @@ class Encoder implements RowEncoder {
       const other = schemas.get(id)
       return typeof other === 'object' ? avroNamesOf(other) : []
     }
-    const version = { id: source.id, names: avroNamesOf(source), isUpgraded: this.#isUpgraded, namesOf }
+    const version = { id: source.id, names: avroNamesOf(source), ...this.#level, namesOf }
     const matched = attempt(() => match(this.#columns, root, version))
-    const plan = typeof matched === 'string' ? matched : { root, ids: matched.ids }
+    const plan = typeof matched === 'string' ? matched : { root, ids: matched.ids, unrefined: matched.unrefined }
     this.#plans[part].set(decoder, plan)
     if (typeof matched === 'string') return plan
     if (JSON.stringify(matched.columns.fields) !== JSON.stringify(this.#columns.fields)) {
@@ -203,9 +251,14 @@ class Encoder implements RowEncoder {
   }
 
   #writersOf(plan: Plan): readonly (Write | undefined)[] {
-    if (!this.#writers.has(plan)) this.#writers.set(plan, fieldWriters(this.#file.places, plan.root, plan.ids))
+    if (!this.#writers.has(plan)) this.#writers.set(plan, fieldWriters(this.#file.places, plan.root, plan))
     return this.#writers.get(plan)!
   }
+}
+
+const unrefinedIn = (plans: WeakMap<object, Plan | string>) => (decoder: object) => {
+  const plan = plans.get(decoder)
+  return typeof plan === 'object' ? plan.unrefined : allShapes
 }
 
 const sourceOf = ({ schema }: Framed, schemas: SchemasById) => schemas.get(schema) ?? 'it is not known'

@@ -1,9 +1,12 @@
 /** Spreads the decoded values of a row over the columns of a file. */
 
+import type { Matched } from './columns.ts'
 import { inField } from './decoders/by-schema.ts'
-import { type Field, Misfit, type RowFindings, type Shape, type Struct, type Value } from './decoders/shapes.ts'
+import { Misfit, type RowFindings, type Shape, type Struct, type Value } from './decoders/shapes.ts'
 import type { Place } from './parquet/file.ts'
 import type { Scalar } from './parquet/values.ts'
+
+type Placement = Pick<Matched, 'ids' | 'unrefined'>
 
 export type Write = (value: Value, repetition: number, row: RowFindings) => void
 
@@ -11,15 +14,18 @@ export type Write = (value: Value, repetition: number, row: RowFindings) => void
 export function fieldWriters(
   places: readonly Place[],
   struct: Struct,
-  ids: ReadonlyMap<Field, number>,
+  placement: Placement,
   path: readonly string[] = [],
 ) {
-  const fields = new Map(struct.fields.map(field => [ids.get(field), field]))
+  const fields = new Map(struct.fields.map(field => [placement.ids.get(field), field]))
   return places.map((place): Write | undefined => {
     const field = fields.get(place.id)
     if (field === undefined) return undefined
-    const { at } = field
-    const write = writerOf(place, field.shape, ids, [...path, field.name])
+    const { at, shape } = field
+    const write = writerOf(place, placement.unrefined.has(shape) ? shape.unrefined! : shape, placement, [
+      ...path,
+      field.name,
+    ])
     if (at === null) return write
     return (value, repetition, row) => write((value as readonly Value[] | null)?.[at], repetition, row)
   })
@@ -29,12 +35,12 @@ export function writeNull({ chunks, definition }: Place, repetition: number): vo
   for (const chunk of chunks) chunk.addLevels(repetition, definition - 1)
 }
 
-function writerOf(place: Place, shape: Shape, ids: ReadonlyMap<Field, number>, path: readonly string[]): Write {
+function writerOf(place: Place, shape: Shape, placement: Placement, path: readonly string[]): Write {
   const { children, chunks, definition } = place
   if (shape.kind === 'scalar') {
     const chunk = chunks[0]!
     const { convert, former } = shape
-    if (former && place.type !== shape.type) return writerOf(place, former, ids, path)
+    if (former && place.type !== shape.type) return writerOf(place, former, placement, path)
     return (value, repetition, row) => {
       if (value == null) return chunk.addLevels(repetition, definition - 1)
       if (convert === undefined) return chunk.add(repetition, value as Scalar)
@@ -45,7 +51,7 @@ function writerOf(place: Place, shape: Shape, ids: ReadonlyMap<Field, number>, p
     }
   }
   if (shape.kind === 'struct') {
-    const writers = fieldWriters(children, shape, ids, path)
+    const writers = fieldWriters(children, shape, placement, path)
     return (value, repetition, row) => {
       if (value == null) return writeNull(place, repetition)
       for (let at = 0; at < children.length; at++) {
@@ -55,7 +61,7 @@ function writerOf(place: Place, shape: Shape, ids: ReadonlyMap<Field, number>, p
       }
     }
   }
-  const [first, second] = children.map((child, at) => writerOf(child, shape.members[at]!, ids, path))
+  const [first, second] = children.map((child, at) => writerOf(child, shape.members[at]!, placement, path))
   return (value, repetition, row) => {
     if (value == null) return writeNull(place, repetition)
     let level = repetition

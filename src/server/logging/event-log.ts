@@ -98,6 +98,7 @@ const messages: Readonly<Record<string, string>> = {
   retention: 'deleted records that are past their retention',
   compaction: 'compaction removed superseded records',
   'compaction failed': 'a partition could not be compacted; it is tried again later',
+  'time zone assumed': 'a table reads times without an offset in this zone; tidelog.table.time.zone sets another',
   'producers expired': 'the state of inactive producers expired',
   'topic unknown': 'deleted the local data of a topic that the cluster does not have',
   'transaction left open': 'ended a transaction that has no marker in the object store or in the restored backups',

@@ -1,7 +1,7 @@
 /** The writers of tables on whole nodes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { tableColumns, tables } from '../../base/feature-levels.ts'
+import { refinedColumns, tableColumns, tables } from '../../base/feature-levels.ts'
 import { Prng } from '../../base/prng.ts'
 import { alterConfigs } from '../../broker/testing/config-client.ts'
 import { machineClock } from '../../broker/testing/engine-broker.ts'
@@ -77,6 +77,25 @@ test('a new Iceberg table gets only the columns and configs of release 0.7.0 unt
       await assert.rejects(alterConfigs(cluster.node(1), { topic }, config), /node 1 runs an earlier release/)
   runRelease(tableColumns)
   assert.deepEqual([await columnsOfNew('new'), levelOf(cluster)], [['_kafka', '_timestamp', '_type'], tableColumns])
+
+  const zone = { 'tidelog.table.time.zone': 'UTC' }
+  for (const topic of ['new', 'off'])
+    await assert.rejects(alterConfigs(cluster.node(1), { topic }, zone), /time.zone.* node 1 runs an earlier release/)
+  runRelease(refinedColumns)
+  await alterConfigs(cluster.node(1), { topic: 'new' }, zone, { validateOnly: true })
+  assert.equal(levelOf(cluster), tableColumns)
+  await columnsOfNew('newest')
+  assert.equal(levelOf(cluster), refinedColumns)
+})
+
+test('the time zone of an Iceberg table must be a known zone or an offset, and raises the feature level', async () => {
+  await using cluster = await EngineCluster.start(1)
+  assert.equal((await cluster.node(1).broker.ownGateway('User:a').createTopic('t')).error, 'NONE')
+  const setZone = (zone: string) => alterConfigs(cluster.node(1), { topic: 't' }, { 'tidelog.table.time.zone': zone })
+  for (const zone of ['Europe/Berlim', 'CST', '+25:00', '']) await assert.rejects(setZone(zone), /such as Europe/)
+  assert.ok(levelOf(cluster) < refinedColumns)
+  for (const zone of ['Europe/Berlin', '-03:00', 'UTC']) await setZone(zone)
+  assert.equal(levelOf(cluster), refinedColumns)
 })
 
 test('the leader of partition 0 writes all partitions to the Iceberg table, and the next leader continues', async () => {

@@ -71,6 +71,8 @@ export interface Progress {
   /** The number of rows that were written with an error. */
   readonly errorRows: number
   readonly lastError: string | null
+  /** The zone in which the table last read a time without an offset. It keeps the log from repeating that. */
+  readonly assumedZone?: string
   /** The number of offsets in all gaps. */
   readonly missedOffsets: number
   /** The latest gaps, oldest first. */

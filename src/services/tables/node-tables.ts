@@ -26,7 +26,14 @@ interface Running extends PartitionWork {
 
 const settingsOf = ({ settings }: Topic) => JSON.stringify(settings.table)
 
-const starting: WriterStatus = { table: null, lag: null, caughtUpMs: null, problem: null, failingSinceMs: null }
+const starting: WriterStatus = {
+  table: null,
+  lag: null,
+  caughtUpMs: null,
+  problem: null,
+  failingSinceMs: null,
+  misfits: [],
+}
 
 export class NodeTables implements Subsystem {
   readonly #lifetime: ServiceLifetime

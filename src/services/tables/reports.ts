@@ -1,5 +1,6 @@
 /** Reports on the writers of tables: their figures, their failures, and the sizes that count against tenants. */
 import { noTopicId, type TopicId } from '../../base/ids.ts'
+import { printable } from '../../base/printable.ts'
 import type { BrokerDeps } from '../../broker/request/context.ts'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import { isFatal } from '../../engine/api/faults.ts'
@@ -15,6 +16,8 @@ type Deps = Pick<BrokerDeps, 'storage' | 'clock' | 'forwarder'> & { readonly onF
 const nodeMsMax = 1_500
 /** How long a writer may fail before health reports it. Shorter failures are usual during a failover. */
 const failingMsMax = 60_000
+const namedFieldsMax = 3
+const fieldLengthMax = 200
 /** A table's size is recorded only when it has changed by both amounts, because that costs a metadata command. */
 const resize = { bytesMin: 64 << 10, shareMin: 1 / 64 }
 
@@ -98,6 +101,17 @@ export class TableReports {
       const some = length === 1 ? 'the writer of 1 table' : `the writers of ${length} tables`
       const message = `${some} at node ${storage.nodeId} failed for more than a minute; 'tidelog table ls' shows the reason`
       notes.push({ code: 'TABLE_FAILING', message })
+    }
+    const unfit = statuses.filter(({ misfits }) => misfits.length > 0)
+    if (unfit.length > 0) {
+      const some = unfit.length === 1 ? '1 table' : `${unfit.length} tables`
+      const all = unfit.flatMap(({ misfits }) => misfits)
+      const named = all
+        .slice(0, namedFieldsMax)
+        .map(({ field, why }) => `${printable(JSON.stringify(field.slice(0, fieldLengthMax)))} (${why})`)
+      const fields = [...named, ...(all.length > named.length ? [`${all.length - named.length} more`] : [])].join(', ')
+      const message = `in ${some} at node ${storage.nodeId}, more than 1% of the recent rows have null for a field that does not fit its column: ${fields}; 'tidelog table ls' shows the tables with errors`
+      notes.push({ code: 'TABLE_COLUMN_FAILING', message })
     }
     const short = statuses.filter(({ topic, table }) =>
       isHistoryShort(table?.metadata.snapshots ?? [], nowMs, topic.settings.table?.historyMs ?? 0),

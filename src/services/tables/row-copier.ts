@@ -99,7 +99,8 @@ export class RowCopier {
       this.#batchesMax *= 2
       const errorRows = before.errorRows + (rows?.errorRows ?? 0)
       lastError = rows?.lastError ?? lastError
-      return { rows, problem, progress: { ...before, positions, gaps, missedOffsets, errorRows, lastError } }
+      const zone = rows?.hasLocalTimes === true && { assumedZone: begin.timeZone ?? 'UTC' }
+      return { rows, problem, progress: { ...before, ...zone, positions, gaps, missedOffsets, errorRows, lastError } }
     } catch (error) {
       if (sent.batches > 0) this.#noteCrash(error, sent)
       throw error

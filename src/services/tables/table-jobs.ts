@@ -24,7 +24,7 @@ export function tableJobs(format: TableFormat, decompress: Decompress): TableJob
   let plain: BeginJob['plain']
   return {
     begin(job) {
-      encoder = format.encoder(job.columns, job.isUpgraded)
+      encoder = format.encoder(job.columns, job.isUpgraded, job)
       plain = job.plain
       schemas = new Map()
       return null

@@ -17,10 +17,12 @@ import { deletionTimeMs } from '../../io/clock.ts'
 import { type FailureSources, ServiceLifetime } from '../../io/lifetime.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import type { KnownSchema } from '../../io/schemas.ts'
+import type { FieldMisfits } from '../../io/table-format.ts'
 import { type Change, type CommitDeps, commit, type FileChange, writeHint } from './commit.ts'
 import { columnsOf, type Progress, progressOf, type TableMetadata } from './metadata.ts'
 import { type PartitionSource, resumeOffset } from './partition-reader.ts'
 import { PartitionTurns } from './partition-turns.ts'
+import { RecentMisfits } from './recent-misfits.ts'
 import { type CopierDeps, RowCopier, restarted } from './row-copier.ts'
 import { readTable, type StoredTable } from './stored-tables.ts'
 import { sweep } from './sweep.ts'
@@ -34,7 +36,9 @@ export interface WriterDeps extends CopierDeps, CommitDeps {
   readonly failureSources?: FailureSources
   /** Whether the cluster's feature level rules out writers of release 0.7.0. */
   isUpgraded(): boolean
-  /** Raises the level to that, unless a node runs an earlier release. */
+  /** Whether it also rules out those of release 0.8.0. */
+  hasRefinedColumns(): boolean
+  /** Raises the level as far towards that as the releases of the nodes allow. */
   upgrade(): Promise<void>
   /** Returns the latest schema of a subject if that is a JSON Schema, or else why there is none. */
   subject(name: string): Promise<KnownSchema | string>
@@ -44,6 +48,8 @@ export interface WriterDeps extends CopierDeps, CommitDeps {
   whyNoStore(): Promise<string | null>
   /** Called after each load and commit. */
   onCommit(table: StoredTable): void
+  /** Called after the first commit that has read a time without an offset in this zone. */
+  onZoneAssumed?(zone: string): void
 }
 
 export interface WriterStatus {
@@ -54,6 +60,8 @@ export interface WriterStatus {
   readonly caughtUpMs: number | null
   readonly problem: string | null
   readonly failingSinceMs: number | null
+  /** The fields that often did not fit their columns in this writer's recent rows. */
+  readonly misfits: readonly FieldMisfits[]
 }
 
 const retryMsMin = 100
@@ -73,6 +81,7 @@ export class TableWriter {
   readonly #lifetime: ServiceLifetime
   readonly #deps: WriterDeps
   readonly #copier: RowCopier
+  readonly #misfits = new RecentMisfits()
   #table: StoredTable | null = null
   #isLoaded = false
   #lag: number | null = null
@@ -99,7 +108,8 @@ export class TableWriter {
   get status(): WriterStatus {
     const failure = this.#failure ?? this.#upkeepFailure ?? this.#subjectFailure
     const [problem, failingSinceMs] = [failure?.why ?? null, failure?.sinceMs ?? null]
-    return { table: this.#table, lag: this.#lag, caughtUpMs: this.#caughtUpMs, problem, failingSinceMs }
+    const misfits = this.#misfits.frequent(this.#deps.clock.monotonicMs())
+    return { table: this.#table, lag: this.#lag, caughtUpMs: this.#caughtUpMs, problem, failingSinceMs, misfits }
   }
 
   /** Resolves when the table has every record that was committed before the call. */
@@ -181,7 +191,8 @@ export class TableWriter {
     const { clock } = this.#deps
     if (this.#lifetime.isOver) throw closed()
     const [columns, before] = [columnsOf(metadata), progressOf(metadata)]
-    const begin = { columns, isUpgraded: this.#deps.isUpgraded(), plain: await this.#plainSchema() }
+    const level = { isUpgraded: this.#deps.isUpgraded(), hasRefinedColumns: this.#deps.hasRefinedColumns() }
+    const begin = { columns, ...level, plain: await this.#plainSchema(), timeZone: this.#deps.settings().timeZone }
     const { rows, progress, problem } = await this.#copier.copy(turns, begin, before)
     this.#lag = this.#lagOf(sources, before)
     if (JSON.stringify(progress) === JSON.stringify(before)) return { problem }
@@ -189,6 +200,8 @@ export class TableWriter {
     const added = (rows?.files ?? []).map(file => ({ ...file, merges: 0, fromMs: nowMs, toMs: nowMs }))
     const layout = added.length > 0 ? await this.#layoutOf(metadata) : null
     await this.#commit({ columns: rows?.columns ?? columns, progress, files: layout && { layout, added, removed: [] } })
+    if (rows !== null) this.#misfits.add(rows, clock.monotonicMs())
+    if (progress.assumedZone !== before.assumedZone) this.#deps.onZoneAssumed?.(begin.timeZone)
     this.#lag = this.#lagOf(sources, progress)
     this.#mayMerge ||= added.length > 0
     return { problem }

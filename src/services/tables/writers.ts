@@ -3,10 +3,11 @@
 import { Slots } from '../../base/concurrently.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Access } from '../../broker/access/api-permissions.ts'
-import { newColumns } from '../../broker/admin/table-config.ts'
+import { newColumns, timeZones } from '../../broker/admin/table-config.ts'
 import { nothingFound } from '../../broker/records/fetch-read.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { TableSettings } from '../../config/topic-settings.ts'
+import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import type { TableStore } from '../../engine/api/table-store.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -31,6 +32,7 @@ export interface WritersDeps {
   readonly routing: Pick<Routing, 'read'>
   readonly gateway: () => Pick<Gateway, 'withContext'>
   readonly onFatal: (error: unknown) => void
+  readonly onEvent?: (event: BrokerEvent) => void
 }
 
 /** The size limit of a data file. The broker and the child process each hold a whole file in memory. */
@@ -75,15 +77,19 @@ export class TableWriters {
       schemas: keys => this.#schemas(first, keys),
       subject: name => this.#latestJson(first, name),
       isUpgraded: () => storage.features.has(newColumns),
+      hasRefinedColumns: () => storage.features.has(timeZones),
       async upgrade() {
-        const refusal = await storage.features.requireLevel(newColumns)
-        if (refusal !== null && refusal.error !== 'UNSUPPORTED_VERSION')
-          throw new TidelogError('REFUSED', refusal.message)
+        for (const feature of [timeZones, newColumns]) {
+          const refusal = await storage.features.requireLevel(feature)
+          if (refusal !== null && refusal.error !== 'UNSUPPORTED_VERSION')
+            throw new TidelogError('REFUSED', refusal.message)
+        }
       },
       catchUp: () => storage.catchUp(),
       whyNoStore: async () =>
         storage.metadata.current?.tables.records.get(first.id)?.isRemoving ? removing : this.#whyNoStore(),
       onCommit,
+      onZoneAssumed: zone => this.#deps.onEvent?.({ event: 'time zone assumed', topic: first.name, zone }),
     })
   }
 

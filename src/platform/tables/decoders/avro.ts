@@ -5,34 +5,26 @@ import { type AvroType, symbolsOf } from '../../schemas/avro/types.ts'
 import { decimalJson, isoTime } from '../../schemas/json-values.ts'
 import { checkRecordNesting } from '../../schemas/limits.ts'
 import { decimalType, type Scalar, signedOf } from '../parquet/values.ts'
-import { isoTimestamp, variableDecimal } from './conversions.ts'
+import { variableDecimal } from './conversions.ts'
 import { type Cursor, isInt32, not32Bits, recursive } from './cursor.ts'
-import {
-  checkName,
-  type Decoder,
-  listOf,
-  mapOf,
-  nanosecondsOf,
-  onlyNull,
-  scalar,
-  sizeCheck,
-  structOf,
-  type Value,
-} from './shapes.ts'
+import { checkName, type Decoder, listOf, mapOf, onlyNull, scalar, sizeCheck, structOf, type Value } from './shapes.ts'
+import { clampedDays, clampedMicros, isoTimestamp, nanosecondsOf } from './times.ts'
 
 type Reader = Decoder<Cursor>
 
 const reader = (type: string, read: Reader['read']): Reader => ({ shape: scalar(type), read })
 const sized = (cursor: Cursor) => cursor.take(Number(cursor.zigzag()))
 
+const int = reader('int', cursor => {
+  const value = cursor.zigzag()
+  // No writer of this schema makes such an int, so the record has another schema.
+  return isInt32(value) ? Number(value) : fail(not32Bits)
+})
+
 const primitives: Readonly<Record<string, Reader>> = {
   null: { shape: onlyNull, read: () => null },
   boolean: reader('boolean', cursor => choose([false, true], cursor.bytes[cursor.skip(1)]!)),
-  int: reader('int', cursor => {
-    const value = cursor.zigzag()
-    // No writer of this schema makes such an int, so the record has another schema.
-    return isInt32(value) ? Number(value) : fail(not32Bits)
-  }),
+  int,
   long: reader('long', cursor => cursor.zigzag()),
   float: reader('float', cursor => cursor.bytes.readFloatLE(cursor.skip(4))),
   double: reader('double', cursor => cursor.bytes.readDoubleLE(cursor.skip(8))),
@@ -49,6 +41,9 @@ const connectTypes = new Map([
   ['io.debezium.time.MicroTimestamp', 'local-timestamp-micros'],
   ['io.debezium.time.NanoTimestamp', 'local-timestamp-nanos'],
 ])
+
+/** Debezium's infinities are near the ends of a long, in any unit. */
+const infiniteMin = 9_223_372_000_000_000_000n
 
 export function avroDecoder(root: AvroType): Reader {
   const check = sizeCheck()
@@ -185,7 +180,8 @@ function time({ kind, attributes }: AvroType): Reader | undefined {
     return { ...primitives['string']!, shape: isoTimestamp }
   const logical = attributes['logicalType'] ?? connectTypes.get(attributes['connect.name'] as string)
   if (typeof logical !== 'string') return undefined
-  if (logical === 'date' && kind === 'int') return { ...primitives['int']!, shape: scalar('date') }
+  if (logical === 'date' && kind === 'int')
+    return reader('date', cursor => clampedDays(int.read(cursor) as number, cursor))
   const [, what, unit] = /^(time|timestamp|local-timestamp)-(millis|micros|nanos)$/.exec(logical) ?? []
   if (what === undefined || kind !== (logical === 'time-millis' ? 'int' : 'long')) return undefined
   // Spark cannot read a table that has a column of Iceberg's type `time`.
@@ -197,7 +193,12 @@ function time({ kind, attributes }: AvroType): Reader | undefined {
   }
   const type = what === 'timestamp' ? 'timestamptz' : 'timestamp'
   if (unit === 'nanos') return { shape: nanosecondsOf(type), read: cursor => BigInt(cursor.zigzag()) }
-  return reader(type, cursor => (unit === 'micros' ? cursor.zigzag() : cursor.int64(BigInt(cursor.zigzag()) * 1000n)))
+  return reader(type, cursor => {
+    const value = cursor.zigzag()
+    const isInfinite = typeof value === 'bigint' && (value > infiniteMin || value < -infiniteMin)
+    const micros = unit === 'micros' || isInfinite ? value : cursor.int64(BigInt(value) * 1000n)
+    return micros === null ? null : clampedMicros(micros, cursor)
+  })
 }
 
 function binary({ attributes }: AvroType, bytesAt: (cursor: Cursor) => Buffer): Reader {

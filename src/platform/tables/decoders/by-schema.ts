@@ -8,7 +8,7 @@ import { jsonSchema } from '../../schemas/json/format.ts'
 import { messageIn } from '../../schemas/protobuf/decode.ts'
 import { protobuf } from '../../schemas/protobuf/format.ts'
 import { avroDecoder } from './avro.ts'
-import { Cursor } from './cursor.ts'
+import { Cursor, type Shapes } from './cursor.ts'
 import { jsonDecoder } from './json.ts'
 import { protobufDecoder } from './protobuf.ts'
 import { type Decoder, limits, type RowFindings, type Shape, type Value } from './shapes.ts'
@@ -19,6 +19,8 @@ export interface Decoded extends RowFindings {
   readonly value: Value
   readonly typeName: string | null
 }
+
+type UnrefinedOf = (decoder: object) => Shapes
 
 /** Returns a record's decoder, or the reason why it has none, and the bytes to decode. */
 type Parsed = ((bytes: Buffer) => readonly [Decoder<Cursor> | string, Buffer]) & { readonly names?: readonly string[] }
@@ -36,14 +38,22 @@ const hashes = new WeakMap<SchemaSource, string>()
 const kept: Cursor[] = []
 const noBytes = Buffer.alloc(0)
 
-/** Returns the decoded value, or the reason why the bytes cannot become columns. */
-export function decode(source: SchemaSource, bytes: Buffer): Decoded | string {
+/** Returns the decoded value, or the reason why the bytes cannot become columns. `unrefinedOf` sets `Cursor.unrefined`. */
+export const decode = (source: SchemaSource, bytes: Buffer, unrefinedOf?: UnrefinedOf): Decoded | string =>
+  decodeBy(source, bytes, unrefinedOf)
+
+/** Decodes a JSON record once more, with a decoder that the cache may have dropped since. */
+export const decodeAgain = ({ decoder }: Decoded, bytes: Buffer, unrefinedOf: UnrefinedOf): Decoded | string =>
+  decodeBy(() => [decoder as Decoder<Cursor>, bytes], bytes, unrefinedOf)
+
+function decodeBy(source: SchemaSource | Parsed, bytes: Buffer, unrefinedOf?: UnrefinedOf): Decoded | string {
   if (bytes.length > limits.recordBytes) return `the record has more than ${limits.recordBytes >> 20} MiB`
   const cursor = new Cursor(bytes)
   try {
-    const [decoder, body] = cached(source)(bytes)
+    const [decoder, body] = (typeof source === 'function' ? source : cached(source))(bytes)
     if (typeof decoder === 'string') return decoder
     cursor.bytes = body
+    cursor.unrefined = unrefinedOf?.(decoder)
     const value = decoder.read(cursor)
     const { hasMore, typeName, firstMisfit } = cursor
     const problem = firstMisfit && inField(firstMisfit.path, firstMisfit.why)
@@ -58,6 +68,12 @@ export function decode(source: SchemaSource, bytes: Buffer): Decoded | string {
 
 export const inField = (path: readonly string[], why: string): string =>
   path.length > 0 ? `field ${path.join('.')}: ${why}` : why
+
+/** Undoes `inField` for a misfit. A value that is no struct is in the column `value`. */
+export function fieldAndReasonOf(problem: string): readonly [field: string, why: string] {
+  const [, field = 'value', why = problem] = /^field (.*): (.*)$/s.exec(problem) ?? []
+  return [field, why]
+}
 
 /** The full name and the aliases of an Avro schema's outermost type, or else its kind. Empty for the other formats. */
 export const avroNamesOf = (source: SchemaSource): readonly string[] => cached(source).names ?? []

@@ -1,6 +1,8 @@
 /** A position in the bytes of one key or value, and how many more values they may become. */
 import { isUtf8 } from 'node:buffer'
-import { limits, type Value } from './shapes.ts'
+import { limits, type Shape, type Value } from './shapes.ts'
+
+export type Shapes = Pick<ReadonlySet<Shape>, 'has'>
 
 export class Cursor {
   bytes: Buffer
@@ -14,6 +16,8 @@ export class Cursor {
   /** The first value that does not fit its column, and the fields that led to it. */
   firstMisfit: { readonly why: string; readonly path: string[] } | null = null
   misfits = 0
+  /** The shapes whose columns have their `unrefined` form. */
+  unrefined: Shapes | undefined
   #valuesLeft: number = limits.recordValues
 
   constructor(bytes: Buffer) {

@@ -84,7 +84,12 @@ export const wellFormed = (cursor: Cursor, text: Buffer | string): Buffer | stri
   typeof text !== 'string' || text.isWellFormed() ? text : cursor.misfit('a string has half of a surrogate pair')
 
 const [minus, point, zero, closingBrace] = [...'-.0}'].map(code) as [number, number, number, number]
-const literals = ['true', 'false', 'null'].map(name => ({ name, json: Buffer.from(name) }))
+/** Python writes the last three, which are no JSON. */
+const literals = ['true', 'false', 'null', 'NaN', 'Infinity', '-Infinity'].map(name => ({
+  name,
+  json: Buffer.from(name),
+}))
+export const isNonFinite = (word: string): boolean => word === 'NaN' || word === 'Infinity' || word === '-Infinity'
 const isPart = (byte = 0) => byte > space && byte !== comma && (byte | 0x20) !== closingBrace
 
 /**
@@ -134,15 +139,17 @@ function digitsOf(word: string): { sign: string; digits: string; power: number }
 export function longAt(cursor: Cursor): number | bigint | null {
   const short = shortNumberAt(cursor, false)
   if (short !== null) return short
-  const { sign, digits, power } = digitsOf(wordAt(cursor))
+  const word = wordAt(cursor)
+  if (isNonFinite(word)) return cursor.misfit('an integer is not finite')
+  const { sign, digits, power } = digitsOf(word)
   if (power < 0) return cursor.misfit('an integer has a fraction')
   // The digits and the power are capped at 20, which already overflows an int64.
   return cursor.int64(BigInt(`${sign}0${digits.slice(0, 20)}`) * 10n ** BigInt(Math.min(power, 20)))
 }
 
 /**
- * Parses a double, which must not lose digits: it must print as the record's number, either in its shortest form or
- * with as many digits as the record has.
+ * Parses the nearest double. It is exact if it prints as the record's number, either in its shortest form or with as
+ * many digits as the record has. A whole number may be an id, and so must be exact.
  */
 export function doubleAt(cursor: Cursor): number | null {
   const short = shortNumberAt(cursor, true)
@@ -154,5 +161,9 @@ export function doubleAt(cursor: Cursor): number | null {
   const isSame = (printed: string) => digitsOf(printed).digits === digits && digitsOf(printed).power === power
   const length = Math.min(Math.max(digits.length, 1), 100)
   if (Number.isFinite(value) && (isSame(String(value)) || isSame(value.toPrecision(length)))) return value
-  return cursor.misfit('a number has more digits than a double holds')
+  // Beyond 21 digits, printers of doubles use an exponent, and some are off in the 17th digit.
+  const isWhole = power >= 0 && !(digits.length <= 17 && digits.length + power > 21 && /e/i.test(word))
+  if (isWhole || !Number.isFinite(value)) return cursor.misfit('a number has more digits than a double holds')
+  cursor.hasMore = true
+  return value
 }

@@ -1,15 +1,16 @@
 /** JSON records as the values of columns. `JSON.parse` would round numbers, and has no limit on what it builds. */
 import { isUtf8 } from 'node:buffer'
-import { type Kind, kinds, type Rule } from '../../schemas/json/rules.ts'
+import { kinds, type Rule } from '../../schemas/json/rules.ts'
 import { checkRecordNesting } from '../../schemas/limits.ts'
 import type { Scalar } from '../parquet/values.ts'
-import { isoTimestamp } from './conversions.ts'
 import { type Cursor, notUtf8 } from './cursor.ts'
+import { isDateTime, isOnlyRefined, type KnownKinds, kindsOf, partsOf, type Step } from './json-kinds.ts'
 import {
   acceptBytes,
   doubleAt,
   eachItem,
   eachMember,
+  isNonFinite,
   kindAt,
   longAt,
   type Start,
@@ -17,17 +18,32 @@ import {
   wellFormed,
   wordAt,
 } from './json-tokens.ts'
-import { type Decoder, listOf, mapOf, onlyNull, scalar, sizeCheck, structOf, type Value } from './shapes.ts'
+import { type Decoder, listOf, mapOf, onlyNull, type Shape, scalar, sizeCheck, structOf, type Value } from './shapes.ts'
+import { isoTimestamp } from './times.ts'
 
 type Reader = Decoder<Cursor>
 
-type Inner = (members: readonly { readonly owner: Rule; readonly rule: Rule }[]) => Reader
+/** Returns the reader of a member, given the rules that declare it. */
+type Inner = (step: Step, members: readonly { readonly owner: Rule; readonly rule: Rule }[]) => Reader
+
+/** Where a value is in its schema. */
+interface Place {
+  readonly path: readonly Step[]
+  readonly outer: readonly Rule[]
+  readonly depth: number
+  readonly check: (depth: number) => void
+}
 
 const byteOrderMark = Buffer.from('\ufeff')
 
 const reader = (type: string, read: Reader['read']): Reader => ({ shape: scalar(type), read })
 
-const text = reader('string', cursor => {
+const stringReader = (isJsonText: boolean, read: Reader['read']): Reader => ({
+  shape: { kind: 'scalar', type: 'string', isJsonText },
+  read,
+})
+
+const text = stringReader(true, cursor => {
   const start = cursor.at
   skip(cursor, 0)
   return cursor.bytes.subarray(start, cursor.at)
@@ -37,37 +53,69 @@ const scalars = {
   boolean: reader('boolean', cursor => wordAt(cursor) === 'true'),
   integer: reader('long', longAt),
   number: reader('double', doubleAt),
-  string: reader('string', cursor => wellFormed(cursor, stringAt(cursor))),
+  string: stringReader(false, cursor => wellFormed(cursor, stringAt(cursor))),
 }
 
-export function jsonDecoder(root: Rule, title: string | null): Reader {
-  const check = sizeCheck()
-  const known = new Map<Rule, readonly Kind[]>()
+/** Jackson and PostgreSQL put quotes around a double that is not finite. */
+const quotedDouble = reader('double', cursor => {
+  const word = stringAt(cursor).toString()
+  return isNonFinite(word) ? Number(word) : cursor.misfit('the schema allows no string here')
+})
 
-  /** A value may follow any of `rules`, so the objects of a `oneOf` share one struct. */
-  function compile(rules: readonly Rule[], outer: readonly Rule[], depth: number): Reader {
-    check(depth)
-    const possible = new Set(rules.flatMap(rule => kindsOf(rule, known)))
+const toItems: Step = { from: 'array', memberOf: rule => rule.items }
+const toValues: Step = { from: 'object', memberOf: rule => rule.additionalProperties }
+
+export function jsonDecoder(root: Rule, title: string | null): Reader {
+  const known: KnownKinds = new Map()
+  /** Refined types are counted apart, so that a schema which release 0.8.0 accepts stays within the limits. */
+  const checkRefined = sizeCheck()
+  const isTyped = (rule: Rule) => kindsOf(rule, known).length < kinds.length
+  const isTime = (rule: Rule) => isDateTime(rule, known)
+  const isRefinedTo = (test: (rule: Rule) => boolean, rules: readonly Rule[], { path }: Place) =>
+    rules.some(test) && isOnlyRefined(root, path, test, known)
+
+  function compile(rules: readonly Rule[], place: Place): Reader {
+    place.check(place.depth)
+    if (rules.every(isTyped)) return compileTyped(rules, place)
+    try {
+      if (!isRefinedTo(isTyped, rules, place)) return anyValue
+      const refined = compileTyped(rules, { ...place, check: checkRefined })
+      return refined.shape === text.shape || refined.shape === onlyNull ? anyValue : either(refined, anyValue)
+    } catch {
+      // The type is beyond a limit, and its JSON is not.
+      return anyValue
+    }
+  }
+
+  /** A value may follow any of the rules that have a type, so the objects of a `oneOf` share one struct. */
+  function compileTyped(rules: readonly Rule[], place: Place): Reader {
+    const { path, outer, depth, check } = place
+    const possible = new Set(rules.filter(isTyped).flatMap(rule => kindsOf(rule, known)))
     const parts = partsOf(rules)
-    if (rules.length === 0 || possible.size === kinds.length) return nullable(() => text, text)
+    if (rules.length === 0 || possible.size === kinds.length) return anyValue
     if (possible.has('number')) possible.delete('integer')
     const typed = kinds.filter(kind => kind !== 'null' && possible.has(kind))
-    if (parts.some(part => outer.includes(part))) return nullable(() => text, text)
+    if (parts.some(part => outer.includes(part))) return anyValue
     // Only the rule that declares a member counts for recursion, so that two levels may extend the same definition.
-    const inner: Inner = members =>
+    const inner: Inner = (step, members) =>
       compile(
         members.map(({ rule }) => rule),
-        [...outer, ...members.map(({ owner }) => owner)],
-        depth + (typed.length > 1 ? 2 : 1),
+        {
+          path: [...path, step],
+          outer: [...outer, ...members.map(({ owner }) => owner)],
+          depth: depth + (typed.length > 1 ? 2 : 1),
+          check,
+        },
       )
     const branches = typed.map(kind => {
       if (kind === 'object') return object(parts, inner)
-      if (kind === 'string' && rules.every(rule => isDateTime(rule, known)))
-        return { ...scalars.string, shape: isoTimestamp }
+      if (kind === 'string' && rules.every(isTime)) return time
+      if (kind === 'string' && isRefinedTo(isTime, rules, place)) return either(time, scalars.string)
       if (kind !== 'array') return scalars[kind as keyof typeof scalars]
-      return parts.some(part => part.prefixItems) ? text : array(inner(membersOf(parts, 'items')))
+      return parts.some(part => part.prefixItems) ? text : array(inner(toItems, membersOf(parts, toItems)))
     })
     const starts: readonly string[] = typed.map(kind => (kind === 'integer' ? 'number' : kind))
+    if (branches.length === 1 && branches[0] === scalars.number) return double
     if (typed.length <= 1) return nullable(start => branches[starts.indexOf(start)], branches[0] ?? { shape: onlyNull })
     const wrapped = branches.map(({ read }, index) => ({
       read: (cursor: Cursor) => branches.map((_, at) => (at === index ? read(cursor) : null)),
@@ -76,7 +124,7 @@ export function jsonDecoder(root: Rule, title: string | null): Reader {
     return nullable(start => wrapped[starts.indexOf(start)], { shape })
   }
 
-  const { shape, read } = compile([root], [], 0)
+  const { shape, read } = compile([root], { path: [], outer: [], depth: 0, check: sizeCheck() })
   return {
     shape,
     read(cursor) {
@@ -104,48 +152,25 @@ const nullable = (readerOf: (start: Start) => Pick<Reader, 'read'> | undefined, 
   },
 })
 
-function kindsOf(rule: Rule, known: Map<Rule, readonly Kind[]>): readonly Kind[] {
-  if (known.has(rule)) return known.get(rule)!
-  const of = (other: Rule) => kindsOf(other, known)
-  const constraints = [
-    ...(rule.allOf ?? []).map(of),
-    ...[rule.anyOf, rule.oneOf].flatMap(branches => (branches ? [branches.flatMap(of)] : [])),
-    ...(rule.values ? [[...rule.values].map(kindOfConstant)] : []),
-  ]
-  // Authors often leave out the type of an object that has properties.
-  const own = rule.kinds.length === kinds.length && rule.properties ? (['object'] as const) : rule.kinds
-  const found = own.filter(kind => constraints.every(allowed => allowed.includes(kind)))
-  known.set(rule, found)
-  return found
+const anyValue = nullable(() => text, text)
+const time: Reader = { ...scalars.string, shape: isoTimestamp }
+const double = nullable(
+  start => (start === 'number' ? scalars.number : start === 'string' ? quotedDouble : undefined),
+  scalars.number,
+)
+
+/** Reads the form that the table's column has. */
+function either(refined: Reader, unrefined: Reader): Reader {
+  const shape = { ...refined.shape, unrefined: unrefined.shape }
+  return { shape, read: cursor => (cursor.unrefined?.has(shape) ? unrefined : refined).read(cursor) }
 }
 
-/** Whether every string that a rule allows has the format `date-time`. */
-function isDateTime(rule: Rule, known: Map<Rule, readonly Kind[]>, seen = new Map<Rule, boolean>()): boolean {
-  const is = (part: Rule) => seen.get(part) ?? isDateTime(part, known, seen)
-  const found =
-    rule.opaque?.get('format')?.[0] === 'date-time' ||
-    !kindsOf(rule, known).includes('string') ||
-    [rule.allOf?.some(is), rule.anyOf?.every(is), rule.oneOf?.every(is)].includes(true)
-  seen.set(rule, found)
-  return found
-}
+/** A list or map has two forms if its members have. */
+const around = (member: Shape, wrap: (member: Shape) => Shape): Shape =>
+  member.unrefined ? { ...wrap(member), unrefined: wrap(member.unrefined) } : wrap(member)
 
-function kindOfConstant(json: string): Kind {
-  const starts: Record<string, Kind> = { n: 'null', t: 'boolean', f: 'boolean', '"': 'string', '[': 'array' }
-  return starts[json[0]!] ?? (json[0] === '{' ? 'object' : /^-?\d+$/.test(json) ? 'integer' : 'number')
-}
-
-/** The rules, and all that they combine. */
-function partsOf(rules: readonly Rule[]): Rule[] {
-  const parts = new Set(rules)
-  // The loop also reaches the rules that it adds.
-  for (const { allOf = [], anyOf = [], oneOf = [] } of parts)
-    for (const part of [...allOf, ...anyOf, ...oneOf]) parts.add(part)
-  return [...parts]
-}
-
-const membersOf = (parts: readonly Rule[], keyword: 'items' | 'additionalProperties') =>
-  parts.flatMap(owner => (owner[keyword] ? [{ owner, rule: owner[keyword] }] : []))
+const membersOf = (parts: readonly Rule[], { memberOf }: Step) =>
+  parts.flatMap(owner => (memberOf(owner) ? [{ owner, rule: memberOf(owner)! }] : []))
 
 function object(parts: readonly Rule[], inner: Inner): Reader {
   const declared = Map.groupBy(
@@ -153,12 +178,17 @@ function object(parts: readonly Rule[], inner: Inner): Reader {
     ({ name }) => name,
   )
   if (declared.size === 0) {
-    const values = membersOf(parts, 'additionalProperties')
+    const values = membersOf(parts, toValues)
     const isMap = values.length > 0 && !parts.some(part => part.patternProperties)
-    const value = isMap ? inner(values) : text
-    return value.shape === text.shape || value.shape === onlyNull ? text : map(value)
+    const value = isMap ? inner(toValues, values) : text
+    if (value.shape === text.shape || value.shape === onlyNull) return text
+    return value.shape.unrefined === text.shape ? either(map(value), text) : map(value)
   }
-  const fields = [...declared].map(([name, members], at) => ({ name, at, ...inner(members) }))
+  const fields = [...declared].map(([name, members], at) => ({
+    name,
+    at,
+    ...inner({ from: 'object', memberOf: rule => rule.properties?.get(name) }, members),
+  }))
   const byName = new Map(fields.map(field => [field.name, field]))
   const names = fields.map(({ name }) => ({ name, json: Buffer.from(JSON.stringify(name)) }))
   return {
@@ -181,7 +211,7 @@ function object(parts: readonly Rule[], inner: Inner): Reader {
 }
 
 const array = ({ shape, read }: Reader): Reader => ({
-  shape: listOf(shape),
+  shape: around(shape, listOf),
   read(cursor) {
     const items: Value[] = []
     eachItem(cursor, () => {
@@ -193,7 +223,7 @@ const array = ({ shape, read }: Reader): Reader => ({
 })
 
 const map = ({ shape, read }: Reader): Reader => ({
-  shape: mapOf(scalar('string'), shape),
+  shape: around(shape, value => mapOf(scalar('string'), value)),
   read(cursor) {
     const entries = new Map<Scalar, Value>()
     let fits = true

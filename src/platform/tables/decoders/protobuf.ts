@@ -13,13 +13,13 @@ import {
   listOf,
   Misfit,
   mapOf,
-  nanosecondsOf,
   type Shape,
   scalar,
   sizeCheck,
   structOf,
   type Value,
 } from './shapes.ts'
+import { nanosecondsOf } from './times.ts'
 
 type Reader = Decoder<Cursor>
 type Wired = Reader & { readonly wireType: number }

@@ -17,16 +17,25 @@ export const limits = {
 /** A struct and a list are arrays. A map is a `Map`. */
 export type Value = Scalar | null | undefined | readonly Value[] | ReadonlyMap<Scalar, Value>
 
-export type Shape =
+export type Shape = {
+  /**
+   * The shape that release 0.8.0 gave a JSON field which a part of its schema only refines. A column that has it keeps
+   * it. The two take different values, so the decoder asks `Cursor.unrefined` which one to read.
+   */
+  readonly unrefined?: Shape
+} & (
   | {
       readonly kind: 'scalar'
       readonly type: string
       readonly convert?: (value: Value, row: RowFindings) => Scalar | Misfit
       /** The shape that release 0.7.0 gave such a field. A column that has it keeps it. Both take the same values. */
       readonly former?: Shape
+      /** Whether the text of a JSON field is its JSON, with any quotes. */
+      readonly isJsonText?: boolean
     }
   | Struct
   | { readonly kind: 'list' | 'map'; readonly members: readonly Shape[] }
+)
 
 /** What the columns of a row lack of its value. With either, the row keeps the value's bytes. */
 export interface RowFindings {
@@ -34,6 +43,10 @@ export interface RowFindings {
   hasMore: boolean
   /** Why the first field that does not fit its column is null. */
   problem: string | null
+  /** Set if a time had no offset, and so was read in `zone`. */
+  hasLocalTime?: boolean
+  /** UTC if there is none. */
+  readonly zone?: { offsetMsOf(localMs: number): number } | undefined
 }
 
 /** A value that a column cannot hold. */
@@ -75,6 +88,12 @@ export const scalar = (type: string): Shape => ({ kind: 'scalar', type })
 export const listOf = (element: Shape): Shape => ({ kind: 'list', members: [element] })
 export const mapOf = (key: Shape, value: Shape): Shape => ({ kind: 'map', members: [key, value] })
 
+/** A shape, and the items or values within it down to the first that is no list or map. */
+export const layersOf = (shape: Shape): Shape[] => [
+  shape,
+  ...('members' in shape ? layersOf(shape.members.at(-1)!) : []),
+]
+
 /** The shape of a type whose only value is null. Such a field gets no column until a later schema gives it a type. */
 export const onlyNull = scalar('string')
 
@@ -101,17 +120,6 @@ export function structOf(members: readonly Omit<Field, 'at'>[]): Shape {
     })
   })
   return fields.length > 0 ? { kind: 'struct', fields: [...fields, ...clashing] } : present
-}
-
-/** For a bigint of nanoseconds. Iceberg's timestamps have microseconds, so a second column has the rest. */
-export function nanosecondsOf(type: 'timestamp' | 'timestamptz'): Shape {
-  const rest = (value: Value) => (((value as bigint) % 1000n) + 1000n) % 1000n
-  const micros = (value: Value) => ((value as bigint) - rest(value)) / 1000n
-  const fields: Field[] = [
-    { name: 'time', at: null, shape: { kind: 'scalar', type, convert: micros } },
-    { name: 'nanos', at: null, shape: { kind: 'scalar', type: 'int', convert: rest } },
-  ]
-  return { kind: 'struct', fields, isSpread: true }
 }
 
 export function checkName(name: string): void {

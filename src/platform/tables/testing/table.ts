@@ -4,7 +4,7 @@ import avsc from 'avsc'
 import { parquetReadObjects } from 'hyparquet'
 import protobufjs from 'protobufjs'
 import type { KnownSchema, SchemaType } from '../../../io/schemas.ts'
-import type { Column, Columns, ColumnType, DataFile, TableRecord } from '../../../io/table-format.ts'
+import type { Column, Columns, ColumnType, DataFile, EncoderOptions, TableRecord } from '../../../io/table-format.ts'
 import { tableFormat } from '../format.ts'
 
 export type Row = Record<string, unknown> & { _kafka: Record<string, unknown> }
@@ -15,6 +15,7 @@ export class TestTable {
   columns: Columns | null = null
   errorRows = 0
   isUpgraded = false
+  options: EncoderOptions = {}
   /** The schema of values that name none. */
   plain: KnownSchema | string | undefined
   #offset = 0
@@ -51,7 +52,11 @@ export class TestTable {
 
   /** Writes one file. */
   async commit(...records: (Buffer | Partial<TableRecord>)[]): Promise<DataFile> {
-    const encoder = tableFormat.encoder(this.columns && JSON.parse(JSON.stringify(this.columns)), this.isUpgraded)
+    const encoder = tableFormat.encoder(
+      this.columns && JSON.parse(JSON.stringify(this.columns)),
+      this.isUpgraded,
+      this.options,
+    )
     const base = { partition: 0, generation: 0, timestampMs: 1000, key: null, value: null, headers: [] }
     const parts = records.map(record => (Buffer.isBuffer(record) ? { value: record } : record))
     encoder.add(
@@ -88,6 +93,10 @@ export class TestTable {
     return described(this.columns!.fields.slice(1))
   }
 }
+
+/** A table of a cluster at the newest feature level. */
+export const newestTable = (timeZone = 'UTC'): TestTable =>
+  Object.assign(new TestTable(), { isUpgraded: true, options: { hasRefinedColumns: true, timeZone } })
 
 export const recordOf = (name: string, fields: Record<string, unknown>, aliases: Record<string, string[]> = {}) => ({
   type: 'record',
