@@ -135,6 +135,42 @@ it('`tidelog test-server` can reuse its current ports for a `newBroker` or `unde
   assert.equal((await server.call('underFaults', { broker: { port: portOf(bootstrap) } })).run.bootstrap, bootstrap)
 })
 
+it('`tidelog test-server` has a broker at its former address after reruns on a fixed port, also if they are refused', async () => {
+  await using server = await serve()
+  const broker = { port: Number(server.addresses.bootstrap.split(':')[1]) }
+  await server.call('underFaults', { broker })
+  await server.call('endRun')
+  await server.call('createTopic', 't')
+  await assert.rejects(server.call('underFaults', { broker, faultsMax: 0 }), { code: 'CONFIG' })
+  assert.deepEqual(await server.call('addresses'), server.addresses)
+  await server.call('createTopic', 'u')
+  await using client = await connect(server.addresses)
+  assert.equal((await client.produce('u', 0, buildBatch([{ value: 'x', timestampMs: Date.now() }]))).error, 'NONE')
+})
+
+it('`tidelog test-server` reruns a test on its current broker, over a connection that stays open', async () => {
+  await using server = await serve()
+  await server.call('createTopic', 't')
+  await using client = await connect(server.addresses)
+  const results = []
+  let step = await server.call('underFaults', { broker: 'current', kinds: ['refusal'], requireFaults: true })
+  for (; step.run; step = await server.call('endRun')) {
+    assert.deepEqual(step.run, server.addresses)
+    const { error } = await client.produce('t', 0, buildBatch([{ value: 'x', timestampMs: Date.now() }]))
+    results.push(`${error} ${(await server.call('read', 't')).length}`)
+  }
+  assert.deepEqual(results, ['NONE 1', 'NONE 1', 'NOT_ENOUGH_REPLICAS 0'])
+  assert.deepEqual([step.report.passed, step.failure], [['refusal/topic=t/record1'], null])
+})
+
+it('`tidelog test-server` reports a test that met no fault as failed, if faults are required', async () => {
+  await using server = await serve()
+  await server.call('underFaults', { requireFaults: true })
+  const { failure } = await server.call('endRun')
+  assert.deepEqual([failure.run, failure.fault], [null, null])
+  assert.match(failure.explanation, /^No fault was possible/)
+})
+
 it('`tidelog test-server` explains an invalid argument in terms of JSON, not of JavaScript', async () => {
   await using server = await serve()
   await server.call('createTopic', 't')

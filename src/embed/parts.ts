@@ -97,8 +97,9 @@ export async function openParts(
   const starts = member?.starts ?? new ConsumerStarts()
   const observers = new Set<Observer>()
   const passQueueCall: BrokerParts['passQueueCall'] = (work, call) => {
-    const observer = observers.values().find(one => one.passQueueCall !== undefined)
-    return keptQueues.pass(() => observer?.passQueueCall?.(work, call) ?? work(), call)
+    // A waiting take outlives a reset, and may then have another observer.
+    const observer = () => observers.values().find(one => one.passQueueCall !== undefined)
+    return keptQueues.pass(() => observer()?.passQueueCall?.(work, call) ?? work(), call)
   }
   const decide = (call: Call, fault: Verdict | null) => {
     let verdict = fault

@@ -27,7 +27,11 @@ export class RemoteReruns {
     this.#ended = rerun(test, { ...options, timeoutMs: neverMs }).then(({ report, failure }) => ({
       report,
       warnings: failure === null ? warningsOf(report) : [],
-      failure: failure && { run: Object(failure.error).run, fault: failure.fault, explanation: failure.explanation },
+      failure: failure && {
+        run: Object(failure.error).run ?? null,
+        fault: failure.fault,
+        explanation: failure.explanation,
+      },
     }))
   }
 

@@ -4,7 +4,7 @@ import { TidelogError } from '../../base/errors.ts'
 import { nearestName } from '../../config/nearest-name.ts'
 import { type EmbeddedBroker, startBroker } from '../../embed/broker.ts'
 import { type ClusterBroker, startCluster, TestCluster } from '../../embed/cluster/cluster.ts'
-import { shown, wrongUse } from '../../embed/failure.ts'
+import { shown, wrongOption, wrongUse } from '../../embed/failure.ts'
 import type { FaultRule } from '../../embed/faults.ts'
 import { checkNames, wholeOption } from '../../embed/options.ts'
 import { isOffset, type ReadOptions } from '../../embed/reading.ts'
@@ -36,12 +36,16 @@ const readOptionNames = new Set(['partition', 'from', 'isolation', 'count', 'tim
 export class TestSession implements AsyncDisposable {
   readonly #options: Options
   #own: Target
+  #ownOptions: Options
+  /** While reruns have its ports, the options that start the server's own broker again. */
+  #displaced: Options | null = null
   #reruns: RemoteReruns | null = null
   readonly #handles = new BoundedMap<unknown, { snapshot?: Snapshot; rule?: FaultRule }>(handlesMax)
   #lastHandle = 0
 
   private constructor(options: Options, target: Target) {
     this.#options = options
+    this.#ownOptions = options
     this.#own = target
   }
 
@@ -86,31 +90,60 @@ export class TestSession implements AsyncDisposable {
   }
 
   #sessionCalls(): Calls {
-    const step = async (next: ReturnType<RemoteReruns['next']>) => (await next) ?? { run: this.addresses }
+    const step = async (next: ReturnType<RemoteReruns['next']>) =>
+      (await next.finally(() => this.#restartOwn())) ?? { run: this.addresses }
     return {
       addresses: () => this.addresses,
       newBroker: async (given: Options = {}) => {
         await this.#reruns?.abandon()
+        await this.#restartOwn()
         // A failed start must leave a broker that works, unless the new one needs its ports or its directory.
         const options = merged(this.#options, given)
         if (hasFixedPort(options) || typeof options['storage'] === 'object') await this.#own.close()
         const former = this.#own
         this.#own = await start(options)
+        this.#ownOptions = options
         await former.close()
         return this.addresses
       },
       underFaults: async ({ broker = {}, ...options }: Options = {}) => {
         await this.#reruns?.abandon()
-        const ofRuns = merged(this.#options, broker as Options)
-        if (hasFixedPort(ofRuns)) await this.#own.close()
-        this.#reruns = new RemoteReruns({ ...options, broker: ofRuns })
-        return step(this.#reruns.next())
+        await this.#restartOwn()
+        if (broker !== 'current' && (typeof broker !== 'object' || broker === null))
+          throw wrongOption(`broker must be the options of a broker, or "current", not ${shown(broker)}.`)
+        const ofRuns = broker === 'current' ? null : merged(this.#options, broker as Options)
+        const begin = async () => {
+          if (ofRuns !== null) await this.#freePortsFor(ofRuns)
+          this.#reruns = new RemoteReruns({ ...options, broker: ofRuns ?? (this.#own as EmbeddedBroker) })
+          return this.#reruns.next()
+        }
+        return step(begin())
       },
       endRun: (failure: object | null = null) => {
         if (this.#reruns?.broker == null) throw wrongUse('No run is in progress: call underFaults first.')
         return step(this.#reruns.next(failure))
       },
     }
+  }
+
+  async #freePortsFor(run: Options): Promise<void> {
+    if (!hasFixedPort(run)) return
+    const { bootstrap, http, text } = this.addresses
+    const ports = Object.entries({ port: bootstrap, http, text }).flatMap(([name, address]) =>
+      address === null ? [] : [[name, Number(address.split(':').at(-1))] as const],
+    )
+    const isCluster = this.#own instanceof TestCluster
+    if (!isCluster && !ports.some(([, port]) => [run['port'], run['http'], run['text']].includes(port))) return
+    this.#displaced = { ...this.#ownOptions, ...(!isCluster && Object.fromEntries(ports)) }
+    await this.#own.close()
+  }
+
+  /** Does nothing while a run is in progress. */
+  async #restartOwn(): Promise<void> {
+    const options = this.#displaced
+    if (options === null || this.#reruns?.broker != null) return
+    this.#displaced = null
+    this.#own = await start(options)
   }
 
   #brokerCalls(one: () => ClusterBroker): Calls {

@@ -1,8 +1,11 @@
 /**
  * The faults that one run of a test could meet, and the one that it is to meet. A fault is named by a record, and not by a
  * request, because clients batch differently each time. Topics are numbered by creation, because tests make up their names.
+ * A running broker also has the topics and records of other tests, so there a fault has its topic's name, and counts offsets
+ * from the start of the run.
  */
 import type { Storage } from '../../engine/api/storage.ts'
+import type { KeptTopic } from '../kept-topics.ts'
 
 export const faultKinds = [
   'lost-response',
@@ -23,7 +26,7 @@ export interface Place {
 }
 
 export const faultNamePattern = new RegExp(
-  `^(?:${faultKinds.join('|')})/topic\\d+(?:/record\\d+|/partition\\d+(?:/offset\\d+)?)$`,
+  `^(?:${faultKinds.join('|')})/topic(?:\\d+|=[\\w.-]+)(?:/record\\d+|/partition\\d+(?:/offset\\d+)?)$`,
 )
 
 export class FaultPlan {
@@ -37,18 +40,43 @@ export class FaultPlan {
   readonly #possible = new Map<FaultKind, Map<string, Set<string>>>(faultKinds.map(kind => [kind, new Map()]))
   /** A test usually ends after its last record, before a heartbeat could bring a fault. Only a commit can bring one sooner. */
   readonly #unreachable = { rebalance: '', redelivery: '' }
+  readonly #usesNames: boolean
+  /** The topics as they were when the run began. Null before and after the run, when no fault can begin. */
+  #atStart: ReadonlyMap<string, KeptTopic> | null = null
   #isBegun = false
 
-  constructor(wanted: string | null, faultsMax: number, topics: () => ReturnType<Storage['topics']>) {
+  constructor(
+    wanted: string | null,
+    faultsMax: number,
+    topics: () => ReturnType<Storage['topics']>,
+    usesNames: boolean,
+  ) {
+    this.#usesNames = wanted?.includes('/topic=') ?? usesNames
     this.#wanted = wanted
     this.#faultsMax = faultsMax
     this.#topics = topics
   }
 
+  begin(topics: ReadonlyMap<string, KeptTopic>): void {
+    this.#atStart = topics
+  }
+
+  end(): void {
+    this.#atStart = null
+  }
+
+  /** The offset of the run's first record in a partition. Earlier records meet no fault. */
+  startOf({ topic, partition = 0 }: Place): number {
+    return this.#atStart?.get(topic)?.ends[partition] ?? 0
+  }
+
   /** Notes a fault that could happen now. True if it is this run's fault, which the caller must then begin. */
   offer(kind: FaultKind, place: Place): boolean {
-    const { topic, partition, offset, record } = place
-    const group = `${kind}/topic${this.#numberOf(topic)}${partition === undefined ? '' : `/partition${partition}`}`
+    const { topic, partition, record } = place
+    const offset = place.offset === undefined ? undefined : place.offset - this.startOf(place)
+    if (this.#atStart === null || (offset ?? 0) < 0) return false
+    const ofTopic = `${kind}/topic${this.#usesNames ? `=${topic}` : this.#numberOf(topic)}`
+    const group = partition === undefined ? ofTopic : `${ofTopic}/partition${partition}`
     const name = group + (record !== undefined ? `/record${record}` : offset !== undefined ? `/offset${offset}` : '')
     const groups = this.#possible.get(kind) as Map<string, Set<string>>
     const names = groups.get(group) ?? new Set()

@@ -63,6 +63,10 @@ export class ReadFaults {
     this.#parts = parts
   }
 
+  async end(): Promise<void> {
+    this.#begun = null
+  }
+
   get #hold(): Hold | null {
     if (this.#begun === null) return null
     const { kind, beganMs, handledMs, readers } = this.#begun
@@ -179,7 +183,8 @@ export class ReadFaults {
     let left = readers.length === 0 ? 0 : offersMax
     for (const { header } of batchesIn(records.chunks)) {
       if (header.attributes & controlBit) continue
-      for (let delta = 0; delta < header.recordCount && left-- > 0; delta++) {
+      const before = Math.max(this.#plan.startOf(place) - header.baseOffset, 0)
+      for (let delta = before; delta < header.recordCount && left-- > 0; delta++) {
         const offset = header.baseOffset + delta
         for (const kind of ['redelivery', 'rebalance'] as const)
           if (this.#plan.offer(kind, { ...place, offset })) return begin(kind, offset)

@@ -66,12 +66,30 @@ describe('underFaults(), which reruns a test with injected faults,', () => {
     await assert.rejects(underFaults(test, options), { code: 'TIMED_OUT', message: /The test then timed out/ })
   })
 
+  it('warns of a test that could meet no fault, and with `requireFaults` fails it', async t => {
+    const warn = t.mock.method(process, 'emitWarning', () => {})
+    await underFaults(() => {})
+    assert.match(String(warn.mock.calls[0]?.arguments[0]), /^No fault was possible/)
+    const options = { requireFaults: true }
+    await assert.rejects(
+      underFaults(() => {}, options),
+      { code: 'USAGE', message: /^No fault was possible/, fault: null },
+    )
+    await assert.rejects(
+      underFaults(() => {}, { ...options, replay: 'refusal/topic1/record1' }),
+      { message: /never met them: refusal/ },
+    )
+    assert.equal((await underFaults(write, options)).passed.length, 2)
+  })
+
   it('refuses invalid options', async () => {
     for (const options of [
       { replay: 'refusal' },
       { kinds: ['crash'] },
       { broker: { storage: { dir: '.' } } },
       { runs: 1 },
+      { requireFaults: 'no' },
+      { broker: 'mine' },
     ])
       await assert.rejects(
         underFaults(() => assert.fail(), options as never),
