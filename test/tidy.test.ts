@@ -85,9 +85,6 @@ const supportNames = /[./](?:test-\w+|fakes|mocks|fixtures)[./]/
 /** A file longer than this has more than one subject. */
 const linesMax = 700
 
-/** In these folders classes refer to each other, so no move of a type ends their cycles. Only there may an import of a type close a cycle. */
-const typeCycleFolders: ReadonlySet<string> = new Set(['sim/cores', 'sim/full'])
-
 /** The test support that simulators may import. */
 const simulatorFakes = [
   'sim/testing/',
@@ -431,14 +428,14 @@ describe('the source scanner behind the code base checks', () => {
     assert.equal(cycles([source('src/a.ts', 'b.ts'), source('src/b.ts', 'a.ts')]).length, 1)
   })
 
-  it('finds cycles through type imports, except in the folders that may have them', () => {
+  it('finds cycles through type imports', () => {
     const pair = (folder: string) => [
       parseSource(`${folder}/a.ts`, "import './b.ts'"),
       parseSource(`${folder}/b.ts`, "import type { A } from './a.ts'"),
     ]
     assert.equal(cycles(pair('src/broker')).length, 1)
     assert.equal(cycles(pair('src/log')).length, 1)
-    assert.deepEqual(cycles(pair('sim/cores')), [])
+    assert.equal(cycles(pair('sim/cores')).length, 1)
   })
 
   it('finds an import cycle between a folder and its subfolder, even if no files form a cycle', () => {
@@ -470,10 +467,7 @@ function retiredNamesIn(source: Source): string[] {
 }
 
 function cycles(files: readonly Source[]): string[][] {
-  const targetsOf = (source: Source) =>
-    source.imports
-      .filter(entry => !entry.isTypeOnly || !typeCycleFolders.has(dirname(source.path)))
-      .flatMap(entry => targetOf(source, entry) ?? [])
+  const targetsOf = (source: Source) => source.imports.flatMap(entry => targetOf(source, entry) ?? [])
   return cyclesIn(new Map(files.map(source => [source.path, targetsOf(source)])))
 }
 

@@ -58,7 +58,7 @@ export class Cluster {
   readonly prng: Prng
   readonly timeline = new Timeline()
   readonly network: Network
-  readonly hosts: Host[]
+  readonly hosts: Host<SimNode>[]
   readonly witness: Witness
   readonly tuning: ClusterTuning
   readonly topicId: TopicId
@@ -96,7 +96,7 @@ export class Cluster {
     const disk = options.disk ?? calmDisk
     this.hosts = Array.from(
       { length: tuning.nodes },
-      (_, i) => new Host((i + 1) as NodeId, this.timeline, this.prng.fork(), disk),
+      (_, i) => new Host<SimNode>((i + 1) as NodeId, this.timeline, this.prng.fork(), disk),
     )
     this.#nodeIds = this.hosts.map(host => host.nodeId)
     const trace = (line: () => string) => this.#traceLine('', line)
@@ -143,7 +143,7 @@ export class Cluster {
 
   // ── the machines
 
-  host(nodeId: number): Host {
+  host(nodeId: number): Host<SimNode> {
     const host = this.hosts[nodeId - 1]
     invariant(host !== undefined, 'nodes are numbered from 1')
     return host
@@ -191,7 +191,7 @@ export class Cluster {
   /** Starts one more node, on an empty disk. */
   add(): NodeId {
     const nodeId = (this.hosts.length + 1) as NodeId
-    const host = new Host(nodeId, this.timeline, this.prng.fork(), this.host(1).disk.settings)
+    const host = new Host<SimNode>(nodeId, this.timeline, this.prng.fork(), this.host(1).disk.settings)
     host.isFounder = false
     this.hosts.push(host)
     this.#nodeIds.push(nodeId)
@@ -244,7 +244,7 @@ export class Cluster {
     })
   }
 
-  #end(host: Host): void {
+  #end(host: Host<SimNode>): void {
     const { node } = host
     if (node === null) return
     for (const [token, waiting] of this.#waiting) if (waiting.node === node) this.#waiting.delete(token)
@@ -391,7 +391,7 @@ export class Cluster {
     return [...this.hosts.map(hostText), ...chains].join('\n')
   }
 
-  trace(host: Host, line: () => string): void {
+  trace(host: Host<SimNode>, line: () => string): void {
     this.#traceLine(`node ${host.nodeId}: `, line)
   }
 
@@ -432,7 +432,7 @@ export class Cluster {
     })
   }
 
-  #send(from: Host, to: NodeId, told: PeerMessage): void {
+  #send(from: Host<SimNode>, to: NodeId, told: PeerMessage): void {
     const sender = from.node?.peer
     if (sender === undefined) return
     const message = told.type === 'chain' ? { ...told, message: messageKept(told.message) } : told
@@ -658,7 +658,7 @@ function segmentText({ id, state, base, end, writer, writeEpoch, recoveryEpoch, 
   return `${id} ${state} [${base}, ${end ?? '…'}) epoch ${writeEpoch}/${recoveryEpoch ?? '-'} writer ${writer} copies ${copies}`
 }
 
-function hostText({ nodeId, node, disk }: Host): string {
+function hostText({ nodeId, node, disk }: Host<SimNode>): string {
   if (node === null) return `node ${nodeId}: down`
   const { term, role, commit } = node.raft
   const copies = [...disk.written.segments.values()].slice(-2 * shownSegments)

@@ -3,15 +3,14 @@ import type { DiskId, NodeId } from '../../src/base/ids.ts'
 import type { Prng } from '../../src/base/prng.ts'
 import { NodeClock } from './clock.ts'
 import { type DiskSettings, SimDisk } from './disk.ts'
-import type { SimNode } from './node.ts'
 import type { Owner, Timeline } from './timeline.ts'
 
-export class Host {
+export class Host<Node = unknown> {
   readonly nodeId: NodeId
   readonly timeline: Timeline
   readonly clock: NodeClock
   disk: SimDisk
-  node: SimNode | null = null
+  node: Node | null = null
   starts = 0
   /** Whether the node is a founding member, known to all from the start. A node on a new disk has to join instead. */
   isFounder = true

@@ -45,12 +45,12 @@ export interface NodeWorld {
   readonly witness: Witness
   readonly initialMembership: Membership
   readonly nodeIds: readonly NodeId[]
-  send(from: Host, to: NodeId, message: PeerMessage): void
+  send(from: Host<SimNode>, to: NodeId, message: PeerMessage): void
   /** Connects the node to the other nodes, or reconnects it, announcing its identity. */
   connect(node: SimNode): void
   /** Called when the node decides to stop itself. */
   stop(node: SimNode, why: string): void
-  trace(host: Host, line: () => string): void
+  trace(host: Host<SimNode>, line: () => string): void
 }
 
 /** Mean interval between two linearizable reads of the metadata. */
@@ -59,7 +59,7 @@ const handOverMs = 3000
 
 export class SimNode implements DiskUser {
   isGone = false
-  readonly host: Host
+  readonly host: Host<SimNode>
   readonly member: Member
   readonly node: Node
   readonly #world: NodeWorld
@@ -72,7 +72,7 @@ export class SimNode implements DiskUser {
   readonly #shown = new Map<number, Shown>()
   readonly #traffic = new Map<number, { bytesIn: number; bytesOut: number }>()
 
-  constructor(host: Host, world: NodeWorld, prng: Prng) {
+  constructor(host: Host<SimNode>, world: NodeWorld, prng: Prng) {
     this.host = host
     this.#start = ++host.starts
     this.#world = world

@@ -5,6 +5,7 @@
  */
 import type { LogIndex, NodeId, Offset, SegmentId, Term, TopicId } from '../../src/base/ids.ts'
 import type { InvariantViolation } from '../../src/base/invariant.ts'
+import type { Chain } from '../../src/chain/core.ts'
 import type { ChainEffect, ChainEvent, ChainRecord, RestoredSegment } from '../../src/chain/events.ts'
 import type { Batch } from '../../src/chain/messages.ts'
 import {
@@ -20,10 +21,10 @@ import { decodeCommand, type ReadCommand } from '../../src/cluster/commands.ts'
 import { Metadata } from '../../src/cluster/metadata.ts'
 import type { DiskRecord } from '../../src/node/testing/disk-image.ts'
 import type { Role } from '../../src/raft/events.ts'
+import type { Member, Membership } from '../../src/raft/membership.ts'
 import type { Message } from '../../src/raft/messages.ts'
 import { entryTypes, type RaftEntry } from '../../src/raft/storage.ts'
 import type { Host } from './host.ts'
-import type { SimNode } from './node.ts'
 import { isDurableOnMajority, undurableChainClaim, undurableRaftClaim } from './promises.ts'
 import type { ClusterTuning } from './tuning.ts'
 
@@ -66,6 +67,17 @@ interface SegmentFacts {
   sealed: Segment | null
 }
 
+/** What the witness reads of a running node. */
+interface ObservedNode {
+  readonly host: Host
+  readonly member: Member
+  readonly incarnation: number
+  readonly chain: Chain | null
+  readonly isLeader: boolean
+  readonly membership: Membership
+  readonly appliedIndex: number
+}
+
 export class Witness {
   readonly anomalies: Anomaly[] = []
   readonly reached: Reached = {
@@ -87,7 +99,7 @@ export class Witness {
   /** The reference metadata: the result of applying every committed command of the log. */
   reference = new Metadata()
   referenceIndex = 0
-  readonly #hosts: readonly Host[]
+  readonly #hosts: readonly Host<ObservedNode>[]
   readonly #nowMs: () => number
   readonly #trace: (line: () => string) => void
   readonly #entries = new Map<LogIndex, { readonly term: Term; readonly data: Buffer }>()
@@ -106,7 +118,7 @@ export class Witness {
   readonly #versions = new Map<PartitionKey, number>()
   readonly #requests = new Set<TopicId>()
 
-  constructor(hosts: readonly Host[], nowMs: () => number, trace: (line: () => string) => void) {
+  constructor(hosts: readonly Host<ObservedNode>[], nowMs: () => number, trace: (line: () => string) => void) {
     this.#hosts = hosts
     this.#nowMs = nowMs
     this.#trace = trace
@@ -124,7 +136,7 @@ export class Witness {
 
   // ── Raft
 
-  onRole(node: SimNode, role: Role, term: Term): void {
+  onRole(node: ObservedNode, role: Role, term: Term): void {
     if (role !== 'leader') return
     this.reached.elections += 1
     const who = bootOf(node)
@@ -134,7 +146,7 @@ export class Witness {
   }
 
   /** Checks that what a Raft message claims is durable on the sender's disk before the message is sent. */
-  onRaftSend(node: SimNode, message: Message): void {
+  onRaftSend(node: ObservedNode, message: Message): void {
     const why = undurableRaftClaim(node.host.disk.durable, message)
     if (why !== null) this.report('told before durable', `node ${node.host.nodeId}: ${why}`)
   }
@@ -143,7 +155,7 @@ export class Witness {
    * Called when a node applies an entry. The first node to apply an index defines the entry that all others must apply
    * there.
    */
-  onEntry(node: SimNode, entry: RaftEntry): void {
+  onEntry(node: ObservedNode, entry: RaftEntry): void {
     const known = this.#entries.get(entry.index)
     if (known === undefined) {
       if (entry.index !== this.referenceIndex + 1) {
@@ -159,7 +171,7 @@ export class Witness {
     }
   }
 
-  onRestore(node: SimNode): void {
+  onRestore(node: ObservedNode): void {
     this.reached.snapshotsInstalled += 1
     if (node.appliedIndex > this.referenceIndex) {
       this.report('snapshot from nowhere', `node ${node.host.nodeId} restores index ${node.appliedIndex}`)
@@ -167,7 +179,7 @@ export class Witness {
   }
 
   /** Checks a linearizable read: `index` must cover everything that was committed before the read began. */
-  onReadReady(node: SimNode, committedWhenAsked: number, index: number): void {
+  onReadReady(node: ObservedNode, committedWhenAsked: number, index: number): void {
     this.reached.currentReads += 1
     if (index >= committedWhenAsked) return
     this.report('stale read', `node ${node.host.nodeId} reads at ${index} what was at ${committedWhenAsked} before`)
@@ -366,7 +378,7 @@ export class Witness {
 
   // ── actions of nodes
 
-  onChainStart(node: SimNode, restored: readonly RestoredSegment[]): void {
+  onChainStart(node: ObservedNode, restored: readonly RestoredSegment[]): void {
     if (restored.length > 0 && this.reference.nodes.get(node.host.nodeId)?.role === 'broker') {
       this.report('cache outlives a start', `broker ${node.host.nodeId} begins with segment ${restored[0]?.segment}`)
     }
@@ -378,7 +390,7 @@ export class Witness {
     }
   }
 
-  onChainStep(node: SimNode, event: ChainEvent, effects: readonly ChainEffect[]): void {
+  onChainStep(node: ObservedNode, event: ChainEvent, effects: readonly ChainEffect[]): void {
     if (event.type === 'loaded') this.reached.loads += 1
     for (const effect of effects) {
       if (effect.do === 'write') this.#onWrite(node, event, effect.record)
@@ -390,7 +402,7 @@ export class Witness {
     }
   }
 
-  #onWrite(node: SimNode, event: ChainEvent, record: ChainRecord): void {
+  #onWrite(node: ObservedNode, event: ChainEvent, record: ChainRecord): void {
     if (record.kind === 'fence') this.reached.fences += 1
     if (record.kind !== 'batch') return
     const image = node.host.disk.written.segments.get(record.segment)
@@ -402,7 +414,7 @@ export class Witness {
     if (!isFromPeer) this.#checkWriter(node, facts, record.segment)
   }
 
-  #checkContent(node: SimNode, facts: SegmentFacts, segment: SegmentId, batch: Batch): void {
+  #checkContent(node: ObservedNode, facts: SegmentFacts, segment: SegmentId, batch: Batch): void {
     const known = facts.contents.get(batch.base)
     if (known === undefined) facts.contents.set(batch.base, batch.crc)
     else if (known !== batch.crc) {
@@ -414,7 +426,7 @@ export class Witness {
   }
 
   /** A batch that did not come from a peer was appended by the segment's writer, or copied by its recoverer from itself. */
-  #checkWriter(node: SimNode, facts: SegmentFacts, segment: SegmentId): void {
+  #checkWriter(node: ObservedNode, facts: SegmentFacts, segment: SegmentId): void {
     const who = `${node.host.nodeId}/${node.incarnation}`
     const record = this.#record(facts.partition, segment)
     if (record === null || record.state !== 'open') return
@@ -423,20 +435,20 @@ export class Witness {
     if (writer !== who) this.report('I1 SingleWriter', `segment ${segment}: ${writer} and ${who}`)
   }
 
-  #onReadable(node: SimNode, key: PartitionKey, highWatermark: Offset): void {
+  #onReadable(node: ObservedNode, key: PartitionKey, highWatermark: Offset): void {
     if (highWatermark > (this.#shown.get(key) ?? 0)) this.#shown.set(key, highWatermark)
     if (node.chain === null) return
     this.#checkCommitted(key, highWatermark, `node ${node.host.nodeId} shows`)
   }
 
   /** Checks an acknowledgement that told a producer its batch is committed. */
-  onAcked(node: SimNode, key: PartitionKey, end: Offset): void {
+  onAcked(node: ObservedNode, key: PartitionKey, end: Offset): void {
     if (end > (this.#acked.get(key) ?? 0)) this.#acked.set(key, end)
     this.#checkCommitted(key, end, `node ${node.host.nodeId} acknowledges`)
   }
 
   /** Checks an acks=1 acknowledgement. The batch must be on the writer's disk, and the writer must hold a lease. */
-  onAckedAlone(node: SimNode, key: PartitionKey, end: Offset): void {
+  onAckedAlone(node: ObservedNode, key: PartitionKey, end: Offset): void {
     const { chain, host } = node
     const state = chain?.partitions.get(key)
     const segment = state?.writing ?? null
@@ -470,7 +482,7 @@ export class Witness {
    * drift is within the bound. The check is skipped if a clock was recently disturbed, or if the leader has been
    * replaced and can commit nothing.
    */
-  onLeaseOver(leader: SimNode, lease: { nodeId: NodeId; incarnation: number }, tuning: ClusterTuning): void {
+  onLeaseOver(leader: ObservedNode, lease: { nodeId: NodeId; incarnation: number }, tuning: ClusterTuning): void {
     if (this.#leaders.get(Math.max(...this.#leaders.keys()) as Term) !== bootOf(leader)) return
     const { liveness, raft, raftTickMs } = tuning
     const host = this.#hosts.find(other => other.nodeId === lease.nodeId)
@@ -511,7 +523,7 @@ export class Witness {
     return having.length
   }
 
-  onDurable(node: SimNode, records: readonly DiskRecord[]): void {
+  onDurable(node: ObservedNode, records: readonly DiskRecord[]): void {
     for (const record of records) {
       if (record.kind !== 'chain') continue
       if (record.record.kind === 'batch') this.#noteWritten(node, record.record)
@@ -527,7 +539,7 @@ export class Witness {
   }
 
   /** Checks that a sealed replica matches the segment's metadata record exactly, in end offset and checksum. */
-  #checkSealed({ host }: SimNode, { segment, end }: Extract<ChainRecord, { kind: 'seal' }>): void {
+  #checkSealed({ host }: ObservedNode, { segment, end }: Extract<ChainRecord, { kind: 'seal' }>): void {
     const image = host.disk.durable.segments.get(segment)
     if (image === undefined || image.sealedEnd !== end) return
     const record = this.#record(partitionKey(image.partition), segment)
@@ -537,7 +549,7 @@ export class Witness {
     }
   }
 
-  #noteWritten(node: SimNode, { segment, batch }: Extract<ChainRecord, { kind: 'batch' }>): void {
+  #noteWritten(node: ObservedNode, { segment, batch }: Extract<ChainRecord, { kind: 'batch' }>): void {
     const image = node.host.disk.durable.segments.get(segment)
     if (image === undefined || image.isCache) return
     const key = partitionKey(image.partition)
@@ -584,4 +596,4 @@ function droppedBefore(before: Partition | null, after: Partition): number {
   return Math.max(0, dropped)
 }
 
-const bootOf = ({ member, incarnation }: SimNode) => `${member.nodeId}/${member.diskId}/${incarnation}`
+const bootOf = ({ member, incarnation }: ObservedNode) => `${member.nodeId}/${member.diskId}/${incarnation}`

@@ -12,10 +12,21 @@ import { MemoryDisk } from '../../src/io/testing/disk.ts'
 import { FileSystem } from '../../src/io/testing/file-system.ts'
 import { anyNode } from '../../src/wire/peer-join.ts'
 import { formatError } from '../single/world.ts'
-import type { NodesCluster } from './cluster.ts'
+import type { Scheduler } from '../testing/scheduler.ts'
+import type { Machine } from './machine.ts'
 
 const silent = { is: 'silent', why: 'no response' } as const
 const responseMsMax = 5_000
+
+/** What a joiner needs of the simulated cluster. */
+interface JoinedCluster {
+  readonly prng: Prng
+  readonly scheduler: Scheduler
+  readonly nodeIds: readonly number[]
+  machine(nodeId: number): Machine
+  sleep(ms: number): Promise<void>
+  broken(kind: 'no start', text: string): void
+}
 
 export class Joiner {
   readonly files = new FileSystem()
@@ -29,13 +40,13 @@ export class Joiner {
   readonly granted = new Set<NodeId>()
   /** The node that received the last join request. */
   asked: number | null = null
-  readonly #cluster: NodesCluster
+  readonly #cluster: JoinedCluster
   readonly #prng: Prng
   readonly #wanted: NodeId
   #incarnation: { readonly disk: MemoryDisk; isOver: boolean } | null = null
 
   /** `wanted` is the value of `--node-id`. */
-  constructor(cluster: NodesCluster, wanted = anyNode) {
+  constructor(cluster: JoinedCluster, wanted = anyNode) {
     this.#cluster = cluster
     this.#prng = cluster.prng.fork()
     this.#wanted = wanted

@@ -3,7 +3,7 @@
  */
 import { isReleased } from '../../../src/chain/segment.ts'
 import type { ClusterRun, ClusterScenario } from '../run.ts'
-import { SimTiering } from '../tiered-store.ts'
+import { SimTiering } from '../tiering.ts'
 import { close } from './close.ts'
 import { story } from './stage.ts'
 
