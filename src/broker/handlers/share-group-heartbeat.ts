@@ -2,8 +2,8 @@
 import { joinEpoch, leaveEpoch } from '../../coordinator/groups/heartbeat/protocol.ts'
 import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
 import { type Assigned, heartbeatOf } from '../../coordinator/groups/share/members.ts'
+import { invalidGroupId } from '../../coordinator/groups/share/routing/coordinated-queues.ts'
 import { type ShareGroup, shareKind } from '../../coordinator/groups/share/share-group.ts'
-import { invalidGroupId } from '../../coordinator/queues/coordinated-queues.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type {

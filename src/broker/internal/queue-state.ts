@@ -2,15 +2,15 @@
 import type { Offset } from '../../base/ids.ts'
 import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
 import { starters } from '../../coordinator/groups/share/queue-store.ts'
-import type { Portion } from '../../coordinator/groups/share/stored-queues.ts'
 import {
   claimQueueApi,
   fenceQueuesApi,
   readQueueApi,
   summarizeQueuesApi,
   writeQueuesApi,
-} from '../../coordinator/queues/queue-messages.ts'
-import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
+} from '../../coordinator/groups/share/routing/queue-messages.ts'
+import type { RoutedQueueStore } from '../../coordinator/groups/share/routing/routed-queue-store.ts'
+import type { Portion } from '../../coordinator/groups/share/stored-queues.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type Handler, internalHandler } from '../request/handler.ts'
 

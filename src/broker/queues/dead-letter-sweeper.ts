@@ -5,7 +5,7 @@
  * the configs of deleted queues.
  */
 
-import type { ShareQueueCoordinator } from '../../coordinator/queues/coordinated-queues.ts'
+import type { ShareQueueCoordinator } from '../../coordinator/groups/share/routing/coordinated-queues.ts'
 import { newGroups } from '../../engine/api/features.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'

@@ -7,7 +7,7 @@
  */
 import type { BrokerConfigs } from '../../config/configs.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
+import type { RoutedQueueStore } from '../../coordinator/groups/share/routing/routed-queue-store.ts'
 import type { DeletedQueueHooks, GroupConfigStore, MarkedConfigs } from '../../engine/api/group-config-store.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, deletionTimeMs } from '../../io/clock.ts'

@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { readRecords } from '../../wire/records.ts'
-import type { Acquired, AcquireRequest } from '../records/share-delivery.ts'
+import type { Acquired, AcquireRequest } from './share/share-delivery.ts'
 import { groupId, numbered, QueueWorld, valuesOf, watched } from './testing/queue-world.ts'
 
 const earliest = { group: { 'share.auto.offset.reset': 'earliest' } }

@@ -9,6 +9,9 @@ import type { Clock } from '../../io/clock.ts'
 import type { Acknowledgement, AcknowledgeType, Taken } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { coordinatorMoved } from '../../wire/kafka-errors.ts'
+import type { LoadedQueues } from './loaded-queues.ts'
+import { QueueDriver } from './queue-driver.ts'
+import type { Locked } from './queue-takes.ts'
 import type {
   AcknowledgedRange,
   Acquired,
@@ -16,10 +19,7 @@ import type {
   LeaderQueues,
   Member,
   QueuePartition,
-} from '../records/share-delivery.ts'
-import type { LoadedQueues } from './loaded-queues.ts'
-import { QueueDriver } from './queue-driver.ts'
-import type { Locked } from './queue-takes.ts'
+} from './share/share-delivery.ts'
 import { untilCalled } from './waits.ts'
 
 /** The acknowledgement types, indexed by their wire codes. */

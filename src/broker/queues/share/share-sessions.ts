@@ -3,7 +3,7 @@
  * A session ends with its final request or with its connection, and the member's locks end with it. No session is ever evicted,
  * because that would take records from a consumer that is working on them.
  */
-import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { Member, QueuePartition } from './share-delivery.ts'
 
 export const shareEpochs = { initial: 0, final: -1 } as const

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
-import type { TopicId } from '../../base/ids.ts'
+import type { TopicId } from '../../../base/ids.ts'
 import { type ShareSession, ShareSessions } from './share-sessions.ts'
 
 const topicId = 'ab'.repeat(16) as TopicId

@@ -3,12 +3,12 @@
  * otherwise. It also notifies partition leaders when this node, as a coordinator, has fenced their queues.
  */
 
-import { newGroups } from '../../engine/api/features.ts'
-import type { Answer, RequestForwarder } from '../../engine/api/forward.ts'
-import { hasErrorAmong } from '../../engine/api/forward.ts'
-import type { Storage } from '../../engine/api/storage.ts'
-import type { Clock } from '../../io/clock.ts'
-import { nextTurn } from '../../io/turns.ts'
+import { newGroups } from '../../../../engine/api/features.ts'
+import type { Answer, RequestForwarder } from '../../../../engine/api/forward.ts'
+import { hasErrorAmong } from '../../../../engine/api/forward.ts'
+import type { Storage } from '../../../../engine/api/storage.ts'
+import type { Clock } from '../../../../io/clock.ts'
+import { nextTurn } from '../../../../io/turns.ts'
 import {
   decoded,
   decodeHandover,
@@ -18,14 +18,14 @@ import {
   decodeRevived,
   decodeSkipped,
   decodeStateInSteps,
-} from '../../queues/encoding.ts'
-import type { QueueState } from '../../queues/state.ts'
-import { type Api, apis } from '../../wire/api-keys.ts'
-import { coordinatorMoved, type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { Body, Draft } from '../../wire/messages/schema.ts'
-import type { DeleteResponse } from '../groups/classic/events.ts'
-import type { GroupCoordinator } from '../groups/coordinator.ts'
-import { isRefused, type Refused, refusal } from '../groups/model/membership.ts'
+} from '../../../../queues/encoding.ts'
+import type { QueueState } from '../../../../queues/state.ts'
+import { type Api, apis } from '../../../../wire/api-keys.ts'
+import { coordinatorMoved, type KafkaErrorName, kafkaErrorName } from '../../../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../../../wire/messages/schema.ts'
+import type { DeleteResponse } from '../../classic/events.ts'
+import type { GroupCoordinator } from '../../coordinator.ts'
+import { isRefused, type Refused, refusal } from '../../model/membership.ts'
 import {
   type FencedQueue,
   type LoadedQueue,
@@ -35,8 +35,8 @@ import {
   type QueueWrite,
   type StoredSummary,
   starters,
-} from '../groups/share/queue-store.ts'
-import type { Portion } from '../groups/share/stored-queues.ts'
+} from '../queue-store.ts'
+import type { Portion } from '../stored-queues.ts'
 import { invalidGroupId, ShareQueueCoordinator } from './coordinated-queues.ts'
 import { claimQueueApi, fenceQueuesApi, readQueueApi, summarizeQueuesApi, writeQueuesApi } from './queue-messages.ts'
 

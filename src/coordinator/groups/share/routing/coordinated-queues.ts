@@ -3,14 +3,14 @@
  * with NOT_COORDINATOR.
  */
 
-import { newGroups } from '../../engine/api/features.ts'
-import type { Storage } from '../../engine/api/storage.ts'
-import type { GroupCoordinator } from '../groups/coordinator.ts'
-import { isInternalGroup } from '../groups/model/internal-groups.ts'
-import { isRefused, type Refused, refusal } from '../groups/model/membership.ts'
-import type { LoadRequest, QueueId, QueueSummaries, QueueWrite } from '../groups/share/queue-store.ts'
-import { partitionCounts, type ShareGroup, shareKind } from '../groups/share/share-group.ts'
-import type { Fenced, Outcomes, Portion, Reset } from '../groups/share/stored-queues.ts'
+import { newGroups } from '../../../../engine/api/features.ts'
+import type { Storage } from '../../../../engine/api/storage.ts'
+import type { GroupCoordinator } from '../../coordinator.ts'
+import { isInternalGroup } from '../../model/internal-groups.ts'
+import { isRefused, type Refused, refusal } from '../../model/membership.ts'
+import type { LoadRequest, QueueId, QueueSummaries, QueueWrite } from '../queue-store.ts'
+import { partitionCounts, type ShareGroup, shareKind } from '../share-group.ts'
+import type { Fenced, Outcomes, Portion, Reset } from '../stored-queues.ts'
 
 export interface ShareQueueCoordinatorDeps {
   readonly storage: Storage

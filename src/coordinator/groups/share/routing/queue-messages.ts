@@ -1,6 +1,6 @@
 /** The internal requests between partition leaders and the coordinator of a share group. Only nodes may send them. */
 
-import { nodeApi } from '../../engine/api/peer-api.ts'
+import { nodeApi } from '../../../../engine/api/peer-api.ts'
 import {
   array,
   bool,
@@ -15,7 +15,7 @@ import {
   struct,
   tagged,
   uuid,
-} from '../../wire/messages/schema.ts'
+} from '../../../../wire/messages/schema.ts'
 
 const queueId = { topicId: uuid, partition: int32 } as const
 

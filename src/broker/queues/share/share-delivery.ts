@@ -2,9 +2,9 @@
  * The queues of the partitions that this node leads, as ShareFetch and ShareAcknowledge use them. The caller has authorized the
  * request and keeps the share sessions.
  */
-import type { Offset, TopicId } from '../../base/ids.ts'
-import type { Rope } from '../../base/rope.ts'
-import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { Offset, TopicId } from '../../../base/ids.ts'
+import type { Rope } from '../../../base/rope.ts'
+import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 
 export interface LeaderQueues {
   /**
