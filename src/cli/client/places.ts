@@ -1,56 +1,54 @@
-/** Resolves a position (`beginning`, an offset, `-N`, `@TIME`) to an offset in each partition of a topic. */
+/** Resolves a target, such as the end or a time, to an offset in each partition of a topic. */
 
+import { type OffsetRange, targetOffset } from '../../services/gateway/admin/target-offset.ts'
+import type { Target } from '../../services/gateway/admin/types.ts'
 import type { OffsetSpec } from '../terminal/values.ts'
 import type { ClusterConnection, TopicFacts } from './connection.ts'
 
-export interface Range {
-  readonly start: number
-  readonly end: number
-}
+type Ranges = ReadonlyMap<number, OffsetRange>
 
-export type Ranges = ReadonlyMap<number, Range>
-
-/**
- * Returns one offset per partition, clamped to the partition's range. A time after the last record resolves to the end
- * offset.
- */
-export async function offsetsOf(
+/** Returns one offset per partition. A time after the last record resolves to the end offset. */
+export function offsetsOf(
   cluster: ClusterConnection,
   topic: TopicFacts,
   ranges: Ranges,
-  place: OffsetSpec,
+  spec: OffsetSpec,
 ): Promise<ReadonlyMap<number, number>> {
-  const byTime =
-    place.at === 'time' ? await offsetsByTime(cluster, topic, place.timestampMs) : new Map<number, number>()
+  return targetOffsets(cluster, topic, ranges, targetOf(spec), partition => ranges.get(partition)?.end ?? 0)
+}
+
+function targetOf(spec: OffsetSpec): Target {
+  if (spec.at === 'offset') return { to: 'offset', value: spec.offset }
+  if (spec.at === 'time') return { to: 'time', value: spec.timestampMs }
+  if (spec.at === 'last') return { to: 'shift', value: -spec.count }
+  return { to: spec.at === 'end' ? 'latest' : 'earliest' }
+}
+
+/** A shift counts from each partition's position, and leaves out the partitions that have none. */
+export async function targetOffsets(
+  cluster: ClusterConnection,
+  topic: TopicFacts,
+  ranges: Ranges,
+  target: Target,
+  positionOf: (partition: number) => number | undefined,
+): Promise<ReadonlyMap<number, number>> {
+  const byTime = target.to === 'time' ? await offsetsByTime(cluster, topic, target.value) : null
   return new Map(
-    topic.partitions.map(({ partition }) => {
-      const range = ranges.get(partition) ?? { start: 0, end: 0 }
-      return [partition, offsetIn(range, place, byTime.get(partition))]
+    topic.partitions.flatMap(({ partition }) => {
+      const { start, end } = ranges.get(partition) ?? { start: 0, end: 0 }
+      const offset = targetOffset(target, {
+        start,
+        end,
+        timed: byTime?.get(partition),
+        position: positionOf(partition),
+      })
+      return offset === null ? [] : [[partition, offset] as const]
     }),
   )
 }
 
 async function offsetsByTime(cluster: ClusterConnection, topic: TopicFacts, at: number): Promise<Map<number, number>> {
   const questions = topic.partitions.map(({ partition, leader }) => ({ topic: topic.name, partition, leader, at }))
-  const answers = await cluster.offsets(questions)
-  return new Map(answers.flatMap(({ partition, offset }) => (offset < 0 ? [] : [[partition, offset] as const])))
-}
-
-function offsetIn({ start, end }: Range, place: OffsetSpec, byTime: number | undefined): number {
-  switch (place.at) {
-    case 'beginning':
-      return start
-    case 'end':
-      return end
-    case 'offset':
-      return clamped(place.offset, { start, end })
-    case 'last':
-      return clamped(end - place.count, { start, end })
-    default:
-      return byTime ?? end
-  }
-}
-
-export function clamped(offset: number, { start, end }: Range): number {
-  return Math.min(Math.max(offset, start), end)
+  const responses = await cluster.offsets(questions)
+  return new Map(responses.map(({ partition, offset }) => [partition, offset]))
 }

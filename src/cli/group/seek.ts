@@ -5,9 +5,10 @@
 
 import { exitCodes } from '../../base/errors.ts'
 import { byTopic } from '../../clients/kafka/connections/requests.ts'
+import type { Target } from '../../services/gateway/admin/types.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
-import { clamped, offsetsOf, type Ranges } from '../client/places.ts'
+import { targetOffsets } from '../client/places.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, note, show, tableOf } from '../terminal/output.ts'
@@ -36,12 +37,6 @@ interface SeekFlags extends BrokerFlags, OutputFlags {
   readonly shiftBy?: number
   readonly yes?: boolean
 }
-
-type Target =
-  | { readonly at: 'beginning' | 'end' }
-  | { readonly at: 'offset'; readonly offset: number }
-  | { readonly at: 'time'; readonly timestampMs: number }
-  | { readonly at: 'shift'; readonly by: number }
 
 interface Move {
   readonly topic: string
@@ -96,12 +91,12 @@ export async function seekGroup(id: string, flags: SeekFlags, noun: 'group' | 'q
 
 function targetOf(flags: SeekFlags): Target {
   const given: Target[] = []
-  if (flags.toEarliest === true) given.push({ at: 'beginning' })
-  if (flags.toLatest === true) given.push({ at: 'end' })
-  if (flags.toOffset !== undefined) given.push({ at: 'offset', offset: flags.toOffset })
-  if (flags.toDatetime !== undefined) given.push({ at: 'time', timestampMs: flags.toDatetime })
-  if (flags.byDuration !== undefined) given.push({ at: 'time', timestampMs: Date.now() - flags.byDuration })
-  if (flags.shiftBy !== undefined) given.push({ at: 'shift', by: flags.shiftBy })
+  if (flags.toEarliest === true) given.push({ to: 'earliest' })
+  if (flags.toLatest === true) given.push({ to: 'latest' })
+  if (flags.toOffset !== undefined) given.push({ to: 'offset', value: flags.toOffset })
+  if (flags.toDatetime !== undefined) given.push({ to: 'time', value: flags.toDatetime })
+  if (flags.byDuration !== undefined) given.push({ to: 'time', value: Date.now() - flags.byDuration })
+  if (flags.shiftBy !== undefined) given.push({ to: 'shift', value: flags.shiftBy })
   const [target, second] = given
   if (target !== undefined && second === undefined) return target
   const choices = '--to-earliest, --to-latest, --to-offset, --to-datetime, --by-duration or --shift-by'
@@ -164,20 +159,17 @@ async function movesIn(
   positions: ReadonlyMap<string, number>,
 ): Promise<Move[]> {
   const ranges = await cluster.ranges(topic)
-  const offsets = target.at === 'shift' ? null : await offsetsOf(cluster, topic, ranges, target)
+  const positionOf = (partition: number) => positions.get(`${topic.name}/${partition}`)
+  const offsets = await targetOffsets(cluster, topic, ranges, target, positionOf)
   return topic.partitions.flatMap(({ partition }) => {
-    const offset = positions.get(`${topic.name}/${partition}`) ?? null
-    const newOffset = target.at === 'shift' ? shifted(offset, target.by, ranges, partition) : offsets!.get(partition)!
+    const offset = positionOf(partition) ?? null
+    const newOffset = offsets.get(partition)
     // A partition without a committed offset cannot be shifted.
-    if (newOffset === null) return []
+    if (newOffset === undefined) return []
     return [
       { topic: topic.name, partition, offset, newOffset, difference: offset === null ? null : newOffset - offset },
     ]
   })
-}
-
-function shifted(offset: number | null, by: number, ranges: Ranges, partition: number): number | null {
-  return offset === null ? null : clamped(offset + by, ranges.get(partition)!)
 }
 
 async function commit(cluster: ClusterConnection, id: string, moves: readonly Move[]): Promise<void> {

@@ -1,4 +1,5 @@
 /** `group ls` and `group info`: list and describe groups. */
+import { lagIn } from '../../services/gateway/lag.ts'
 import { type ClusterConnection, offsetAt, withCluster } from '../client/connection.ts'
 import { attempt } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
@@ -83,7 +84,10 @@ async function offsetsWithLag(cluster: ClusterConnection, group: GroupFacts): Pr
   const ends = new Map(answers.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]))
   return committed.map(position => {
     const end = ends.get(`${position.topic}/${position.partition}`) ?? null
-    const { lag = end === null ? null : Math.max(end - position.offset, 0), ...place } = position
+    const {
+      lag = end === null ? null : lagIn({ logStartOffset: 0, highWatermark: end }, position.offset, 'withDeleted'),
+      ...place
+    } = position
     return { ...place, end, lag }
   })
 }

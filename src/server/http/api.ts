@@ -2,7 +2,7 @@
 
 import { topicIdText } from '../../base/ids.ts'
 import { accessRules } from '../../broker/access/api-permissions.ts'
-import { type ShownQueue, shownQueues } from '../../broker/queues/counts.ts'
+import { shownQueues } from '../../broker/queues/counts.ts'
 import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
 import { nearestName } from '../../config/nearest-name.ts'
 import type { PartitionStore, SegmentFacts, Topic } from '../../engine/api/storage.ts'
@@ -10,6 +10,7 @@ import { viewCurrentCluster } from '../../engine/health/cluster-view.ts'
 import { survivalOf } from '../../engine/health/survival.ts'
 import { Turns } from '../../io/turns.ts'
 import { addressText } from '../../platform/sockets/address.ts'
+import { queueLag, totalLag, unknownLag } from '../../services/gateway/admin/total-lag.ts'
 import type { GroupView } from '../../services/gateway/group-view.ts'
 import { isKnown, type PartitionView, unknownUnless } from '../../services/gateway/leader-offsets.ts'
 import { consumerAssignment } from '../../wire/groups/consumer-protocol.ts'
@@ -159,25 +160,11 @@ export async function describeGroup({ see, engine, queues, gateway }: CallerView
   if (group.described.type !== 'share') return view
   const described = await queues().describe(groupId)
   if (described.error !== 'NONE') throw loading(engine())
-  return { ...view, ...queuesView(shownQueues(described.partitions)) }
-}
-
-/** A share group has no committed offsets: its lag is the number of unfinished records. */
-function queuesView(queues: readonly ShownQueue[]) {
-  const unfinished = queues.flatMap(one => [one.ready, one.locked, one.delayed, one.blocked, one.deadLettersWaiting])
-  const ages = queues.map(({ oldestAgeMs }) => oldestAgeMs)
-  const areKnown = (all: (number | null)[]): all is number[] => all.length > 0 && !all.includes(null)
-  return {
-    queues,
-    lag: areKnown(unfinished) ? sumOf(unfinished, count => count) : null,
-    lagSeconds: areKnown(ages) ? Math.max(...ages) / 1000 : null,
-  }
+  const shown = shownQueues(described.partitions)
+  return { ...view, queues: shown, ...totalLag(shown.map(queueLag)) }
 }
 
 function groupView({ described, offsets, leftOut }: GroupView, maySee: (topic: string) => boolean) {
-  const known = offsets.flatMap(({ lagSeconds }) => lagSeconds ?? [])
-  // The lag is unknown for a group without committed offsets, which may start at either end of the log.
-  const hasLag = offsets.length > 0 && leftOut === 0 && !offsets.some(({ unknown }) => unknown)
   const { type = 'classic' } = described
   const hasAssignments = type !== 'classic' || described.protocolType === 'consumer'
   return {
@@ -197,8 +184,7 @@ function groupView({ described, offsets, leftOut }: GroupView, maySee: (topic: s
       ...(isStopped && { stopped: true }),
     })),
     offsets,
-    lag: hasLag ? sumOf(offsets, ({ lag }) => lag) : null,
-    lagSeconds: hasLag && known.length === offsets.length ? Math.max(...known) : null,
+    ...(leftOut > 0 || offsets.some(({ unknown }) => unknown) ? unknownLag : totalLag(offsets)),
     leftOut,
   }
 }

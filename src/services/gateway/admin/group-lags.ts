@@ -17,6 +17,7 @@ import { consumerAssignment } from '../../../wire/groups/consumer-protocol.ts'
 import type { GroupView } from '../group-view.ts'
 import { lagIn } from '../lag.ts'
 import { type ExtentDeps, type Extents, extentsOf, sumOf } from './extents.ts'
+import { queueLag, totalLag, unknownLag } from './total-lag.ts'
 import type { GroupDetails, GroupLag, JobCounts, Lag, Member, Position, TopicPositions } from './types.ts'
 
 export interface LagDeps extends ExtentDeps {
@@ -142,7 +143,7 @@ function positionsOf({ view, queues, partitions }: Reported, extents: Extents): 
       }
       const counts = queue?.partitions[store.index]
       if (counts !== undefined)
-        return { ...place, offset: counts.startOffset, jobs: jobsOf([counts]), ...backlogOf(counts) }
+        return { ...place, offset: counts.startOffset, jobs: jobsOf([counts]), ...queueLag(counts) }
       const { offset = null, lagSeconds = null } = offsets.get(store.index) ?? {}
       if (offset === null || extent === undefined) return { ...place, offset, jobs: null, ...unknownLag }
       // Unlike in Kafka's tools, deleted records do not count: the group will never get them.
@@ -152,7 +153,7 @@ function positionsOf({ view, queues, partitions }: Reported, extents: Extents): 
     const problem = queue?.deadLetterProblem ?? queue?.partitions.find(one => one.problem !== null)?.problem ?? null
     // As in Kafka's tools, a partition without a committed offset adds nothing: the consumer may start at either end.
     const counted = positions.filter(({ offset, jobs }) => offset !== null || jobs !== null)
-    return { topic, positions, jobs: queue === undefined ? null : jobsOf([queue]), problem, ...totalOf(counted) }
+    return { topic, positions, jobs: queue === undefined ? null : jobsOf([queue]), problem, ...totalLag(counted) }
   })
 }
 
@@ -165,20 +166,9 @@ function groupTotalsOf(
 }
 
 function lagOver(topics: readonly TopicPositions[]): Lag {
-  return totalOf(
+  return totalLag(
     topics.filter(({ positions, jobs }) => jobs !== null || positions.some(({ offset }) => offset !== null)),
   )
-}
-
-const unknownLag: Lag = { lag: null, lagSeconds: null }
-
-function totalOf(lags: readonly Lag[]): Lag {
-  if (lags.length === 0) return unknownLag
-  const seconds = lags.flatMap(({ lagSeconds }) => lagSeconds ?? [])
-  return {
-    lag: sumOf(lags.map(({ lag }) => lag)),
-    lagSeconds: seconds.length < lags.length ? null : seconds.reduce((a, b) => Math.max(a, b)),
-  }
 }
 
 function jobsOf(all: readonly ShownCounts[]): JobCounts {
@@ -193,9 +183,4 @@ function jobsOf(all: readonly ShownCounts[]): JobCounts {
     expired: sum('expired'),
     deadLettersWaiting: sum('deadLettersWaiting'),
   }
-}
-
-function backlogOf({ ready, locked, delayed, blocked, deadLettersWaiting, oldestAgeMs }: ShownCounts): Lag {
-  const lag = sumOf([ready, locked, delayed, blocked, deadLettersWaiting])
-  return { lag, lagSeconds: oldestAgeMs === null ? null : oldestAgeMs / 1000 }
 }

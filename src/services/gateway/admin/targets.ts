@@ -8,6 +8,7 @@ import type { Done } from '../../../engine/api/refusals.ts'
 import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
 import { type ExactQuery, listedOffsets } from '../offsets.ts'
 import { errorOf } from '../requests.ts'
+import { clamped, targetOffset } from './target-offset.ts'
 import type { Target } from './types.ts'
 
 export interface Located {
@@ -45,8 +46,8 @@ export async function locate(
     if (start === undefined || end === undefined || (atTime !== null && timed === undefined)) {
       return { error: 'LEADER_NOT_AVAILABLE', message: `The leader of ${topic.name}-${partition} does not respond.` }
     }
-    const offset = offsetOf(target, { start, end, timed, position: positions?.get(partition) })
-    if (offset !== null) located.push({ partition, start, end, offset: Math.min(Math.max(offset, start), end) })
+    const offset = targetOffset(target, { start, end, timed, position: positions?.get(partition) })
+    if (offset !== null) located.push({ partition, start, end, offset: clamped(offset, { start, end }) })
   }
   return { error: 'NONE', located }
 }
@@ -62,29 +63,6 @@ export function partitionsAt(
   if (new Set(indexes).size < indexes.length)
     return { error: 'INVALID_REQUEST', message: `A partition of ${name} is named twice.` }
   return { error: 'NONE', partitions: indexes.flatMap(index => partitions[index] ?? []) }
-}
-
-interface Known {
-  readonly start: number
-  readonly end: number
-  /** The first offset at or after the target time, or -1 if no record is that recent. */
-  readonly timed: number | undefined
-  readonly position: number | undefined
-}
-
-function offsetOf(target: Target, { start, end, timed = -1, position }: Known): number | null {
-  switch (target.to) {
-    case 'earliest':
-      return start
-    case 'latest':
-      return end
-    case 'time':
-      return timed < 0 ? end : timed
-    case 'offset':
-      return target.value
-    case 'shift':
-      return position === undefined ? null : position + target.value
-  }
 }
 
 /** Runs ListOffsets and returns the offsets by partition. Omits partitions whose leader failed or did not respond. */
