@@ -5,8 +5,8 @@ import { setImmediate } from 'node:timers/promises'
 import { assembleBroker } from '../src/assembly/broker.ts'
 import { Prng } from '../src/base/prng.ts'
 import { answerTo } from '../src/broker/testing/group-client.ts'
+import { ScriptedBrokers } from '../src/broker/testing/scripted-brokers.ts'
 import { apart, clientOf, noCompute } from '../src/broker/testing/test-broker.ts'
-import { TestCluster } from '../src/broker/testing/test-cluster.ts'
 import { TestStorage } from '../src/broker/testing/test-storage.ts'
 import { TransactionClient } from '../src/broker/testing/transaction-client.ts'
 import { transactionTopicName } from '../src/cluster/commands.ts'
@@ -131,7 +131,7 @@ for (const [kind, config, stateTopic, nameOf] of [
 ] as const) {
   it(`a coordinator at its limit ${config} still takes over from a failed node, and refuses only new ids`, async () => {
     const partitions = { 'offsets.topic.num.partitions': '2', 'transaction.state.log.num.partitions': '2' }
-    const all = await TestCluster.open(3, { ...partitions, [config]: '1' })
+    const all = await ScriptedBrokers.open(3, { ...partitions, [config]: '1' })
     await all.node(1).storage.createTopic({ name: topic, partitions: 1, replicationFactor: 3, configs: new Map() })
     const at = (id: number): Pick<KafkaClient, 'call'> => ({
       call: (...asked) => answerTo(all.node(id), all.node(id).ask(...asked), 5_000),

@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { samplesOf } from '../src/broker/testing/internal-samples.ts'
-import { TestCluster } from '../src/broker/testing/test-cluster.ts'
+import { ScriptedBrokers } from '../src/broker/testing/scripted-brokers.ts'
 import { isForTools } from '../src/engine/api/peer-api.ts'
 import recorded from './internal-requests.json' with { type: 'json' }
 
 test('every internal request, response and failure is encoded as recorded in internal-requests.json', async () => {
-  await using broker = (await TestCluster.open(2)).node(2).broker
+  await using broker = (await ScriptedBrokers.open(2)).node(2).broker
   const found = broker.internalHandlers.map(handler => {
     const { api } = handler
     return [api.name, { key: api.key, senders: isForTools(api) ? 'tools' : 'nodes', ...samplesOf(handler) }]

@@ -7,8 +7,8 @@ import { ask } from '../../test/support/http.ts'
 import { startPostgres } from '../../test/support/postgres.ts'
 import { steadyPort } from '../../test/support/tidelog.ts'
 import { propertiesOf } from '../connect/distributed.ts'
+import { ApplicationCluster, partitions } from './cluster.ts'
 import { Feed } from './feed.ts'
-import { partitions, Site } from './site.ts'
 
 interface Row {
   readonly id: number
@@ -26,7 +26,7 @@ it('Debezium writes each database change once, although leaders move and a node 
   await using postgres = await startPostgres()
   await postgres.query('create table stock (id serial primary key, count int)')
   await postgres.query(`insert into stock (count) select 0 from generate_series(1, ${snapshotRows})`)
-  await using site = await Site.start('debezium')
+  await using site = await ApplicationCluster.start('debezium')
   const port = await steadyPort()
   const command = ['org.apache.kafka.connect.cli.ConnectDistributed', await writeWorkerConfigs(site, port)]
   site.launch(...command)
@@ -65,7 +65,7 @@ function replay(values: readonly string[]): Set<string> {
   return new Set([...counts].map(row => row.join('|')))
 }
 
-async function writeWorkerConfigs({ cluster, dir }: Site, port: number): Promise<string> {
+async function writeWorkerConfigs({ cluster, dir }: ApplicationCluster, port: number): Promise<string> {
   const file = join(dir, 'worker.properties')
   const configs = {
     'bootstrap.servers': cluster.address,

@@ -4,7 +4,7 @@ import { apis } from '../../src/wire/api-keys.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { eventually } from '../../test/support/waiting.ts'
-import { partitions, type Site, waitMsMax } from './site.ts'
+import { type ApplicationCluster, partitions, waitMsMax } from './cluster.ts'
 
 const pauseMs = 100
 
@@ -37,7 +37,7 @@ export class Feed implements AsyncDisposable {
 export const numbersBelow = (count: number) => Array.from({ length: count }, (_, number) => number)
 
 /** Writes 0, 1, 2 and so on to the topic `in`, each exactly once. */
-export async function feedNumbers(site: Site): Promise<Feed> {
+export async function feedNumbers(site: ApplicationCluster): Promise<Feed> {
   await using first = await KafkaClient.connect(site.cluster.node(1).port)
   const request = { transactionalId: null, transactionTimeoutMs: waitMsMax }
   const { producerId, producerEpoch } = await first.call(apis.initProducerId, 4, request)

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import { globSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
+import { ApplicationCluster } from './cluster.ts'
 import { feedNumbers, numbersBelow } from './feed.ts'
-import { Site } from './site.ts'
 
 const outputs = ['INCREMENTING', 'POOLING'] as const
 
 it('Flink copies each record once, also when it is killed and restored with open transactions', async t => {
-  await using site = await Site.start('flink', ['in', ...outputs])
+  await using site = await ApplicationCluster.start('flink', ['in', ...outputs])
   const { cluster } = site
   const checkpoints = join(site.dir, 'checkpoints')
   const command = ['--add-opens=java.base/java.util=ALL-UNNAMED', 'CopyJob', cluster.address, checkpoints]

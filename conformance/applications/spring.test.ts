@@ -1,8 +1,8 @@
 /** Spring Boot's `@RetryableTopic` creates its own topics, and pauses their partitions until a retry is due. It delivers at least once. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { ApplicationCluster } from './cluster.ts'
 import { feedNumbers, numbersBelow } from './feed.ts'
-import { Site } from './site.ts'
 
 function expectedOf(count: number): [topic: string, values: Set<string>][] {
   const { dead = [], done = [] } = Object.groupBy(numbersBelow(count), number => (number % 25 === 0 ? 'dead' : 'done'))
@@ -14,7 +14,7 @@ function expectedOf(count: number): [topic: string, values: Set<string>][] {
 }
 
 it('Spring handles, retries or dead-letters each record, although leaders move and a node is killed', async t => {
-  await using site = await Site.start('spring', ['in', 'done'])
+  await using site = await ApplicationCluster.start('spring', ['in', 'done'])
   await using feed = await feedNumbers(site)
   const read = (topic: string, count: number) => site.read(topic, values => new Set(values).size >= count)
   site.launch(

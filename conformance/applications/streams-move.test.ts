@@ -8,10 +8,10 @@ import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { startApacheKafka } from '../apache-kafka/start.ts'
 import type { Broker } from '../harness/broker.ts'
 import { Feed } from '../streams/count.ts'
-import { partitions, Site } from './site.ts'
+import { ApplicationCluster, partitions } from './cluster.ts'
 
 it('an exactly-once Streams application keeps exact counts through an interrupted move from Kafka 3.6', async t => {
-  await using site = await Site.start('../streams')
+  await using site = await ApplicationCluster.start('../streams')
   await using cleanups = new AsyncDisposableStack()
   const configs = { 'offsets.topic.num.partitions': '2', 'transaction.state.log.num.partitions': '2' }
   const kafka = await startApacheKafka({ release: '3.6', configs })

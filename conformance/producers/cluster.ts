@@ -31,7 +31,7 @@ const configsOf = (proxyPort: number) => ({
 })
 const replicasFrom = (leader: number) => [0, 1, 2].map(step => ((leader - 1 + step) % 3) + 1)
 
-export class Cluster implements AsyncDisposable {
+export class ProxiedCluster implements AsyncDisposable {
   readonly #stack = new AsyncDisposableStack()
   readonly network = this.#stack.use(new Network())
   readonly #proxyPorts: number[] = []

@@ -6,7 +6,7 @@ import { crc32 } from 'node:zlib'
 import { Prng } from '../../src/base/prng.ts'
 import { Agent } from '../harness/agent.ts'
 import { loadLanguage, prepare, reasonAgainst } from '../harness/prepare.ts'
-import { Cluster, waitMsMax } from './cluster.ts'
+import { ProxiedCluster, waitMsMax } from './cluster.ts'
 import {
   failWhileSendWaits,
   faultNames,
@@ -22,7 +22,7 @@ import { Producer, requestTimeoutMs } from './producer.ts'
 
 const { TEST_SEED = '1', PRODUCERS_BROKER, PRODUCERS_CLIENT } = process.env
 const chosen = libraries.filter(({ client }) => client === (PRODUCERS_CLIENT ?? client))
-const cluster = new Cluster()
+const cluster = new ProxiedCluster()
 
 before(async () => {
   assert.ok(chosen.length > 0, `there is no library ${PRODUCERS_CLIENT}`)

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../../test/support/waiting.ts'
 import type { Agent } from '../harness/agent.ts'
 import type { Fields, Ok, SendRecord, Verb } from '../harness/protocol.ts'
-import { type Cluster, waitMsMax } from './cluster.ts'
+import { type ProxiedCluster, waitMsMax } from './cluster.ts'
 import { type Attempt, batchOf, type History } from './judge.ts'
 import { type Direction, Hold } from './network.ts'
 
@@ -13,7 +13,7 @@ const pollMs = 20
 let topicCount = 0
 
 export class Producer {
-  readonly cluster: Cluster
+  readonly cluster: ProxiedCluster
   readonly topic = newTopicName()
   /** The outcome of each record by its key: the error, or null if it was confirmed. */
   readonly errors = new Map<string, string | null>()
@@ -23,7 +23,7 @@ export class Producer {
   readonly #agent: Agent
   #lastRequest: Promise<unknown> = Promise.resolve()
 
-  constructor(cluster: Cluster, agent: Agent) {
+  constructor(cluster: ProxiedCluster, agent: Agent) {
     this.cluster = cluster
     this.#agent = agent
   }

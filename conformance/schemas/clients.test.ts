@@ -8,7 +8,7 @@ import assert from 'node:assert/strict'
 import { before, describe, it } from 'node:test'
 import { schemaTypes } from '../../src/io/schemas.ts'
 import { Cli } from '../../test/support/cli.ts'
-import { Cluster } from '../../test/support/cluster.ts'
+import { LocalCluster } from '../../test/support/cluster.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { Tidelog } from '../../test/support/tidelog.ts'
 import { eventually } from '../../test/support/waiting.ts'
@@ -61,7 +61,7 @@ describe('schema registry clients', () => {
   })
 
   it("evolve schemas and read each other's records while each of three nodes is killed in turn", async () => {
-    await using cluster = await Cluster.start()
+    await using cluster = await LocalCluster.start()
     const ids = [...cluster.nodes.keys()]
     const urls = ids.map(id => `http://127.0.0.1:${cluster.node(id).http}`)
     await registerReferences(urls[0]!)

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../base/ids.ts'
 import { apis } from '../wire/api-keys.ts'
+import { passing, ScriptedBrokers, type TestNode } from './testing/scripted-brokers.ts'
 import { batchOf, errorIn, settle } from './testing/test-broker.ts'
-import { passing, TestCluster, type TestNode } from './testing/test-cluster.ts'
 
 const asked = { numPartitions: 3, replicationFactor: 3, assignments: [], configs: [] }
 
 async function withTopic(set: Record<string, string> = {}, more: object = {}) {
-  const all = await TestCluster.open(3, set)
+  const all = await ScriptedBrokers.open(3, set)
   const { topics } = await all.node(1).ask(apis.createTopics, 7, { topics: [{ name: 't', ...asked, ...more }] })
   assert.equal(errorIn(topics[0]), 'NONE')
   return all
@@ -70,7 +70,7 @@ test('every node reports the same brokers, controller, leaders and replicas', as
 })
 
 test('a client gets the broker addresses of the listener that it connected to', async () => {
-  const all = await TestCluster.open(3)
+  const all = await ScriptedBrokers.open(3)
   for (const { storage } of [all.node(2), all.node(3)])
     storage.addresses = [...storage.addresses, { name: 'INSIDE', host: `10.0.0.${storage.nodeId}`, port: 7 }]
   const inside = await all.node(1).ask(apis.metadata, 12, { topics: [] }, { listener: 'INSIDE' })
@@ -171,7 +171,7 @@ test('ListOffsets gets a retriable error from a new leader that does not know th
 })
 
 test('a node catches up on metadata before it reports a topic as unknown', async () => {
-  const all = await TestCluster.open(3)
+  const all = await ScriptedBrokers.open(3)
   const behind = all.node(2)
   behind.storage.fallBehind()
   await all.node(1).ask(apis.createTopics, 7, { topics: [{ name: 't', ...asked }] })
@@ -183,7 +183,7 @@ test('a node catches up on metadata before it reports a topic as unknown', async
 })
 
 test('a leader accepts a batch for a new topic even if its own metadata is not up to date yet', async () => {
-  const all = await TestCluster.open(3)
+  const all = await ScriptedBrokers.open(3)
   all.node(2).storage.fallBehind()
   await all.node(1).ask(apis.createTopics, 7, { topics: [{ name: 't', ...asked }] })
   assert.equal(errorIn((await produce(all.node(2), 1)).partition), 'NONE')
@@ -192,7 +192,7 @@ test('a leader accepts a batch for a new topic even if its own metadata is not u
 })
 
 test('a produce that waits for topic metadata is not overtaken by a later produce on the same connection', async () => {
-  const all = await TestCluster.open(3)
+  const all = await ScriptedBrokers.open(3)
   const { storage, ask } = all.node(2)
   const arrived = Promise.withResolvers<void>()
   const catchUp = storage.catchUp.bind(storage)
@@ -213,7 +213,7 @@ test('a produce that waits for topic metadata is not overtaken by a later produc
 })
 
 test('a broker that cannot reach the metadata quorum responds from its stale metadata', async () => {
-  const all = await TestCluster.open(3)
+  const all = await ScriptedBrokers.open(3)
   const { storage } = all.node(2)
   storage.fallBehind()
   storage.isCutOff = true
@@ -224,7 +224,7 @@ test('a broker that cannot reach the metadata quorum responds from its stale met
 
 test('the default replication factor is the number of nodes, up to three, unless it is configured', async () => {
   const factor = async (nodes: number, set: Record<string, string> = {}) => {
-    const all = await TestCluster.open(nodes, set)
+    const all = await ScriptedBrokers.open(nodes, set)
     const answer = await all.node(1).ask(apis.metadata, 12, { topics: [{ name: 'new' }] })
     return answer.topics[0]?.partitions[0]?.replicaNodes.length
   }
@@ -233,7 +233,7 @@ test('the default replication factor is the number of nodes, up to three, unless
 })
 
 test("a replication factor above the number of nodes is refused with Kafka's error message", async () => {
-  const all = await TestCluster.open(2)
+  const all = await ScriptedBrokers.open(2)
   const { topics } = await all.node(1).ask(apis.createTopics, 7, { topics: [{ name: 't', ...asked }] })
   assert.equal(errorIn(topics[0]), 'INVALID_REPLICATION_FACTOR')
   assert.equal(

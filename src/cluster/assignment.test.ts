@@ -11,10 +11,10 @@ import { placeNext, placeTopic } from './control/placement.ts'
 import type { Order } from './control/round.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
 import type { Topic } from './state/topics.ts'
-import { id, node, TestCluster } from './testing/cluster.ts'
+import { id, MetadataCluster, node } from './testing/cluster.ts'
 import { unassignedChecksum, unassignedState } from './testing/one-node.ts'
 
-let cluster: TestCluster
+let cluster: MetadataCluster
 let partition: PartitionId
 
 const nodes = (...ids: number[]) => ids.map(node)
@@ -34,7 +34,7 @@ function send(...ids: number[]): void {
 }
 
 function start(count: number, replication = {}): void {
-  cluster = new TestCluster().withNodes(...Array<string>(count).fill(''))
+  cluster = new MetadataCluster().withNodes(...Array<string>(count).fill(''))
   cluster.apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
   partition = { topicId: cluster.createTopic(1, 1, replication), index: 0 }
 }

@@ -7,11 +7,11 @@ import { placeNext } from './control/placement.ts'
 import { disksLostInRecoveries, hasLeft } from './departures.ts'
 import { holdingsOf } from './holdings.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
-import { disk, id, node, TestCluster } from './testing/cluster.ts'
+import { disk, id, MetadataCluster, node } from './testing/cluster.ts'
 
 let requests = 0x900000
 
-class Cluster extends TestCluster {
+class Cluster extends MetadataCluster {
   constructor(...racks: readonly string[]) {
     super()
     this.withNodes(...racks)

@@ -6,19 +6,19 @@ import type { PartitionId } from '../chain/segment.ts'
 import { beginGenerationCommand } from './generations.ts'
 import type { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
-import { id, TestCluster } from './testing/cluster.ts'
+import { id, MetadataCluster } from './testing/cluster.ts'
 
 const dayMs = 86_400_000
 const nowMs = Date.UTC(2026, 5, 1)
 
-function oldState(): { readonly cluster: TestCluster; readonly partition: PartitionId } {
-  const cluster = new TestCluster().withNodes('', '', '')
+function oldState(): { readonly cluster: MetadataCluster; readonly partition: PartitionId } {
+  const cluster = new MetadataCluster().withNodes('', '', '')
   cluster.apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
   return { cluster, partition: { topicId: cluster.createTopic(1, 2), index: 1 } }
 }
 
 /** What a life makes of the same state that begins `atMs`. */
-function lifeOf({ metadata: state }: TestCluster, era: number, atMs: number): Metadata {
+function lifeOf({ metadata: state }: MetadataCluster, era: number, atMs: number): Metadata {
   const metadata = decodeMetadata(encodeMetadata(state))
   assert.deepEqual(metadata.apply(beginGenerationCommand(metadata, era, atMs), id(0xf00)), { ok: true, value: 0 })
   return metadata

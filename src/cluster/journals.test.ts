@@ -5,11 +5,11 @@ import type { Offset } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
 import type { Command } from './commands.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
-import { id, TestCluster } from './testing/cluster.ts'
+import { id, MetadataCluster } from './testing/cluster.ts'
 
 /** One node with two stored partitions. The first has a sealed segment of ten records. */
 function withJournal() {
-  const cluster = new TestCluster().withNodes('')
+  const cluster = new MetadataCluster().withNodes('')
   cluster.apply({ do: 'setFeatureLevel', level: diskless })
   const topicId = cluster.createTopic(1, 2, { flush: 'store' })
   const [first, second] = [0, 1].map(index => ({ topicId, index })) as [PartitionId, PartitionId]

@@ -8,10 +8,10 @@ import type { Remnant } from './losses.ts'
 import { noDisk } from './peer-records.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
 import type { Node } from './state/nodes.ts'
-import { id, node, TestCluster } from './testing/cluster.ts'
+import { id, MetadataCluster, node } from './testing/cluster.ts'
 
 /** Nodes of the release before level 10, and three sealed segments of ten records that only nodes 1 and 2 are known to have whole. */
-class Loss extends TestCluster {
+class Loss extends MetadataCluster {
   readonly id: PartitionId
 
   constructor() {

@@ -7,10 +7,10 @@ import { isGivenUp, type PartitionId, type Segment } from '../chain/segment.ts'
 import { isLost } from './chain-changes.ts'
 import type { Command } from './commands.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
-import { id, node, TestCluster } from './testing/cluster.ts'
+import { id, MetadataCluster, node } from './testing/cluster.ts'
 
 /** Three segments of ten records; node 3 lacks the second. */
-class Chain extends TestCluster {
+class Chain extends MetadataCluster {
   readonly id: PartitionId
 
   constructor() {

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { elastic } from '../base/feature-levels.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
-import { disk, id, node, TestCluster } from './testing/cluster.ts'
+import { disk, id, MetadataCluster, node } from './testing/cluster.ts'
 
 function clusterOfTwo() {
-  const cluster = new TestCluster().withNodes('', '')
+  const cluster = new MetadataCluster().withNodes('', '')
   cluster.apply({ do: 'setFeatureLevel', level: elastic })
   const take = (diskNumber: number, wanted = -1, known: readonly number[] = []) =>
     cluster.apply({

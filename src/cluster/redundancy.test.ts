@@ -5,10 +5,10 @@ import { tieredStorage } from '../base/feature-levels.ts'
 import type { Offset } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
 import { redundancyOf, sealSettlesMs } from './redundancy.ts'
-import { node, TestCluster } from './testing/cluster.ts'
+import { MetadataCluster, node } from './testing/cluster.ts'
 
 /** A topic on nodes 1, 2 and 3, whatever others there are; segments are sealed at time 0, with 100 bytes. */
-class Chain extends TestCluster {
+class Chain extends MetadataCluster {
   readonly id: PartitionId
 
   constructor(nodes = 3) {

@@ -7,10 +7,10 @@ import { type Command, encodeCommand } from './commands.ts'
 import { placeNext } from './control/placement.ts'
 import { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
-import { id, TestCluster } from './testing/cluster.ts'
+import { id, MetadataCluster } from './testing/cluster.ts'
 
 /** Three nodes, a topic, and three sealed segments of ten records. */
-class Tiering extends TestCluster {
+class Tiering extends MetadataCluster {
   readonly topicId: TopicId
   readonly partition0: PartitionId
   #objects = 0
@@ -81,7 +81,7 @@ describe('the uploaded ranges of a segment', () => {
   })
 
   it('need the feature level of tiered storage', () => {
-    const c = new TestCluster().withNodes('')
+    const c = new MetadataCluster().withNodes('')
     const topicId = c.createTopic(1, 1, { replicas: 1, minInsync: 1 })
     const at = { topicId, partition: 0, version: 1, segment: 1 as SegmentId }
     const commands: Command[] = [
@@ -200,7 +200,7 @@ describe('the object store of a cluster', () => {
   })
 
   it("changes the snapshot format only once tiered storage's feature level is set", () => {
-    assert.equal(encodeMetadata(new TestCluster().withNodes('').metadata).readUInt16BE(0), 1)
+    assert.equal(encodeMetadata(new MetadataCluster().withNodes('').metadata).readUInt16BE(0), 1)
     assert.equal(encodeMetadata(new Tiering().metadata).readUInt16BE(0), 2)
   })
 })

@@ -7,8 +7,8 @@ import { test } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import { machineClock, startNode } from '../broker/testing/engine-broker.ts'
 import { EngineCluster } from '../broker/testing/engine-cluster.ts'
+import { ScriptedBrokers } from '../broker/testing/scripted-brokers.ts'
 import { batchOf, errorIn, type TestClient } from '../broker/testing/test-broker.ts'
-import { TestCluster } from '../broker/testing/test-cluster.ts'
 import { MemoryDisk } from '../io/testing/disk.ts'
 import { apis } from '../wire/api-keys.ts'
 
@@ -129,7 +129,7 @@ test('the leader of the only replica still reports its end offsets without a quo
 })
 
 test('a coordinator that cannot confirm its leadership returns no committed offsets', async () => {
-  const all = await TestCluster.open(3)
+  const all = await ScriptedBrokers.open(3)
   await createTopic(all.node(1), [1, 2, 3])
   const found = await all.node(1).ask(apis.findCoordinator, 4, { keyType: 0, coordinatorKeys: ['g'] })
   const { ask, storage } = all.node(found.coordinators[0]!.nodeId)

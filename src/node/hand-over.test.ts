@@ -5,7 +5,7 @@ import type { Chain } from '../chain/core.ts'
 import type { PartitionId } from '../chain/segment.ts'
 import { placeNext } from '../cluster/control/placement.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
-import { TestCluster } from '../cluster/testing/cluster.ts'
+import { MetadataCluster } from '../cluster/testing/cluster.ts'
 import { ManualClock } from '../io/testing/clock.ts'
 import { ShutdownHandOver } from './hand-over.ts'
 import type { NodeView } from './view.ts'
@@ -21,7 +21,7 @@ function leave({
   isSlow?: boolean
   full: (copies: readonly NodeId[], others: readonly NodeId[]) => readonly NodeId[]
 }) {
-  const cluster = new TestCluster().withNodes('', '', '')
+  const cluster = new MetadataCluster().withNodes('', '', '')
   const nodes = [...cluster.metadata.nodes.keys()]
   const partition: PartitionId = { topicId: cluster.createTopic(1, 1, { replicas, minInsync: 1 }), index: 0 }
   const open = cluster.last(partition)

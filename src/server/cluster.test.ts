@@ -8,13 +8,13 @@ import { MemoryDisk } from '../io/testing/disk.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { nodeRandom } from '../platform/random.ts'
 import { type ClusterAttachment, enterCluster } from './cluster.ts'
-import { TestCluster } from './peers/testing/peers.ts'
+import { PeerCluster } from './peers/testing/peers.ts'
 
 describe('a node that starts with --peers', () => {
-  let cluster: TestCluster
+  let cluster: PeerCluster
   const places: ClusterAttachment[] = []
   beforeEach(async () => {
-    cluster = await TestCluster.of(1, 2)
+    cluster = await PeerCluster.of(1, 2)
   })
   afterEach(async () => {
     for (const { peers } of places.splice(0)) await peers.close()

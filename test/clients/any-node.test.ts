@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Cli } from '../support/cli.ts'
-import { Cluster } from '../support/cluster.ts'
+import { LocalCluster } from '../support/cluster.ts'
 import { TextClient } from '../support/text-client.ts'
 import { eventually } from '../support/waiting.ts'
 
 const ids = [1, 2, 3]
 
 describe('each node of a three-node cluster', () => {
-  let cluster: Cluster
+  let cluster: LocalCluster
   before(async () => {
-    cluster = await Cluster.start([], 0)
+    cluster = await LocalCluster.start([], 0)
   })
   after(() => cluster[Symbol.asyncDispose]())
 

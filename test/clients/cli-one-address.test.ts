@@ -7,7 +7,7 @@ import { startBroker } from '../../src/index.ts'
 import { TcpBalancer } from '../../src/platform/sockets/tcp-balancer.ts'
 import { connect } from '../../src/queue.ts'
 import { Cli } from '../support/cli.ts'
-import { Cluster } from '../support/cluster.ts'
+import { LocalCluster } from '../support/cluster.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -20,7 +20,7 @@ const waitMs = 60_000
 
 describe('the CLI, with all brokers behind one address', () => {
   const cleanups = new AsyncDisposableStack()
-  let cluster: Cluster
+  let cluster: LocalCluster
   let dir: string
   let cli: Cli
   const run = (line: string, input = '') => cli.text(line.split(' '), input)
@@ -34,7 +34,7 @@ describe('the CLI, with all brokers behind one address', () => {
     dir = cleanups.use(await tempDir()).path
     const configs = ['--set', 'offsets.topic.num.partitions=3', '--set', 'group.initial.rebalance.delay.ms=0']
     const words = ['--one-address', '0', '--store', join(dir, 'store'), '--log-level', 'info', ...configs]
-    cluster = cleanups.use(await Cluster.start(words, 0))
+    cluster = cleanups.use(await LocalCluster.start(words, 0))
     cli = new Cli(cluster.oneAddress)
   })
   after(() => cleanups.disposeAsync())

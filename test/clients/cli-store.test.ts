@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path'
 import { describe, it } from 'node:test'
 import { CarelessS3 } from '../support/careless-s3.ts'
 import { Cli } from '../support/cli.ts'
-import { Cluster } from '../support/cluster.ts'
+import { LocalCluster } from '../support/cluster.ts'
 import { s3Environment } from '../support/s3-server.ts'
 import { quick, send, whenStored } from '../support/stored.ts'
 import { pathsIn, tempDir } from '../support/temp-dir.ts'
@@ -98,7 +98,7 @@ describe('tidelog store', { timeout: 180_000 }, () => {
   it('`cost` counts the bytes of each partition in a three-node cluster only once', async () => {
     await using dir = await tempDir()
     const set = Object.entries(quick).flatMap(([name, value]) => ['--set', `${name}=${value}`])
-    await using cluster = await Cluster.start(['--store', dir.path, ...set])
+    await using cluster = await LocalCluster.start(['--store', dir.path, ...set])
     const { kafka: port, http: httpPort } = cluster.node(1)
     const cli = new Cli(`localhost:${port}`)
     await cli.run(['topic', 'create', 'clicks', '--partitions', '3', '--config', 'remote.storage.enable=true'])

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../src/queue.ts'
 import { Cli } from '../support/cli.ts'
-import { Cluster } from '../support/cluster.ts'
+import { LocalCluster } from '../support/cluster.ts'
 import { ask } from '../support/http.ts'
 import { isHistoryMissing, programOf } from '../support/released-program.ts'
 import { pathsIn, tempDir } from '../support/temp-dir.ts'
@@ -59,7 +59,7 @@ test('deleted, trimmed and expired records are erased from all disks and the obj
   await using dir = await tempDir()
   const [store, backups] = [join(dir.path, 'store'), join(dir.path, 'backups')]
   const sets = Object.entries(set).flatMap(([name, value]) => ['--set', `${name}=${value}`])
-  await using cluster = await Cluster.start(['--store', store, ...sets])
+  await using cluster = await LocalCluster.start(['--store', store, ...sets])
   const cli = new Cli(`127.0.0.1:${cluster.node(1).kafka}`)
   const places = {
     disk: [],

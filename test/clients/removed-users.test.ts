@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { WebSocket } from 'ws'
 import { saltPassword } from '../../src/security/scram.ts'
 import { apis } from '../../src/wire/api-keys.ts'
-import { Cluster } from '../support/cluster.ts'
+import { LocalCluster } from '../support/cluster.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { TextClient } from '../support/text-client.ts'
@@ -108,7 +108,7 @@ describe('a removed user', () => {
   })
 
   it('is disconnected at once from every node', async () => {
-    await using cluster = await Cluster.start()
+    await using cluster = await LocalCluster.start()
     {
       await using anybody = await KafkaClient.connect(cluster.node(1).kafka)
       await change(anybody, 'add', 'admin')

@@ -7,7 +7,7 @@ import { ropeOf } from '../../src/base/rope.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { kafkaErrorName } from '../../src/wire/kafka-errors.ts'
-import { Cluster } from '../support/cluster.ts'
+import { LocalCluster } from '../support/cluster.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -15,13 +15,13 @@ const topic = 'orders'
 const count = 60
 
 describe('a three-node cluster', () => {
-  let cluster: Cluster
+  let cluster: LocalCluster
   let kafka: Kafka
   let admin: Admin
 
   before(async () => {
     // A node that forwards batches refuses none. `planned-moves.test.ts` covers that default.
-    cluster = await Cluster.start([
+    cluster = await LocalCluster.start([
       '--set',
       'auto.leader.rebalance.enable=false',
       '--set',

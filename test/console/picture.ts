@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { Prng } from '../../src/base/prng.ts'
 import type { Chain, Health } from '../../src/server/http/cluster/types.ts'
 import { Cli } from '../support/cli.ts'
-import { Cluster } from '../support/cluster.ts'
+import { LocalCluster } from '../support/cluster.ts'
 import { json } from '../support/http.ts'
 import { eventually } from '../support/waiting.ts'
 import { closeBrowser, openConsole } from './browser.ts'
@@ -24,7 +24,7 @@ const topics = [
   { name: 'orders', writer: 'sticky', loads: [105, 125, 115, 110, 80, 95] },
 ]
 
-await using cluster = await Cluster.start(['--rack', 'a,b,c'])
+await using cluster = await LocalCluster.start(['--rack', 'a,b,c'])
 const { kafka, http } = cluster.node(1)
 const random = new Prng(7)
 

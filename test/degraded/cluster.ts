@@ -25,7 +25,7 @@ interface Health {
   readonly notes: readonly { readonly code: string; readonly message: string }[]
 }
 
-export class Cluster {
+export class NetworkedCluster {
   readonly gateway: Host
   readonly nodes: Node[] = []
   readonly #agent: Agent
@@ -36,8 +36,8 @@ export class Cluster {
   }
 
   /** Starts the nodes. They stop when the network is disposed of. */
-  static async start(network: Network): Promise<Cluster> {
-    const cluster = new Cluster(network.gateway)
+  static async start(network: Network): Promise<NetworkedCluster> {
+    const cluster = new NetworkedCluster(network.gateway)
     const hosts = await Promise.all([1, 2, 3].map(id => network.addHost(`node-${id}`)))
     const secret = join(network.folder('secret'), 'secret')
     writeFileSync(secret, 'a secret of sixteen bytes and more\n', { mode: 0o600 })

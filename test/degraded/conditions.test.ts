@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Network, withoutPrivateNetworks } from '../operations/deploy/network.ts'
 import { skipWithout } from '../support/tools.ts'
 import { eventually } from '../support/waiting.ts'
-import { Cluster, type Node, partitionCount, waitMsMax } from './cluster.ts'
+import { NetworkedCluster, type Node, partitionCount, waitMsMax } from './cluster.ts'
 import { allStall, type Fault, littleCpu, packetLoss, thinLink, withoutCpuLimits } from './faults.ts'
 import { type Delivery, Producer } from './producer.ts'
 
@@ -56,7 +56,7 @@ const skip = withoutPrivateNetworks() || skipWithout('kcat', 'nft', 'tc')
 for (const [name, condition] of Object.entries(conditions))
   it(name, { skip: skip || (condition.skip ?? false) }, async test => {
     await using network = await Network.create()
-    const cluster = await Cluster.start(network)
+    const cluster = await NetworkedCluster.start(network)
     try {
       await check(test, cluster, condition)
     } catch (error) {
@@ -65,7 +65,7 @@ for (const [name, condition] of Object.entries(conditions))
     }
   })
 
-async function check(test: TestContext, cluster: Cluster, condition: Condition): Promise<void> {
+async function check(test: TestContext, cluster: NetworkedCluster, condition: Condition): Promise<void> {
   await using producer = new Producer(cluster, condition.valueBytes ?? 200)
   await eventually(waitMsMax, 'the warm-up', () => producer.acknowledged.size >= warmUpRecords)
   const { controller } = await cluster.healthy(1)
@@ -116,7 +116,12 @@ async function check(test: TestContext, cluster: Cluster, condition: Condition):
  * Polls until each expected text has begun a line of a report, and returns those that never did. After the fault's
  * minimum time it hardly pauses, which exhausts a CPU quota on any machine.
  */
-async function watchHealth(cluster: Cluster, observer: Node, expected: string[], everyMs: number): Promise<string[]> {
+async function watchHealth(
+  cluster: NetworkedCluster,
+  observer: Node,
+  expected: string[],
+  everyMs: number,
+): Promise<string[]> {
   let missing = expected
   for (const beganMs = performance.now(); missing.length > 0 && performance.now() - beganMs < faultMs.max; ) {
     await sleep(performance.now() - beganMs < faultMs.min ? everyMs : 20)

@@ -4,10 +4,10 @@ import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { shell } from '../operations/deploy/network.ts'
 import { Cgroup } from '../support/cgroup.ts'
-import type { Cluster, Node } from './cluster.ts'
+import type { NetworkedCluster, Node } from './cluster.ts'
 
 /** Begins a fault. The returned function ends it, and gives the kernel's count of its effects in each place. */
-export type Fault = (cluster: Cluster, sick: Node) => Promise<() => Promise<number[]>>
+export type Fault = (cluster: NetworkedCluster, sick: Node) => Promise<() => Promise<number[]>>
 
 const quotaFile = (group: Cgroup) => (group.has('cpu.max') ? 'cpu.max' : 'cpu.cfs_quota_us')
 /** 5 ms of the default period of 100 ms. */

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { shell } from '../operations/deploy/network.ts'
 import { within } from '../support/waiting.ts'
-import { type Cluster, topic, waitMsMax } from './cluster.ts'
+import { type NetworkedCluster, topic, waitMsMax } from './cluster.ts'
 
 const intervalMs = 20
 
@@ -20,12 +20,12 @@ export class Producer implements AsyncDisposable {
   /** A record's key is its index here. */
   readonly #sentMs: number[] = []
   readonly #errors: string[] = []
-  readonly #cluster: Cluster
+  readonly #cluster: NetworkedCluster
   readonly #child: ChildProcessWithoutNullStreams
   readonly #closed: Promise<unknown>
   readonly #timer: NodeJS.Timeout
 
-  constructor(cluster: Cluster, valueBytes: number) {
+  constructor(cluster: NetworkedCluster, valueBytes: number) {
     const [command = '', ...enter] = cluster.gateway.enter
     const kcat = `kcat -P -E -vv -K: -b ${cluster.address} -t ${topic} -X enable.idempotence=true`
     this.#cluster = cluster

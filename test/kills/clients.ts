@@ -5,7 +5,7 @@ import { eventually } from '../support/waiting.ts'
 import { findAnomalies, ReadLog } from './checker.ts'
 import { listenWithKcat, readPartition, readWhole } from './cluster-readers.ts'
 import { consumeWithKafkajs } from './consumers.ts'
-import type { Fleet } from './fleet.ts'
+import type { ElasticCluster } from './elastic-cluster.ts'
 import { History } from './history.ts'
 import { judgeLedger, LedgerReader, LedgerWriter, ledger, ledgerPartitions } from './ledger.ts'
 import { Positions } from './positions.ts'
@@ -33,7 +33,7 @@ const loads = [
   kcatLoad('kcat-tiered', { topic: 'tiered', partition: 1 }, true),
 ]
 
-export type Brokers = Pick<Fleet, 'address' | 'runningAddress' | 'leaderOf'>
+export type Brokers = Pick<ElasticCluster, 'address' | 'runningAddress' | 'leaderOf'>
 
 export class Clients {
   readonly history = new History(loads.map(({ name }) => name))

@@ -19,7 +19,7 @@ import { withoutKcat } from '../support/kcat.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { eventually, within } from '../support/waiting.ts'
 import { Clients, topicNames, topics } from './clients.ts'
-import { Fleet } from './fleet.ts'
+import { ElasticCluster } from './elastic-cluster.ts'
 import { Operator } from './operator.ts'
 
 const { KILLS_ROUNDS = 5, KILLS_CHANCE = 1, KILLS_SEED = Date.now() % 1_000_000_000, KILLS_SET = '' } = process.env
@@ -51,7 +51,7 @@ it(`resizing a cluster under load loses and duplicates no record (KILLS_SEED=${s
   const story = join(dir.path, 'story.log')
   const note = (what: string) => appendFileSync(story, `${new Date().toISOString()} ${what}\n`)
   note('the first node starts')
-  await using fleet = await Fleet.start({ dir: dir.path, machines: 3 + 4 * rounds, set })
+  await using fleet = await ElasticCluster.start({ dir: dir.path, machines: 3 + 4 * rounds, set })
   await makeTopics(fleet)
   try {
     const clients = new Clients(fleet, prng.fork(), note)
@@ -88,13 +88,13 @@ it(`resizing a cluster under load loses and duplicates no record (KILLS_SEED=${s
   }
 })
 
-async function makeTopics(fleet: Fleet): Promise<void> {
+async function makeTopics(fleet: ElasticCluster): Promise<void> {
   await using client = await KafkaClient.connect(fleet.member(1).port)
   for (const { name, partitions, configs } of topics) await client.createTopic(name, partitions, configs)
 }
 
 /** In each round, the three machines that it began with go in three different ways. */
-async function change(fleet: Fleet, operator: Operator, prng: Prng): Promise<void> {
+async function change(fleet: ElasticCluster, operator: Operator, prng: Prng): Promise<void> {
   await operator.replicate(topicNames)
   for (let round = 0; round < rounds; round++) {
     const old = [...fleet.members].sort(([a], [b]) => a - b)
@@ -109,7 +109,7 @@ async function change(fleet: Fleet, operator: Operator, prng: Prng): Promise<voi
   }
 }
 
-async function isTiered(fleet: Fleet): Promise<boolean> {
+async function isTiered(fleet: ElasticCluster): Promise<boolean> {
   const earliestLocal = async () => {
     await using client = await KafkaClient.connect((await fleet.leaderOf('tiered', 1)).port)
     return await client.listOffset('tiered', 1, listOffsetsTimes.earliestLocal, 8)

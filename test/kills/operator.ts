@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodes } from '../../src/base/errors.ts'
 import type { Prng } from '../../src/base/prng.ts'
 import { Cli } from '../support/cli.ts'
-import type { Fleet } from './fleet.ts'
+import type { ElasticCluster } from './elastic-cluster.ts'
 
 export interface OperatorOptions {
   readonly prng: Prng
@@ -23,11 +23,11 @@ const commandMsMax = 300_000
 
 export class Operator {
   kills = 0
-  readonly #fleet: Fleet
+  readonly #fleet: ElasticCluster
   readonly #options: OperatorOptions
   #controller = 1
 
-  constructor(fleet: Fleet, options: OperatorOptions) {
+  constructor(fleet: ElasticCluster, options: OperatorOptions) {
     this.#fleet = fleet
     this.#options = options
   }

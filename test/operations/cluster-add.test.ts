@@ -4,7 +4,7 @@ import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { Cli } from '../support/cli.ts'
-import { Cluster } from '../support/cluster.ts'
+import { LocalCluster } from '../support/cluster.ts'
 import { steadyPorts } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -18,7 +18,7 @@ const portDistances = [0, 100, 200, 300].flatMap(first => [0, 1, 2, 3].map(next 
 it('`tidelog cluster start` runs added nodes and no removed ones, also when it is started again', async () => {
   const basePort = await steadyPorts(portDistances)
   const words = ['-n', '2', '--rack', 'a,b']
-  await using cluster = await Cluster.start(words, basePort)
+  await using cluster = await LocalCluster.start(words, basePort)
   const cli = new Cli(`localhost:${cluster.node(2).kafka}`)
   const run = (line: string) => cli.text(line.split(' '))
   const add = ['cluster', 'add', '-D', cluster.dataDir]

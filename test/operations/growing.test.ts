@@ -18,7 +18,7 @@ const firstUnder = (heading: Heading) => under(heading)[0]?.command ?? assert.fa
 const disks = ['/var/lib/tidelog', '/mnt/disk1', '/mnt/disk2', '/mnt/fast']
 const records = Array.from({ length: 50 }, (_, i) => `order-${i}`)
 
-class Site {
+class SandboxedCluster {
   readonly #network: Network
   readonly #program: readonly string[]
   readonly #machines = new Map<string, { readonly host: Host; readonly mounts: readonly string[] }>()
@@ -95,7 +95,7 @@ describe('the commands of docs/cluster.md', { skip: withoutPrivateNetworks() }, 
 
   it('create a cluster, add nodes of each kind, and replace, drain and remove nodes', async () => {
     await using network = await Network.create()
-    const site = new Site(network, built.path)
+    const site = new SandboxedCluster(network, built.path)
     const founding = firstUnder('Run a cluster on several machines')
     const [, second, third] = await Promise.all(
       ['a', 'b', 'c'].map((name, i) => site.start(`${name}.example`, founding.replace('-id 1', `-id ${i + 1}`))),
@@ -145,7 +145,7 @@ describe('the commands of docs/cluster.md', { skip: withoutPrivateNetworks() }, 
 
   it('turn a standalone broker into a cluster', async () => {
     await using network = await Network.create()
-    const site = new Site(network, built.path)
+    const site = new SandboxedCluster(network, built.path)
     const [restart = '', ...more] = under('Turn a standalone broker into a cluster').map(({ command }) => command)
     const standalone = await site.start('a.example', restart.replace(/--(peer-port|cluster-secret-file) \S+/g, ''))
     await site.fill()

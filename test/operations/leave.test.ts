@@ -5,7 +5,7 @@ import { withBroker } from '../../src/cli/client/broker-connection.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { kafkaErrorName } from '../../src/wire/kafka-errors.ts'
 import { Cli } from '../support/cli.ts'
-import { Cluster } from '../support/cluster.ts'
+import { LocalCluster } from '../support/cluster.ts'
 import { eventually } from '../support/waiting.ts'
 
 function isRunning(pid: number): boolean {
@@ -17,7 +17,7 @@ function isRunning(pid: number): boolean {
 }
 
 it('a cluster shrinks from five nodes to three: one is drained and removed, and one is removed as dead', async () => {
-  await using cluster = await Cluster.start(['--nodes', '5', '--no-restart'], 0)
+  await using cluster = await LocalCluster.start(['--nodes', '5', '--no-restart'], 0)
   const cli = new Cli([1, 2, 3].map(id => `localhost:${cluster.node(id).kafka}`).join())
   const words = (line: string) => line.split(' ')
   const refusal = async (line: string) => {

@@ -11,7 +11,7 @@ import { apis } from '../../src/wire/api-keys.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { TestAuthority, tlsFlags } from '../support/certificates.ts'
 import { Cli, Command } from '../support/cli.ts'
-import { Cluster } from '../support/cluster.ts'
+import { LocalCluster } from '../support/cluster.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { Link } from '../support/link.ts'
 import { tempDir } from '../support/temp-dir.ts'
@@ -153,7 +153,7 @@ it('the documented steps of "Move from Kafka" migrate topics and groups from Apa
     return errorCode === 0 && responses[0]?.partitions[0]?.errorCode === 0
   })
 
-  const cluster = cleanups.use(await Cluster.start())
+  const cluster = cleanups.use(await LocalCluster.start())
   const { kafka: port, http } = cluster.node(1)
   const cli = new Cli(`localhost:${port}`)
   const dir = cleanups.use(await tempDir())

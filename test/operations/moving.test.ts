@@ -13,7 +13,7 @@ const set = { 'offsets.topic.num.partitions': 2, 'transaction.state.log.num.part
 const words = (line: string) => line.split(' ')
 
 /** Machines with one disk or several, and the records that a transactional producer and a group have left on them. */
-class Site implements AsyncDisposable {
+class MultiDiskCluster implements AsyncDisposable {
   readonly #dir: Awaited<ReturnType<typeof tempDir>>
   readonly #machines = new Map<string, { port: number; peerPort: number; flags: string[]; process?: Tidelog }>()
   #written = 0
@@ -22,10 +22,10 @@ class Site implements AsyncDisposable {
     this.#dir = dir
   }
 
-  static async create(): Promise<Site> {
+  static async create(): Promise<MultiDiskCluster> {
     const dir = await tempDir()
     await writeFile(join(dir.path, 'secret'), 'the same on all of the nodes\n')
-    return new Site(dir)
+    return new MultiDiskCluster(dir)
   }
 
   get #brokers(): string[] {
@@ -118,7 +118,7 @@ class Site implements AsyncDisposable {
 
 for (const disks of [1, 2]) {
   it(`a standalone broker moves to a machine with ${disks} disk(s)`, async () => {
-    await using site = await Site.create()
+    await using site = await MultiDiskCluster.create()
     await site.add('old')
     await site.cli.text(words('topic create orders --partitions 2'))
     await site.work()
@@ -136,7 +136,7 @@ for (const disks of [1, 2]) {
 }
 
 it('a cluster of three nodes shrinks to two and to one, and grows again', async () => {
-  await using site = await Site.create()
+  await using site = await MultiDiskCluster.create()
   for (const name of ['a', 'b', 'c']) await site.add(name)
   await site.cli.text(words('topic create orders --partitions 2 --config min.insync.replicas=2'))
   await site.work()

@@ -19,7 +19,7 @@ const portDistances = [0, 100, 200, 300].flatMap(door => [door, door + 1, door +
 const row =
   /^ +(?<id>\d+) +localhost:(?<kafka>\d+) +localhost:(?<text>\d+) +localhost:(?<http>\d+) +\S+ +(?<pid>\d+) /gm
 
-export class Cluster implements AsyncDisposable {
+export class LocalCluster implements AsyncDisposable {
   readonly nodes: ReadonlyMap<number, ClusterNode>
   readonly #command: Command
   readonly #dir: TempDir
@@ -31,18 +31,18 @@ export class Cluster implements AsyncDisposable {
   }
 
   /** Resolves when it is whole. Base port 0 leaves the ports to the command, which does not know of other tests. */
-  static async start(words: readonly string[] = [], basePort: number | null = null): Promise<Cluster> {
+  static async start(words: readonly string[] = [], basePort: number | null = null): Promise<LocalCluster> {
     const port = basePort ?? (await steadyPorts(portDistances))
-    return Cluster.#startIn(await tempDir(), words, port)
+    return LocalCluster.#startIn(await tempDir(), words, port)
   }
 
   /** Stops it, and runs the command again on the same directory. The result is to be disposed of first. */
-  async again(words: readonly string[], basePort: number): Promise<Cluster> {
+  async again(words: readonly string[], basePort: number): Promise<LocalCluster> {
     await this.stop()
-    return Cluster.#startIn(this.#dir, words, basePort)
+    return LocalCluster.#startIn(this.#dir, words, basePort)
   }
 
-  static async #startIn(dir: TempDir, words: readonly string[], basePort: number): Promise<Cluster> {
+  static async #startIn(dir: TempDir, words: readonly string[], basePort: number): Promise<LocalCluster> {
     const place = ['-D', join(dir.path, 'data'), '--base-port', String(basePort)]
     const command = new Cli('').start(['cluster', 'start', ...place, ...words])
     await eventually(startMsMax, 'a cluster', () => {
@@ -53,7 +53,7 @@ export class Cluster implements AsyncDisposable {
       const { id, kafka, text, http, pid } = groups
       return [Number(id), { kafka: Number(kafka), text: Number(text), http: Number(http), pid: Number(pid) }] as const
     })
-    return new Cluster(new Map(rows), command, dir)
+    return new LocalCluster(new Map(rows), command, dir)
   }
 
   get dataDir(): string {

@@ -19,8 +19,8 @@ import {
   joinOnce,
   stableGroup,
 } from '../testing/group-client.ts'
+import { ScriptedBrokers } from '../testing/scripted-brokers.ts'
 import { errorIn, restarted, testBroker } from '../testing/test-broker.ts'
-import { TestCluster } from '../testing/test-cluster.ts'
 import { TransactionClient } from '../testing/transaction-client.ts'
 
 const api = apis.consumerGroupHeartbeat
@@ -194,7 +194,7 @@ describe('consumer group members', () => {
   })
 
   test('keep their epochs and partitions when the coordinator moves', async () => {
-    const all = await TestCluster.open(3, quick)
+    const all = await ScriptedBrokers.open(3, quick)
     await all.node(1).storage.createTopic({ name: 't', partitions: 4, replicationFactor: 3, configs: new Map() })
     const find = all.node(1).ask(apis.findCoordinator, 6, { keyType: 0, coordinatorKeys: ['g'] })
     const first = (await answerTo(all.node(1), find)).coordinators[0]!.nodeId

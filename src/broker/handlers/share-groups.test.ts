@@ -4,9 +4,9 @@ import type { FencedQueue } from '../../coordinator/groups/share/queue-store.ts'
 import { newGroups } from '../../engine/api/features.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { Access } from '../access/api-permissions.ts'
+import { passing, ScriptedBrokers } from '../testing/scripted-brokers.ts'
 import { own, restart, shareHeartbeat } from '../testing/share-group-client.ts'
 import { batchOf, errorIn, type TestClient, testBroker } from '../testing/test-broker.ts'
-import { passing, TestCluster } from '../testing/test-cluster.ts'
 
 async function scene(access?: Access) {
   const node = await testBroker({ 'offsets.topic.num.partitions': '1' }, access)
@@ -243,7 +243,7 @@ describe('share group administration', () => {
   })
 
   test('lag queries and offset resets reach a partition leader on another node than the coordinator', async () => {
-    const nodes = await TestCluster.open(2, { 'offsets.topic.num.partitions': '1' })
+    const nodes = await ScriptedBrokers.open(2, { 'offsets.topic.num.partitions': '1' })
     const [coordinator, leader] = [nodes.node(1), nodes.node(2)]
     await coordinator.storage.createTopic({ name: 'jobs', partitions: 2, replicationFactor: 2, configs: new Map() })
     const id = { topicId: leader.storage.topicByName('jobs')!.id, partition: 1 }

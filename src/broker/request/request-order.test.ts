@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../base/testing/fast-check.ts'
 import { apis } from '../../wire/api-keys.ts'
+import { ScriptedBrokers } from '../testing/scripted-brokers.ts'
 import { batchOf, clientOf, errorIn, settle, type TestClient, testBroker } from '../testing/test-broker.ts'
-import { TestCluster } from '../testing/test-cluster.ts'
 import { peerConnection } from './context.ts'
 import { type Overlap, overlaps, RequestOrder, RequestOrders } from './request-order.ts'
 
@@ -123,7 +123,7 @@ test("a connection's produces and fetches run concurrently, but ListOffsets wait
 })
 
 test("a connection's lookups wait for the quorum together, and a later produce waits for them", async t => {
-  const all = await TestCluster.open(3)
+  const all = await ScriptedBrokers.open(3)
   const node = all.node(1)
   const { ask, storage } = node
   const assignments = [{ partitionIndex: 0, brokerIds: [1, 2, 3] }]

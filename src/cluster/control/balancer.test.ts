@@ -7,7 +7,7 @@ import { Prng } from '../../base/prng.ts'
 import type { PartitionId, Placement } from '../../chain/segment.ts'
 import { loadOf } from '../node-load.ts'
 import { redundancyOf } from '../redundancy.ts'
-import { node, TestCluster } from '../testing/cluster.ts'
+import { MetadataCluster, node } from '../testing/cluster.ts'
 import { coolDownMs, movesMax, takeReport } from './balancer.ts'
 import { control, createController, defaultControllerSettings } from './controller.ts'
 import { createGrantor, defaultLivenessSettings, grantorStep } from './liveness.ts'
@@ -17,7 +17,7 @@ import type { ControllerSettings } from './round.ts'
 const mb = 1_000_000
 
 class World {
-  readonly cluster = new TestCluster()
+  readonly cluster = new MetadataCluster()
   readonly grantor = createGrantor(defaultLivenessSettings)
   readonly prng = new Prng(1)
   readonly partitions: PartitionId[]

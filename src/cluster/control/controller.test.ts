@@ -7,7 +7,7 @@ import { offsetsTopicName } from '../commands.ts'
 import { beginGenerationCommand } from '../generations.ts'
 import { loadOf } from '../node-load.ts'
 import type { Topic } from '../state/topics.ts'
-import { id, node, TestCluster } from '../testing/cluster.ts'
+import { id, MetadataCluster, node } from '../testing/cluster.ts'
 import {
   type Controller,
   control,
@@ -19,7 +19,7 @@ import {
 import { createGrantor, defaultLivenessSettings, type Grantor, grantorStep } from './liveness.ts'
 import type { Order } from './round.ts'
 
-let cluster: TestCluster
+let cluster: MetadataCluster
 let grantor: Grantor
 let controller: Controller
 let nowMs = 0
@@ -88,7 +88,7 @@ const show = (order: Order): string => {
 }
 
 function start(racks: readonly string[]): void {
-  cluster = new TestCluster().withNodes(...racks)
+  cluster = new MetadataCluster().withNodes(...racks)
   grantor = createGrantor(defaultLivenessSettings)
   controller = createController(settings)
   grantorStep(grantor, { type: 'lead', nowMs, nodes: [...cluster.metadata.nodes.keys()] })

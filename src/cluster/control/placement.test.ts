@@ -4,15 +4,15 @@ import fc from '../../base/testing/fast-check.ts'
 import type { Placement } from '../../chain/segment.ts'
 import { loadOf } from '../node-load.ts'
 import { decodeMetadata, encodeMetadata } from '../snapshot.ts'
-import { id, node, TestCluster } from '../testing/cluster.ts'
+import { id, MetadataCluster, node } from '../testing/cluster.ts'
 import { placeNext, placeTopic } from './placement.ts'
 
 const nodesOf = (placement: Placement | null) => placement?.replicas.map(({ nodeId }) => nodeId) ?? null
-const racksOf = (cluster: TestCluster, placement: Placement) =>
+const racksOf = (cluster: MetadataCluster, placement: Placement) =>
   placement.replicas.map(({ nodeId }) => cluster.metadata.nodes.get(nodeId)?.rack)
 
 /** A cluster with a topic of one partition. */
-function withTopic(cluster: TestCluster, replication = {}) {
+function withTopic(cluster: MetadataCluster, replication = {}) {
   const partition = { topicId: cluster.createTopic(1, 1, replication), index: 0 }
   const next = (more: Partial<Parameters<typeof placeNext>[0]> = {}) =>
     placeNext({ metadata: cluster.metadata, isLive: cluster.isLive, partition, avoid: [], reason: 'size', ...more })
@@ -21,7 +21,7 @@ function withTopic(cluster: TestCluster, replication = {}) {
 
 describe('the next segment of a partition', () => {
   it('keeps the leader and the replicas by default', () => {
-    const cluster = new TestCluster().withNodes('a', 'b', 'c', 'd', 'e')
+    const cluster = new MetadataCluster().withNodes('a', 'b', 'c', 'd', 'e')
     const { partition, next } = withTopic(cluster)
     const { writer, replicas } = cluster.last(partition)
     assert.equal(next()?.writer, writer)
@@ -29,7 +29,7 @@ describe('the next segment of a partition', () => {
   })
 
   it('is not placed on dead or excluded nodes', () => {
-    const cluster = new TestCluster().withNodes('', '', '', '')
+    const cluster = new MetadataCluster().withNodes('', '', '', '')
     const { partition, next } = withTopic(cluster)
     const { writer } = cluster.last(partition)
     cluster.dead.add(writer)
@@ -42,14 +42,14 @@ describe('the next segment of a partition', () => {
   })
 
   it('has fewer replicas if nodes are down, but never fewer than min.insync.replicas', () => {
-    const cluster = new TestCluster().withNodes('', '', '')
+    const cluster = new MetadataCluster().withNodes('', '', '')
     const { next } = withTopic(cluster)
     assert.deepEqual([next()?.replicas.length, next()?.ackQuorum], [3, 2])
     cluster.dead.add(1)
     assert.deepEqual([next()?.replicas.length, next()?.ackQuorum], [2, 2])
     cluster.dead.add(2)
     assert.equal(next(), null)
-    const alone = new TestCluster().withNodes('', '')
+    const alone = new MetadataCluster().withNodes('', '')
     const lenient = withTopic(alone, { minInsync: 1 })
     alone.dead.add(1)
     const last = lenient.next()
@@ -57,7 +57,7 @@ describe('the next segment of a partition', () => {
   })
 
   it('spreads its replicas over machines when a machine has several nodes', () => {
-    const cluster = new TestCluster()
+    const cluster = new MetadataCluster()
     for (let nodeId = 1; nodeId <= 6; nodeId++) cluster.hosts.set(nodeId, 'abc'[nodeId % 3] as string)
     cluster.withNodes('', '', '', '', '', '')
     const machines = (placement: Placement | null) =>
@@ -71,7 +71,7 @@ describe('the next segment of a partition', () => {
   })
 
   it('is spread over machines by their inter-node addresses if all nodes advertise one client address', () => {
-    const cluster = new TestCluster().withNodes('', '', '', '', '', '')
+    const cluster = new MetadataCluster().withNodes('', '', '', '', '', '')
     const hostOf = (nodeId: number) => 'aabbcc'[nodeId - 1] as string
     for (const [nodeId, registered] of cluster.metadata.nodes) {
       const addresses = [
@@ -87,18 +87,18 @@ describe('the next segment of a partition', () => {
   })
 
   it('gets another leader when leadership rotates, if there is another node', () => {
-    const cluster = new TestCluster().withNodes('', '', '')
+    const cluster = new MetadataCluster().withNodes('', '', '')
     const { partition, next } = withTopic(cluster)
     const { writer } = cluster.last(partition)
     assert.notEqual(next({ reason: 'rotation' })?.writer, writer)
     for (let nodeId = 1; nodeId <= 3; nodeId++) if (nodeId !== writer) cluster.dead.add(nodeId)
     assert.equal(next({ reason: 'rotation' }), null)
-    const single = new TestCluster().withNodes('')
+    const single = new MetadataCluster().withNodes('')
     assert.equal(withTopic(single, { replicas: 1, minInsync: 1 }).next({ reason: 'rotation' })?.writer, 1)
   })
 
   it('is led by the preferred node if that node is up', () => {
-    const cluster = new TestCluster().withNodes('', '', '', '')
+    const cluster = new MetadataCluster().withNodes('', '', '', '')
     const { next } = withTopic(cluster)
     for (const preferred of [1, 2, 3, 4]) assert.equal(next({ preferred: node(preferred) })?.writer, preferred)
     cluster.dead.add(4)
@@ -106,7 +106,7 @@ describe('the next segment of a partition', () => {
   })
 
   it('goes to nodes with a full disk only when there are too few others', () => {
-    const cluster = new TestCluster().withNodes('', '', '', '')
+    const cluster = new MetadataCluster().withNodes('', '', '', '')
     const { next } = withTopic(cluster)
     const freeSpaceOf = (nodeId: number) => (nodeId === 2 ? 'none' : 'lasting')
     assert.deepEqual(nodesOf(next({ freeSpaceOf, preferred: node(1) }))?.toSorted(), [1, 3, 4])
@@ -117,7 +117,7 @@ describe('the next segment of a partition', () => {
   })
 
   it('goes to nodes whose disks were recently full rather than to nodes whose disks are full now', () => {
-    const cluster = new TestCluster().withNodes('', '', '', '')
+    const cluster = new MetadataCluster().withNodes('', '', '', '')
     const { next } = withTopic(cluster)
     const rooms = ['lasting', 'passing', 'none', 'none'] as const
     const freeSpaceOf = (nodeId: number) => rooms[nodeId - 1]!
@@ -125,7 +125,7 @@ describe('the next segment of a partition', () => {
   })
 
   it('has no placement for an unknown partition', () => {
-    const cluster = new TestCluster().withNodes('')
+    const cluster = new MetadataCluster().withNodes('')
     const wish = { metadata: cluster.metadata, isLive: cluster.isLive, avoid: [], reason: 'size' } as const
     assert.equal(placeNext({ ...wish, partition: { topicId: id(9), index: 0 } }), null)
   })
@@ -143,7 +143,7 @@ describe('the placement of partitions', () => {
   it('is deterministic, balanced over live nodes and spread over racks, in random clusters', () => {
     fc.assert(
       fc.property(shape, ({ racks, dead, replicas, minInsync, partitions }) => {
-        const cluster = new TestCluster().withNodes(...racks)
+        const cluster = new MetadataCluster().withNodes(...racks)
         for (const nodeId of dead) cluster.dead.add(nodeId)
         const replication = { replicas, minInsync: Math.min(minInsync, replicas) }
         const live = racks.map((_, i) => node(i + 1)).filter(cluster.isLive)
@@ -173,7 +173,7 @@ describe('the placement of partitions', () => {
   })
 
   it('uses per-node replica counts that stay correct after topic changes and snapshots', () => {
-    const cluster = new TestCluster().withNodes('', '', '', '')
+    const cluster = new MetadataCluster().withNodes('', '', '', '')
     const topicId = cluster.createTopic(1, 8)
     for (let index = 0; index < 8; index++) cluster.roll({ topicId, index })
     cluster.createTopic(2, 3)
@@ -192,7 +192,7 @@ describe('the placement of partitions', () => {
 describe('a node that keeps becoming unhealthy', () => {
   /** The replicas and the quorum of a partition that node 1 writes, if the given nodes relapse. */
   function placed(racks: string[], relapsing: number[], replication = {}): string {
-    const { next } = withTopic(new TestCluster().withNodes(...racks), replication)
+    const { next } = withTopic(new MetadataCluster().withNodes(...racks), replication)
     const placement = next({ preferred: node(1), isRelapsing: nodeId => relapsing.includes(nodeId) })
     return `${nodesOf(placement)?.sort().join('')} ${placement?.ackQuorum}`
   }
@@ -217,7 +217,7 @@ describe('a node that keeps becoming unhealthy', () => {
 
 describe('a new partition leader', () => {
   it('must be able to reach a complete replica of the last sealed segment', () => {
-    const cluster = new TestCluster().withNodes('', '', '', '', '')
+    const cluster = new MetadataCluster().withNodes('', '', '', '', '')
     const { partition, next } = withTopic(cluster)
     const { writer, replicas } = cluster.last(partition)
     const west = replicas.slice(0, 2).map(({ nodeId }) => nodeId)

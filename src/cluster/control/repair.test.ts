@@ -5,7 +5,7 @@ import { elastic } from '../../base/feature-levels.ts'
 import type { NodeId, Offset } from '../../base/ids.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
 import { holdingsOf } from '../holdings.ts'
-import { id, node, TestCluster } from '../testing/cluster.ts'
+import { id, MetadataCluster, node } from '../testing/cluster.ts'
 import { defaultControllerSettings } from './controller.ts'
 import { createRepairs, repair } from './repair.ts'
 import type { Order, Round } from './round.ts'
@@ -13,7 +13,7 @@ import type { Order, Round } from './round.ts'
 const settings = { ...defaultControllerSettings, absenceMs: 300_000 }
 const roundMs = 250
 
-class Audited extends TestCluster {
+class Audited extends MetadataCluster {
   readonly repairs = createRepairs()
   /** The node that each copy went to. */
   readonly copies: number[] = []

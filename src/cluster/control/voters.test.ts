@@ -5,12 +5,12 @@ import type { NodeId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import { applyMembershipChange, type Membership, majorityOf } from '../../raft/membership.ts'
 import type { Node } from '../state/nodes.ts'
-import { disk, node, TestCluster } from '../testing/cluster.ts'
+import { disk, MetadataCluster, node } from '../testing/cluster.ts'
 import { isSeated, nextQuorumStep, votersInTheWay } from './voters.ts'
 
 /** Node 1 founds it and leads. Every step succeeds at once. */
 class Quorum {
-  readonly cluster = new TestCluster()
+  readonly cluster = new MetadataCluster()
   readonly absent = new Set<number>()
   readonly drained = new Set<number>()
   membership: Membership = [{ nodeId: node(1), diskId: disk(0xd1), role: 'voter' }]

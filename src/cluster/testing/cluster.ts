@@ -11,7 +11,7 @@ export const id = (number: number) => number.toString(16).padStart(32, '0') as T
 export const disk = (number: number) => id(number) as string as DiskId
 export const node = (number: number) => number as NodeId
 
-export class TestCluster {
+export class MetadataCluster {
   readonly metadata = new Metadata()
   readonly dead = new Set<number>()
   /** Where clients reach a node that boots from then on; by itself where there is nothing. */

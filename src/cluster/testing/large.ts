@@ -4,11 +4,11 @@ import { newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import type { Segment } from '../../chain/segment.ts'
 import type { Topic } from '../state/topics.ts'
-import { TestCluster } from './cluster.ts'
+import { MetadataCluster } from './cluster.ts'
 
 /** Three nodes and topic 1, whose sealed segments are complete on all of them. */
-export function largeCluster(partitions: number, segmentsEach: number): TestCluster {
-  const cluster = new TestCluster().withNodes('', '', '')
+export function largeCluster(partitions: number, segmentsEach: number): MetadataCluster {
+  const cluster = new MetadataCluster().withNodes('', '', '')
   const { metadata } = cluster
   cluster.apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
   const topic = metadata.topics.get(cluster.createTopic(1, partitions)) as Topic

@@ -15,8 +15,8 @@ import {
   stableGroup,
   sync,
 } from '../../broker/testing/group-client.ts'
+import { ScriptedBrokers, type TestNode } from '../../broker/testing/scripted-brokers.ts'
 import { errorIn, settle } from '../../broker/testing/test-broker.ts'
-import { TestCluster, type TestNode } from '../../broker/testing/test-cluster.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { partitionFor } from '../state/topic-manager.ts'
@@ -24,7 +24,7 @@ import { partitionFor } from '../state/topic-manager.ts'
 const partition = partitionFor('g', 2)
 
 async function scene(nodes = 3, set: Record<string, string> = {}) {
-  const all = await TestCluster.open(nodes, { 'offsets.topic.num.partitions': '2', ...set })
+  const all = await ScriptedBrokers.open(nodes, { 'offsets.topic.num.partitions': '2', ...set })
   const { storage } = all.node(1)
   const spec = { name: 't', partitions: 3, replicationFactor: Math.min(nodes, 3), configs: new Map() }
   await storage.createTopic(spec)
@@ -189,7 +189,7 @@ describe('the __consumer_offsets topic', () => {
   })
 
   test('is not created again by a node with stale metadata', async () => {
-    const all = await TestCluster.open(3, { 'offsets.topic.num.partitions': '2' })
+    const all = await ScriptedBrokers.open(3, { 'offsets.topic.num.partitions': '2' })
     all.node(2).storage.fallBehind()
     const owner = await coordinatorOf(all.node(1))
     assert.equal(await coordinatorOf(all.node(2)), owner)

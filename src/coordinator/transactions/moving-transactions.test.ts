@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
 import { answerTo } from '../../broker/testing/group-client.ts'
+import { ScriptedBrokers, type TestNode } from '../../broker/testing/scripted-brokers.ts'
 import { type Asker, errorIn, settle } from '../../broker/testing/test-broker.ts'
-import { TestCluster, type TestNode } from '../../broker/testing/test-cluster.ts'
 import { TransactionClient } from '../../broker/testing/transaction-client.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -15,7 +15,7 @@ const refusal = { error: 'NOT_ENOUGH_REPLICAS', message: 'no' } as const
 
 async function scene() {
   // Without forwarding, each node responds with what its own coordinator says.
-  const all = await TestCluster.open(3, {
+  const all = await ScriptedBrokers.open(3, {
     'transaction.state.log.num.partitions': '2',
     'tidelog.produce.forward': 'false',
   })
@@ -224,7 +224,7 @@ describe('the transaction coordinator', () => {
 
 describe('the __transaction_state topic', () => {
   test('gains replicas and min.insync.replicas=2 as nodes join', async () => {
-    const all = await TestCluster.open(1)
+    const all = await ScriptedBrokers.open(1)
     await coordinatorOf(all.node(1))
     const topic = () => all.node(1).storage.topicByName(transactionTopicName)!
     assert.deepEqual([topic().replicationFactor, topic().configs.get('min.insync.replicas')], [1, undefined])

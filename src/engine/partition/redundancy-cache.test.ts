@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Segment } from '../../chain/segment.ts'
 import { sealSettlesMs } from '../../cluster/redundancy.ts'
-import { disk, node, TestCluster } from '../../cluster/testing/cluster.ts'
+import { disk, MetadataCluster, node } from '../../cluster/testing/cluster.ts'
 import { ReplicationStatusCache } from './redundancy-cache.ts'
 
 function start(ownDisk = disk(0xd3)) {
-  const cluster = new TestCluster().withNodes('', '', '')
+  const cluster = new MetadataCluster().withNodes('', '', '')
   const topicId = cluster.createTopic(1, 2)
   const clock = { now: sealSettlesMs, nowMs: () => clock.now }
   const peer = { nodeId: node(3), diskId: ownDisk, incarnation: 1 }

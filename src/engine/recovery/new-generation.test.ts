@@ -9,7 +9,7 @@ import type { Command } from '../../cluster/commands.ts'
 import { beginGenerationCommand } from '../../cluster/generations.ts'
 import { inGeneration, loadIdentity, type NodeIdentity, newIdentity, ofOlderState } from '../../cluster/identity.ts'
 import { encodeMetadata } from '../../cluster/snapshot.ts'
-import { id, node, TestCluster } from '../../cluster/testing/cluster.ts'
+import { id, MetadataCluster, node } from '../../cluster/testing/cluster.ts'
 import { ManualClock } from '../../io/testing/clock.ts'
 import { MemoryDisk } from '../../io/testing/disk.ts'
 import { beginGenerationIfNeeded, noteSegmentId } from './new-generation.ts'
@@ -17,7 +17,7 @@ import { beginGenerationIfNeeded, noteSegmentId } from './new-generation.ts'
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 
 class Starting {
-  readonly cluster = new TestCluster()
+  readonly cluster = new MetadataCluster()
   readonly clock = new ManualClock()
   readonly proposed: Command['do'][] = []
   readonly warnings: string[] = []

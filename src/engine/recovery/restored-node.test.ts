@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { id, node, TestCluster } from '../../cluster/testing/cluster.ts'
+import { id, MetadataCluster, node } from '../../cluster/testing/cluster.ts'
 import { RestoredReplicaReconciler, type RestoredReplicaReconcilerDeps } from './restored-node.ts'
 
 /** The metadata has a sealed segment of ten records. The backups of nodes 1 to 3 have its records below `ends`. */
 function restoredWith(ends: readonly number[], complete = [1, 2, 3], silent = 0) {
-  const cluster = new TestCluster()
+  const cluster = new MetadataCluster()
   cluster.withNodes('', '', '')
   const { metadata } = cluster
   cluster.apply({ do: 'setFeatureLevel', level: metadata.nodes.get(node(1))!.featureLevel })

@@ -8,7 +8,7 @@ import { ropeOf } from '../../base/rope.ts'
 import { machineClock } from '../../broker/testing/engine-broker.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import { giveUpObjects } from '../../cluster/losses.ts'
-import { id, TestCluster } from '../../cluster/testing/cluster.ts'
+import { id, MetadataCluster } from '../../cluster/testing/cluster.ts'
 import { tieringSettings } from '../../config/tiering-settings.ts'
 import type { Clock, ClockTrust } from '../../io/clock.ts'
 import { SimulatedBucket } from '../../io/testing/object-store.ts'
@@ -30,7 +30,7 @@ const dayMs = 86_400_000
 const minuteMs = 60_000
 
 /** Node 1 in its second life; a partition of which [0, 20) is in the store, in two objects of its first life. */
-class Swept extends TestCluster {
+class Swept extends MetadataCluster {
   readonly partition0: PartitionId
   readonly bucket = new SimulatedBucket(noDelay, new Prng(1))
   readonly problems: string[] = []

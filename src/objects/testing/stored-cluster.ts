@@ -6,7 +6,7 @@ import { tieredStorage } from '../../base/feature-levels.ts'
 import type { LeaderEpoch, LogIndex, NodeId, Offset, SegmentId, Term, TopicId } from '../../base/ids.ts'
 import { flattenRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import { encodeMetadata, toFile } from '../../cluster/snapshot.ts'
-import { disk, TestCluster } from '../../cluster/testing/cluster.ts'
+import { disk, MetadataCluster } from '../../cluster/testing/cluster.ts'
 import type { ListStart, ObjectPage, ObjectRange, ObjectStore } from '../../io/object-store.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { stampBatch } from '../../wire/record-batch.ts'
@@ -66,7 +66,7 @@ export const clusterId = 'c1'.repeat(16)
 /** One node, and a topic, with one partition if nothing else is said, of whose segments some records are in the store. */
 export class StoredCluster {
   readonly store: MemoryStore
-  readonly cluster = new TestCluster().withNodes('')
+  readonly cluster = new MetadataCluster().withNodes('')
   readonly topicId: TopicId
   #number = 0
 

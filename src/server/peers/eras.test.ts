@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { nodeClock } from '../../platform/clock.ts'
 import { findCluster } from './founding.ts'
-import { clusterId, diskOf, TestCluster, type TestNode } from './testing/peers.ts'
+import { clusterId, diskOf, PeerCluster, type TestNode } from './testing/peers.ts'
 
 describe('nodes that run with --stateless', { timeout: 60_000 }, () => {
-  let cluster: TestCluster
+  let cluster: PeerCluster
   beforeEach(async () => {
-    cluster = await TestCluster.of(1, 2, 3)
+    cluster = await PeerCluster.of(1, 2, 3)
   })
   afterEach(() => cluster.close())
 

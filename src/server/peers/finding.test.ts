@@ -8,12 +8,12 @@ import type { DiskId } from '../../base/ids.ts'
 import { sleep } from '../../io/clock.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { findCluster } from './founding.ts'
-import { clusterId, diskOf, TestCluster } from './testing/peers.ts'
+import { clusterId, diskOf, PeerCluster } from './testing/peers.ts'
 
 describe('the nodes of a cluster', { timeout: 60_000 }, () => {
-  let cluster: TestCluster
+  let cluster: PeerCluster
   beforeEach(async () => {
-    cluster = await TestCluster.of(1, 2)
+    cluster = await PeerCluster.of(1, 2)
   })
   afterEach(() => cluster.close())
 
@@ -65,7 +65,7 @@ describe('the nodes of a cluster', { timeout: 60_000 }, () => {
   }
 
   it('reconnect after two of them have swapped addresses', async t => {
-    const three = await TestCluster.of(1, 2, 3)
+    const three = await PeerCluster.of(1, 2, 3)
     t.after(() => three.close())
     const seeker = await three.start(2)
     seeker.peers.follow(three.peersOf(2), 'disk')
@@ -111,7 +111,7 @@ describe('the nodes of a cluster', { timeout: 60_000 }, () => {
 
 describe('a node that has moved and has old metadata', { timeout: 60_000 }, () => {
   it('learns the address of an unknown node from a third node that is connected to both', async t => {
-    const cluster = await TestCluster.of(1, 2, 3)
+    const cluster = await PeerCluster.of(1, 2, 3)
     t.after(() => cluster.close())
     const start = async (nodeId: number, known: readonly number[]) => {
       const node = await cluster.listen(nodeId, { newestLevel: elastic })

@@ -11,7 +11,7 @@ import { nodeClock } from '../../platform/clock.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { findCluster } from './founding.ts'
-import { diskOf, TestCluster, type TestNode } from './testing/peers.ts'
+import { diskOf, PeerCluster, type TestNode } from './testing/peers.ts'
 
 const leaving: PeerMessage = { type: 'leaving', incarnation: 1 }
 const one = 1 as NodeId
@@ -29,9 +29,9 @@ function batchAt(baseOffset: number, valueBytes: number): Batch {
 }
 
 describe('nodes connected over sockets', () => {
-  let cluster: TestCluster
+  let cluster: PeerCluster
   beforeEach(async () => {
-    cluster = await TestCluster.of(1, 2, 3)
+    cluster = await PeerCluster.of(1, 2, 3)
   })
   afterEach(() => cluster.close())
 
@@ -227,7 +227,7 @@ describe('nodes connected over sockets', () => {
 
   it('refuse a second process with the id of a live node, and accept it once the first has stopped', async () => {
     const [a, b] = await pair()
-    const twins = [await TestCluster.of(2), await TestCluster.of(2)] as const
+    const twins = [await PeerCluster.of(2), await PeerCluster.of(2)] as const
     for (const twin of twins) twin.add(one, a.peers.port)
     try {
       const other = await twins[0].start(2, { identity: { diskId: diskOf(9) } })
@@ -258,14 +258,14 @@ describe('nodes connected over sockets', () => {
 
   it('stop a node with a config error if another process took its id while it was disconnected', async () => {
     await cluster.close()
-    cluster = await TestCluster.of(1, 2)
+    cluster = await PeerCluster.of(1, 2)
     const timing = { refusedMsMax: 100, aliveMs: 20, silentMsMax: 400 }
     const [a, wire] = [await cluster.start(1, { timing }), await cluster.wireTo(1)]
     const b = await cluster.start(2, { timing })
     await Promise.all([a.heard('up 2'), b.heard('up 1')])
     wire.cut()
     await a.heard('down 2')
-    const twin = await TestCluster.of(2)
+    const twin = await PeerCluster.of(2)
     twin.add(one, a.peers.port)
     try {
       const copy = await twin.start(2, { timing, identity: { incarnation: 2 } })

@@ -3,16 +3,16 @@ import { afterEach, beforeEach, describe, it } from 'node:test'
 import { nodeClock } from '../../platform/clock.ts'
 import { findCluster } from './founding.ts'
 import { type ResolveService, surveyService } from './service-survey.ts'
-import { clusterId, TestCluster } from './testing/peers.ts'
+import { clusterId, PeerCluster } from './testing/peers.ts'
 
 describe('a node with an empty disk whose --peers lists only itself', { timeout: 60_000 }, () => {
   const own = { host: 'own', isOwn: true }
   const both = async () => [own, { host: '127.0.0.1', isOwn: false }]
-  let founders: TestCluster
-  let later: TestCluster
+  let founders: PeerCluster
+  let later: PeerCluster
   beforeEach(async () => {
-    founders = await TestCluster.of(1)
-    later = await TestCluster.of(2)
+    founders = await PeerCluster.of(1)
+    later = await PeerCluster.of(2)
   })
   afterEach(() => Promise.all([founders.close(), later.close()]))
 

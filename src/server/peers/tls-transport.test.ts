@@ -11,13 +11,13 @@ import { nodeClock } from '../../platform/clock.ts'
 import { RateLimitedLog } from '../logging/log.ts'
 import { readTls } from '../settings/tls-settings.ts'
 import { TlsCredentials } from '../tls/credentials.ts'
-import { TestCluster } from './testing/peers.ts'
+import { PeerCluster } from './testing/peers.ts'
 import { TlsTransport } from './tls-transport.ts'
 
 describe('nodes that use TLS', () => {
   let dir: TempDir
   let authority: TestAuthority
-  let cluster: TestCluster
+  let cluster: PeerCluster
   let lines: string[]
   const opened: TlsCredentials[] = []
   before(async () => {
@@ -26,7 +26,7 @@ describe('nodes that use TLS', () => {
   })
   after(() => dir[Symbol.asyncDispose]())
   beforeEach(async () => {
-    cluster = await TestCluster.of(1, 2)
+    cluster = await PeerCluster.of(1, 2)
     lines = []
   })
   afterEach(async () => {
@@ -64,7 +64,7 @@ describe('nodes that use TLS', () => {
     while (!pattern.test(lines.join(''))) await new Promise(resolve => setTimeout(resolve, 10))
   }
 
-  const meet = async (...options: readonly Parameters<TestCluster['start']>[1][]) => {
+  const meet = async (...options: readonly Parameters<PeerCluster['start']>[1][]) => {
     const [a, b] = await Promise.all([cluster.start(1, options[0]), cluster.start(2, options[1])])
     await Promise.all([a.heard('up 2'), b.heard('up 1')])
   }
@@ -131,14 +131,14 @@ describe('nodes that use TLS', () => {
   it('connect with nodes that accept both TLS and plaintext, in either direction', async () => {
     await meet({ transport: await transport({ takesBoth: true }) }, { transport: await transport() })
     await cluster.close()
-    cluster = await TestCluster.of(1, 2)
+    cluster = await PeerCluster.of(1, 2)
     await meet({ transport: await transport() }, { transport: await transport({ takesBoth: true }) })
   })
 
   it('connect with plaintext nodes if configured to accept both TLS and plaintext', async () => {
     await meet({ transport: await transport({ takesBoth: true }) }, {})
     await cluster.close()
-    cluster = await TestCluster.of(1, 2)
+    cluster = await PeerCluster.of(1, 2)
     await meet({}, { transport: await transport({ takesBoth: true }) })
   })
 
@@ -157,7 +157,7 @@ describe('nodes that use TLS', () => {
     await cluster.start(2, { transport: foreign })
     await said(/its certificate is refused/)
     await cluster.close()
-    cluster = await TestCluster.of(1, 2)
+    cluster = await PeerCluster.of(1, 2)
     await cluster.start(1, { transport: await transport() })
     await cluster.start(2, { transport: await transport({ hosts: ['client.example'] }) })
     await said(/its certificate names no host of --peers/)

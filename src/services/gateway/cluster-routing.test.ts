@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Offset, offset } from '../../base/ids.ts'
+import { passing, ScriptedBrokers } from '../../broker/testing/scripted-brokers.ts'
 import { errorIn, settle } from '../../broker/testing/test-broker.ts'
-import { passing, TestCluster } from '../../broker/testing/test-cluster.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { TextService } from '../text/text-service.ts'
 
 async function scene(nodes = 3) {
-  const all = await TestCluster.open(nodes, { 'offsets.topic.num.partitions': '3' })
+  const all = await ScriptedBrokers.open(nodes, { 'offsets.topic.num.partitions': '3' })
   const spec = { name: 't', partitions: 1, replicationFactor: nodes, configs: new Map() }
   await all.node(1).storage.createTopic(spec)
   const gateway = (id: number) => all.node(id).broker.gateway('User:me')
@@ -25,7 +25,7 @@ async function scene(nodes = 3) {
   return { all, gateway, put, read }
 }
 
-async function timed<T>(all: TestCluster, asked: Promise<T>) {
+async function timed<T>(all: ScriptedBrokers, asked: Promise<T>) {
   const beganMs = all.clock.monotonicMs()
   return { answer: await passing(all, asked), tookMs: all.clock.monotonicMs() - beganMs }
 }
@@ -197,7 +197,7 @@ test('in a cluster, the text command REGISTER creates topics with tidelog.segmen
     [3, set, {}],
     [1, {}, {}],
   ] as const) {
-    const all = await TestCluster.open(nodes, given)
+    const all = await ScriptedBrokers.open(nodes, given)
     const made = await passing(all, all.node(1).broker.gateway('User:me').registerTopic('logs'))
     const withDelays = { ...expected, 'tidelog.share.delay.enable': 'true' }
     assert.deepEqual(made.error === 'NONE' && Object.fromEntries(made.topic.configs), withDelays)

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { offset } from '../../base/ids.ts'
-import { passing, TestCluster } from '../../broker/testing/test-cluster.ts'
+import { passing, ScriptedBrokers } from '../../broker/testing/scripted-brokers.ts'
 
 async function scene() {
-  const all = await TestCluster.open(3, { 'offsets.topic.num.partitions': '3' })
+  const all = await ScriptedBrokers.open(3, { 'offsets.topic.num.partitions': '3' })
   const spec = { name: 't', partitions: 3, replicationFactor: 3, configs: new Map() }
   await all.node(1).storage.createTopic(spec)
   const gateway = all.node(1).broker.gateway('User:me')

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type NodeId, noTopicId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
-import { passing as passingIn, TestCluster } from '../../broker/testing/test-cluster.ts'
+import { passing as passingIn, ScriptedBrokers } from '../../broker/testing/scripted-brokers.ts'
 import { partitionFor } from '../../coordinator/state/topic-manager.ts'
 import { sleep } from '../../io/clock.ts'
 import { takeApi } from '../gateway/take-messages.ts'
@@ -19,7 +19,7 @@ const { TAKES_SEEDS = 8 } = process.env
 
 /** Three nodes; the group `text` is coordinated by node `home`, the topic `logs` led by node 1. */
 async function scene(count: number) {
-  const all = await TestCluster.open(3, { 'offsets.topic.num.partitions': String(offsetsPartitions) })
+  const all = await ScriptedBrokers.open(3, { 'offsets.topic.num.partitions': String(offsetsPartitions) })
   const texts = new Map<number, TextService>()
   const open = (id: number) => {
     const { broker, storage } = all.node(id)
@@ -44,7 +44,7 @@ async function scene(count: number) {
 }
 
 /** The log of groups takes nothing until what this returns is called. */
-function refuseCommits({ cluster }: TestCluster, offsets: number): () => void {
+function refuseCommits({ cluster }: ScriptedBrokers, offsets: number): () => void {
   const log = cluster.partition('__consumer_offsets', offsets)
   const { append } = log
   log.append = async () => ({ error: 'NOT_LEADER_OR_FOLLOWER', message: 'it moves' })

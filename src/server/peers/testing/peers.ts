@@ -86,7 +86,7 @@ export class TestNode implements PeerListener {
   }
 }
 
-export class TestCluster {
+export class PeerCluster {
   /** What all nodes go by. */
   readonly #addresses: { nodeId: NodeId; host: string; port: number }[] = []
   /** Keep the ports of nodes that did not start yet. */
@@ -94,8 +94,8 @@ export class TestCluster {
   readonly #memory = new BufferPool(4 << 20, true)
   readonly #open = new Set<{ close(): Promise<void> }>()
 
-  static async of(...nodeIds: number[]): Promise<TestCluster> {
-    const cluster = new TestCluster()
+  static async of(...nodeIds: number[]): Promise<PeerCluster> {
+    const cluster = new PeerCluster()
     for (const nodeId of nodeIds) {
       const keeper = net.createServer(socket => socket.destroy())
       await once(keeper.listen(0, '127.0.0.1'), 'listening')

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { offset, type TopicId } from '../../../../base/ids.ts'
+import { passing, ScriptedBrokers } from '../../../../broker/testing/scripted-brokers.ts'
 import { own, restart } from '../../../../broker/testing/share-group-client.ts'
 import { type TestBroker, testBroker } from '../../../../broker/testing/test-broker.ts'
-import { passing, TestCluster } from '../../../../broker/testing/test-cluster.ts'
 import { offsetsTopicName } from '../../../../config/topic-names.ts'
 import type { History } from '../../../../engine/api/storage.ts'
 import { encodeState } from '../../../../queues/encoding.ts'
@@ -93,7 +93,7 @@ test("a restore cuts a queue's state back to the end of its partition, and a sec
 })
 
 test('a queue state of several megabytes survives log compaction and a coordinator move, and loads in several requests', async () => {
-  const nodes = await TestCluster.open(3, onePartition)
+  const nodes = await ScriptedBrokers.open(3, onePartition)
   await nodes.node(1).storage.createTopic({ name: 'jobs', partitions: 1, replicationFactor: 3, configs: new Map() })
   const id = { topicId: nodes.node(1).storage.topicByName('jobs')!.id, partition: 0 }
   const store = nodes.node(3).broker.queueStore

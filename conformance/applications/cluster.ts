@@ -19,7 +19,7 @@ export const partitions = [0, 1, 2]
 export const waitMsMax = 180_000
 const moveRounds = 3
 
-export class Site implements AsyncDisposable {
+export class ApplicationCluster implements AsyncDisposable {
   readonly dir: string
   readonly cluster: Machines
   readonly #classPath: string
@@ -34,7 +34,7 @@ export class Site implements AsyncDisposable {
   }
 
   /** Builds the application in `folder` on first use, in conformance/.cache. */
-  static async start(folder: string, topics: readonly string[] = []): Promise<Site> {
+  static async start(folder: string, topics: readonly string[] = []): Promise<ApplicationCluster> {
     const pom = join(import.meta.dirname, folder, 'pom.xml')
     const sources = join(import.meta.dirname, folder, 'src')
     const cache = join(import.meta.dirname, '../.cache/applications', folder)
@@ -46,7 +46,7 @@ export class Site implements AsyncDisposable {
     await cluster.whole(waitMsMax)
     await using client = await KafkaClient.connect(cluster.node(1).port)
     for (const topic of topics) await client.createTopic(topic, partitions.length)
-    return new Site(dir, cluster, path, stack.move())
+    return new ApplicationCluster(dir, cluster, path, stack.move())
   }
 
   launch(...args: string[]): JavaProgram {

@@ -10,7 +10,7 @@ import { KafkaClient } from '../support/kafka-client.ts'
 import { Machine } from '../support/machines.ts'
 import { steadyPort, type TidelogOptions } from '../support/tidelog.ts'
 
-export interface FleetOptions {
+export interface ElasticClusterOptions {
   readonly dir: string
   /** How many machines there will ever be. */
   readonly machines: number
@@ -32,27 +32,27 @@ interface Report {
 
 const joinMsMax = 90_000
 
-export class Fleet implements AsyncDisposable {
+export class ElasticCluster implements AsyncDisposable {
   /** By node id. */
   readonly members = new Map<number, Machine>()
   /** Also those that have left, in the order in which they came. */
   readonly machines: Machine[] = []
-  readonly #options: FleetOptions
+  readonly #options: ElasticClusterOptions
   readonly #ports: readonly Ports[]
 
-  private constructor(options: FleetOptions, ports: readonly Ports[]) {
+  private constructor(options: ElasticClusterOptions, ports: readonly Ports[]) {
     this.#options = options
     this.#ports = ports
   }
 
-  static async start(options: FleetOptions): Promise<Fleet> {
+  static async start(options: ElasticClusterOptions): Promise<ElasticCluster> {
     const ports: Ports[] = []
     while (ports.length < options.machines) {
       const [port, textPort] = [await steadyPort(), await steadyPort()]
       ports.push({ port, textPort, httpPort: await steadyPort(), peerPort: await steadyPort() })
     }
     await writeFile(join(options.dir, 'secret'), 'a secret of more than sixteen bytes\n')
-    const fleet = new Fleet(options, ports)
+    const fleet = new ElasticCluster(options, ports)
     await fleet.add()
     return fleet
   }

@@ -19,7 +19,7 @@ export interface TestNode extends TestClient {
   readonly clock: ManualClock
 }
 
-export class TestCluster {
+export class ScriptedBrokers {
   readonly clock: ManualClock
   readonly cluster: ScriptedCluster
   readonly faults: unknown[] = []
@@ -38,9 +38,9 @@ export class TestCluster {
     for (const id of cluster.nodes.keys()) this.start(id)
   }
 
-  static async open(count: number, set: Record<string, string> = {}): Promise<TestCluster> {
+  static async open(count: number, set: Record<string, string> = {}): Promise<ScriptedBrokers> {
     const clock = new ManualClock()
-    return new TestCluster(clock, await ScriptedCluster.open(clock, brokerConfigs(set), count), set)
+    return new ScriptedBrokers(clock, await ScriptedCluster.open(clock, brokerConfigs(set), count), set)
   }
 
   node(id: number): TestNode {
@@ -93,7 +93,7 @@ export class TestCluster {
 }
 
 /** The answer, while time goes on. */
-export async function passing<T>({ clock }: TestCluster, asked: Promise<T>, msMax = 40_000): Promise<T> {
+export async function passing<T>({ clock }: ScriptedBrokers, asked: Promise<T>, msMax = 40_000): Promise<T> {
   let isOver = false
   const mark = () => {
     isOver = true
