@@ -22,7 +22,10 @@ describe('an object store that a stateless cluster uses', () => {
 
   it('can be taken over by another node with `--take-over`, which fences the previous owner', async () => {
     await using at = await site()
-    const [east, west] = [await at.founders('east', 1), await at.founders('west', 1)]
+    const [east, west] = [
+      await at.founders('east', 1, ...at.stateless()),
+      await at.founders('west', 1, ...at.stateless()),
+    ]
     const [first] = await ready(east(1))
     await withOrders(first, ['one'])
     const stray = west(1)
@@ -85,14 +88,14 @@ describe('a refused --stateless start or restore succeeds once its advice is fol
 
   it('for a lost majority of the initial nodes: list only the remaining nodes in `--peers`', async () => {
     await using at = await site()
-    const founder = await at.founders('node', 3)
+    const founder = await at.founders('node', 3, ...at.stateless())
     const [first, ...lost] = await ready(founder(1), founder(2), founder(3))
     await withOrders(first, ['one'])
     await at.wipe(first, ...lost)
     const left = founder(1)
     await left.logs(/start the nodes that are left with --node-id and a --peers list of just those nodes/, waitMs)
     await left.stop()
-    const [alone] = await ready((await at.founders('node', 1))(1))
+    const [alone] = await ready((await at.founders('node', 1, ...at.stateless()))(1))
     assert.deepEqual(await whenHealthy(alone), ['one'])
   })
 

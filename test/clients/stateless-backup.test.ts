@@ -27,7 +27,7 @@ interface Made {
 
 it('a backup of the object store is consistent even if taken during writes, compaction and retention', async t => {
   await using at = await site(busy)
-  const founder = await at.founders('node', 3)
+  const founder = await at.founders('node', 3, ...at.stateless())
   const nodes = await ready(founder(1), founder(2), founder(3))
   const cli = cliAt(nodes[0])
   const compacted = configs('cleanup.policy=compact', 'min.cleanable.dirty.ratio=0.01')

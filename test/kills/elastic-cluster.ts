@@ -1,6 +1,6 @@
 /** A cluster of real processes whose members change: it begins as a standalone node, and all others come by `--join`. */
 
-import { mkdir, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { HealthDeadline } from '../../sim/full/health-deadline.ts'
@@ -129,16 +129,8 @@ export class ElasticCluster implements AsyncDisposable {
 
   /** Leaves in a folder what each machine has logged, and what the members know now. */
   async saveFacts(folder: string, topics: readonly string[]): Promise<void> {
-    await mkdir(folder, { recursive: true })
-    const paths = ['/api/v1/cluster', ...topics.map(topic => `/api/v1/topics/${topic}/segments`)]
-    for (const [index, machine] of this.machines.entries()) {
-      const name = join(folder, `machine-${index + 1}`)
-      await writeFile(`${name}.log`, machine.said)
-      for (const path of machine.process.isRunning ? paths : []) {
-        const text = await ask(machine.httpPort, path).then(({ text }) => text, String)
-        await writeFile(`${name}${path.replaceAll('/', '-')}.json`, text)
-      }
-    }
+    for (const [index, machine] of this.machines.entries())
+      await machine.saveFacts(join(folder, `machine-${index + 1}`), topics)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

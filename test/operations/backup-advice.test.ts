@@ -19,7 +19,7 @@ import {
   untilHealthy,
 } from '../support/advice.ts'
 import { cliAt, ready, site, waitMs } from '../support/stateless-site.ts'
-import { steadyPort, type Tidelog } from '../support/tidelog.ts'
+import type { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
 /** Returns the path of the new backup. */
@@ -135,9 +135,7 @@ describe('a corrupt backup', () => {
 
 it('a restored cluster keeps the records of its newest backup only if that node starts with the others', async () => {
   await using at = await site(small)
-  const peers: string[] = []
-  for (const id of [1, 2, 3]) peers.push(`${id}@127.0.0.1:${await steadyPort()}`)
-  const spawn = (id: number) => at.spawn(`node-${id}`, '--node-id', `${id}`, '--peers', peers.join(','))
+  const spawn = await at.founders('node', 3)
   const restore = async (...lost: Tidelog[]) => {
     await at.wipe(...lost)
     for (const { dataDir } of lost) await offline.text(['restore', `${dataDir}-backups`, '-D', dataDir, '--all-nodes'])

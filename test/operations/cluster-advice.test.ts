@@ -27,15 +27,12 @@ import { eventually } from '../support/waiting.ts'
 /** Three nodes. `orders` has three replicas. `sole` is only on node 1, with the record `sealed` in a segment file. */
 async function threeNodes() {
   const at = await site(small)
-  const peers: string[] = []
-  for (const id of [1, 2, 3]) peers.push(`${id}@127.0.0.1:${await steadyPort()}`)
-  const spawn = (id: number, ...flags: string[]) =>
-    at.spawn(`node-${id}`, '--node-id', `${id}`, '--peers', peers.join(','), ...flags)
+  const spawn = await at.founders('node', 3)
   const [first, second] = [spawn(1), spawn(2), spawn(3)]
   const values: string[] = []
   const cluster = {
     ...at,
-    peers,
+    peers: spawn.peers,
     dir: first.dataDir,
     first,
     second,
@@ -160,7 +157,7 @@ describe('a node of a cluster', () => {
 
 it('a stateless node refuses an outdated data directory, and starts with an empty one as advised', async () => {
   await using at = await site(small)
-  const founder = await at.founders('node', 3)
+  const founder = await at.founders('node', 3, ...at.stateless())
   const [first, , third] = await ready(founder(1), founder(2), founder(3))
   await create(first, 'orders')
   await cliAt(first).text(['produce', 'orders'], 'one\n')

@@ -36,12 +36,10 @@ test('after a restore, a node that joined later than the backups is named in hea
   await using at = await site(small)
   await writeFile(at.pathOf('secret'), 'a secret of sixteen bytes and more\n')
   const secret = ['--cluster-secret-file', at.pathOf('secret')]
-  const ports = [await steadyPort(), await steadyPort(), await steadyPort()]
-  const peers = ports.map((port, i) => `${i + 1}@127.0.0.1:${port}`).join(',')
-  const founder = (id: number) => at.spawn(`node-${id}`, '--node-id', `${id}`, '--peers', peers, ...secret)
+  const founder = await at.founders('node', 3, ...secret)
   // A node that had become a voter could win the election, and the cluster would continue from its newer metadata.
   const own = ['--roles', 'broker', '--peer-port', `${await steadyPort()}`]
-  const joining = ['--join', `127.0.0.1:${ports[0]}`, ...own, ...secret]
+  const joining = ['--join', (founder.peers[0] as string).replace('1@', ''), ...own, ...secret]
 
   const founders = await ready(founder(1), founder(2), founder(3))
   await untilHealthy(founders[0])

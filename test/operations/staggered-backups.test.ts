@@ -12,7 +12,7 @@ import { freeze } from '../support/freeze.ts'
 import { json } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { cliAt, ready, site, waitMs } from '../support/stateless-site.ts'
-import { steadyPort, type Tidelog, type TidelogOptions } from '../support/tidelog.ts'
+import type { Tidelog, TidelogOptions } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
 const ids = [1, 2, 3, 4]
@@ -23,10 +23,8 @@ const numbers = (from: number, to: number) => Array.from({ length: to - from }, 
 /** The newest backup is always that of node 1. It is a voter and has no replica, so only its metadata is newer. */
 async function fourNodes(configs: TidelogOptions['set'] = {}) {
   const at = await site({ ...small, ...configs })
-  const peers: string[] = []
-  for (const id of ids) peers.push(`${id}@127.0.0.1:${await steadyPort()}`)
-  const start = (...flags: string[]) =>
-    ready(...ids.map(id => at.spawn(`node-${id}`, '--node-id', `${id}`, '--peers', peers.join(','), ...flags)))
+  const founder = await at.founders('node', ids.length)
+  const start = (...flags: string[]) => ready(...ids.map(id => founder(id, ...flags)))
   let nodes: Tidelog[] = []
   const node = (id: number) => nodes[id - 1] as Tidelog
   return {

@@ -3,7 +3,7 @@
  * that a test can cut, and keeps its ports and its directory over all of its lives.
  */
 import { mkdir, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { apis } from '../../src/wire/api-keys.ts'
 import { ask } from './http.ts'
 import { KafkaClient } from './kafka-client.ts'
@@ -158,20 +158,8 @@ export class Machines implements AsyncDisposable {
 
   /** Leaves in a folder what each node has said, and what it knows now. */
   async saveFacts(folder: string, login?: string): Promise<void> {
-    const headers = login === undefined ? {} : { authorization: `Basic ${btoa(login)}` }
-    await mkdir(folder, { recursive: true })
-    for (const { nodeId, said, httpPort } of this.nodes) {
-      await writeFile(join(folder, `node-${nodeId}.log`), said)
-      const check = async (path: string) => {
-        const text = await ask(httpPort, path, { headers }).then(
-          answer => answer.text,
-          error => String(error),
-        )
-        await writeFile(join(folder, `node-${nodeId}${path.replaceAll('/', '-')}.json`), text)
-      }
-      await check('/api/v1/cluster')
-      for (const topic of await this.#topicsSeenBy(nodeId)) await check(`/api/v1/topics/${topic}/segments`)
-    }
+    for (const node of this.nodes)
+      await node.saveFacts(join(folder, `node-${node.nodeId}`), await this.#topicsSeenBy(node.nodeId), login)
   }
 
   async #topicsSeenBy(nodeId: number): Promise<Set<string>> {
@@ -222,6 +210,18 @@ export class Machine {
   /** Of all its lives. */
   get said(): string {
     return this.#lives.map(({ pid, stderr }, life) => `--- life ${life + 1}, process ${pid}\n${stderr}`).join('')
+  }
+
+  /** Saves its log, and what it knows now of the cluster and of these topics, in files whose paths begin with `prefix`. */
+  async saveFacts(prefix: string, topics: Iterable<string>, login?: string): Promise<void> {
+    const headers = login === undefined ? {} : { authorization: `Basic ${btoa(login)}` }
+    await mkdir(dirname(prefix), { recursive: true })
+    await writeFile(`${prefix}.log`, this.said)
+    if (this.#lives.at(-1)?.isRunning !== true) return
+    for (const path of ['/api/v1/cluster', ...Array.from(topics, topic => `/api/v1/topics/${topic}/segments`)]) {
+      const text = await ask(this.httpPort, path, { headers }).then(({ text }) => text, String)
+      await writeFile(`${prefix}${path.replaceAll('/', '-')}.json`, text)
+    }
   }
 
   /** Stops in order, and goes on with other settings or another program. */

@@ -25,12 +25,13 @@ export async function site(configs: TidelogOptions['set'] = {}) {
     for (const { dataDir } of nodes) await rm(dataDir, { recursive: true })
   }
   const stateless = (store = 'store') => ['--stateless', '--store', pathOf(store)]
-  /** Resolves to a function that starts one of `count` founders. */
-  const founders = async (name: string, count: number, store?: string) => {
+  /** Resolves to a function that starts one of `count` founders. Its `peers` are the entries of their `--peers`. */
+  const founders = async (name: string, count: number, ...common: readonly string[]) => {
     const peers: string[] = []
-    for (let id = 1; id <= count; id++) peers.push(`${id}@localhost:${await steadyPort()}`)
-    return (id: number, ...flags: readonly string[]) =>
-      spawn(`${name}-${id}`, ...stateless(store), '--node-id', `${id}`, '--peers', peers.join(','), ...flags)
+    for (let id = 1; id <= count; id++) peers.push(`${id}@127.0.0.1:${await steadyPort()}`)
+    const founder = (id: number, ...flags: readonly string[]) =>
+      spawn(`${name}-${id}`, ...common, '--node-id', `${id}`, '--peers', peers.join(','), ...flags)
+    return Object.assign(founder, { peers })
   }
   /** The paths of the objects whose keys match, in the order of the keys. */
   const objects = async (pattern: RegExp, store = 'store') =>
