@@ -23,6 +23,7 @@ import { parseArgs } from 'node:util'
 import avsc from 'avsc'
 import { propertiesOf } from '../conformance/connect/distributed.ts'
 import { classPath } from '../conformance/java/maven.ts'
+import { infer } from '../src/cli/schema/inference.ts'
 import { JsonSample } from '../src/cli/schema/json-sample.ts'
 import { apis } from '../src/wire/api-keys.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
@@ -86,8 +87,8 @@ function orderOf(id: number): object {
 
 function inferredSchema(): string {
   const sample = new JsonSample()
-  for (let id = 0; id < 100; id++) sample.add(JSON.stringify(orderOf(id)))
-  return JSON.stringify(sample.schema())
+  for (let id = 0; id < 100; id++) sample.add(Buffer.from(JSON.stringify(orderOf(id))))
+  return infer(sample).text
 }
 
 const formats = {

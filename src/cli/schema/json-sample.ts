@@ -1,70 +1,153 @@
-/** Gathers the types of JSON values, and describes them with a JSON Schema that suits a table. */
+/** Counts what a sample of JSON values has in each place, as the decoder of a table reads it. */
+import type { SchemaSource } from '../../io/schemas.ts'
+import { type Decoded, decode } from '../../platform/tables/decoders/by-schema.ts'
+import { Cursor } from '../../platform/tables/decoders/cursor.ts'
+import {
+  acceptBytes,
+  doubleAt,
+  eachItem,
+  eachMember,
+  kindAt,
+  longAt,
+  type Start,
+  stringAt,
+  wordAt,
+} from '../../platform/tables/decoders/json-tokens.ts'
+import { limits, Misfit } from '../../platform/tables/decoders/shapes.ts'
 
-/** What was found in one place of the values. */
-class Place {
-  readonly types = new Set<string>()
-  /** Whether every string was a date and time. */
-  isDateTime = true
-  properties = new Map<string, Place>()
-  /** The values of an object that has too many names to be a struct. */
-  entries: Place | null = null
-  items: Place | null = null
+const noCounts = {
+  ...{ null: 0, boolean: 0, number: 0, string: 0, array: 0, object: 0 },
+  /** Arrays and objects without members. */
+  empty: 0,
+  /** Numbers that are written with more than digits. */
+  fraction: 0,
+  /** Numbers that such a column cannot hold. */
+  notLong: 0,
+  notDouble: 0,
+  /** Strings that a timestamp column can hold, and those of them that have no offset from UTC. */
+  time: 0,
+  localTime: 0,
+  /** The members of all objects, and those of them whose name seems to be an id. */
+  members: 0,
+  idMembers: 0,
 }
 
-/** An object with more names probably has ids as its keys, which would use up a table's columns. */
-const propertiesMax = 200
-/** Deeper values are left open, which gives a column of JSON text. */
-const depthMax = 8
-const dateTime = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/
+/** What was found in one place of the values. */
+export class Place {
+  readonly counts = { ...noCounts }
+  readonly properties = new Map<string, Place>()
+  /** How many of `properties` have an id as their name. */
+  ids = 0
+  /** The members whose names are not kept, because there are too many. */
+  entries: Place | null = null
+  items: Place | null = null
+
+  /** How many values are not null. */
+  get present(): number {
+    const { boolean, number, string, array, object } = this.counts
+    return boolean + number + string + array + object
+  }
+}
+
+/** Further names of an object, or of the whole sample, are counted together in `entries`. */
+const namesMax = { ids: 20, object: 5000, sample: 100_000 }
+/** Further values are counted, but not kept for the trial of the schema. */
+const keptBytesMax = 64 << 20
+/** About what a kept value takes besides its bytes. */
+const keptOverhead = 256
 const idLike = /^(?:\d+|[0-9a-f-]{24,})$/i
+const sourceOf = (schema: object): SchemaSource => ({ type: 'JSON', text: JSON.stringify(schema), imports: [] })
+const anyJson = sourceOf({})
+const timeColumn = (decode(sourceOf({ type: 'string', format: 'date-time' }), Buffer.from('null')) as Decoded).decoder
+  .shape
+const byteOrderMark = Buffer.from('\ufeff')
 
 export class JsonSample {
   count = 0
-  readonly #root = new Place()
+  notJson = 0
+  tooLarge = 0
+  readonly root = new Place()
+  readonly kept: Buffer[] = []
+  #keptBytes = 0
+  #names = 0
 
-  /** Returns false if the text is not JSON. */
-  add(text: string): boolean {
-    let value: unknown
-    try {
-      value = JSON.parse(text.replace(/^\ufeff/, ''))
-    } catch {
-      return false
+  add(value: Buffer): void {
+    if (value.length > limits.recordBytes) this.tooLarge++
+    else if (typeof decode(anyJson, value) === 'string') this.notJson++
+    else {
+      this.count++
+      this.#keptBytes += value.length + keptOverhead
+      if (this.#keptBytes <= keptBytesMax) this.kept.push(Buffer.from(value))
+      const cursor = new Cursor(value)
+      acceptBytes(cursor, byteOrderMark)
+      this.#include(this.root, cursor)
     }
-    this.count++
-    include(this.#root, value, 0)
-    return true
   }
 
-  schema(): object {
-    return { $schema: 'http://json-schema.org/draft-07/schema#', ...schemaOf(this.#root) }
+  /** The decoder has accepted the value, so it is well-formed and its depth is bounded. */
+  #include(place: Place, cursor: Cursor): void {
+    const { counts } = place
+    const kind = kindAt(cursor) as Exclude<Start, 'end'>
+    counts[kind]++
+    if (kind === 'number') includeNumber(place, cursor)
+    else if (kind === 'string') includeString(place, cursor)
+    else if (kind === 'boolean' || kind === 'null') wordAt(cursor)
+    else {
+      let members = 0
+      const include = (member: Place) => {
+        members++
+        this.#include(member, cursor)
+      }
+      if (kind === 'array') eachItem(cursor, () => include(itemsOf(place)))
+      else eachMember(cursor, name => include(this.#member(place, name)))
+      if (members === 0) counts.empty++
+    }
+  }
+
+  #member(place: Place, name: string): Place {
+    const { counts, properties } = place
+    const isId = idLike.test(name)
+    counts.members++
+    if (isId) counts.idMembers++
+    const isFull =
+      (isId && place.ids >= namesMax.ids) || properties.size >= namesMax.object || this.#names >= namesMax.sample
+    if (!properties.has(name) && !isFull) {
+      properties.set(name, new Place())
+      this.#names++
+      if (isId) place.ids++
+    }
+    if (!properties.has(name)) place.entries ??= new Place()
+    return properties.get(name) ?? place.entries!
   }
 }
 
-function include(place: Place, value: unknown, depth: number): void {
-  if (depth > depthMax) return
-  const isLong = Number.isInteger(value) && Math.abs(value as number) < 2 ** 63
-  const type = value === null ? 'null' : Array.isArray(value) ? 'array' : isLong ? 'integer' : typeof value
-  place.types.add(type)
-  if (typeof value === 'string') place.isDateTime &&= dateTime.test(value)
-  if (Array.isArray(value)) {
-    place.items ??= new Place()
-    for (const item of value) include(place.items, item, depth + 1)
-  }
-  if (type !== 'object') return
-  for (const [name, member] of Object.entries(value as object)) {
-    const isNew = !place.properties.has(name)
-    if (isNew && depth > 0 && (idLike.test(name) || place.properties.size >= propertiesMax))
-      place.entries ??= new Place()
-    if (isNew && place.entries === null) place.properties.set(name, new Place())
-    include(place.properties.get(name) ?? place.entries!, member, depth + 1)
-  }
+function itemsOf(place: Place): Place {
+  place.items ??= new Place()
+  return place.items
+}
+
+function includeNumber({ counts }: Place, cursor: Cursor): void {
+  const start = cursor.at
+  const from = () => Object.assign(cursor, { at: start })
+  if (/[^-\d]/.test(wordAt(cursor))) counts.fraction++
+  if (longAt(from()) === null) counts.notLong++
+  if (doubleAt(from()) === null) counts.notDouble++
+}
+
+function includeString({ counts }: Place, cursor: Cursor): void {
+  const text = stringAt(cursor)
+  const row = { hasMore: false, problem: null, hasLocalTime: false }
+  if (timeColumn.kind !== 'scalar' || timeColumn.convert!(text, row) instanceof Misfit) return
+  counts.time++
+  if (row.hasLocalTime) counts.localTime++
 }
 
 /** Makes one place of all that several have found. */
-function merged(places: readonly Place[]): Place {
+export function merged(places: readonly Place[]): Place {
+  if (places.length === 1) return places[0]!
   const all = new Place()
-  for (const type of places.flatMap(place => [...place.types])) all.types.add(type)
-  all.isDateTime = places.every(place => place.isDateTime)
+  for (const name of Object.keys(noCounts) as (keyof typeof noCounts)[])
+    for (const { counts } of places) all.counts[name] += counts[name]
   for (const part of ['entries', 'items'] as const) {
     const parts = places.flatMap(place => place[part] ?? [])
     if (parts.length > 0) all[part] = merged(parts)
@@ -73,19 +156,4 @@ function merged(places: readonly Place[]): Place {
   for (const [name, same] of Map.groupBy(members, ([name]) => name))
     all.properties.set(name, merged(same.map(([, place]) => place)))
   return all
-}
-
-function schemaOf({ types, isDateTime, properties, entries, items }: Place): object {
-  const listed = [...types].filter(type => type !== 'integer' || !types.has('number')).sort()
-  // Nothing is known of a field that was always null.
-  if (listed.every(type => type === 'null')) return {}
-  const members = [...properties].map(([name, place]) => [name, schemaOf(place)])
-  return {
-    type: listed.length === 1 ? listed[0] : listed,
-    ...(types.has('string') && isDateTime && { format: 'date-time' }),
-    ...(items && { items: schemaOf(items) }),
-    ...(entries && { additionalProperties: schemaOf(merged([entries, ...properties.values()])) }),
-    // The registry lets a later version add properties only to a closed object.
-    ...(!entries && members.length > 0 && { properties: Object.fromEntries(members), additionalProperties: false }),
-  }
 }
