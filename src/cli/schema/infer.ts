@@ -27,7 +27,7 @@ const explanations: Readonly<Record<Reason, string>> = {
   mixed: 'Several types, so a struct with a field for each type',
   map: 'Taken for a map, because the names seem to be data',
   notTime: 'Text, because some values are no times',
-  localTime: 'Times without an offset, which a table reads in its time zone, by default UTC',
+  localTime: 'Times without an offset, which a table reads in the zone of tidelog.table.time.zone, by default UTC',
   whole: 'Taken for integers. Where a fraction may come, change "integer" to "number" before you register the schema',
 }
 

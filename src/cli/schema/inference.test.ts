@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../base/testing/fast-check.ts'
 import { jsonSchema } from '../../platform/schemas/json/format.ts'
-import { TestTable } from '../../platform/tables/testing/table.ts'
+import { newestTable, TestTable } from '../../platform/tables/testing/table.ts'
 import { type Inference, infer } from './inference.ts'
 import { JsonSample } from './json-sample.ts'
 import type { Reason } from './sample-schema.ts'
@@ -20,7 +20,7 @@ class Inferred extends TestTable {
   static async of(values: readonly unknown[]): Promise<Inferred> {
     const sample = new JsonSample()
     for (const value of values) sample.add(bytesOf(value))
-    const table = Object.assign(new Inferred(), { isUpgraded: true, inference: infer(sample) })
+    const table = Object.assign(new Inferred(), newestTable(), { inference: infer(sample) })
     table.use(JSON.parse(table.inference.text))
     await table.write(...values)
     return table
@@ -77,6 +77,18 @@ test('a number that is written with a fraction or an exponent is no integer', as
   const table = await Inferred.of(['{"discount":0.0,"rate":1E3,"count":-0}'])
   await table.write('{"discount":0.15,"rate":1.5,"count":1}')
   assert.deepEqual((await table.present())[1], { discount: 0.15, rate: 1.5, count: 1n })
+})
+
+test("Python's NaN and PostgreSQL's averages are doubles", async () => {
+  const table = await Inferred.of(['{"score":NaN,"mean":0.33333333333333333333}', '{"score":1,"mean":1}'])
+  assert.deepEqual((await table.present())[0], { score: Number.NaN, mean: 1 / 3 })
+})
+
+test('times without an offset, and times that stay text, are named', async () => {
+  const at = '2027-01-01T00:00:00'
+  const table = await Inferred.of([at, at, 'never'].map(until => ({ local: at, exact: `${at}+00`, until })))
+  assert.equal(table.typed, 'local timestamptz, exact timestamptz, until string')
+  assert.deepEqual([table.named('localTime'), table.named('notTime')], [['local'], ['until']])
 })
 
 test('64-bit ids keep all their digits', async () => {
