@@ -1,19 +1,22 @@
 /**
- * `npm run release [-- [--only SYSTEM-ARCH] FOLDER]` builds everything that would be published, and publishes nothing:
+ * `npm run release [-- [--only SYSTEM-ARCH,…] FOLDER]` builds everything that would be published, and publishes nothing:
  *
  *     tidelog-VERSION.tgz                   the package, with the add-ons for Linux on both architectures
  *     tidelog-kafka-VERSION.tgz             the Kafka client alone
  *     tidelog-queue-VERSION.tgz             the queue client alone
  *     tidelog-VERSION-SYSTEM-ARCH.tar.gz    the package with its dependencies and Node; a .zip for Windows
  *     tidelog-VERSION-py3-none-TAG.whl      the same for Python, with the pytest fixture
+ *     tidelog-junit-VERSION.jar, .pom       the same for JUnit and Spring, with all platforms in one file
  *     tidelog-chart-VERSION.tgz             the Helm chart
  *     SHA256SUMS
  *
- * It needs Linux, a registry, and a C compiler for each architecture (docs/internals/releasing.md). With `--only`, the
- * archive, the wheel and the add-ons are those of one platform.
+ * It needs Linux, Maven, registries, and a C compiler for each architecture (docs/internals/releasing.md). With `--only`,
+ * the archives, the wheels, the jar and the add-ons are those of the named platforms.
+ *
+ * `npm run wheel` and `npm run jar` build just that, without a compiler: for this machine, or with `--only` or `--all`.
  */
-import { execFileSync, spawnSync } from 'node:child_process'
-import { createHash } from 'node:crypto'
+import { execFileSync, execSync, spawnSync } from 'node:child_process'
+import { hash } from 'node:crypto'
 import {
   cpSync,
   existsSync,
@@ -29,11 +32,18 @@ import {
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { brokerFiles, type Files, filesIn, zipOf } from './broker-files.ts'
 import { compilerFor } from './compilers.ts'
-import { filesIn, packWheel, writeZip } from './wheel.ts'
+import { jarEntries, packJar } from './jar.ts'
+import { packWheel } from './wheel.ts'
 
 const root = join(import.meta.dirname, '..')
-const { values, positionals } = parseArgs({ options: { only: { type: 'string' } }, allowPositionals: true })
+const { values, positionals } = parseArgs({
+  options: { only: { type: 'string' }, all: { type: 'boolean' }, just: { type: 'string' } },
+  allowPositionals: true,
+})
+const { just } = values
+if (![undefined, 'wheel', 'jar'].includes(just)) fail('--just takes wheel or jar.')
 const target = resolve(positionals[0] ?? join(root, 'release'))
 /** `natives` ends the names of the native packages. A tag names the oldest system on which Node 24 runs. */
 const allPlatforms = [
@@ -57,8 +67,12 @@ const allPlatforms = [
 ] as const
 type Platform = (typeof allPlatforms)[number]
 const nameOf = ({ os, arch }: Platform) => `${{ linux: 'linux', darwin: 'macos', win32: 'windows' }[os]}-${arch}`
-const platforms = allPlatforms.filter(platform => nameOf(platform) === (values.only ?? nameOf(platform)))
-if (platforms.length === 0) throw new Error(`--only takes one of ${allPlatforms.map(nameOf).join(', ')}`)
+const isWanted = (platform: Platform) =>
+  values.only?.split(',').includes(nameOf(platform)) ??
+  (just === undefined || values.all || (platform.os === process.platform && platform.arch === process.arch))
+const platforms = allPlatforms.filter(isWanted)
+if (platforms.length < new Set(values.only?.split(',') ?? ['this machine']).size)
+  fail(`Give --only with one or more of these platforms: ${allPlatforms.map(nameOf).join(',')}`)
 const architectures = platforms.flatMap(({ os, arch }) => (os === 'linux' ? arch : []))
 // Without the scripts, no package manager asks for permission to run them.
 // The checkout is private only because Yarn 1 refuses workspaces otherwise.
@@ -71,39 +85,70 @@ const {
   ...manifest
 } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 
-const missing = architectures.map(compilerFor).filter(({ command }) => !compiles(command))
+// A wheel or a jar alone needs no compiler, because the broker works without its add-ons.
+const missing = just === undefined ? architectures.map(compilerFor).filter(({ command }) => !compiles(command)) : []
 for (const { command, packages } of missing) {
   console.error(`A release needs ${command} and its C library's headers. On Debian: apt-get install ${packages}`)
 }
 if (missing.length > 0) process.exit(1)
+const hasJar = just !== 'wheel' && hasJavaTools()
+if (!hasJar && just !== 'wheel') {
+  const needs =
+    'The jar needs Maven and a JDK of version 17 or later. On Debian: apt-get install maven default-jdk-headless'
+  if (just === 'jar' || values.only === undefined) fail(needs)
+  console.error(`Leaving out the jar. ${needs}`)
+}
 
 using work = mkdtempDisposableSync(join(tmpdir(), 'tidelog-release-'))
 const built = folder('built')
+const classes = hasJar ? compileJava() : null
+const jarBrokers: Files[] = []
 run(root, process.execPath, 'scripts/prepare.cjs')
-const whole = packBroker()
-packClient('kafka', 'A TypeScript client for any Kafka, without native code')
-packClient('queue', "The client for tidelog's job queues, without the broker")
-for (const platform of platforms) packArchive(platform)
-tar(join(root, 'deploy/helm'), 'tidelog', `tidelog-chart-${manifest.version}.tgz`)
-const sums = readdirSync(built).map(
-  name =>
-    `${createHash('sha256')
-      .update(readFileSync(join(built, name)))
-      .digest('hex')}  ${name}\n`,
-)
-writeFileSync(join(built, 'SHA256SUMS'), sums.join(''))
+const whole = stageBroker()
+for (const platform of platforms) packPlatform(platform)
+if (classes !== null) packJar(classes, jarBrokers, built)
+if (just === undefined) packTheRest()
+const sums = readdirSync(built).map(name => `${hash('sha256', readFileSync(join(built, name)))}  ${name}\n`)
+if (just === undefined) writeFileSync(join(built, 'SHA256SUMS'), sums.join(''))
 cpSync(built, target, { recursive: true })
 console.log(`${sums.join('')}in ${target}`)
+
+function packTheRest(): void {
+  pack(whole)
+  packClient('kafka', 'A TypeScript client for any Kafka, without native code')
+  packClient('queue', "The client for tidelog's job queues, without the broker")
+  tar(join(root, 'deploy/helm'), 'tidelog', `tidelog-chart-${manifest.version}.tgz`)
+}
+
+function fail(advice: string): never {
+  console.error(advice)
+  process.exit(1)
+}
+
+function hasJavaTools(): boolean {
+  const { stdout } = spawnSync('mvn --batch-mode --version', { shell: true, encoding: 'utf8' })
+  return Number(/Java version: (\d+)/.exec(stdout)?.[1]) >= 17
+}
+
+/** Returns the folder of the classes. Maven prints its errors to standard output. */
+function compileJava(): string {
+  const cwd = join(folder('java', ['languages/java/pom.xml', 'languages/java/src']), 'languages/java')
+  execSync('mvn --batch-mode --quiet compile', { cwd, stdio: ['ignore', 2, 2] })
+  return join(cwd, 'target/classes')
+}
 
 /** A cross compiler can be installed without the headers. */
 function compiles(compiler: string): boolean {
   return spawnSync(compiler, ['-fsyntax-only', '-x', 'c', '-'], { input: '#include <stdlib.h>\n' }).status === 0
 }
 
-function packBroker(): string {
+function stageBroker(): string {
   const stage = folder('broker', ['README.md', 'LICENSE', ...globSync(manifest.files, { cwd: root })])
-  for (const arch of architectures) run(root, process.execPath, 'scripts/build-add-ons.ts', stage, arch)
-  pack(stage, manifest)
+  for (const arch of architectures) {
+    if (process.platform === 'linux' && compiles(compilerFor(arch).command))
+      run(root, process.execPath, 'scripts/build-add-ons.ts', stage, arch)
+  }
+  writeManifest(stage, manifest)
   return stage
 }
 
@@ -120,17 +165,18 @@ function packClient(client: 'kafka' | 'queue', description: string): void {
   }
   const stage = folder(client, ['LICENSE', 'dist/types/package.json', ...files])
   cpSync(join(root, `src/clients/${client}/README.md`), join(stage, 'README.md'))
-  pack(stage, {
+  writeManifest(stage, {
     name: `tidelog-${client}`,
     description,
     ...{ version, license, type, engines, main: programs.require, types: types.require },
     exports: { '.': exports[`./${client}`], './package.json': './package.json' },
     dependencies: { '@types/node': dependencies['@types/node'] },
   })
+  pack(stage)
 }
 
 /** The dependencies and Node have the versions of the lock file, with which the tests ran. */
-function packArchive(platform: Platform): void {
+function packPlatform(platform: Platform): void {
   const { os, arch, natives, tag } = platform
   const name = `tidelog-${manifest.version}-${nameOf(platform)}`
   const stage = folder(name, [
@@ -170,24 +216,34 @@ function packArchive(platform: Platform): void {
   )
   for (const path of [node, ...native])
     if (!existsSync(join(stage, path))) throw new Error(`npm did not install ${path}`)
-  packWheel({ archive: stage, node, tag }, built)
-  if (os === 'win32') {
+  const broker = brokerFiles(stage, node)
+  if (just !== 'jar') packWheel(broker, tag, built)
+  if (hasJar) jarBrokers.push(jarEntries(nameOf(platform), broker))
+  if (just === undefined) packArchive(platform, name)
+  rmSync(stage, { recursive: true })
+}
+
+function packArchive(platform: Platform, name: string): void {
+  const stage = join(work.path, name)
+  if (platform.os === 'win32') {
     const files = [...filesIn(work.path, [`${name}/**`])].map(([inZip, path]) => [inZip, readFileSync(path)] as const)
-    writeZip(join(built, `${name}.zip`), new Map(files))
+    writeFileSync(join(built, `${name}.zip`), zipOf(new Map(files)))
   } else {
     mkdirSync(join(stage, 'node_modules/.bin'), { recursive: true })
     symlinkSync(`../${platform.node}`, join(stage, 'node_modules/.bin/node'))
     tar(work.path, name, `${name}.tar.gz`)
   }
-  rmSync(stage, { recursive: true })
 }
 
 function tar(cwd: string, name: string, file: string): void {
   run(cwd, 'tar', '--sort=name', '--owner=0', '--group=0', '--mode=go=rX', '-czf', join(built, file), name)
 }
 
-function pack(stage: string, fields: object): void {
+function writeManifest(stage: string, fields: object): void {
   writeFileSync(join(stage, 'package.json'), `${JSON.stringify(fields, null, 2)}\n`)
+}
+
+function pack(stage: string): void {
   run(stage, 'npm', 'pack', '--loglevel=error', '--pack-destination', built)
 }
 
@@ -200,5 +256,7 @@ function folder(name: string, paths: readonly string[] = []): string {
 }
 
 function run(cwd: string, command: string, ...words: string[]): void {
-  execFileSync(command, words, { cwd, stdio: ['ignore', 'ignore', 'inherit'] })
+  // On Windows, npm is a batch file.
+  const shell = process.platform === 'win32' && command === 'npm'
+  execFileSync(command, words, { cwd, shell, stdio: ['ignore', 'ignore', 'inherit'] })
 }

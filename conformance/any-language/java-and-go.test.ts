@@ -1,4 +1,4 @@
-/** The examples for JUnit and Go, run as their comments say. */
+/** The helpers that users copy: that of 0.8.0 for JUnit, and that of the Go example. */
 import assert from 'node:assert/strict'
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,9 +10,9 @@ import { tempDir } from '../../test/support/temp-dir.ts'
 // The helpers must keep NODE_OPTIONS from the server.
 const env = { TIDELOG: join(root, 'bin/tidelog'), NODE_OPTIONS: '--require=./missing.cjs' }
 
-it("the JUnit example passes, and its helper finds the planted bugs of Java's client", async () => {
+it("the copied JUnit helper of 0.8.0 passes its example, and finds the planted bugs of Java's client", async () => {
   await using dir = await tempDir()
-  cpSync(join(root, 'examples/junit'), dir.path, { recursive: true })
+  cpSync(join(import.meta.dirname, 'copied-helper'), dir.path, { recursive: true })
   for (const name of ['PairsTest.java', 'HelperTest.java'])
     cpSync(join(import.meta.dirname, name), join(dir.path, 'src/test/java', name))
   const output = await mustRun({ cwd: dir.path, env, timeoutMs: 900_000 }, 'mvn', '-B', '-ntp', 'test')

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Put the command tidelog on the PATH, or its path into the variable TIDELOG, and run: mvn test -->
+<!-- Install the jar as docs/java.md says, and run: mvn test -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>example</groupId>
@@ -16,9 +16,9 @@
       <version>4.4.0</version>
     </dependency>
     <dependency>
-      <groupId>com.google.code.gson</groupId>
-      <artifactId>gson</artifactId>
-      <version>2.13.2</version>
+      <groupId>tidelog</groupId>
+      <artifactId>tidelog-junit</artifactId>
+      <version>0.8.0</version>
       <scope>test</scope>
     </dependency>
     <dependency>

@@ -10,12 +10,13 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.RegisterExtension;
+import tidelog.junit.EmbeddedTidelog;
+import tidelog.junit.TidelogBroker;
+import tidelog.junit.UnderFaults;
 
+@EmbeddedTidelog(topics = "orders", brokerPerTest = true)
 class OrdersTest {
-  @RegisterExtension final Tidelog tidelog = new Tidelog(Map.of());
-
-  private void placeOrder(String order) throws Exception {
+  private static void placeOrder(TidelogBroker tidelog, String order) throws Exception {
     Map<String, Object> configs = Map.of("bootstrap.servers", tidelog.bootstrap());
     try (var producer = new KafkaProducer<>(configs, new StringSerializer(), new StringSerializer())) {
       producer.send(new ProducerRecord<>("orders", order)).get();
@@ -23,9 +24,8 @@ class OrdersTest {
   }
 
   @Test
-  void aConsumerGetsTheOrder() throws Exception {
-    tidelog.call("createTopic", "orders", Map.of("partitions", 3));
-    placeOrder("tea");
+  void aConsumerGetsTheOrder(TidelogBroker tidelog) throws Exception {
+    placeOrder(tidelog, "tea");
     Map<String, Object> configs = Map.of("bootstrap.servers", tidelog.bootstrap(), "group.id", "shop", "auto.offset.reset", "earliest");
     try (var consumer = new KafkaConsumer<>(configs, new StringDeserializer(), new StringDeserializer())) {
       consumer.subscribe(List.of("orders"));
@@ -34,12 +34,9 @@ class OrdersTest {
     }
   }
 
-  @Test
-  void anOrderIsStoredOnceUnderFaults() throws Throwable {
-    tidelog.underFaults(Map.of(), () -> {
-      tidelog.call("createTopic", "orders");
-      placeOrder("tea");
-      assertEquals(1, tidelog.call("read", "orders").getAsJsonArray().size());
-    });
+  @UnderFaults
+  void anOrderIsStoredOnce(TidelogBroker tidelog) throws Exception {
+    placeOrder(tidelog, "tea");
+    assertEquals(1, tidelog.read("orders").size());
   }
 }
