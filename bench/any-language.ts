@@ -1,31 +1,31 @@
 /**
- * What a test in another language pays for its broker: the CPU time of a JUnit test that writes and reads a record, with
- * tidelog and with Kafka's embedded broker, and that of a new broker for each pytest test.
+ * What a test in another language pays for its broker: the CPU time of a test that writes and reads a record, without
+ * Spring and with Spring Boot, with the jar and with `@EmbeddedKafka`; and that of a new broker for each pytest test.
  *
- *     node bench/any-language.ts [--rounds 3] [--pytest PROGRAM]
+ *     node bench/any-language.ts [--rounds 3] [--jar FILE] [--pytest PROGRAM]
  *
- * It needs Java and Maven, and `--pytest` names a pytest whose environment has the wheel. A CPU time covers the whole
- * process and its children. Kafka's broker is the `KafkaClusterTestKit` that Spring's EmbeddedKafka wraps.
+ * It needs Java and Maven, and builds the jar unless one is given. `--pytest` names a pytest whose environment has the
+ * wheel. A CPU time covers the whole process and its children. The first round may unpack the broker.
  */
-import { spawnSync } from 'node:child_process'
-import { cpSync, mkdtempDisposableSync, writeFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { globSync, mkdirSync, mkdtempDisposableSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { delimiter, join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { classPath } from '../conformance/java/maven.ts'
+import { librariesOf } from '../conformance/java/maven.ts'
 
-const { values } = parseArgs({ options: { rounds: { type: 'string', default: '3' }, pytest: { type: 'string' } } })
+const { values } = parseArgs({
+  options: { rounds: { type: 'string', default: '3' }, jar: { type: 'string' }, pytest: { type: 'string' } },
+})
 const root = join(import.meta.dirname, '..')
 const tests = 200
 using work = mkdtempDisposableSync(join(tmpdir(), 'tidelog-bench-'))
 
 /** The median, in ms. The shell's `times` counts the children that were waited for. */
 function cpuMs(...command: string[]): number {
-  const env = { ...process.env, TIDELOG: join(root, 'bin/tidelog') }
   const rounds = Array.from({ length: Number(values.rounds) }, () => {
     const { status, stdout, stderr } = spawnSync('bash', ['-c', '"$@" >&2 && times', 'bash', ...command], {
       cwd: work.path,
-      env,
       encoding: 'utf8',
     })
     if (status !== 0) throw new Error(stderr.slice(-4000))
@@ -37,17 +37,32 @@ function cpuMs(...command: string[]): number {
   return Math.round(rounds.sort((a, b) => a - b)[rounds.length >> 1] as number)
 }
 
-cpSync(join(root, 'examples/junit/src/test/java/Tidelog.java'), join(work.path, 'Tidelog.java'))
-const sources = [work.path, join(import.meta.dirname, 'junit')].join(delimiter)
-const libraries = await classPath(
-  join(import.meta.dirname, 'junit/pom.xml'),
-  sources,
-  join(root, 'conformance/.cache/bench-junit'),
+if (values.jar === undefined)
+  execFileSync('npm', ['run', 'jar', '--', work.path], { cwd: root, stdio: ['ignore', 2, 2] })
+const jar = values.jar === undefined ? globSync(join(work.path, '*.jar')) : [resolve(values.jar)]
+const cache = join(root, 'conformance/.cache/bench-junit')
+mkdirSync(cache, { recursive: true })
+const classPath = [work.path, ...jar, await librariesOf(join(import.meta.dirname, 'junit/pom.xml'), cache)].join(
+  delimiter,
 )
-const [ours = 0, kafkas = 0] = ['WithTidelog', 'WithKafka'].map(name =>
-  cpuMs('java', '-cp', libraries, 'OneRecord', name),
-)
-console.log(`a JUnit test: ${ours} CPU ms with tidelog, ${kafkas} with Kafka, ${(ours / kafkas).toFixed(2)} times`)
+execFileSync('javac', [
+  '-proc:none',
+  '-cp',
+  classPath,
+  '-d',
+  work.path,
+  join(import.meta.dirname, 'junit/OneRecord.java'),
+])
+// Kafka's broker logs much more than its clients do, which a user can turn off.
+writeFileSync(join(work.path, 'logback-test.xml'), '<configuration><root level="OFF"/></configuration>')
+for (const kind of ['JUnit', 'Spring']) {
+  const [ours = 0, kafkas = 0] = ['WithTidelog', 'WithKafka'].map(name =>
+    cpuMs('java', '-cp', classPath, 'OneRecord', kind + name),
+  )
+  console.log(
+    `a ${kind} test: ${ours} CPU ms with tidelog, ${kafkas} with @EmbeddedKafka, ${(ours / kafkas).toFixed(2)} times`,
+  )
+}
 
 if (values.pytest !== undefined) {
   const cases = ['tidelog', 'request'].map(

@@ -4,19 +4,28 @@ import java.io.PrintWriter;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
-import org.apache.kafka.common.test.KafkaClusterTestKit;
-import org.apache.kafka.common.test.TestKitNodes;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
 import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
 import org.junit.platform.launcher.core.LauncherFactory;
 import org.junit.platform.launcher.listeners.SummaryGeneratingListener;
+import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.boot.SpringBootConfiguration;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.test.context.SpringBootTest;
+import org.springframework.kafka.annotation.KafkaListener;
+import org.springframework.kafka.core.KafkaTemplate;
+import org.springframework.kafka.test.EmbeddedKafkaBroker;
+import org.springframework.kafka.test.context.EmbeddedKafka;
+import org.springframework.test.annotation.DirtiesContext;
+import tidelog.junit.EmbeddedTidelog;
 
 /** Runs the JUnit test that its argument names. */
 public final class OneRecord {
@@ -44,27 +53,44 @@ public final class OneRecord {
     }
   }
 
-  static class WithTidelog {
-    @RegisterExtension final Tidelog tidelog = new Tidelog(Map.of());
+  @EmbeddedTidelog(topics = "orders")
+  static class JUnitWithTidelog extends JUnitTest {}
 
+  @EmbeddedKafka(topics = "orders")
+  static class JUnitWithKafka extends JUnitTest {}
+
+  @EmbeddedTidelog(topics = "orders")
+  static class SpringWithTidelog extends SpringTest {}
+
+  @EmbeddedKafka(topics = "orders")
+  static class SpringWithKafka extends SpringTest {}
+
+  abstract static class JUnitTest {
     @Test
-    void test() throws Exception {
-      writeAndRead(tidelog.bootstrap());
+    void test(EmbeddedKafkaBroker broker) throws Exception {
+      writeAndRead(broker.getBrokersAsString());
     }
   }
 
-  static class WithKafka {
+  /** The context closes with the class, so that the broker still runs while the clients close. */
+  @SpringBootTest(classes = Shop.class, properties = "spring.kafka.consumer.auto-offset-reset=earliest")
+  @DirtiesContext
+  abstract static class SpringTest {
     @Test
-    void test() throws Exception {
-      TestKitNodes nodes = new TestKitNodes.Builder().setCombined(true).setNumBrokerNodes(1).setNumControllerNodes(1).build();
-      var builder = new KafkaClusterTestKit.Builder(nodes).setConfigProp("offsets.topic.replication.factor", "1")
-          .setConfigProp("offsets.topic.num.partitions", "1").setConfigProp("group.initial.rebalance.delay.ms", "0");
-      try (KafkaClusterTestKit cluster = builder.build()) {
-        cluster.format();
-        cluster.startup();
-        cluster.waitForReadyBrokers();
-        writeAndRead(cluster.bootstrapServers());
-      }
+    void test(@Autowired KafkaTemplate<String, String> kafka, @Autowired Shop shop) throws Exception {
+      kafka.send("orders", "tea").get();
+      assertEquals("tea", shop.order.get(60, TimeUnit.SECONDS));
+    }
+  }
+
+  @SpringBootConfiguration
+  @EnableAutoConfiguration
+  static class Shop {
+    final CompletableFuture<String> order = new CompletableFuture<>();
+
+    @KafkaListener(topics = "orders", groupId = "shop")
+    void take(String value) {
+      order.complete(value);
     }
   }
 }

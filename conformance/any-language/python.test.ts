@@ -1,4 +1,4 @@
-/** The wheel of `npm run release`, installed into an empty environment that has neither Node.js nor Java on its path. */
+/** The wheel of `npm run wheel`, installed into an empty environment that has neither Node.js nor Java on its path. */
 import assert from 'node:assert/strict'
 import { cpSync, globSync, readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
@@ -23,16 +23,7 @@ describe('the Python wheel', () => {
     dir = await tempDir()
     await repositoryIn(at('checkout'))
     symlinkSync(join(root, 'node_modules'), at('checkout/node_modules'))
-    await mustRun(
-      { cwd: at('checkout'), timeoutMs: 600_000 },
-      'npm',
-      'run',
-      'release',
-      '--',
-      '--only',
-      `linux-${process.arch}`,
-      at('release'),
-    )
+    await mustRun({ cwd: at('checkout'), timeoutMs: 600_000 }, 'npm', 'run', 'wheel', '--', at('release'))
     await mustRun({ cwd: dir.path }, 'python3', '-m', 'venv', 'venv')
     const wheels = globSync(at('release/*.whl'))
     await mustRun({ cwd: dir.path }, 'venv/bin/pip', 'install', '--no-index', ...wheels)
@@ -63,6 +54,15 @@ describe('the Python wheel', () => {
     assert.ok(cases.length > 0, output)
     return Object.fromEntries(cases.map(([, name, body = '']) => [name, body]))
   }
+
+  it('has a description, and the licences of what it bundles', async () => {
+    const program = `import importlib.metadata as m
+d = m.distribution("tidelog")
+print(d.metadata.get_payload())
+for name in d.metadata.get_all("License-File"): print(d.read_text("licenses/" + name))`
+    const output = await mustRun(place(), at('venv/bin/python'), '-c', program)
+    assert.match(output, /^# tidelog for pytest.*Apache License\n.*^avsc .*Node\.js is licensed.*^preact$/ms)
+  })
 
   it('passes ruff and mypy, and so do the tests that use its types', async () => {
     const sources = [join(root, 'languages/python/tidelog'), '.']

@@ -38,6 +38,27 @@ it('the release script stops early and says what to install if a C compiler or i
   assert.ok(!existsSync(target))
 })
 
+it('the commands for the wheel and the jar say what is missing: `npm install`, Maven or a known platform', async () => {
+  await using dir = await tempDir()
+  await repositoryIn(dir.path)
+  for (const script of ['wheel', 'jar', 'release']) {
+    const advice = "tidelog: this checkout has no build tools yet; run 'npm install' first\n"
+    assert.deepEqual(await run({ cwd: dir.path }, 'npm', 'run', '--silent', script), { status: 1, output: advice })
+  }
+  const jar = (...words: string[]) =>
+    run(
+      { cwd: root, env: { PATH: dir.path } },
+      process.execPath,
+      'scripts/release.ts',
+      '--just=jar',
+      ...words,
+      dir.path,
+    )
+  // No compiler is on this path either.
+  assert.match((await jar('--all')).output, /^The jar needs Maven and a JDK[^\n]*\n$/)
+  assert.match((await jar('--only=linux-x64,mac')).output, /^Give --only with .* linux-x64,.*windows-x64\n$/)
+})
+
 describe('a release', { skip }, () => {
   let dir: TempDir
   const built = (name: string, ending = '.tgz') => join(dir.path, 'release', `${name}-${version()}${ending}`)
@@ -87,7 +108,7 @@ describe('a release', { skip }, () => {
         (await mustRun({ cwd }, 'sha256sum', '--check', 'SHA256SUMS')).match(/: OK$/gm)?.length,
         readdirSync(cwd).length,
       ],
-      [14, 15],
+      [16, 17],
     )
   })
 
@@ -105,6 +126,25 @@ describe('a release', { skip }, () => {
       const list = archive.endsWith('.zip') ? ['python3', '-m', 'zipfile', '-l'] : ['tar', 'tzf']
       const names = await mustRun({ cwd: dir.path }, ...(list as [string]), built('tidelog', `-${archive}`))
       assert.match(names, /\/bin\/tidelog(\.cmd)?\s.*\/node_modules\/node-(bin-darwin|darwin|win)-\w+\/bin\/node/s)
+    }
+  })
+
+  it('has one jar with the broker and the licences for each platform', () => {
+    const filter = ({ name }: { name: string }) => /\.index$|THIRD-PARTY/.test(name)
+    const files = unzipSync(readFileSync(built('tidelog-junit', '.jar')), { filter })
+    const text = (name: string) => Buffer.from(files[name] ?? []).toString()
+    for (const [platform, natives] of Object.entries({
+      'linux-x64': 'linux-x64-gnu',
+      'linux-arm64': 'linux-arm64-gnu',
+      'macos-x64': 'darwin-x64',
+      'macos-arm64': 'darwin-arm64',
+      'windows-x64': 'win32-x64-msvc',
+    })) {
+      assert.match(
+        text(`tidelog/junit/brokers/${platform}.index`),
+        new RegExp(`/snappy-${natives}/.* node(\\.exe)?$`, 'ms'),
+      )
+      assert.match(text(`META-INF/licenses/${platform}/THIRD-PARTY-LICENSES.txt`), /Node\.js is licensed/)
     }
   })
 
