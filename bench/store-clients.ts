@@ -44,7 +44,7 @@ async function compare(): Promise<void> {
     const store = (await openStore(`${url}?endpoint=http://127.0.0.1:${port}`, environment)) as ObjectStore
     const get = async () => {
       const { memory = [] } = await store.get('a', { from: 0, length: getBytes, pieces: [getBytes] })
-      for (const piece of memory) piece.giveBack()
+      for (const piece of memory) piece.release()
     }
     loads.push(
       load(`${name}, puts of 8 MiB`, bytes.length, () => store.put('a', ropeOf(bytes), sum, false)),

@@ -43,7 +43,7 @@ await Promise.all([
     const { key, from } = gets[count % gets.length] as (typeof gets)[number]
     const { bytes, memory = [] } = await store.get(key, { from, length: getBytes, pieces })
     got += bytes.length
-    for (const piece of memory) piece.giveBack()
+    for (const piece of memory) piece.release()
   }),
   every(putMs, putMs / 2, () => store.put('bare/object', body, sum, false)),
 ])

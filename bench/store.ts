@@ -244,7 +244,7 @@ const bareGets = (sums: boolean) =>
       for (let next = left.pop(); next !== undefined; next = left.pop()) {
         const { memory = [] } = await store.get(next.key, next.range)
         for (const [i, { bytes }] of memory.entries()) if (sums) crc32c(bytes.subarray(0, next.range.pieces[i]))
-        for (const piece of memory) piece.giveBack()
+        for (const piece of memory) piece.release()
       }
     }
     await Promise.all(Array.from({ length: getsAtOnce }, getNext))

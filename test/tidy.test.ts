@@ -113,6 +113,7 @@ const retiredWords: readonly (readonly [words: RegExp, instead: string])[] = [
   [/^rot(?:s|ten|ted)?$/, 'corruption'],
   [/^mend/, 'repair'],
   [/^patience$/, 'retry policy'],
+  [/^misdeeds?$/, 'violation'],
   [/^(?:somebody|anybody|everybody|nobody|whoever)$/, 'the client, node or operator'],
 ]
 

@@ -444,7 +444,7 @@ function asReceived(prng: Prng, bytes: Buffer, memory: BufferPool): { chunks: Bu
     at = end
   }
   const release = () => {
-    for (const buffer of lent) buffer.giveBack()
+    for (const buffer of lent) buffer.release()
   }
   return { chunks, release }
 }

@@ -96,19 +96,19 @@ export class PooledBuffer {
     this.bytes = Buffer.allocUnsafeSlow(size)
     this.#pool = pool
     byMemory.set(this.bytes.buffer, this)
-    const giveBack = () => this.giveBack()
+    const release = () => this.release()
     registerReused(this.bytes, () => {
       this.hold()
-      return giveBack
+      return release
     })
   }
 
-  /** Adds a reference. The buffer is not reused until every holder has called `giveBack`. */
+  /** Adds a reference. The buffer is not reused until every holder has called `release`. */
   hold(): void {
     this.#holders++
   }
 
-  giveBack(): void {
+  release(): void {
     invariant(this.#holders > 0, 'a buffer is given back once by each who holds it')
     if (--this.#holders === 0) this.#pool.takeBack(this)
   }

@@ -31,7 +31,7 @@ describe('the memory budget', () => {
   it('limits the unused buffers of a pool, even if the pool was created before the limit was set', () => {
     const pool = new BufferPool(16 * mib)
     setMemoryLimit(256 * mib)
-    for (const buffer of Array.from({ length: 8 }, () => pool.take(mib))) buffer.giveBack()
+    for (const buffer of Array.from({ length: 8 }, () => pool.take(mib))) buffer.release()
     assert.equal(pool.idleBytes, mib)
   })
 })

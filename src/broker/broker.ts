@@ -52,7 +52,7 @@ export interface ResponseFrame extends Rope {
    */
   readonly release?: () => void
   /** Throttle time: how long the connection must stop reading, because the client exceeded its quota. */
-  readonly quietMs?: number
+  readonly throttleMs?: number
 }
 
 /** The broker's components, which `assembly/broker.ts` builds. */
@@ -179,34 +179,34 @@ export class Broker implements AsyncDisposable {
     if (handler === undefined) throw unservedApi(frame)
     const { api } = handler
     if (!servesVersion(api, version)) return refuseVersion(api, frame, correlationId)
-    const crowded = isOfClient(connection) ? this.tenantTraffic.admit(connection, connection) : null
-    if (crowded !== null) throw new ProtocolError(crowded)
+    const limitError = isOfClient(connection) ? this.tenantTraffic.admit(connection, connection) : null
+    if (limitError !== null) throw new ProtocolError(limitError)
     const { header, body } = decodeRequest(api, version, frame)
     const beganMs = this.#handlerDeps.clock.monotonicMs()
     const context = this.#contextOf(header, connection, beganMs, frame.release)
     let busyMs = 0
     const order = this.#deps.orders.of(connection)
     let entered: Overlap | null = null
-    const encode = (answer: HandlerResponse<Api>) => {
-      const plain = answer === null ? null : encodeOrFail(api, version, correlationId, answer)
-      this.requests.note(api, answer, this.#handlerDeps.clock.monotonicMs() - beganMs)
+    const encode = (response: HandlerResponse<Api>) => {
+      const plain = response === null ? null : encodeOrFail(api, version, correlationId, response)
+      this.requests.note(api, response, this.#handlerDeps.clock.monotonicMs() - beganMs)
       const hasQuota = this.#quotas.isOn && isOfClient(connection)
       const usage = {
         api,
         busyMs: busyMs + (context.laterWork?.ms ?? 0),
         requestBytes: frame.length,
-        answerBytes: plain?.length ?? 0,
+        responseBytes: plain?.length ?? 0,
       }
-      const quietMs = hasQuota ? this.#quotas.chargeRequest(context, usage) : 0
-      if (quietMs === 0) return plain === null ? null : withReleases(plain, context.releases)
-      if (answer === null) return { ...emptyRope, quietMs }
-      const told = encodeOrFail(api, version, correlationId, { ...answer, throttleTimeMs: quietMs })
-      return { ...withReleases(told, context.releases), quietMs }
+      const throttleMs = hasQuota ? this.#quotas.chargeRequest(context, usage) : 0
+      if (throttleMs === 0) return plain === null ? null : withReleases(plain, context.releases)
+      if (response === null) return { ...emptyRope, throttleMs }
+      const throttled = encodeOrFail(api, version, correlationId, { ...response, throttleTimeMs: throttleMs })
+      return { ...withReleases(throttled, context.releases), throttleMs }
     }
     try {
-      const news = catchUpFor(this.#handlerDeps.storage, handler.topicsOf?.(body) ?? [])
+      const catchUp = catchUpFor(this.#handlerDeps.storage, handler.topicsOf?.(body) ?? [])
       entered = overlapOf(api, connection)
-      const turn = order === null ? news : order.enter(entered, news)
+      const turn = order === null ? catchUp : order.enter(entered, catchUp)
       let workMs = beganMs
       if (turn !== null) {
         await turn
@@ -222,25 +222,27 @@ export class Broker implements AsyncDisposable {
         const verdict = intercept(call)
         if (verdict !== null) return encode(await handleWith(verdict, call))
       }
-      const answering = handler.handle(body, context)
+      const responding = handler.handle(body, context)
       // The handler's time up to its first `await` counts towards the quota. The rest is small, or in `laterWork`.
       if (this.#quotas.isOn) busyMs = this.#handlerDeps.clock.monotonicMs() - workMs
-      return encode(await answering)
+      return encode(await responding)
     } catch (error) {
       if (error instanceof ProtocolError || isFatal(error)) {
         for (const release of context.releases) release()
         throw error
       }
       if (isClosed(error)) throw new ProtocolError('the broker is stopping')
-      const isOurs = !isUndecided(error)
-      if (isOurs) this.#deps.onFault(error, { api: api.name, version, clientId: header.clientId })
-      const answer = handler.failed(body, isOurs ? 'UNKNOWN_SERVER_ERROR' : 'REQUEST_TIMED_OUT', context)
-      if (answer === null) throw new ProtocolError(`${api.name} failed, and no response can be sent`)
+      const isBrokerFault = !isUndecided(error)
+      if (isBrokerFault) this.#deps.onFault(error, { api: api.name, version, clientId: header.clientId })
+      const failure = handler.failed(body, isBrokerFault ? 'UNKNOWN_SERVER_ERROR' : 'REQUEST_TIMED_OUT', context)
+      if (failure === null) throw new ProtocolError(`${api.name} failed, and no response can be sent`)
       try {
-        return encode(answer)
-      } catch (again) {
+        return encode(failure)
+      } catch (encodeError) {
         for (const release of context.releases) release()
-        throw isFatal(again) ? again : new ProtocolError(`${api.name} failed: ${asError(again).message}`)
+        throw isFatal(encodeError)
+          ? encodeError
+          : new ProtocolError(`${api.name} failed: ${asError(encodeError).message}`)
       }
     } finally {
       if (entered !== null) order?.end(entered)
@@ -252,11 +254,11 @@ export class Broker implements AsyncDisposable {
    * prefix.
    */
   async handlePeer(frame: ArrivedFrame, connection = peerConnection): Promise<ResponseFrame | null> {
-    const answer = await this.handle(frame, connection)
-    if (answer === null) return null
-    const { release } = answer
-    const bare = sliceRope(answer, frameLengthBytes, answer.length)
-    return release === undefined ? bare : { ...bare, release }
+    const response = await this.handle(frame, connection)
+    if (response === null) return null
+    const { release } = response
+    const unframed = sliceRope(response, frameLengthBytes, response.length)
+    return release === undefined ? unframed : { ...unframed, release }
   }
 
   /** Calls a handler for this node itself, without encoding the request and without ACLs. */
@@ -324,12 +326,12 @@ function encodeOrFail(api: Api, version: number, correlationId: number, body: Ha
   }
 }
 
-function withReleases(answer: Rope, releases: readonly (() => void)[]): ResponseFrame {
-  if (releases.length === 0) return answer
+function withReleases(response: Rope, releases: readonly (() => void)[]): ResponseFrame {
+  if (releases.length === 0) return response
   const release = () => {
     for (const one of releases) one()
   }
-  return { chunks: answer.chunks, length: answer.length, release }
+  return { chunks: response.chunks, length: response.length, release }
 }
 
 /**

@@ -41,7 +41,7 @@ test('an acks=0 batch that waits for a segment roll is stored intact after its b
     bytes.copy(frame.bytes)
     const batch = { header: readBatchHeader(bytes), bytes: ropeOf(frame.bytes.subarray(0, bytes.length)) }
     assert.equal((await partition.append(batch, 0)).error, 'NONE')
-    frame.giveBack()
+    frame.release()
   }
   for (let i = 0; partition.highWatermark < 8; i++) {
     assert.ok(i < 2000, 'all batches are stored')

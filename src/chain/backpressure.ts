@@ -30,7 +30,7 @@ export function isStuck(chain: Chain, writer: Writer): boolean {
  * Whether a batch may be appended now, provided that no other batch waits before it. `isShort` means that there are too
  * few nodes for a next segment.
  */
-export function mayAppend(view: View, writer: Writer, isShort: boolean, batch: Sized): boolean {
+export function mayAppend(view: View, writer: Writer, isShort: boolean, batch: BatchSize): boolean {
   if (!isShort && isFullFor(writer, batch.bytes, batch.limits)) return false
   return mayLeave(view, writer, isShort, batch.bytes) && !waitsForReplica(view.chain, writer)
 }
@@ -122,7 +122,7 @@ export function isCompleting(chain: Chain, { replicas, base, next }: Writer): bo
 
 // ── segment limits
 
-export type Sized = Pick<NewBatch, 'bytes' | 'limits'>
+export type BatchSize = Pick<NewBatch, 'bytes' | 'limits'>
 
 /** Whether a batch of this size belongs in the next segment. An empty segment takes any batch. */
 export function isFullFor(writer: Writer, bytes: number, limits: SegmentLimits | undefined): boolean {

@@ -515,8 +515,8 @@ function openForRecovery(context: StepContext, from: Peer, message: MessageOf<'r
 export function onDurable(context: StepContext, write: number): readonly PendingWrite[] {
   const { chain } = context
   // Ignore a completion that is older than the last one, or that belongs to an earlier incarnation.
-  const isNews = write > chain.durableWrite && write < chain.nextWrite
-  if (!isNews) return none
+  const isNew = write > chain.durableWrite && write < chain.nextWrite
+  if (!isNew) return none
   chain.durableWrite = write
   const done = takeDone(chain, write)
   for (const each of done) {

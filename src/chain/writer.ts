@@ -9,12 +9,12 @@ import type { Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { checkBatch, withoutCopied } from '../log/producers/producers.ts'
 import {
+  type BatchSize,
   earnCredit,
   isFullFor,
   isStuck,
   mayAppend,
   mayHold,
-  type Sized,
   spendCredit,
   uncommittedBytes,
 } from './backpressure.ts'
@@ -73,7 +73,11 @@ const isNext = ({ phase, buffer }: Writer) => phase === 'writing' && buffer.leng
  * False if too few replicas are left, so that requests which need no other node do not queue behind batches that cannot
  * be committed.
  */
-export function mustWait(view: Pick<StepContext, 'chain' | 'store'>, partition: PartitionId, batch: Sized): boolean {
+export function mustWait(
+  view: Pick<StepContext, 'chain' | 'store'>,
+  partition: PartitionId,
+  batch: BatchSize,
+): boolean {
   const { chain } = view
   const state = chain.partitions.get(partitionKey(partition))
   const writer = state?.writing == null ? undefined : chain.writers.get(state.writing)

@@ -12,7 +12,7 @@ import { mayStore } from './eligibility.ts'
 import type { Node } from './state/nodes.ts'
 
 /** A reassignment in progress, with Kafka's adding and removing replicas. */
-export interface Move {
+export interface ReassignmentInProgress {
   readonly adding: readonly NodeId[]
   readonly removing: readonly NodeId[]
 }
@@ -64,7 +64,10 @@ const holdersOf = (chain: Partition['chain']) =>
   chain.toReversed().flatMap(({ replicas }) => replicas.map(({ nodeId }) => nodeId))
 
 /** Returns null if no reassignment is in progress. */
-export function moveOf({ assignment, movedFrom }: Pick<Partition, 'assignment' | 'movedFrom'>): Move | null {
+export function moveOf({
+  assignment,
+  movedFrom,
+}: Pick<Partition, 'assignment' | 'movedFrom'>): ReassignmentInProgress | null {
   if (movedFrom.length === 0) return null
   return {
     adding: assignment.filter(nodeId => !movedFrom.includes(nodeId)),

@@ -39,12 +39,12 @@ export class PausableRequestGate implements Service {
     this.#service = kafkaService(broker)
   }
 
-  answerSize(frame: Rope): ResponseSize {
-    return this.#service.answerSize(frame)
+  responseSize(frame: Rope): ResponseSize {
+    return this.#service.responseSize(frame)
   }
 
-  answer(frame: Rope, connection: ConnectionContext): Promise<ResponseFrame | null> {
-    return this.pass(() => this.#service.answer(frame, this.#visit(connection)))
+  respond(frame: Rope, connection: ConnectionContext): Promise<ResponseFrame | null> {
+    return this.pass(() => this.#service.respond(frame, this.#visit(connection)))
   }
 
   /**

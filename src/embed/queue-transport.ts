@@ -1,6 +1,6 @@
 /** A queue transport that calls a broker in this process directly. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
-import type { Taken, TakenRecord } from '../broker/queues/api.ts'
+import type { TakenRecord, TakenRecords } from '../broker/queues/api.ts'
 import { type FaultVerdict, injected } from '../broker/request/intercept.ts'
 import {
   bufferOf,
@@ -129,7 +129,7 @@ function recordOf(record: OutgoingRecord): AddedRecord {
   }
 }
 
-function deliveryOf(record: TakenRecord, { keepsResults, keepsHistory }: Taken): Delivery {
+function deliveryOf(record: TakenRecord, { keepsResults, keepsHistory }: TakenRecords): Delivery {
   const { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, isSuspect, attempts } = record
   const headers = headersOf(record)
   return {

@@ -15,7 +15,7 @@ import type {
   CreateOutcome,
   Election,
   GrowOutcome,
-  Move,
+  PartitionReassignment,
   Quorum,
   RemoteReplicas,
   Topic,
@@ -150,7 +150,7 @@ export abstract class NodeStorage {
     return this.admin.deleteTopic(id)
   }
 
-  reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]> {
+  reassign(id: TopicId, moves: readonly PartitionReassignment[]): Promise<readonly ChangeOutcome[]> {
     return this.admin.reassign(id, moves)
   }
 

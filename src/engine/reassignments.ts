@@ -15,7 +15,7 @@ import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import type { ChangeOutcome } from './api/change-outcome.ts'
 import { nodesText } from './api/cluster-findings.ts'
 import { outdatedNodes } from './api/propose-at-level.ts'
-import type { Election, Move, Storage } from './api/storage.ts'
+import type { Election, PartitionReassignment, Storage } from './api/storage.ts'
 
 export interface ReplicaMovesDeps {
   readonly clock: Clock
@@ -39,7 +39,7 @@ const isGone: ChangeOutcome = { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: 't
 export async function reassign(
   { node, propose }: ReplicaMovesDeps,
   topicId: TopicId,
-  moves: readonly Move[],
+  moves: readonly PartitionReassignment[],
 ): Promise<readonly ChangeOutcome[]> {
   // If a partition is named twice, the last entry wins.
   const wanted = new Map(moves.map(({ partition, replicas }) => [partition, replicas ?? []]))

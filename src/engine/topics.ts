@@ -13,7 +13,14 @@ import type { Random } from '../io/random.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import type { ChangeOutcome } from './api/change-outcome.ts'
 import { type Proposer, proposeAtLevel, raiseLevel } from './api/propose-at-level.ts'
-import type { Assignments, CreateOutcome, Election, GrowOutcome, Move, TopicSpec } from './api/storage.ts'
+import type {
+  Assignments,
+  CreateOutcome,
+  Election,
+  GrowOutcome,
+  PartitionReassignment,
+  TopicSpec,
+} from './api/storage.ts'
 import type { OpenTopicRegistry } from './open-topics.ts'
 import { electLeader, kafkaError, type ReplicaMovesDeps, reassign, unassign } from './reassignments.ts'
 
@@ -109,7 +116,7 @@ export class TopicAdmin {
     return outcome.ok ? 'NONE' : 'UNKNOWN_TOPIC_ID'
   }
 
-  reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]> {
+  reassign(id: TopicId, moves: readonly PartitionReassignment[]): Promise<readonly ChangeOutcome[]> {
     return reassign(this.#deps, id, moves)
   }
 

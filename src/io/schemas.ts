@@ -12,7 +12,7 @@ export interface SchemaSource {
 }
 
 /** What is left of a schema after a client has parsed it and printed it again. It is never stored. */
-export interface Likeness {
+export interface NormalizedSchema {
   /** For Avro, it includes the types that the schema refers to. */
   readonly content: string
   /** Tells apart Protobuf schemas of equal content whose records have different message indexes. */
@@ -28,7 +28,7 @@ export interface Identity {
   readonly text: string
   /** Why the schema is not valid. Only an import stores it then. */
   readonly problem: string | null
-  readonly likeness?: Likeness
+  readonly likeness?: NormalizedSchema
   /** What release 0.4.0 made of the schema, if that differs. */
   readonly former?: { readonly hash: string; readonly text: string }
 }

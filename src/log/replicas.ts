@@ -225,9 +225,9 @@ function change(log: PartitionLog, replica: SegmentReplica, changes: Partial<Rep
   const before = replica.facts
   const leaderEpoch = replica.leaderEpoch
   replica.facts = { ...before, leaderEpoch, ...changes }
-  const isNews = changes.producersAtBase !== undefined && before.producersAtBase === null
+  const isNew = changes.producersAtBase !== undefined && before.producersAtBase === null
   // The producer state may be large, so it is written only once.
-  const said = isNews ? replica.facts : { ...replica.facts, producersAtBase: null }
+  const said = isNew ? replica.facts : { ...replica.facts, producersAtBase: null }
   note(log, replica, entryKinds.copy, replica.nextOffset, write, encodeReplica(said), !isSettled(replica))
 }
 

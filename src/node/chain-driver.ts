@@ -254,7 +254,7 @@ export class ChainDriver {
         this.#send(effect)
         break
       case 'answer':
-        this.#answer(effect.token, effect.result)
+        this.#complete(effect.token, effect.result)
         break
       case 'propose':
         this.#propose(effect.proposal, effect.command)
@@ -295,7 +295,7 @@ export class ChainDriver {
     })
   }
 
-  #answer(token: number, result: ProduceResult): void {
+  #complete(token: number, result: ProduceResult): void {
     if (token === noToken) return
     const onResult = this.#waiting.get(token)
     invariant(onResult !== undefined, 'a request is answered once')

@@ -23,7 +23,7 @@ export class HeldPeerMessages {
   readonly #send: Send
   readonly #held: { readonly to: NodeId; readonly message: ChainMessage }[] = []
   /** Release functions for the held batches. Their memory is not reused until these are called. */
-  readonly #giveBacks: (() => void)[] = []
+  readonly #releases: (() => void)[] = []
   #bytes = 0
   #sinceMs = 0
 
@@ -47,8 +47,8 @@ export class HeldPeerMessages {
     this.#held.push({ to, message })
     if (message.type !== 'append') return
     for (const batch of message.batches) {
-      const giveBack = payloadOf(batch).hold?.()
-      if (giveBack !== undefined) this.#giveBacks.push(giveBack)
+      const release = payloadOf(batch).hold?.()
+      if (release !== undefined) this.#releases.push(release)
       this.#bytes += batch.bytes
     }
     if (this.#bytes >= bytesMax) this.release()
@@ -68,7 +68,7 @@ export class HeldPeerMessages {
   drop(): void {
     this.#held.length = 0
     this.#bytes = 0
-    for (const giveBack of this.#giveBacks.splice(0)) giveBack()
+    for (const release of this.#releases.splice(0)) release()
   }
 }
 

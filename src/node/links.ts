@@ -319,5 +319,5 @@ export function copyIn(memory: BufferPool, rope: Rope): ArrivedFrame {
   const lent = memory.take(rope.length)
   let at = 0
   for (const chunk of rope.chunks) at += chunk.copy(lent.bytes, at)
-  return { ...ropeOf(lent.bytes.subarray(0, at)), release: () => lent.giveBack() }
+  return { ...ropeOf(lent.bytes.subarray(0, at)), release: () => lent.release() }
 }

@@ -94,7 +94,7 @@ export class ProducedBatchPayload implements BatchPayload {
   bytes: Rope
   hold: () => () => void = () => () => {}
   #isStored = false
-  #giveBack: (() => void) | null = null
+  #release: (() => void) | null = null
 
   constructor(header: BatchHeader, bytes: Rope, mayWait = false) {
     this.header = header
@@ -107,15 +107,15 @@ export class ProducedBatchPayload implements BatchPayload {
    * not in the log yet because a segment is rolling. A batch that is never written is left to the garbage collector.
    */
   keep(): void {
-    if (!this.#isStored) this.#giveBack = holdMemory(this.bytes.chunks)
+    if (!this.#isStored) this.#release = holdMemory(this.bytes.chunks)
   }
 
   stored({ rope, slabs }: CachedBytes): void {
     this.bytes = rope
     this.hold = () => lend(slabs)
     this.#isStored = true
-    this.#giveBack?.()
-    this.#giveBack = null
+    this.#release?.()
+    this.#release = null
   }
 }
 

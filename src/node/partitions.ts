@@ -3,7 +3,7 @@
  * in `chain/`), which also knows how far each partition may be read.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
-import type { Sized } from '../chain/backpressure.ts'
+import type { BatchSize } from '../chain/backpressure.ts'
 import { highWatermark, logEnd, mustWait, type ReadLimit, readLimit, roleOf } from '../chain/core.ts'
 import type { Acks, NewBatch } from '../chain/events.ts'
 import type { Role } from '../chain/queries.ts'
@@ -19,14 +19,14 @@ interface Guard {
   fail(error: unknown): void
 }
 
-type Owner = PlacementContext & Pick<NodeView, 'ports'> & { readonly isOver: boolean }
+type OwningNode = PlacementContext & Pick<NodeView, 'ports'> & { readonly isOver: boolean }
 
 export class NodePartitions {
-  readonly #node: Owner
+  readonly #node: OwningNode
   readonly #driver: ChainDriver
   readonly #guard: Guard
 
-  constructor(node: Owner, driver: ChainDriver, guard: Guard) {
+  constructor(node: OwningNode, driver: ChainDriver, guard: Guard) {
     this.#node = node
     this.#driver = driver
     this.#guard = guard
@@ -46,7 +46,7 @@ export class NodePartitions {
   }
 
   /** Whether the writer applies backpressure to this batch. The caller should then offer it again later. */
-  mustWait(partition: PartitionId, batch: Sized): boolean {
+  mustWait(partition: PartitionId, batch: BatchSize): boolean {
     const { chain } = this.#driver
     return chain !== null && !this.#node.isOver && mustWait({ chain, store: this.#node.ports.store }, partition, batch)
   }

@@ -72,7 +72,7 @@ export class ReplicationThrottle {
 
   /** Charges the response's actual size to the throttle, in place of the bytes reserved for its request. */
   replied(follower: NodeId, partition: PartitionId, { segment, batches }: MessageOf<'readReply'>): void {
-    this.#giveBack(keyOf(follower, segment))
+    this.#cancelReservation(keyOf(follower, segment))
     if (this.#rateOf(partition) === Number.POSITIVE_INFINITY) return
     this.#refill()
     this.#allowanceBytes -= batches.reduce((sum, batch) => sum + batch.bytes, 0)
@@ -86,7 +86,7 @@ export class ReplicationThrottle {
     if (this.#waiting.size === 0 && this.#reserved.size === 0) return
     const expiredMs = this.#deps.clock.monotonicMs() - this.#deps.resendMs
     for (const [key, { sinceMs }] of this.#waiting) if (sinceMs < expiredMs) this.#waiting.delete(key)
-    for (const [key, { sinceMs }] of this.#reserved) if (sinceMs < expiredMs) this.#giveBack(key)
+    for (const [key, { sinceMs }] of this.#reserved) if (sinceMs < expiredMs) this.#cancelReservation(key)
     this.#release(true)
   }
 
@@ -107,7 +107,7 @@ export class ReplicationThrottle {
       const bytesMax = Math.min(read.bytesMax, Math.ceil(rate * pieceSeconds))
       if (isThrottled) {
         // Reserve the bytes now, or all waiting requests would pass before the first response.
-        this.#giveBack(key)
+        this.#cancelReservation(key)
         this.#allowanceBytes -= bytesMax
         this.#reserved.set(key, { bytes: bytesMax, sinceMs: nowMs })
       }
@@ -115,7 +115,7 @@ export class ReplicationThrottle {
     }
   }
 
-  #giveBack(key: string): void {
+  #cancelReservation(key: string): void {
     this.#allowanceBytes += this.#reserved.get(key)?.bytes ?? 0
     this.#reserved.delete(key)
   }

@@ -135,7 +135,7 @@ export class BlockCache {
     invariant(!this.#blocks.has(name), 'a block comes once')
     const buffer = memory ?? this.#copy(bytes)
     if (!isSound(buffer.bytes.subarray(0, bytes.length))) {
-      buffer.giveBack()
+      buffer.release()
       return false
     }
     const block = { buffer, length: bytes.length, onUnread, holders: 0, isRead: false, wantedUntilMs: null }
@@ -170,7 +170,7 @@ export class BlockCache {
     this.#blocks.delete(name)
     this.#blockBytes -= block.buffer.bytes.length
     if (!block.isRead) block.onUnread()
-    block.buffer.giveBack()
+    block.buffer.release()
   }
 
   #expireWanted(): void {

@@ -17,7 +17,7 @@ describe('the buffers of an upload', () => {
         const batch = prng.bytes(prng.pick([70, 5000, 40_000, 65_000, 300_000]))
         const request = requests.take(batch.length)
         const cached = cache.admit(ropeOf(request.bytes.subarray(0, batch.copy(request.bytes))))
-        request.giveBack()
+        request.release()
         batches.push(batch)
         kept.push(...memory.keep(cached.rope.chunks))
         for (const { buffer } of cached.rope.chunks) ofCache.add(buffer)
@@ -43,7 +43,7 @@ describe('the buffers of an upload', () => {
       const putting = holdingBody(ropeOf(buffer.bytes), async () =>
         outcome instanceof Error ? Promise.reject(outcome) : outcome,
       )
-      buffer.giveBack()
+      buffer.release()
       assert.notEqual(pool.take(4096), buffer)
       assert.equal(await putting.catch(error => error), outcome)
       assert.equal(pool.take(4096) === buffer, isReused)

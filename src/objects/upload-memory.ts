@@ -54,7 +54,7 @@ export class UploadMemory {
   #copy(chunk: Buffer, from: number): Buffer {
     if (this.#room.length === 0) {
       const block = this.#pool.take(blockBytes)
-      this.#held.set(block.bytes.buffer, () => block.giveBack())
+      this.#held.set(block.bytes.buffer, () => block.release())
       this.#room = block.bytes
     }
     const copy = this.#room.subarray(0, chunk.copy(this.#room, 0, from))

@@ -15,11 +15,11 @@ import { pageSize } from './offset-set.ts'
 import { countOf, QueueState, uncovered } from './state.ts'
 import type {
   Assignment,
-  Change,
   Granted,
   Handover,
   JobError,
   PassedLock,
+  QueueStateChange,
   Range,
   Requeued,
   Restart,
@@ -42,7 +42,7 @@ const kinds = {
 const forms = { runs: 0, array: 1, bitmap: 2 } as const
 const bitmapBytes = pageSize / 8
 
-export function encodeChange(change: Change): Buffer {
+export function encodeChange(change: QueueStateChange): Buffer {
   return seal('change', writer => {
     writer.varlong(change.frontier)
     writeTotals(writer, change.totals)
@@ -55,7 +55,7 @@ export function encodeChange(change: Change): Buffer {
   })
 }
 
-export function decodeChange(bytes: Buffer): Change {
+export function decodeChange(bytes: Buffer): QueueStateChange {
   return open('change', bytes, reader => {
     const frontier = readNumber(reader)
     const totals = readTotals(reader)

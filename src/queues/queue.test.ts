@@ -3,9 +3,9 @@ import { describe, it } from 'node:test'
 import { Prng } from '../base/prng.ts'
 import { backoffMs } from './retries.ts'
 import { defaults, Harness } from './testing/harness.ts'
-import type { Acknowledgement, Taken } from './types.ts'
+import type { Acknowledgement, AcquiredRecord } from './types.ts'
 
-const rangesOf = (taken: Taken | null) => taken?.acquired.map(({ from, to }) => [from, to]) ?? []
+const rangesOf = (taken: AcquiredRecord | null) => taken?.acquired.map(({ from, to }) => [from, to]) ?? []
 
 describe('acquiring records from a queue', () => {
   const batches = [0, 10, 20].map(from => ({ from, to: from + 10 }))
@@ -47,7 +47,7 @@ describe('acquiring records from a queue', () => {
   it('does not count as a delivery attempt if it is undone', () => {
     const h = new Harness()
     h.read(0, 4)
-    const taken = h.take(4) as Taken
+    const taken = h.take(4) as AcquiredRecord
     h.acknowledge('release', 1)
     h.take(1)
     h.queue.undoTake(taken)

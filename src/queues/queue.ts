@@ -27,7 +27,7 @@ import type {
   Acknowledged,
   Acknowledgement,
   Acquired,
-  Change,
+  AcquiredRecord,
   DeadCause,
   DeadLetter,
   Details,
@@ -42,12 +42,12 @@ import type {
   MemoryState,
   PassedLock,
   QueueConfig,
+  QueueStateChange,
   Range,
   Read,
   Revived,
   Summary,
   Take,
-  Taken,
 } from './types.ts'
 
 /** The most pages of due times in one `tick`. */
@@ -349,7 +349,7 @@ export class SharePartitionQueue {
   }
 
   /** Acquires and locks ready records within the given batches. Only `countsAhead` needs a durable write. */
-  take(take: Take): Taken | null {
+  take(take: Take): AcquiredRecord | null {
     const grant = {
       lockId: this.#lastLockId + 1,
       member: take.member,
@@ -371,7 +371,7 @@ export class SharePartitionQueue {
   }
 
   /** What `take` would lock. */
-  choose(take: Take): Omit<Taken, 'lockId'> {
+  choose(take: Take): Omit<AcquiredRecord, 'lockId'> {
     const { deliveryLimit } = this.#config
     const { ready, state } = this.#records
     return choose(take, {
@@ -429,7 +429,7 @@ export class SharePartitionQueue {
    * Undoes a `take` whose response was never sent. Its records that are still locked become deliverable again, and the
    * delivery does not count.
    */
-  undoTake({ lockId, acquired }: Pick<Taken, 'lockId' | 'acquired'>): void {
+  undoTake({ lockId, acquired }: Pick<AcquiredRecord, 'lockId' | 'acquired'>): void {
     for (const { from, to } of acquired)
       for (let at = this.#records.locks.offsets.next(from); at < to; at = this.#records.locks.offsets.next(at)) {
         const end = Math.min((this.#records.locks.at(at) as Lock).to, to)
@@ -661,7 +661,7 @@ export class SharePartitionQueue {
    * Returns the next state change to write to the coordinator. Null while a change is in flight, until `written` or
    * `writeFailed` is called.
    */
-  nextChange(): Change | null {
+  nextChange(): QueueStateChange | null {
     return this.#records.unwritten.next()
   }
 

@@ -3,7 +3,7 @@ import { type DeliveryStateTable, deliveryCountMax } from './details.ts'
 import { none } from './offset-set.ts'
 import type { ReadyOffsets } from './ready.ts'
 import { takeLimit } from './retries.ts'
-import type { Acknowledgement, Acquired, Take, Taken } from './types.ts'
+import type { Acknowledgement, Acquired, AcquiredRecord, Take } from './types.ts'
 
 interface Supply {
   readonly ready: ReadyOffsets
@@ -15,7 +15,7 @@ interface Supply {
   readonly reorders: boolean
 }
 
-export function choose(take: Take, supply: Supply): Omit<Taken, 'lockId'> {
+export function choose(take: Take, supply: Supply): Omit<AcquiredRecord, 'lockId'> {
   const { batches, countMax, wholeBatches, rulesOf } = take
   const { details, room, reorders } = supply
   const ready = supply.ready.all

@@ -6,7 +6,7 @@
  * owner removes its entry in the write that marks the record as dead, which precedes the letter.
  */
 import { none, OffsetSet } from './offset-set.ts'
-import type { Change, Requeued } from './types.ts'
+import type { QueueStateChange, Requeued } from './types.ts'
 
 /** Beyond this many ranges the oldest owner's lowest are forgotten, which may repeat a job, but never loses one. */
 export const retriedRangesMax = 4096
@@ -47,7 +47,7 @@ export class RetriedRecords {
   }
 
   /** Follows each new change. Returns the list to store after that change, or null if the stored one still holds. */
-  after({ finished, assigned }: Change): Requeued[] | null {
+  after({ finished, assigned }: QueueStateChange): Requeued[] | null {
     const [own, unwritten] = [this.#own, this.#unwritten]
     if (own.size + unwritten.size === 0) return null
     let hasChanged = false

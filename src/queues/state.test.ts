@@ -7,9 +7,9 @@ import { decodeChange, decodeRetried, decodeState, encodeChange, encodeRetried, 
 import { OffsetSet, pageSize } from './offset-set.ts'
 import { RetriedRecords, retriedRangesMax } from './retried.ts'
 import { QueueState } from './state.ts'
-import type { Change } from './types.ts'
+import type { QueueStateChange } from './types.ts'
 
-const change: Change = {
+const change: QueueStateChange = {
   frontier: 300,
   finished: [{ from: 0, to: 100 }],
   assigned: [

@@ -7,7 +7,7 @@
 import { TidelogError } from '../base/errors.ts'
 import { DeliveryStateTable, plain } from './details.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
-import type { Change, Details, Range, Restart, Summary, Totals } from './types.ts'
+import type { Details, QueueStateChange, Range, Restart, Summary, Totals } from './types.ts'
 
 /** A change that adds more unfinished offsets than this does not fit the stored state, and is rejected as corrupt. */
 const addedMax = 2 ** 32
@@ -56,7 +56,7 @@ export class QueueState {
     this.details.set(from, to, details)
   }
 
-  apply(change: Change): void {
+  apply(change: QueueStateChange): void {
     const passed = uncovered({ from: this.frontier, to: change.frontier }, change.finished)
     if (countOf(passed) + countOf(change.assigned) > addedMax)
       throw new TidelogError('CORRUPT', `a queue change to offset ${change.frontier} does not fit the stored state`)
@@ -82,7 +82,7 @@ export class QueueState {
    * Returns the change that makes finished offsets unfinished again with a delivery count of 0. Offsets that are not
    * finished are ignored.
    */
-  retryChange(offsets: Iterable<number>): Change {
+  retryChange(offsets: Iterable<number>): QueueStateChange {
     const assigned = [...new Set(offsets)]
       .filter(at => Number.isSafeInteger(at) && at >= 0 && at < this.frontier && !this.unfinished.has(at))
       .sort((a, b) => a - b)

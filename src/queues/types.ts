@@ -44,7 +44,7 @@ export interface Totals {
  * An update to the durable state. Applying it twice in a row equals applying it once. Both lists ascend, lie below
  * `frontier` and have no offset in common.
  */
-export interface Change {
+export interface QueueStateChange {
   /**
    * The new first unread offset. Offsets from the old frontier up to it become unfinished, except those in `finished`.
    */
@@ -147,7 +147,7 @@ export interface Acquired extends Range {
   readonly rules?: RetryRules
 }
 
-export interface Taken {
+export interface AcquiredRecord {
   /**
    * Identifies this acquisition in a receipt, the token with which a client acknowledges a job. It is unique only
    * within one `Queue` object, so a receipt also includes the owner epoch.

@@ -11,7 +11,7 @@ import { invariant } from '../base/invariant.ts'
 import { isPlain } from './details.ts'
 import { OffsetSet, pageSize } from './offset-set.ts'
 import type { QueueState } from './state.ts'
-import type { Assignment, Change, Range } from './types.ts'
+import type { Assignment, QueueStateChange, Range } from './types.ts'
 
 /**
  * The most offset ranges, and offsets with delivery state, in one change. This bounds its size and the work to build
@@ -38,7 +38,7 @@ export class UnwrittenQueueChanges {
    */
   #remaining = new OffsetSet()
   #sentFrontier: number
-  #unconfirmed: Change | null = null
+  #unconfirmed: QueueStateChange | null = null
   #isInFlight = false
 
   constructor(state: QueueState) {
@@ -69,7 +69,7 @@ export class UnwrittenQueueChanges {
     this.#changed.add(from, Math.min(to, this.#frontier))
   }
 
-  next(): Change | null {
+  next(): QueueStateChange | null {
     if (!this.hasChange) return null
     this.#isInFlight = true
     // A failed write may still have been applied. Resending the same change is correct either way.
@@ -78,7 +78,7 @@ export class UnwrittenQueueChanges {
   }
 
   /** Marks the change in flight as durable, and returns it. */
-  written(): Change {
+  written(): QueueStateChange {
     const change = this.#unconfirmed
     invariant(this.#isInFlight && change !== null, 'only a change in flight is written')
     this.#isInFlight = false
@@ -91,7 +91,7 @@ export class UnwrittenQueueChanges {
     this.#isInFlight = false
   }
 
-  #make(): Change {
+  #make(): QueueStateChange {
     if (this.#begunVersion === this.#durableVersion) this.#beginVersion()
     const deps: Deps = { finished: [], assigned: [], rows: 0 }
     let reached = 0

@@ -153,15 +153,15 @@ export function acknowledged(progress: Progress, index: LogIndex): boolean {
   while (progress.inflight.length > 0 && progress.inflight[0]!.index <= index) {
     progress.inflightBytes -= progress.inflight.shift()!.bytes
   }
-  const isNews = index > progress.match
-  if (isNews) progress.match = index
+  const isNew = index > progress.match
+  if (isNew) progress.match = index
   if (progress.next <= progress.match) progress.next = (progress.match + 1) as LogIndex
   if (progress.state === 'probe') becomeReplicate(progress)
   if (progress.state === 'snapshot' && progress.match >= progress.transfer!.snapshot.index) {
     progress.toldCommit = progress.transfer!.snapshot.index
     becomeReplicate(progress)
   }
-  return isNews
+  return isNew
 }
 
 /**

@@ -138,11 +138,11 @@ function sendEmptyAppend(context: StepContext, progress: Progress): void {
 export function onAppendAck(context: StepContext, progress: Progress, { index }: AppendAck): void {
   const { raft } = context
   if (index > lastIndex(raft.log)) return
-  const isNews = acknowledged(progress, index)
-  const isCommitted = isNews && advanceCommit(context)
+  const isNew = acknowledged(progress, index)
+  const isCommitted = isNew && advanceCommit(context)
   if (raft.role !== 'leader') return
   if (!isCommitted) tellCommit(context, progress)
-  if (isNews && raft.leading.transfer?.to === progress.member.nodeId) handOver(context)
+  if (isNew && raft.leading.transfer?.to === progress.member.nodeId) handOver(context)
 }
 
 export function onAppendReject(context: StepContext, progress: Progress, message: AppendReject): void {

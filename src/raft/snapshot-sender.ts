@@ -35,8 +35,8 @@ export function onSnapshotAck(context: StepContext, progress: Progress, { index,
   if (transfer === null || transfer.snapshot.index !== index || position > transfer.snapshot.data.length) return
   // A restarted follower has lost its chunks and asks for an earlier position. Accept that only after a resend.
   // Otherwise a lower position is a stale, reordered ack.
-  const isNews = position > transfer.position || (position < transfer.position && transfer.isResent)
-  if (!isNews) return
+  const isNew = position > transfer.position || (position < transfer.position && transfer.isResent)
+  if (!isNew) return
   transfer.position = position
   transfer.isResent = false
   sendChunk(context.raft, context, progress)

@@ -11,7 +11,7 @@ import { CpuShortage } from '../platform/cpu-shortage.ts'
 import { openFilesLimit } from '../platform/open-files.ts'
 import { type EnterCluster, enterCluster } from './cluster.ts'
 import { kafkaService } from './kafka/dispatch.ts'
-import type { Pass } from './net/queue-call.ts'
+import type { QueueCallGate } from './net/queue-call.ts'
 import type { Service } from './net/service.ts'
 import type { Settings } from './settings/types.ts'
 
@@ -34,7 +34,7 @@ export interface Host {
    * Runs each command of the text protocol and each HTTP write, so that an embedding program can intercept it, as
    * `service` allows for Kafka requests.
    */
-  readonly pass: Pass
+  readonly pass: QueueCallGate
   readonly interceptQueueCall?: InterceptQueueCall
   readonly enterCluster: EnterCluster
   /** False if the other nodes are in this process. */

@@ -121,7 +121,7 @@ export class FrameReader {
       this.#at = 0
     }
     this.#chunks = [rest]
-    this.#kept?.giveBack()
+    this.#kept?.release()
     this.#kept = memory
   }
 
@@ -168,7 +168,7 @@ export class FrameReader {
     this.#lengthRead = 0
     this.#frameBytes = 0
     const chunks = [bytes]
-    return pooled === undefined ? { chunks, length } : { chunks, length, release: () => pooled.giveBack() }
+    return pooled === undefined ? { chunks, length } : { chunks, length, release: () => pooled.release() }
   }
 
   /** Copies as many bytes from the first chunk as fit into the frame's last buffer. */
@@ -228,7 +228,7 @@ export class FrameReader {
     const pooled = parts.map(pooledUnder).filter(part => part !== undefined)
     if (pooled.length === 0) return frame
     const release = () => {
-      for (const part of pooled) part.giveBack()
+      for (const part of pooled) part.release()
     }
     return { ...frame, release }
   }
@@ -240,7 +240,7 @@ export class FrameReader {
     if (this.#at < (this.#chunks[0] as Buffer).length) return
     this.#at = 0
     this.#chunks.shift()
-    this.#kept?.giveBack()
+    this.#kept?.release()
     this.#kept = null
   }
 }

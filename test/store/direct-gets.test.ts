@@ -60,7 +60,7 @@ describe('a large read from S3', { timeout: 50_000 }, () => {
       assert.ok(flattenRope(got.bytes).equals(wanted))
       for (const piece of got.memory ?? []) {
         memory.add(piece)
-        piece.giveBack()
+        piece.release()
       }
     }
     assert.equal(memory.size, pieces.length)

@@ -46,7 +46,7 @@ describe('the S3 client on a slow network', { timeout: 50_000 }, () => {
       request.pause()
       response.writeHead(200, { 'content-length': 0 }).flushHeaders()
       assert.equal(await putting, 'stored')
-      sent.giveBack()
+      sent.release()
       if (sent === small) response.end()
     }
     assert.equal(pool.lentBytes, 48 << 20)

@@ -48,8 +48,8 @@ export const forwardingMutants = [
     edits: [
       {
         file: 'src/engine/partition/appends.ts',
-        find: 'result.isDefinite && comesAgain(result.error)',
-        replace: 'comesAgain(result.error)',
+        find: 'result.isDefinite && isRetriable(result.error)',
+        replace: 'isRetriable(result.error)',
       },
     ],
   },

@@ -11,7 +11,7 @@ import {
   type PartitionId,
   type Segment,
 } from '../../../src/chain/segment.ts'
-import { type DepartureRequest, type DepartureResult, drainText } from '../../../src/engine/api/departures.ts'
+import { type DepartureRequest, drainText, type NodeRemovalResult } from '../../../src/engine/api/departures.ts'
 import type { SimulatedBucket } from '../../../src/io/testing/object-store.ts'
 import { topicsFolder } from '../../../src/log/disk/paths.ts'
 import { buildBatch } from '../../../src/wire/build-batch.ts'
@@ -292,7 +292,7 @@ function send(run: NodesRun, nodeId: number, action: Action, acceptsDataLoss = f
   })
 }
 
-async function ask(run: NodesRun, nodeId: number, action: Action, accepts = false): Promise<DepartureResult> {
+async function ask(run: NodesRun, nodeId: number, action: Action, accepts = false): Promise<NodeRemovalResult> {
   for (const untilMs = run.scheduler.nowMs + limitMs; !run.isBroken && run.scheduler.nowMs < untilMs; ) {
     const result = (await run.complete(send(run, nodeId, action, accepts), responseMs))?.value
     if (result != null && result.error !== 'REQUEST_TIMED_OUT') return result

@@ -97,15 +97,15 @@ export class AclAuthorizer {
         if (!this.isOn) return true
         forgetOld(principal)
         const key = typeNumbers[rule.resource] * 100 + operations[rule.operation]
-        let answers = remembered.get(key)
-        if (answers === undefined) {
-          answers = new Map()
-          remembered.set(key, answers)
+        let responses = remembered.get(key)
+        if (responses === undefined) {
+          responses = new Map()
+          remembered.set(key, responses)
         }
-        const before = answers.get(resourceName)
+        const before = responses.get(resourceName)
         if (before !== undefined) return before
         const isAllowed = this.#isAllowed(clientOf(principal), rule, resourceName)
-        answers.set(resourceName, isAllowed)
+        responses.set(resourceName, isAllowed)
         count++
         return isAllowed
       },

@@ -98,16 +98,16 @@ test('a producer over its quota gets a response, and its connection is muted', a
     const whole = encodeRequest(apis.produce, 9, { correlationId: 1, clientId: 'c' }, request)
     return broker.handle(sliceRope(whole, frameLengthBytes, whole.length), testConnection)
   }
-  assert.equal((await produce(1))?.quietMs, undefined)
+  assert.equal((await produce(1))?.throttleMs, undefined)
   await set({ 'client-id': 'c' }, 100)
-  const { quietMs = 0 } = (await produce(1)) ?? {}
-  assert.ok(quietMs > 10_000 && quietMs < 15_000, String(quietMs))
+  const { throttleMs = 0 } = (await produce(1)) ?? {}
+  assert.ok(throttleMs > 10_000 && throttleMs < 15_000, String(throttleMs))
   const fetched = await ask(apis.fetch, 12, { maxWaitMs: 0, minBytes: 0, topics: [] })
   assert.equal(fetched.throttleTimeMs, 0, 'a producer may still read')
   await set({ 'client-id': 'a client' }, 1, 'consumer_byte_rate')
   assert.ok((await ask(apis.fetch, 12, { maxWaitMs: 0, minBytes: 0, topics: [] })).throttleTimeMs > 0)
   const silent = await produce(0)
-  assert.deepEqual([silent?.length, silent?.quietMs], [emptyRope.length, 30_000])
+  assert.deepEqual([silent?.length, silent?.throttleMs], [emptyRope.length, 30_000])
 })
 
 test('a text protocol client over its quota waits before its next command', async () => {

@@ -37,7 +37,7 @@ interface Usage {
   /** How long the request kept the event loop busy. */
   readonly busyMs: number
   readonly requestBytes: number
-  readonly answerBytes: number
+  readonly responseBytes: number
 }
 
 interface Limit {
@@ -128,14 +128,14 @@ export class ClientQuotas {
   }
 
   /** Charges a request's usage to all quotas that apply to it. Returns the longest throttle time in ms. */
-  chargeRequest(asker: Requester, { api, busyMs, requestBytes, answerBytes }: Usage): number {
+  chargeRequest(asker: Requester, { api, busyMs, requestBytes, responseBytes }: Usage): number {
     const client = clientOf(asker)
     const busy = this.charge('request_percentage', client, busyMs)
     if (this.#changedTooMuch.has(asker)) return Math.max(busy, this.#changeExcessMs(client))
     if (api === apis.produce || api.name === 'CopyBatches')
       return Math.max(busy, this.charge('producer_byte_rate', client, requestBytes))
     if (api === apis.fetch || api === apis.shareFetch)
-      return Math.max(busy, this.charge('consumer_byte_rate', client, answerBytes))
+      return Math.max(busy, this.charge('consumer_byte_rate', client, responseBytes))
     return busy
   }
 

@@ -519,7 +519,7 @@ for (const rate of ['produceRate', 'consumeRate'] as const) {
         const copy = ropeOf(Buffer.concat(request().chunks))
         const response = await broker.handle(sliceRope(copy, frameLengthBytes, copy.length), connection)
         // As the server does, which stops reading from the connection.
-        await sleep(clock, 1 + (response?.quietMs ?? 0))
+        await sleep(clock, 1 + (response?.throttleMs ?? 0))
       }
       return bytes
     })

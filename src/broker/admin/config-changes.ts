@@ -76,15 +76,15 @@ export async function handleConfigChanges<A extends RequestedChange>(
   validateOnly: boolean,
   context: RequestContext,
 ): Promise<ChangeResponse> {
-  return answerOf(await changeConfigs(resources, change, validateOnly, context))
+  return responseOf(await changeConfigs(resources, change, validateOnly, context))
 }
 
 /** Builds the response for a request that failed as a whole. */
 export function failChanges(resources: readonly NamedResource[], error: KafkaErrorName): ChangeResponse {
-  return answerOf(resources.map(resource => ({ ...resource, error, message: null })))
+  return responseOf(resources.map(resource => ({ ...resource, error, message: null })))
 }
 
-function answerOf(outcomes: readonly ChangeOutcome[]): ChangeResponse {
+function responseOf(outcomes: readonly ChangeOutcome[]): ChangeResponse {
   return {
     responses: outcomes.map(({ resourceType, resourceName, error, message }) => ({
       resourceType,

@@ -3,7 +3,7 @@
  * change. Shared by UnregisterBroker and the command line's own request.
  */
 
-import type { DepartureRequest, DepartureResult } from '../../engine/api/departures.ts'
+import type { DepartureRequest, NodeRemovalResult } from '../../engine/api/departures.ts'
 import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { audit } from '../request/audit.ts'
@@ -16,7 +16,7 @@ const events = {
   removed: 'node removed',
 } as const
 
-export async function changeNode(context: RequestContext, request: DepartureRequest): Promise<DepartureResult> {
+export async function changeNode(context: RequestContext, request: DepartureRequest): Promise<NodeRemovalResult> {
   const { access, storage } = context.deps
   const rule = accessRules.unregisterBroker
   if (!access.check(context.principal, rule, clusterResource)) {

@@ -26,7 +26,7 @@ import { assignmentProblem, fewReplicasProblem } from '../request/replica-placem
 import { changeMsWithin } from '../request/timeouts.ts'
 
 type AskedPartition = AlterPartitionReassignmentsRequest['topics'][number]['partitions'][number]
-type TopicAnswer = AlterPartitionReassignmentsResponse['responses'][number]
+type TopicResponse = AlterPartitionReassignmentsResponse['responses'][number]
 
 export const alterPartitionReassignments = handler({
   api: apis.alterPartitionReassignments,
@@ -62,7 +62,7 @@ async function reassign(
   partitions: readonly AskedPartition[],
   { allowReplicationFactorChange, timeoutMs }: AlterPartitionReassignmentsRequest,
   context: RequestContext,
-): Promise<TopicAnswer> {
+): Promise<TopicResponse> {
   const { clock, storage } = context.deps
   const topic = storage.topicByName(name)
   const known = partitions.map(asked => outcomeAtOnce(asked, topic, storage, allowReplicationFactorChange))

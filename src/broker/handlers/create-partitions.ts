@@ -21,7 +21,7 @@ import { assignmentProblem, assignmentsOf } from '../request/replica-placement.t
 import { changeMsWithin } from '../request/timeouts.ts'
 
 type AskedTopic = CreatePartitionsRequest['topics'][number]
-type TopicAnswer = CreatePartitionsResponse['results'][number]
+type TopicResponse = CreatePartitionsResponse['results'][number]
 
 /** Maximum number of partitions that one request may create; the same as in Kafka. */
 const partitionsPerRequestMax = 10_000
@@ -49,11 +49,11 @@ export const createPartitions = handler({
       timedOut: (_, cause = 'Creating the partitions timed out; they may still be created.') =>
         refuse('REQUEST_TIMED_OUT', cause),
     })
-    return { results: results.map((outcome, index) => topicAnswer(asked[index]!.name, outcome)) }
+    return { results: results.map((outcome, index) => topicResponse(asked[index]!.name, outcome)) }
   },
 
   failed: (request: CreatePartitionsRequest, error): CreatePartitionsResponse => ({
-    results: request.topics.map(({ name }) => topicAnswer(name, { error, message: null })),
+    results: request.topics.map(({ name }) => topicResponse(name, { error, message: null })),
   }),
 })
 
@@ -122,6 +122,6 @@ function refuse(error: KafkaErrorName, message: string | null): GrowOutcome {
   return { error, message }
 }
 
-function topicAnswer(name: string, { error, message }: GrowOutcome): TopicAnswer {
+function topicResponse(name: string, { error, message }: GrowOutcome): TopicResponse {
   return { name, errorCode: kafkaErrors[error], errorMessage: message }
 }

@@ -33,9 +33,9 @@ import { changeMsWithin } from '../request/timeouts.ts'
 import { alreadyExists, TopicNameValidator } from '../request/topic-creation.ts'
 
 type AskedTopic = CreateTopicsRequest['topics'][number]
-type TopicAnswer = CreateTopicsResponse['topics'][number]
+type TopicResponse = CreateTopicsResponse['topics'][number]
 /** `spec` is set on success. */
-type Outcome = TopicAnswer & { readonly spec?: TopicSpec }
+type Outcome = TopicResponse & { readonly spec?: TopicSpec }
 type Checked<T> = { readonly error: 'NONE'; readonly value: T } | Refusal
 type Refusal = Exclude<CreateOutcome, { readonly error: 'NONE' }>
 
@@ -184,7 +184,7 @@ function refuse(error: Refusal['error'], message: string): Refusal {
 
 const noDetails = { errorMessage: null, configs: null } as const
 
-function refused(name: string, { error, message }: { error: KafkaErrorName; message: string }): TopicAnswer {
+function refused(name: string, { error, message }: { error: KafkaErrorName; message: string }): TopicResponse {
   return { ...noDetails, name, errorCode: kafkaErrors[error], errorMessage: message }
 }
 
@@ -194,7 +194,7 @@ function made(spec: TopicSpec, topicId: TopicId | undefined): Outcome {
 }
 
 /** Returns the topic details of version 5+, if the client may describe the topic's configs. */
-function detailsOf(spec: TopicSpec, { deps, principal, version }: RequestContext): Partial<TopicAnswer> {
+function detailsOf(spec: TopicSpec, { deps, principal, version }: RequestContext): Partial<TopicResponse> {
   if (version < 5) return {}
   const rule = accessRules.describeConfigs
   if (!permits(deps.access, principal, rule, spec.name)) return { topicConfigErrorCode: kafkaErrors[rule.refusal] }

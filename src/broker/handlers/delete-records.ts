@@ -20,7 +20,7 @@ import { itemsOfEntry, startInTurns } from '../request/paced.ts'
 import { changeMsWithin } from '../request/timeouts.ts'
 
 type AskedPartition = DeleteRecordsRequest['topics'][number]['partitions'][number]
-type PartitionAnswer = DeleteRecordsResponse['topics'][number]['partitions'][number]
+type PartitionResponse = DeleteRecordsResponse['topics'][number]['partitions'][number]
 
 const toTheEnd = -1
 
@@ -59,7 +59,7 @@ function deleteFrom(
   asked: readonly AskedPartition[],
   timeoutMs: number,
   context: RequestContext,
-): (PartitionAnswer | Promise<PartitionAnswer>)[] {
+): (PartitionResponse | Promise<PartitionResponse>)[] {
   const found = findTopic(context, accessRules.deleteRecords, false, name, noTopicId)
   const topic = typeof found === 'string' ? found : (whyNotTrimmed(found) ?? found)
   const once = new Map(asked.map(partition => [partition.partitionIndex, partition]))
@@ -84,7 +84,7 @@ async function deleteBefore(
   asked: number,
   timeoutMs: number,
   context: RequestContext,
-): Promise<PartitionAnswer> {
+): Promise<PartitionResponse> {
   const { index, highWatermark } = partition
   const before = asked === toTheEnd ? highWatermark : asked
   if (before < 0 || before > highWatermark) return refused(index, 'OFFSET_OUT_OF_RANGE')
@@ -105,10 +105,10 @@ async function cut(topic: string, partition: PartitionStore, before: Offset, con
   return outcome
 }
 
-function deleted(partitionIndex: number, lowWatermark: number): PartitionAnswer {
+function deleted(partitionIndex: number, lowWatermark: number): PartitionResponse {
   return { partitionIndex, lowWatermark, errorCode: kafkaErrors.NONE }
 }
 
-function refused(partitionIndex: number, error: KafkaErrorName): PartitionAnswer {
+function refused(partitionIndex: number, error: KafkaErrorName): PartitionResponse {
   return { partitionIndex, lowWatermark: -1, errorCode: kafkaErrors[error] }
 }

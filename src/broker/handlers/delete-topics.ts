@@ -20,7 +20,7 @@ import { findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
 import { changeMsWithin } from '../request/timeouts.ts'
 
-type TopicAnswer = DeleteTopicsResponse['responses'][number]
+type TopicResponse = DeleteTopicsResponse['responses'][number]
 
 interface Asked {
   readonly name: string | null
@@ -56,7 +56,7 @@ export const deleteTopics = handler({
   failed: (request: DeleteTopicsRequest, error) => refuseAll(askedTopics(request), error),
 })
 
-function remove(asked: Asked, context: RequestContext, isOneOfMany: boolean): TopicAnswer | Promise<TopicAnswer> {
+function remove(asked: Asked, context: RequestContext, isOneOfMany: boolean): TopicResponse | Promise<TopicResponse> {
   const { name, topicId } = asked
   const byId = topicId !== noTopicId
   if (byId === (name !== null)) {
@@ -78,7 +78,7 @@ function remove(asked: Asked, context: RequestContext, isOneOfMany: boolean): To
     // so it gets the error for names.
     error === 'UNKNOWN_TOPIC_ID' && !byId
       ? refused(asked, 'UNKNOWN_TOPIC_OR_PARTITION', null)
-      : { ...topicAnswer({ name: topic.name, topicId: topic.id }, error), errorMessage: null },
+      : { ...topicResponse({ name: topic.name, topicId: topic.id }, error), errorMessage: null },
   )
 }
 
@@ -116,10 +116,10 @@ function refuseAll(asked: readonly Asked[], error: KafkaErrorName): DeleteTopics
   return { responses: asked.map(topic => refused(topic, error, null)) }
 }
 
-function refused(asked: Asked, error: KafkaErrorName, errorMessage: string | null): TopicAnswer {
-  return { ...topicAnswer(asked, error), errorMessage }
+function refused(asked: Asked, error: KafkaErrorName, errorMessage: string | null): TopicResponse {
+  return { ...topicResponse(asked, error), errorMessage }
 }
 
-function topicAnswer({ name, topicId }: Asked, error: KafkaErrorName) {
+function topicResponse({ name, topicId }: Asked, error: KafkaErrorName) {
   return { name, topicId, errorCode: kafkaErrors[error] }
 }

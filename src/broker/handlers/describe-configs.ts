@@ -53,7 +53,7 @@ export const describeConfigs = handler({
     // node's metadata.
     if (request.resources.some(needsCatchUp)) await context.deps.storage.catchUp()
     const once = new Map(request.resources.map(asked => [resourceKey(asked), asked]))
-    const toRow = (asked: Asked) => answer(asked, request, context)
+    const toRow = (asked: Asked) => response(asked, request, context)
     return {
       results: await rowsInTurns(
         context,
@@ -75,7 +75,7 @@ function needsCatchUp(asked: Asked): boolean {
   return type === resourceTypes.group || (type === resourceTypes.broker && !isForHttpAddress(asked))
 }
 
-function answer(asked: Asked, request: DescribeConfigsRequest, context: RequestContext): Result {
+function response(asked: Asked, request: DescribeConfigsRequest, context: RequestContext): Result {
   const { resourceType, resourceName, configurationKeys } = asked
   const described = describe(asked, context)
   if ('error' in described) return refused(asked, kafkaErrors[described.error], described.message)

@@ -14,7 +14,7 @@ import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 import { mapPaced } from '../request/paced.ts'
 
-type GroupAnswer = DescribeGroupsResponse['groups'][number]
+type GroupResponse = DescribeGroupsResponse['groups'][number]
 
 export const describeGroups = handler({
   api: apis.describeGroups,
@@ -32,20 +32,20 @@ async function describe(
   groupId: string,
   request: DescribeGroupsRequest,
   context: RequestContext,
-): Promise<GroupAnswer> {
+): Promise<GroupResponse> {
   const { principal, version, deps } = context
   const rule = accessRules.describeGroups
   if (!deps.access.check(principal, rule, groupId)) return refused(groupId, rule.refusal)
   const described = await deps.groups.describe(groupId)
-  const answer = answered(described, version)
+  const response = answered(described, version)
   const operations =
-    request.includeAuthorizedOperations && answer.errorCode === kafkaErrors.NONE
+    request.includeAuthorizedOperations && response.errorCode === kafkaErrors.NONE
       ? authorizedOperations(deps.access, principal, 'group', groupId)
       : operationsNotAsked
-  return { ...answer, authorizedOperations: operations }
+  return { ...response, authorizedOperations: operations }
 }
 
-function answered(group: DescribedGroup, version: number): GroupAnswer {
+function answered(group: DescribedGroup, version: number): GroupResponse {
   const isDead = version < 6 && group.error === 'GROUP_ID_NOT_FOUND'
   return {
     errorCode: kafkaErrors[isDead ? 'NONE' : group.error],
@@ -65,6 +65,6 @@ function answered(group: DescribedGroup, version: number): GroupAnswer {
   }
 }
 
-function refused(groupId: string, error: KafkaErrorName): GroupAnswer {
+function refused(groupId: string, error: KafkaErrorName): GroupResponse {
   return { errorCode: kafkaErrors[error], groupId, groupState: '', protocolType: '', protocolData: '', members: [] }
 }

@@ -16,7 +16,7 @@ import type { BrokerDeps } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 import { itemsOfTopic } from '../request/paced.ts'
 
-type TopicAnswer = DescribeLogDirsResponse['results'][number]['topics'][number]
+type TopicResponse = DescribeLogDirsResponse['results'][number]['topics'][number]
 
 export const describeLogDirs = handler({
   api: apis.describeLogDirs,
@@ -49,7 +49,7 @@ export const describeLogDirs = handler({
 async function topicsOf(
   { storage, clock }: BrokerDeps,
   asked: DescribeLogDirsRequest['topics'],
-): Promise<TopicAnswer[]> {
+): Promise<TopicResponse[]> {
   const indexes =
     asked &&
     byTopic(
@@ -77,6 +77,6 @@ function isIn({ nodeId }: Storage): (partition: PartitionStore) => boolean {
   return ({ replicas }) => replicas.includes(nodeId)
 }
 
-function sizeOf({ index, storedBytes }: PartitionStore): TopicAnswer['partitions'][number] {
+function sizeOf({ index, storedBytes }: PartitionStore): TopicResponse['partitions'][number] {
   return { partitionIndex: index, partitionSize: storedBytes, offsetLag: 0, isFutureKey: false }
 }

@@ -14,7 +14,7 @@ import { confirmedFinder, findTopic, type PartitionFinder } from '../request/fin
 import { handler } from '../request/handler.ts'
 import { itemsOfEntry } from '../request/paced.ts'
 
-type PartitionAnswer = DescribeProducersResponse['topics'][number]['partitions'][number]
+type PartitionResponse = DescribeProducersResponse['topics'][number]['partitions'][number]
 
 export const describeProducers = handler({
   api: apis.describeProducers,
@@ -58,7 +58,7 @@ function findNamed(name: string, context: RequestContext): Topic | KafkaErrorNam
   return isNoName ? 'INVALID_TOPIC_EXCEPTION' : found
 }
 
-function producersOf(topic: Topic | KafkaErrorName, index: number, findLed: PartitionFinder): PartitionAnswer {
+function producersOf(topic: Topic | KafkaErrorName, index: number, findLed: PartitionFinder): PartitionResponse {
   const partition = findLed(topic, index, -1)
   if (typeof partition === 'string') return refused(index, partition)
   // A new leader that has not received the producer state yet would wrongly report no producers.
@@ -77,6 +77,6 @@ function producersOf(topic: Topic | KafkaErrorName, index: number, findLed: Part
   }
 }
 
-function refused(partitionIndex: number, error: KafkaErrorName): PartitionAnswer {
+function refused(partitionIndex: number, error: KafkaErrorName): PartitionResponse {
   return { partitionIndex, errorCode: kafkaErrors[error], activeProducers: [] }
 }

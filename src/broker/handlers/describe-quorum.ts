@@ -15,7 +15,7 @@ import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 import { nodesSeenBy } from '../request/nodes.ts'
 
-type PartitionAnswer = DescribeQuorumResponse['topics'][number]['partitions'][number]
+type PartitionResponse = DescribeQuorumResponse['topics'][number]['partitions'][number]
 
 export const metadataTopic = '__cluster_metadata'
 
@@ -40,7 +40,7 @@ export const describeQuorum = handler({
   failed: (_request: DescribeQuorumRequest, error) => failure(error),
 })
 
-function quorumOf({ deps, version }: RequestContext): PartitionAnswer {
+function quorumOf({ deps, version }: RequestContext): PartitionResponse {
   const { leaderId, leaderEpoch, highWatermark, voters, observers } = deps.storage.quorum()
   const replicaOf = (member: QuorumMember) => replica(member, version)
   return {

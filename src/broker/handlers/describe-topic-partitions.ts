@@ -20,7 +20,7 @@ import { partitionDescriber } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
 import { closeIfStale } from '../request/nodes.ts'
 
-type TopicAnswer = DescribeTopicPartitionsResponse['topics'][number]
+type TopicResponse = DescribeTopicPartitionsResponse['topics'][number]
 
 /** Maximum number of partitions per page, even if the client allows more; the same as in Kafka. */
 const partitionsPerPageMax = 2_000
@@ -60,7 +60,7 @@ function pageOf(
 ): Pick<DescribeTopicPartitionsResponse, 'topics' | 'nextCursor'> {
   // Return at least one partition, or the client would request the same empty page forever.
   let room = Math.max(1, Math.min(responsePartitionLimit, partitionsPerPageMax))
-  const topics: TopicAnswer[] = []
+  const topics: TopicResponse[] = []
   const describePartition = partitionDescriber(context)
   for (const topicName of names) {
     if (room === 0) return { topics, nextCursor: { topicName, partitionIndex: 0 } }
@@ -81,7 +81,7 @@ function pageOf(
 
 type Described = ReturnType<ReturnType<typeof partitionDescriber>>
 
-function describe(topic: Topic, partitions: readonly Described[], context: RequestContext): TopicAnswer {
+function describe(topic: Topic, partitions: readonly Described[], context: RequestContext): TopicResponse {
   return {
     errorCode: kafkaErrors.NONE,
     name: topic.name,
@@ -92,7 +92,7 @@ function describe(topic: Topic, partitions: readonly Described[], context: Reque
   }
 }
 
-function unknown(name: string, context: RequestContext): TopicAnswer {
+function unknown(name: string, context: RequestContext): TopicResponse {
   const error = topicNameProblem(name) === null ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'INVALID_TOPIC_EXCEPTION'
   return { ...problem(name, error), topicAuthorizedOperations: operationsOn(name, context) }
 }
@@ -101,7 +101,7 @@ function operationsOn(name: string, { deps, principal }: RequestContext): number
   return authorizedOperations(deps.access, principal, 'topic', name)
 }
 
-function problem(name: string, error: KafkaErrorName): TopicAnswer {
+function problem(name: string, error: KafkaErrorName): TopicResponse {
   return { errorCode: kafkaErrors[error], name, topicId: noTopicId, partitions: [] }
 }
 

@@ -19,7 +19,7 @@ import { handler } from '../request/handler.ts'
 import { itemsOfEntry, startInTurns } from '../request/paced.ts'
 import { changeMsWithin } from '../request/timeouts.ts'
 
-type PartitionAnswer = ElectLeadersResponse['replicaElectionResults'][number]['partitionResult'][number]
+type PartitionResponse = ElectLeadersResponse['replicaElectionResults'][number]['partitionResult'][number]
 
 const electionTypes = { preferred: 0, unclean: 1 } as const
 
@@ -41,9 +41,9 @@ export const electLeaders = handler({
         : [...indexesByTopic(topicPartitions)]
     const electIn = async ([topic, indexes]: readonly [string, readonly number[]]) => {
       const results = await elect(storage.topicByName(topic), [...new Set(indexes)], request, context)
-      const isNews = ({ errorCode }: PartitionAnswer) =>
+      const isNew = ({ errorCode }: PartitionResponse) =>
         topicPartitions !== null || errorCode !== kafkaErrors.ELECTION_NOT_NEEDED
-      return { topic, partitionResult: results.filter(isNews) }
+      return { topic, partitionResult: results.filter(isNew) }
     }
     return { replicaElectionResults: await startInTurns(context, asked, electIn, itemsOfEntry) }
   },
@@ -64,7 +64,7 @@ async function elect(
   indexes: readonly number[],
   { electionType, timeoutMs }: ElectLeadersRequest,
   context: RequestContext,
-): Promise<PartitionAnswer[]> {
+): Promise<PartitionResponse[]> {
   const { clock, storage } = context.deps
   const known = indexes.map(index => outcomeAtOnce(topic?.partitions[index], electionType, storage))
   const elections = indexes.flatMap((index, i) => {
@@ -80,7 +80,7 @@ async function elect(
   const outcomes = (elected ?? []).values()
   return indexes.map((index, i) => {
     const { error, message } = known[i] ?? outcomes.next().value ?? { error: 'REQUEST_TIMED_OUT', message: null }
-    return answer(index, error, message)
+    return response(index, error, message)
   })
 }
 
@@ -108,7 +108,7 @@ function outcomeAtOnce(
   return canLead ? null : { error: 'PREFERRED_LEADER_NOT_AVAILABLE', message: null }
 }
 
-function answer(partitionId: number, error: KafkaErrorName, errorMessage: string | null = null): PartitionAnswer {
+function response(partitionId: number, error: KafkaErrorName, errorMessage: string | null = null): PartitionResponse {
   return { partitionId, errorCode: kafkaErrors[error], errorMessage }
 }
 
@@ -123,7 +123,7 @@ function failure(
   if (version < 1 && topicPartitions === null) return null
   const replicaElectionResults = [...indexesByTopic(topicPartitions ?? [])].map(([topic, indexes]) => ({
     topic,
-    partitionResult: [...new Set(indexes)].map(index => answer(index, error)),
+    partitionResult: [...new Set(indexes)].map(index => response(index, error)),
   }))
   return version < 1 ? { replicaElectionResults } : { errorCode: kafkaErrors[error], replicaElectionResults }
 }

@@ -638,9 +638,9 @@ test('a fetch does not wait for minBytes if the broker lacks the memory for such
   const topic = await broker.storage.add('t')
   await append(broker, topic, ['a'])
   await append(broker, topic, ['b'])
-  const answerMemory = { roomBytes: 10, charge: () => undefined, release: () => undefined }
+  const responseMemory = { roomBytes: 10, charge: () => undefined, release: () => undefined }
   const patient = { minBytes: 1_000_000, maxWaitMs: 60_000 }
   // The clock stands still: who waits is not answered.
-  const answer = await fetchFrom(broker, 12, [{ topic }], patient, { answerMemory })
+  const answer = await fetchFrom(broker, 12, [{ topic }], patient, { responseMemory })
   assert.deepEqual(valuesIn(answer), [['a']])
 })

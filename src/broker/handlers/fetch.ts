@@ -51,8 +51,8 @@ import { followedPartition, isOwnRack, orBackToLeader, whenStableKnown } from '.
 import { sharedListenerOf } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 
-type TopicAnswer = FetchResponse['responses'][number]
-type PartitionAnswer = TopicAnswer['partitions'][number]
+type TopicResponse = FetchResponse['responses'][number]
+type PartitionResponse = TopicResponse['partitions'][number]
 
 /** The first version that identifies topics by id instead of name. */
 const topicIdsSince = 13
@@ -75,9 +75,9 @@ export const fetch = handler({
     try {
       const read = await (skips ? readActive(plan, idle, request, context) : readAll(plan, request, context))
       for (const { release } of read.found) if (release !== undefined) context.releases.push(release)
-      const told = session === null ? read.found : newsOf(plan, session, read)
+      const reported = session === null ? read.found : changedResults(plan, session, read)
       const hints = context.version >= leaderHintsSince ? new LeaderHints(context) : null
-      const responses = answers(read.partitions, told, request.isolationLevel, hints)
+      const responses = topicResponses(read.partitions, reported, request.isolationLevel, hints)
       return { sessionId: session?.id ?? 0, responses, nodeEndpoints: hints?.nodes?.nodeEndpoints }
     } finally {
       if (idle !== null) idle.fetches--
@@ -86,8 +86,8 @@ export const fetch = handler({
 
   failed(request: FetchRequest, error, { version }): FetchResponse {
     if (version >= 7) return { errorCode: kafkaErrors[error], responses: [] }
-    const partitions = askedPartitions(request)
-    return { responses: answers(partitions, foundAll(partitions, error), request.isolationLevel) }
+    const partitions = requestedPartitions(request)
+    return { responses: topicResponses(partitions, foundAll(partitions, error), request.isolationLevel) }
   },
 
   /**
@@ -99,8 +99,8 @@ export const fetch = handler({
     plan.idle?.activateAll()
     const partitions = plan.all()
     const found = foundAll(partitions, error)
-    const told = plan.session === null ? found : newsOf(plan, plan.session, { partitions, found })
-    return { sessionId: plan.session?.id ?? 0, responses: answers(partitions, told, request.isolationLevel) }
+    const reported = plan.session === null ? found : changedResults(plan, plan.session, { partitions, found })
+    return { sessionId: plan.session?.id ?? 0, responses: topicResponses(partitions, reported, request.isolationLevel) }
   },
 })
 
@@ -114,7 +114,7 @@ function foundAll(partitions: readonly FetchPartition[], error: KafkaErrorName):
   return partitions.map(() => nothingFound(error))
 }
 
-interface Plan {
+interface FetchPlan {
   /** Returns all partitions in read order. It is lazy because most fetches of a session do not need the full list. */
   readonly all: () => readonly FetchPartition[]
   readonly session: FetchSession | null
@@ -128,13 +128,13 @@ interface Plan {
 }
 
 /** The read results: `found[i]` belongs to `partitions[i]`. */
-interface Read {
+interface FetchReads {
   readonly partitions: readonly FetchPartition[]
   readonly found: readonly ReadResult[]
 }
 
 /** Determines the partitions to read, from the request and, in version 7+, from its fetch session. */
-function planOf(request: FetchRequest, context: RequestContext): Plan | KafkaErrorName {
+function planOf(request: FetchRequest, context: RequestContext): FetchPlan | KafkaErrorName {
   const { principal, deps, version, connection } = context
   const { sessionId, sessionEpoch } = request
   const { fetchSessions } = deps
@@ -146,9 +146,9 @@ function planOf(request: FetchRequest, context: RequestContext): Plan | KafkaErr
     // cannot work for fetches from other nodes, which all share one connection object.
     const repeated =
       connection === peerConnection ? null : fetchSessions.repeated.follow(connection, request, byTopicId)
-    return repeated === null ? fullPlan(askedPartitions(request)) : fullPlan(repeated.partitions, repeated.idle)
+    return repeated === null ? fullPlan(requestedPartitions(request)) : fullPlan(repeated.partitions, repeated.idle)
   }
-  const partitions = askedPartitions(request)
+  const partitions = requestedPartitions(request)
   if (sessionEpoch === sessionEpochs.initial) {
     if (partitions.length === 0) return fullPlan(partitions)
     const byKey = partitionsByKey(partitions)
@@ -166,11 +166,11 @@ function planOf(request: FetchRequest, context: RequestContext): Plan | KafkaErr
   return !fits || isEmpty ? fullPlan(all()) : { all, session, idle: session.idle, full: false }
 }
 
-function fullPlan(partitions: readonly FetchPartition[], idle: IdlePartitions | null = null): Plan {
+function fullPlan(partitions: readonly FetchPartition[], idle: IdlePartitions | null = null): FetchPlan {
   return { all: () => partitions, session: null, idle, full: true }
 }
 
-function askedPartitions({ topics }: FetchRequest): FetchPartition[] {
+function requestedPartitions({ topics }: FetchRequest): FetchPartition[] {
   const all: FetchPartition[] = []
   for (const { topic, topicId, partitions } of topics) {
     for (const asked of partitions) all.push(requestedPartition(topic, topicId, asked))
@@ -205,7 +205,7 @@ function isOfFollower({ replicaId, replicaState }: FetchRequest): boolean {
   return replicaId >= 0 || replicaState.replicaId >= 0
 }
 
-async function readAll(plan: Plan, request: FetchRequest, context: RequestContext): Promise<Read> {
+async function readAll(plan: FetchPlan, request: FetchRequest, context: RequestContext): Promise<FetchReads> {
   const partitions = plan.all()
   const relayed = mayBeRelayed(request, context) ? context.deps.relaying?.read(partitions, request, context) : null
   return { partitions, found: await (relayed ?? readHere(partitions, request, context)) }
@@ -213,11 +213,11 @@ async function readAll(plan: Plan, request: FetchRequest, context: RequestContex
 
 /** Reads only the partitions that are not idle. The response is the same as with `readAll`. */
 async function readActive(
-  plan: Plan,
+  plan: FetchPlan,
   idle: IdlePartitions,
   request: FetchRequest,
   context: RequestContext,
-): Promise<Read> {
+): Promise<FetchReads> {
   const { access, clock, storage } = context.deps
   const { state } = storage.security
   const { principal, connection } = context
@@ -232,8 +232,8 @@ async function readActive(
   ]
   const active = idle.begin(conditions, clock.monotonicMs())
   const partitions: FetchPartition[] = []
-  const wanted = wantedOf(active, request, context).filter((want, place) => {
-    const asked = active[place]!
+  const wanted = wantedOf(active, request, context).filter((want, position) => {
+    const asked = active[position]!
     const found = foundAtEnd(want)
     const isIdle = found !== null && (plan.session === null || !hasMoved(asked, found))
     if (isIdle) idle.makeIdle(asked, want, found)
@@ -252,13 +252,13 @@ async function readActive(
   return { partitions: read.partitions, found }
 }
 
-function inRequestOrder(all: readonly FetchPartition[], read: Read): Read {
+function inRequestOrder(all: readonly FetchPartition[], read: FetchReads): FetchReads {
   const found = all.map(asked => asked.idle?.found as ReadResult)
-  for (const [place, asked] of read.partitions.entries()) found[asked.rank as number] = read.found[place]!
+  for (const [position, asked] of read.partitions.entries()) found[asked.rank as number] = read.found[position]!
   return { partitions: all, found }
 }
 
-function withIdle(read: Read, idle: IdlePartitions): Read {
+function withIdle(read: FetchReads, idle: IdlePartitions): FetchReads {
   const wasRead = new Set(read.partitions)
   const others = [...idle.all, ...idle.woken].filter(({ asked }) => !wasRead.has(asked))
   return {
@@ -277,12 +277,16 @@ export const readHere: ReadHere = async (partitions, request, context) => {
  * Confirms that this node is still the leader, for results that depend on it. Returns null if no result needs that
  * check.
  */
-function confirm(read: Read, request: FetchRequest, context: RequestContext): Promise<readonly ReadResult[]> | null {
+function confirm(
+  read: FetchReads,
+  request: FetchRequest,
+  context: RequestContext,
+): Promise<readonly ReadResult[]> | null {
   const { isLeased } = context.deps.storage
   if (!read.found.some(one => needsConfirmation(one, isLeased))) return null
   return confirmed(read.found, read.partitions, request, context).then(
     found => {
-      for (const [place, one] of read.found.entries()) if (found[place] !== one) one.release?.()
+      for (const [position, one] of read.found.entries()) if (found[position] !== one) one.release?.()
       return found
     },
     error => {
@@ -299,7 +303,7 @@ async function find(
   idle: IdlePartitions | null,
   request: FetchRequest,
   context: RequestContext,
-): Promise<Read> {
+): Promise<FetchReads> {
   let partitions = active
   let wanted = wantedNow
   if (wanted.some(needsNewerMetadata)) {
@@ -310,24 +314,24 @@ async function find(
   }
   const { rackId } = request
   const { readReferrals } = context.deps
-  const checked = (found: readonly ReadResult[]): Read => ({
+  const checked = (found: readonly ReadResult[]): FetchReads => ({
     partitions,
-    found: rackId === '' ? found : found.map((one, place) => orBackToLeader(wanted[place]!, one, context)),
+    found: rackId === '' ? found : found.map((one, position) => orBackToLeader(wanted[position]!, one, context)),
   })
   wanted = readReferrals.refer(wanted, rackId, context)
   if (rackId !== '') await whenStableKnown(wanted)
   const { fetchBytesMax, fetchWaitMsMax } = context.deps.configs.settings
   const bytesMax = Math.max(0, Math.min(request.maxBytes, fetchBytesMax))
-  const { answerMemory } = context.connection
+  const { responseMemory } = context.connection
   const signal = context.endOfWait ?? context.connection.signal
   // If the memory budget for responses has less free space than `minBytes`, do not wait for more data than fits.
-  const isCut = answerMemory !== undefined && answerMemory.roomBytes < Math.min(request.minBytes, bytesMax)
+  const isCut = responseMemory !== undefined && responseMemory.roomBytes < Math.min(request.minBytes, bytesMax)
   const read = (changed: ReadonlySet<number>) =>
     request.sessionId === 0 && partitions.length > 1 && context.connection !== peerConnection
       ? context.deps.fetchSessions.rotation.read(context.connection, partitions, start =>
-          readInOrder(wanted, bytesMax, changed, answerMemory, start),
+          readInOrder(wanted, bytesMax, changed, responseMemory, start),
         )
-      : readInOrder(wanted, bytesMax, changed, answerMemory)
+      : readInOrder(wanted, bytesMax, changed, responseMemory)
   let found = wanted.length === 0 ? [] : await read(nothingChanged)
   const bytes = bytesOf(found)
   const bytesMissing = isCut && bytes > 0 ? 0 : Math.min(request.minBytes, bytesMax) - bytes
@@ -348,10 +352,10 @@ async function find(
   if (signal.aborted || changed.size + wokenCount + bytes === 0) return checked(found)
   if (wokenCount > 0) {
     const before = partitions
-    const unchanged = new Set(before.filter((_, place) => !changed.has(place)))
+    const unchanged = new Set(before.filter((_, position) => !changed.has(position)))
     partitions = withWoken(before, idle)
     const places = new Set<number>()
-    for (const [place, asked] of partitions.entries()) if (!unchanged.has(asked)) places.add(place)
+    for (const [position, asked] of partitions.entries()) if (!unchanged.has(asked)) places.add(position)
     changed = places
   }
   if (wokenCount > 0 || !wanted.every(isLedAsFound)) wanted = wantedOf(partitions, request, context)
@@ -388,13 +392,13 @@ async function confirmed(
   const { storage } = context.deps
   const { isLeased } = storage
   const inDoubt = wantedOf(partitions, request, context).map(
-    ({ partition }, place) => needsConfirmation(found[place]!, isLeased) && partition?.isIrreplaceable !== true,
+    ({ partition }, position) => needsConfirmation(found[position]!, isLeased) && partition?.isIrreplaceable !== true,
   )
   if (!inDoubt.includes(true)) return found
   const isConfirmed = await storage.catchUp()
-  return wantedOf(partitions, request, context).map(({ partition, error, from, referral }, place) => {
-    const result = found[place]!
-    if (!inDoubt[place]) return result
+  return wantedOf(partitions, request, context).map(({ partition, error, from, referral }, position) => {
+    const result = found[position]!
+    if (!inDoubt[position]) return result
     if (partition === null) return referral ?? nothingFound(error)
     if (!isConfirmed) return nothingFound('NOT_LEADER_OR_FOLLOWER')
     // Another node may have led in between, and the log may now contain the offset. In that case return a retriable
@@ -450,16 +454,20 @@ function wantedOf(
  * partition would hang its consumer. Partitions that returned records move to the end, so that the others are read
  * first next time.
  */
-function newsOf({ full }: Plan, session: FetchSession, { partitions, found }: Read): (ReadResult | null)[] {
-  return found.map((result, place) => {
-    const partition = partitions[place]!
+function changedResults(
+  { full }: FetchPlan,
+  session: FetchSession,
+  { partitions, found }: FetchReads,
+): (ReadResult | null)[] {
+  return found.map((result, position) => {
+    const partition = partitions[position]!
     const { error, records, highWatermark, logStartOffset } = result
     const moved = hasMoved(partition, result)
     partition.toldHighWatermark = error === 'NONE' ? highWatermark : -1
     partition.toldLogStart = error === 'NONE' ? logStartOffset : -1
     if (records.length > 0) moveToEnd(session, partition)
-    const isNews = moved || error !== 'NONE' || records.length > 0 || result.readReplica !== undefined
-    return full || isNews ? result : null
+    const hasChanged = moved || error !== 'NONE' || records.length > 0 || result.readReplica !== undefined
+    return full || hasChanged ? result : null
   })
 }
 
@@ -471,33 +479,33 @@ function hasMoved({ toldHighWatermark, toldLogStart }: FetchPartition, { highWat
  * Groups the partition responses by topic; a null in `found` omits that partition. A topic appears more than once if
  * its partitions are not adjacent.
  */
-function answers(
+function topicResponses(
   partitions: readonly FetchPartition[],
   found: readonly (ReadResult | null)[],
   isolationLevel: number,
   hints: LeaderHints | null = null,
-): TopicAnswer[] {
-  const topics: TopicAnswer[] = []
+): TopicResponse[] {
+  const topics: TopicResponse[] = []
   let last: FetchPartition | null = null
-  let answered: PartitionAnswer[] = []
-  for (let place = 0; place < partitions.length; place++) {
-    const partition = partitions[place]!
-    const result = found[place]!
+  let partitionResponses: PartitionResponse[] = []
+  for (let position = 0; position < partitions.length; position++) {
+    const partition = partitions[position]!
+    const result = found[position]!
     if (result === null) continue
     if (last === null || !sameTopic(last, partition)) {
-      answered = []
-      topics.push({ topic: partition.topic, topicId: partition.topicId, partitions: answered })
+      partitionResponses = []
+      topics.push({ topic: partition.topic, topicId: partition.topicId, partitions: partitionResponses })
     }
     last = partition
     const { idle } = partition
     if (idle?.found === result) {
-      idle.answer ??= answer(partition.partition, result, isolationLevel, undefined)
-      answered.push(idle.answer)
+      idle.response ??= partitionResponse(partition.partition, result, isolationLevel, undefined)
+      partitionResponses.push(idle.response)
       continue
     }
     const hint =
       result.error === 'NONE' ? null : hints?.of(result.error, partition.topic, partition.topicId, partition.partition)
-    answered.push(answer(partition.partition, result, isolationLevel, hint?.currentLeader))
+    partitionResponses.push(partitionResponse(partition.partition, result, isolationLevel, hint?.currentLeader))
   }
   return topics
 }
@@ -505,12 +513,12 @@ function answers(
 const readCommitted = 1
 const noneAborted: ReadResult['aborted'] & {} = []
 
-function answer(
+function partitionResponse(
   partitionIndex: number,
   result: ReadResult,
   isolationLevel: number,
-  currentLeader: PartitionAnswer['currentLeader'],
-): PartitionAnswer {
+  currentLeader: PartitionResponse['currentLeader'],
+): PartitionResponse {
   const { error, records, highWatermark, lastStableOffset, logStartOffset, aborted = noneAborted } = result
   return {
     partitionIndex,

@@ -34,12 +34,12 @@ export const findCoordinator = handler({
     if (context.version < 4) return find(request.key, request.keyType, context)
     const keys = request.coordinatorKeys
     const found = await mapPaced(context, keys, key => find(key, request.keyType, context))
-    return { coordinators: found.map((answer, i) => ({ key: keys[i] as string, ...answer })) }
+    return { coordinators: found.map((response, i) => ({ key: keys[i] as string, ...response })) }
   },
 
   failed(request: FindCoordinatorRequest, error, { version }): FindCoordinatorResponse {
-    const answer = nowhere(error, '')
-    return version < 4 ? answer : { coordinators: request.coordinatorKeys.map(key => ({ key, ...answer })) }
+    const response = nowhere(error, '')
+    return version < 4 ? response : { coordinators: request.coordinatorKeys.map(key => ({ key, ...response })) }
   },
 })
 

@@ -44,16 +44,16 @@ function joinOf(request: JoinGroupRequest, { version, clientId, connection }: Re
   }
 }
 
-function answered(answer: JoinResult, version: number): JoinGroupResponse {
+function answered(response: JoinResult, version: number): JoinGroupResponse {
   return {
-    errorCode: kafkaErrors[answer.error],
-    generationId: answer.generation,
-    protocolType: answer.protocolType,
-    protocolName: protocolName(answer.protocol, version),
-    leader: answer.leader,
-    skipAssignment: answer.skipAssignment,
-    memberId: answer.memberId,
-    members: answer.members.map(({ memberId, instanceId, metadata }) => ({
+    errorCode: kafkaErrors[response.error],
+    generationId: response.generation,
+    protocolType: response.protocolType,
+    protocolName: protocolName(response.protocol, version),
+    leader: response.leader,
+    skipAssignment: response.skipAssignment,
+    memberId: response.memberId,
+    members: response.members.map(({ memberId, instanceId, metadata }) => ({
       memberId,
       groupInstanceId: instanceId,
       metadata,

@@ -17,8 +17,8 @@ import type { BrokerDeps } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 import { itemsOfTopic } from '../request/paced.ts'
 
-type TopicAnswer = ListPartitionReassignmentsResponse['topics'][number]
-type PartitionAnswer = TopicAnswer['partitions'][number]
+type TopicResponse = ListPartitionReassignmentsResponse['topics'][number]
+type PartitionResponse = TopicResponse['partitions'][number]
 
 export const listPartitionReassignments = handler({
   api: apis.listPartitionReassignments,
@@ -30,17 +30,17 @@ export const listPartitionReassignments = handler({
     { deps, principal },
   ): Promise<ListPartitionReassignmentsResponse> {
     const rule = accessRules.listPartitionReassignments
-    if (!deps.access.check(principal, rule, clusterResource)) return answer(rule.refusal)
-    return answer('NONE', await moving(deps, topics))
+    if (!deps.access.check(principal, rule, clusterResource)) return response(rule.refusal)
+    return response('NONE', await moving(deps, topics))
   },
 
-  failed: (_request: ListPartitionReassignmentsRequest, error) => answer(error),
+  failed: (_request: ListPartitionReassignmentsRequest, error) => response(error),
 })
 
 async function moving(
   { storage, clock }: BrokerDeps,
   asked: ListPartitionReassignmentsRequest['topics'],
-): Promise<TopicAnswer[]> {
+): Promise<TopicResponse[]> {
   const wanted =
     asked === null
       ? null
@@ -57,13 +57,13 @@ async function moving(
   return (await mapInTurns(clock, topics, describe, itemsOfTopic)).filter(({ partitions }) => partitions.length > 0)
 }
 
-function moveOf(partition: PartitionStore): PartitionAnswer[] {
+function moveOf(partition: PartitionStore): PartitionResponse[] {
   const { index: partitionIndex, move } = partition
   if (move === null) return []
   const { replicas } = partition
   return [{ partitionIndex, replicas, addingReplicas: move.adding, removingReplicas: move.removing }]
 }
 
-function answer(error: KafkaErrorName, topics: TopicAnswer[] = []): ListPartitionReassignmentsResponse {
+function response(error: KafkaErrorName, topics: TopicResponse[] = []): ListPartitionReassignmentsResponse {
   return { errorCode: kafkaErrors[error], errorMessage: null, topics }
 }

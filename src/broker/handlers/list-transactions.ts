@@ -29,7 +29,7 @@ export const listTransactions = handler({
     const { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern } = request
     const pattern =
       transactionalIdPattern === null || transactionalIdPattern === '' ? null : namePattern(transactionalIdPattern)
-    if (pattern?.ok === false) return answer('INVALID_REGULAR_EXPRESSION')
+    if (pattern?.ok === false) return response('INVALID_REGULAR_EXPRESSION')
     const unknown = [...new Set(stateFilters)].filter(state => !states.has(state))
     const { error, found } = await deps.transactions.list({
       states: stateFilters,
@@ -40,12 +40,12 @@ export const listTransactions = handler({
     const seen = found.filter(({ transactionalId }) =>
       permits(deps.access, principal, accessRules.describeTransactions, transactionalId),
     )
-    return { ...answer(error, unknown), transactionStates: seen }
+    return { ...response(error, unknown), transactionStates: seen }
   },
 
-  failed: (_request: ListTransactionsRequest, error) => answer(error),
+  failed: (_request: ListTransactionsRequest, error) => response(error),
 })
 
-function answer(error: KafkaErrorName, unknownStateFilters: readonly string[] = []): ListTransactionsResponse {
+function response(error: KafkaErrorName, unknownStateFilters: readonly string[] = []): ListTransactionsResponse {
   return { errorCode: kafkaErrors[error], unknownStateFilters, transactionStates: [] }
 }

@@ -39,9 +39,9 @@ import { waitMsWithin } from '../request/timeouts.ts'
 import { TopicNameValidator } from '../request/topic-creation.ts'
 
 type AskedTopic = NonNullable<MetadataRequest['topics']>[number]
-type TopicAnswer = MetadataResponse['topics'][number]
+type TopicResponse = MetadataResponse['topics'][number]
 /** A topic to describe, or the entry with its error. */
-type Found = Topic | TopicAnswer
+type Found = Topic | TopicResponse
 
 /** How long a response waits for a topic that is being created. After that the client retries. */
 const makingMsMax = 5_000
@@ -65,7 +65,7 @@ export const metadata = handler({
     const view = partitionView(context)
     if (isLong<Found>(found, itemsOfTopic))
       return { ...cluster, topics: await encodeTopics(found, all, view, request, context) }
-    const topics: TopicAnswer[] = []
+    const topics: TopicResponse[] = []
     for (const one of found) {
       if ('errorCode' in one) topics.push(one)
       else if (!all || maySee(one, context)) topics.push(describe(one, view, operationsOn(one.name, request, context)))
@@ -150,26 +150,26 @@ async function askedTopics(
 ): Promise<Found[]> {
   const turns = turnsOf(context)
   const making = new TopicAutoCreation(request, context)
-  const answers: (Found | Promise<Found>)[] = []
+  const responses: (Found | Promise<Found>)[] = []
   const names = new Set<string>()
   for (const { topicId, name } of asked) {
     if (turns.isOver(lookupItems)) await turns.next()
     if (topicId !== noTopicId) {
-      answers.push(findById(topicId, context))
+      responses.push(findById(topicId, context))
     } else if (name === null) {
-      answers.push(problem('INVALID_REQUEST', null))
+      responses.push(problem('INVALID_REQUEST', null))
     } else if (!names.has(name)) {
       names.add(name)
-      answers.push(findByName(name, context, making))
+      responses.push(findByName(name, context, making))
     }
   }
   // A client names the topics that it uses, so their missing leaders are replaced before those of other topics.
-  for (const found of answers) {
+  for (const found of responses) {
     if (!('id' in found)) continue
     if (turns.isOver(lookupItems * found.partitions.length)) await turns.next()
     for (const partition of found.partitions) partition.expedite()
   }
-  return making.hasBegun ? Promise.all(answers) : (answers as Found[])
+  return making.hasBegun ? Promise.all(responses) : (responses as Found[])
 }
 
 function findById(id: TopicId, context: RequestContext): Found {
@@ -249,7 +249,7 @@ class TopicAutoCreation {
    * Builds the error entry for a topic that does not exist. It still includes the authorized operations, because the
    * client may be about to create the topic.
    */
-  problem(error: KafkaErrorName, name: string): TopicAnswer {
+  problem(error: KafkaErrorName, name: string): TopicResponse {
     const topicAuthorizedOperations = operationsOn(name, this.#request, this.#context)
     return { ...problem(error, name), isInternal: isInternalTopic(name), topicAuthorizedOperations }
   }
@@ -276,7 +276,7 @@ function operationsOn(name: string, request: MetadataRequest, { deps, principal 
   return authorizedOperations(deps.access, principal, 'topic', name)
 }
 
-function describe(topic: Topic, view: View, topicAuthorizedOperations: number): TopicAnswer {
+function describe(topic: Topic, view: View, topicAuthorizedOperations: number): TopicResponse {
   return {
     errorCode: kafkaErrors.NONE,
     name: topic.name,
@@ -287,7 +287,7 @@ function describe(topic: Topic, view: View, topicAuthorizedOperations: number): 
   }
 }
 
-function problem(error: KafkaErrorName, name: string | null): TopicAnswer {
+function problem(error: KafkaErrorName, name: string | null): TopicResponse {
   return { errorCode: kafkaErrors[error], name, partitions: [] }
 }
 

@@ -26,12 +26,12 @@ export const offsetDelete = handler({
     if (groupId === '') return refused('INVALID_GROUP_ID')
     const topics = request.topics.map(topic => itemsOf(topic, context))
     const wanted = topics.flatMap(({ items }) => items.filter(item => typeof item !== 'string'))
-    const answer = await deps.groups.deleteOffsets(groupId, wanted)
-    if (answer.error !== 'NONE') return refused(answer.error)
-    const { offsets = 0 } = answer
+    const response = await deps.groups.deleteOffsets(groupId, wanted)
+    if (response.error !== 'NONE') return refused(response.error)
+    const { offsets = 0 } = response
     if (offsets > 0) audit(context, { event: 'offsets deleted', group: groupId, offsets })
-    invariant(answer.partitions.length === wanted.length, 'each partition has an outcome')
-    const outcomes = answer.partitions.values()
+    invariant(response.partitions.length === wanted.length, 'each partition has an outcome')
+    const outcomes = response.partitions.values()
     return {
       errorCode: kafkaErrors.NONE,
       topics: topics.map(({ name, indexes, items }) => ({

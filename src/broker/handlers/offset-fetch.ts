@@ -26,10 +26,10 @@ interface AskedTopic {
   readonly topicId?: TopicId
   readonly partitionIndexes: readonly number[]
 }
-type TopicAnswer = NonNullable<OffsetFetchResponse['groups']>[number]['topics'][number] & { readonly name: string }
-interface GroupAnswer {
+type TopicResponse = NonNullable<OffsetFetchResponse['groups']>[number]['topics'][number] & { readonly name: string }
+interface GroupResponse {
   readonly groupId: string
-  readonly topics: readonly TopicAnswer[]
+  readonly topics: readonly TopicResponse[]
   readonly errorCode?: number
 }
 type FetchedOffset = FetchOffsetsResult['partitions'][number]
@@ -93,7 +93,7 @@ function fetchGroup(
   asked: AskedGroup,
   context: RequestContext,
   isConfirmed: boolean,
-): Promise<GroupAnswer> | GroupAnswer {
+): Promise<GroupResponse> | GroupResponse {
   const { principal, version, deps } = context
   const rule = accessRules.offsetFetch
   if (!deps.access.check(principal, rule, asked.groupId)) return refused(asked, rule.refusal, version)
@@ -105,7 +105,7 @@ function fetchGroup(
  * Returns all of the group's offsets for topics that the principal may describe. Version 10+ uses topic ids, so it also
  * omits deleted topics.
  */
-async function fetchAll(asked: AskedGroup, context: RequestContext): Promise<GroupAnswer> {
+async function fetchAll(asked: AskedGroup, context: RequestContext): Promise<GroupResponse> {
   const { principal, version, deps } = context
   const { error, partitions } = await deps.groups.fetchOffsets({ ...asked, partitions: null })
   if (error !== 'NONE') return refused(asked, error, version)
@@ -113,7 +113,7 @@ async function fetchAll(asked: AskedGroup, context: RequestContext): Promise<Gro
     .filter(([name]) => permits(deps.access, principal, topicRules.describe, name))
     .flatMap(([name, offsets]) => {
       const topicId = deps.storage.topicByName(name)?.id
-      return version >= 10 && topicId === undefined ? [] : { name, topicId, partitions: offsets.map(offsetAnswer) }
+      return version >= 10 && topicId === undefined ? [] : { name, topicId, partitions: offsets.map(offsetResponse) }
     })
   return { groupId: asked.groupId, topics }
 }
@@ -122,7 +122,7 @@ async function fetchAsked(
   asked: AskedGroup,
   askedTopics: readonly AskedTopic[],
   context: RequestContext,
-): Promise<GroupAnswer> {
+): Promise<GroupResponse> {
   // As in Kafka, refused topics come last.
   const topics = askedTopics
     .map(topic => ({ ...topic, found: nameOf(topic, context) }))
@@ -131,15 +131,15 @@ async function fetchAsked(
     'error' in found ? [] : partitionIndexes.map(partition => ({ topic: found.name, partition })),
   )
   const { groupId, memberId, memberEpoch, requireStable } = asked
-  const answer = await context.deps.groups.fetchOffsets({ groupId, memberId, memberEpoch, partitions, requireStable })
-  if (answer.error !== 'NONE') return refused(asked, answer.error, context.version)
-  const offsets = answer.partitions.values()
+  const response = await context.deps.groups.fetchOffsets({ groupId, memberId, memberEpoch, partitions, requireStable })
+  if (response.error !== 'NONE') return refused(asked, response.error, context.version)
+  const offsets = response.partitions.values()
   return {
     groupId,
     topics: topics.map(topic => {
       if ('error' in topic.found) return refusedTopic(topic, topic.found.error)
-      const answers = topic.partitionIndexes.map(() => offsetAnswer(offsets.next().value as FetchedOffset))
-      return { name: topic.name, topicId: topic.topicId, partitions: answers }
+      const responses = topic.partitionIndexes.map(() => offsetResponse(offsets.next().value as FetchedOffset))
+      return { name: topic.name, topicId: topic.topicId, partitions: responses }
     }),
   }
 }
@@ -158,7 +158,7 @@ function nameOf(topic: AskedTopic, context: RequestContext): { name: string } | 
   return typeof found === 'string' ? { error: found } : { name: found.name }
 }
 
-function offsetAnswer({ partition, offset, leaderEpoch, metadata, error }: FetchedOffset) {
+function offsetResponse({ partition, offset, leaderEpoch, metadata, error }: FetchedOffset) {
   return {
     partitionIndex: partition,
     committedOffset: offset,
@@ -172,14 +172,14 @@ function refused(
   { groupId, topics }: Pick<AskedGroup, 'groupId' | 'topics'>,
   error: KafkaErrorName,
   version: number,
-): GroupAnswer {
+): GroupResponse {
   if (version >= 2) return { groupId, topics: [], errorCode: kafkaErrors[error] }
   return { groupId, topics: (topics ?? []).map(topic => refusedTopic(topic, error)) }
 }
 
-function refusedTopic({ name, topicId, partitionIndexes }: AskedTopic, error: KafkaErrorName): TopicAnswer {
+function refusedTopic({ name, topicId, partitionIndexes }: AskedTopic, error: KafkaErrorName): TopicResponse {
   const partitions = partitionIndexes.map(partition =>
-    offsetAnswer({ topic: name, partition, offset: -1, leaderEpoch: -1, metadata: '', error }),
+    offsetResponse({ topic: name, partition, offset: -1, leaderEpoch: -1, metadata: '', error }),
   )
   return { name, topicId, partitions }
 }

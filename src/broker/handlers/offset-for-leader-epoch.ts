@@ -21,7 +21,7 @@ import { handler } from '../request/handler.ts'
 import { itemsOfTopic } from '../request/paced.ts'
 
 type AskedPartition = OffsetForLeaderEpochRequest['topics'][number]['partitions'][number]
-type PartitionAnswer = OffsetForLeaderEpochResponse['topics'][number]['partitions'][number]
+type PartitionResponse = OffsetForLeaderEpochResponse['topics'][number]['partitions'][number]
 
 export const offsetForLeaderEpoch = handler({
   api: apis.offsetForLeaderEpoch,
@@ -55,7 +55,7 @@ export const offsetForLeaderEpoch = handler({
   }),
 })
 
-function endOf(asked: AskedPartition, topic: Topic | KafkaErrorName, findLed: PartitionFinder): PartitionAnswer {
+function endOf(asked: AskedPartition, topic: Topic | KafkaErrorName, findLed: PartitionFinder): PartitionResponse {
   const partition = findLed(topic, asked.partition, asked.currentLeaderEpoch)
   if (typeof partition === 'string') return refused(asked.partition, partition)
   // A leader that is not ready does not know its log end yet. An end offset that is too low would make the client
@@ -65,6 +65,6 @@ function endOf(asked: AskedPartition, topic: Topic | KafkaErrorName, findLed: Pa
   return { errorCode: kafkaErrors.NONE, partition: asked.partition, leaderEpoch: epoch, endOffset }
 }
 
-function refused(partition: number, error: KafkaErrorName): PartitionAnswer {
+function refused(partition: number, error: KafkaErrorName): PartitionResponse {
   return { errorCode: kafkaErrors[error], partition, leaderEpoch: -1, endOffset: -1 }
 }

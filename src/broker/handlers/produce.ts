@@ -45,8 +45,8 @@ import { LeaderHints } from '../request/leader-hints.ts'
 import { sharedListenerOf } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 
-type AskedTopic = ProduceRequest['topicData'][number]
-type PartitionAnswer = ProduceResponse['responses'][number]['partitionResponses'][number]
+type RequestTopic = ProduceRequest['topicData'][number]
+type PartitionResponse = ProduceResponse['responses'][number]['partitionResponses'][number]
 
 type Outcome = AppendOutcome
 type Refused = RefusedAppend['error']
@@ -59,7 +59,7 @@ const leaderHintsSince = 10
  */
 const waitMsMin = 1_000
 
-const notTheirs: RefusedAppend = {
+const transactionalIdNotAuthorized: RefusedAppend = {
   error: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
   message: 'Not authorised for the transactional id.',
 }
@@ -110,10 +110,10 @@ export const produce = handler({
     const outcome: Outcome = { error, message: 'The request failed.' }
     return {
       responses: request.topicData.map(({ name, topicId, partitionData }) =>
-        answerTopic(
+        topicResponse(
           name,
           topicId,
-          partitionData.map(({ index }) => ({ index, place: null, outcome })),
+          partitionData.map(({ index }) => ({ index, orderSlot: null, outcome })),
           null,
         ),
       ),
@@ -137,18 +137,18 @@ function rejectEmptyRequest({ topicData, acks }: ProduceRequest, { deps }: Reque
 interface TopicAppends {
   readonly name: string
   readonly topicId: TopicId
-  readonly appended: readonly Appended[]
+  readonly appended: readonly PartitionAppend[]
 }
 
-interface Appended {
+interface PartitionAppend {
   readonly index: number
-  readonly place: ProduceOrderSlot | null
+  readonly orderSlot: ProduceOrderSlot | null
   outcome: Outcome
 }
 
 /** Starts a topic's appends. It runs synchronously in the handler, so offsets are assigned in request order. */
 function appendTopic(
-  { name, topicId, partitionData }: AskedTopic,
+  { name, topicId, partitionData }: RequestTopic,
   request: ProduceRequest,
   context: RequestContext,
   appends: InFlightAppends,
@@ -161,24 +161,24 @@ function appendTopic(
   const isExempt = context.connection === peerConnection && request.transactionalId === exemptMark
   const rules = typeof topic === 'string' ? null : rulesOf(topic, context.version, context.deps.clock.nowMs(), isExempt)
   const appended = partitionData.map(({ index, records }) => {
-    const place = appends.place(context.version >= 13 ? topicId : name, index)
-    const one: Appended = { index, place, outcome: timedOutAppend }
+    const orderSlot = appends.orderSlot(context.version >= 13 ? topicId : name, index)
+    const one: PartitionAppend = { index, orderSlot, outcome: timedOutAppend }
     const mayRelay = isRelayed && refusal === null && typeof topic !== 'string'
-    const relayed = mayRelay ? relayBatch({ topic, index, records }, place, request, context, untilMs) : null
+    const relayed = mayRelay ? relayBatch({ topic, index, records }, orderSlot, request, context, untilMs) : null
     const partition = relayed === null ? findPartition(context, topic, index, -1) : 'NONE'
     if (refusal !== null) one.outcome = refusal
     else if (relayed instanceof Promise) appends.add(one, relayed)
-    else if (relayed !== null) conclude(one, relayed)
+    else if (relayed !== null) setOutcome(one, relayed)
     else if (rules === null || typeof topic === 'string' || typeof partition === 'string') {
-      const header = place === null || records === null ? null : readBatchHeaderOfRope(records)
-      if (header !== null) place?.order.arrive(place, header, null)
-      conclude(one, noPartition(partition as Refused))
+      const header = orderSlot === null || records === null ? null : readBatchHeaderOfRope(records)
+      if (header !== null) orderSlot?.order.arrive(orderSlot, header, null)
+      setOutcome(one, noPartition(partition as Refused))
     } else {
       const acks = request.acks as Acks
       const inTransaction = (batch: Batch) => appendIfAuthorized(topic.name, partition, batch, request, context)
-      const appending = appendBatch(topic, partition, records, acks, rules, { untilMs, place, inTransaction })
+      const appending = appendBatch(topic, partition, records, acks, rules, { untilMs, orderSlot, inTransaction })
       if (appending instanceof Promise) appends.add(one, appending)
-      else conclude(one, appending)
+      else setOutcome(one, appending)
     }
     return one
   })
@@ -192,7 +192,7 @@ function appendIfAuthorized(
   request: ProduceRequest,
   context: RequestContext,
 ): RefusedAppend | Promise<AppendOutcome> {
-  if (!mayUseId(request, context)) return notTheirs
+  if (!mayUseId(request, context)) return transactionalIdNotAuthorized
   const asked = { transactionalId: request.transactionalId, topic, partition, batch, acks: request.acks as Acks }
   return appendInTransaction(context.deps.transactionalAppends, asked, context.version)
 }
@@ -211,7 +211,7 @@ function mayUseId({ transactionalId }: ProduceRequest, { deps, principal }: Requ
  */
 function relayBatch(
   { topic, index, records }: { topic: Topic; index: number; records: Rope | null },
-  place: ProduceOrderSlot | null,
+  orderSlot: ProduceOrderSlot | null,
   request: ProduceRequest,
   context: RequestContext,
   untilMs: number,
@@ -221,15 +221,16 @@ function relayBatch(
   if (relaying == null || partition === undefined) return null
   const header = records === null ? null : readBatchHeaderOfRope(records)
   if (header === null) return validateBatch(records, rulesOf(topic, context.version, 0)) as RefusedAppend
-  const refusal = place?.order.arrive(place, header, partition.leader === storage.nodeId ? partition : null) ?? null
+  const refusal =
+    orderSlot?.order.arrive(orderSlot, header, partition.leader === storage.nodeId ? partition : null) ?? null
   if (refusal !== null) return refusal
   const isTransactional = (header.attributes & transactionalBit) !== 0
-  if (isTransactional && !mayUseId(request, context)) return notTheirs
-  if (place !== null) place.mayOvertake = isTransactional
+  if (isTransactional && !mayUseId(request, context)) return transactionalIdNotAuthorized
+  if (orderSlot !== null) orderSlot.mayOvertake = isTransactional
   const transactionalId = isTransactional ? request.transactionalId : null
   const acks = request.acks as Acks
   const batch = { topic, partition, records, acks, produceVersion: context.version, transactionalId, untilMs }
-  return relaying.append(batch, header, place, context)
+  return relaying.append(batch, header, orderSlot, context)
 }
 
 /**
@@ -246,9 +247,9 @@ function refuseRequest({ acks }: ProduceRequest): Outcome | null {
   return acks < -1 || acks > 1 ? invalidAcks : null
 }
 
-function conclude(appended: Appended, outcome: Outcome): void {
+function setOutcome(appended: PartitionAppend, outcome: Outcome): void {
   appended.outcome = outcome
-  if (outcome.error !== 'NONE') appended.place?.refused(outcome)
+  if (outcome.error !== 'NONE') appended.orderSlot?.refused(outcome)
 }
 
 /** Tracks the in-flight appends of one request. */
@@ -256,8 +257,8 @@ class InFlightAppends {
   readonly #settled = Promise.withResolvers<void>()
   readonly #order: ProduceOrderGuard | null
   readonly #number: number
-  #underway = 0
-  #areTaken = true
+  #inFlight = 0
+  #areAccepted = true
   #hasEnded = false
   #timer: Timer | null = null
 
@@ -266,8 +267,8 @@ class InFlightAppends {
     this.#number = order?.begin() ?? 0
   }
 
-  place(topic: string, index: number): ProduceOrderSlot | null {
-    return this.#order?.place(this.#number, topic, index) ?? null
+  orderSlot(topic: string, index: number): ProduceOrderSlot | null {
+    return this.#order?.orderSlot(this.#number, topic, index) ?? null
   }
 
   /** Settles each partition's final result for the response. Returns a promise if the response must be delayed. */
@@ -277,7 +278,7 @@ class InFlightAppends {
     const order = this.#order
     if (order === null) return null
     for (const { appended } of topics) {
-      for (const one of appended) one.outcome = order.outcomeOf(one.place as ProduceOrderSlot, one.outcome)
+      for (const one of appended) one.outcome = order.outcomeOf(one.orderSlot as ProduceOrderSlot, one.outcome)
     }
     return order.end(this.#number)
   }
@@ -287,22 +288,22 @@ class InFlightAppends {
    * refused or timed out may still be in use.
    */
   get areStored(): boolean {
-    return this.#underway === 0 && this.#areTaken
+    return this.#inFlight === 0 && this.#areAccepted
   }
 
-  add(appended: Appended, append: Promise<AppendOutcome>): void {
-    this.#underway++
+  add(appended: PartitionAppend, append: Promise<AppendOutcome>): void {
+    this.#inFlight++
     append.then(
       outcome => {
-        if (!this.#hasEnded) conclude(appended, outcome)
-        if (outcome.error !== 'NONE') this.#areTaken = false
+        if (!this.#hasEnded) setOutcome(appended, outcome)
+        if (outcome.error !== 'NONE') this.#areAccepted = false
         this.#settle()
       },
       error => {
         // Only a fatal error fails the whole request. Any other error fails just this partition.
         if (isFatal(error)) this.fail(error)
         if (!this.#hasEnded) appended.outcome = failedAppend
-        this.#areTaken = false
+        this.#areAccepted = false
         this.#settle()
       },
     )
@@ -315,33 +316,38 @@ class InFlightAppends {
 
   /** Resolves when all appends have an outcome, or after `waitMs`. */
   settled(clock: Clock, waitMs: number): Promise<void> {
-    if (this.#underway === 0) this.#settled.resolve()
+    if (this.#inFlight === 0) this.#settled.resolve()
     else this.#timer = clock.setTimer(waitMs, this.#settled.resolve)
     return this.#settled.promise
   }
 
   #settle(): void {
-    if (--this.#underway === 0) this.#settled.resolve()
+    if (--this.#inFlight === 0) this.#settled.resolve()
   }
 }
 
 function responseTo(request: ProduceRequest, context: RequestContext, topics: readonly TopicAppends[]) {
   if (request.acks === 0) return closeOnError(topics)
   const hints = context.version >= leaderHintsSince ? new LeaderHints(context) : null
-  const responses = topics.map(({ name, topicId, appended }) => answerTopic(name, topicId, appended, hints))
+  const responses = topics.map(({ name, topicId, appended }) => topicResponse(name, topicId, appended, hints))
   return { responses, nodeEndpoints: hints?.nodes?.nodeEndpoints }
 }
 
-function answerTopic(name: string, topicId: TopicId, appended: readonly Appended[], hints: LeaderHints | null) {
+function topicResponse(
+  name: string,
+  topicId: TopicId,
+  appended: readonly PartitionAppend[],
+  hints: LeaderHints | null,
+) {
   const partitionResponses = appended.map(one => {
     const { index, outcome } = one
-    const answer = answerPartition(one)
-    return outcome.error === 'NONE' ? answer : { ...answer, ...hints?.of(outcome.error, name, topicId, index) }
+    const response = partitionResponse(one)
+    return outcome.error === 'NONE' ? response : { ...response, ...hints?.of(outcome.error, name, topicId, index) }
   })
   return { name, topicId, partitionResponses }
 }
 
-function answerPartition({ index, outcome }: Appended): PartitionAnswer {
+function partitionResponse({ index, outcome }: PartitionAppend): PartitionResponse {
   if (outcome.error === 'NONE') {
     const { baseOffset, logAppendTimeMs, logStartOffset } = outcome
     return { index, errorCode: kafkaErrors.NONE, baseOffset, logAppendTimeMs, logStartOffset }

@@ -177,15 +177,15 @@ describe('ShareFetch', () => {
   test('limits its response to the memory that is free when the records arrive', async () => {
     await using world = await start()
     const charges: number[] = []
-    const answerMemory = {
+    const responseMemory = {
       roomBytes: 1 << 20,
       charge: (bytes: number) => void charges.push(bytes),
       release: (bytes: number) => void charges.push(-bytes),
     }
-    const ada = Object.assign(new Consumer(world, 'ada'), { from: { answerMemory } })
+    const ada = Object.assign(new Consumer(world, 'ada'), { from: { responseMemory } })
     const fetching = ada.send({ 0: [] }, { maxWaitMs: 5000 })
     await world.clock.run(100)
-    answerMemory.roomBytes = 0
+    responseMemory.roomBytes = 0
     await Promise.all([world.add(['one']), world.add(['two'])])
     const response = await world.until(fetching)
     assert.equal(textOf(response), '0: 0-0#1')

@@ -77,8 +77,8 @@ export const shareFetch = handler({
     // Apply the acknowledgements first, so that new locks do not expire while the coordinator is slow.
     const acknowledged = await acknowledge(session, withRanges, request, context)
     const fetched = request.isRenewAck || session.signal.aborted ? [] : await fetch(session, request, untilMs, context)
-    const isNews = ({ error, ranges }: Fetched) => error !== 'NONE' || ranges.length > 0
-    return responseOf(session, epoch === shareEpochs.initial ? fetched : fetched.filter(isNews), acknowledged, context)
+    const isNew = ({ error, ranges }: Fetched) => error !== 'NONE' || ranges.length > 0
+    return responseOf(session, epoch === shareEpochs.initial ? fetched : fetched.filter(isNew), acknowledged, context)
   },
 
   failed: (_request, error) => refusalOf(error),
@@ -107,7 +107,7 @@ async function fetch(
   context: RequestContext,
 ): Promise<Fetched[]> {
   const { queues, shareSessions, clock, configs } = context.deps
-  const { answerMemory } = context.connection
+  const { responseMemory } = context.connection
   const { groupId, memberId, signal } = session
   const errorOf = topicChecker(context)
   const all = [...session.partitions.values()]
@@ -119,7 +119,7 @@ async function fetch(
     recordsMax: request.maxRecords,
     isRecordLimit: request.shareAcquireMode === acquireModes.recordLimit,
     bytesMax: Math.max(Math.min(request.maxBytes, configs.settings.fetchBytesMax), 0),
-    memory: answerMemory,
+    memory: responseMemory,
     waitMs: partitions.length === 0 ? 0 : untilMs - clock.monotonicMs(),
     signal,
   })
@@ -133,9 +133,9 @@ async function fetch(
     bytes += records.length
     return { topicId: id.topicId, partition: id.partition, error: result.error, records, ranges }
   })
-  if (bytes > 0 && answerMemory !== undefined) {
-    answerMemory.charge(bytes)
-    context.releases.push(() => answerMemory.release(bytes))
+  if (bytes > 0 && responseMemory !== undefined) {
+    responseMemory.charge(bytes)
+    context.releases.push(() => responseMemory.release(bytes))
   }
   const elsewhere = fetched.flatMap(one => ledByOtherNode(one, context) ?? [])
   const view = elsewhere.length === 0 ? null : ClientZoneView.of(context)

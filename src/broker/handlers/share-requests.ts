@@ -7,7 +7,7 @@ import { within } from '../../engine/api/deadline.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ShareAcknowledgeRequest } from '../../wire/messages/share-fetch.ts'
 import { type AccessRule, topicRules } from '../access/api-permissions.ts'
-import type { AcknowledgedRange, Member, QueuePartition } from '../queues/share/share-delivery.ts'
+import type { AcknowledgedRange, QueuePartition, ShareMember } from '../queues/share/share-delivery.ts'
 import { partitionKey, type ShareSession, shareEpochs } from '../queues/share/share-sessions.ts'
 import type { NamedTopic } from '../request/catch-up.ts'
 import type { RequestContext } from '../request/context.ts'
@@ -58,7 +58,7 @@ export function memberOf({ groupId, memberId }: ShareRequest, rule: AccessRule, 
   if (!deps.access.check(principal, rule, groupId)) return refusalOf(rule.refusal)
   if (memberId === null || memberId === '' || memberId.length > memberIdLengthMax)
     return refusalOf('INVALID_REQUEST', `MemberId must have 1 to ${memberIdLengthMax} characters.`)
-  return { groupId, memberId } satisfies Member
+  return { groupId, memberId } satisfies ShareMember
 }
 
 export function topicsOf({ topics }: ShareRequest): NamedTopic[] {

@@ -18,7 +18,7 @@ export const syncGroup = handler({
     if (version >= 5 && unnamed) return refused('INCONSISTENT_GROUP_PROTOCOL')
     if (!deps.access.check(principal, rule, groupId)) return refused(rule.refusal)
     if (groupId === '') return refused('INVALID_GROUP_ID')
-    const answer = await deps.groups.sync({
+    const response = await deps.groups.sync({
       groupId,
       generation: generationId,
       memberId,
@@ -28,10 +28,10 @@ export const syncGroup = handler({
       assignments,
     })
     return {
-      errorCode: kafkaErrors[answer.error],
-      protocolType: answer.protocolType,
-      protocolName: answer.protocol,
-      assignment: answer.assignment,
+      errorCode: kafkaErrors[response.error],
+      protocolType: response.protocolType,
+      protocolName: response.protocol,
+      assignment: response.assignment,
     }
   },
 

@@ -15,23 +15,23 @@ export const updateFeatures = handler({
 
   handle({ featureUpdates }: UpdateFeaturesRequest, { deps, principal }): UpdateFeaturesResponse {
     const rule = accessRules.updateFeatures
-    if (!deps.access.check(principal, rule, clusterResource)) return answer(rule.refusal, null)
+    if (!deps.access.check(principal, rule, clusterResource)) return response(rule.refusal, null)
     for (const { feature, maxVersionLevel } of featureUpdates) {
       const known = featuresOf(deps.served).find(({ name }) => name === feature)
       if (known === undefined) {
-        return answer('INVALID_UPDATE_VERSION', `This broker has no feature ${feature.slice(0, 100)}.`)
+        return response('INVALID_UPDATE_VERSION', `This broker has no feature ${feature.slice(0, 100)}.`)
       }
       if (known.level !== maxVersionLevel) {
-        return answer('INVALID_UPDATE_VERSION', `The level of ${feature} is ${known.level} and cannot be changed.`)
+        return response('INVALID_UPDATE_VERSION', `The level of ${feature} is ${known.level} and cannot be changed.`)
       }
     }
     const results = featureUpdates.map(({ feature }) => ({ feature, errorCode: kafkaErrors.NONE, errorMessage: null }))
-    return { ...answer('NONE', null), results }
+    return { ...response('NONE', null), results }
   },
 
-  failed: (_request: UpdateFeaturesRequest, error) => answer(error, null),
+  failed: (_request: UpdateFeaturesRequest, error) => response(error, null),
 })
 
-function answer(error: KafkaErrorName, errorMessage: string | null): UpdateFeaturesResponse {
+function response(error: KafkaErrorName, errorMessage: string | null): UpdateFeaturesResponse {
   return { errorCode: kafkaErrors[error], errorMessage, results: [] }
 }

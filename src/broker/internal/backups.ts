@@ -71,7 +71,7 @@ type Request<A extends Api> = Parameters<Handler<A>['handle']>[0]
 
 function backupHandler<A extends Api>(
   api: A,
-  answer: (backups: BackupService, request: Request<A>, context: RequestContext) => object | Promise<object>,
+  response: (backups: BackupService, request: Request<A>, context: RequestContext) => object | Promise<object>,
 ): Handler {
   const empty = failureOf(api, 'NONE') as object
   return handler({
@@ -89,7 +89,7 @@ function backupHandler<A extends Api>(
           ),
         }
       }
-      return { ...empty, ...(await answer(storage.backups, request as Request<A>, context)) }
+      return { ...empty, ...(await response(storage.backups, request as Request<A>, context)) }
     },
     failed: () => ({ ...empty, ...refused({ refusal: 'the backup failed on the broker; see its log' }) }),
   })

@@ -69,7 +69,7 @@ export interface TakeRequest {
   readonly beginWait?: () => AbortSignal
 }
 
-export interface Taken {
+export interface TakenRecords {
   readonly records: readonly TakenRecord[]
   /**
    * Releases the locks if the caller could not deliver the records to its client. There is no backoff, and it does not

@@ -6,7 +6,7 @@ import type { Starter } from '../../coordinator/groups/share/queue-store.ts'
 import { sleep } from '../../io/clock.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Permit } from '../../queues/rate-limit.ts'
-import type { MemoryState, Take, Taken } from '../../queues/types.ts'
+import type { AcquiredRecord, MemoryState, Take } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { ReadMiss } from './batch-cache.ts'
 import type { CrashGuard } from './crash-guard.ts'
@@ -38,7 +38,7 @@ interface TakenQueue extends WrittenQueue {
 }
 
 export interface Locked {
-  readonly taken: Taken
+  readonly taken: AcquiredRecord
   /** The batches that contain the locked records, each with its range of offsets. */
   readonly pieces: readonly Piece[]
 }
@@ -271,7 +271,7 @@ export class QueueTakes {
   }
 
   /** Waits until the take's delivery counts are durable, and restarts its locks. Undoes the take if that fails. */
-  async #storeCounts(take: Take, taken: Taken): Promise<boolean> {
+  async #storeCounts(take: Take, taken: AcquiredRecord): Promise<boolean> {
     this.#host.crashGuard?.counted(this.#queue, take, taken)
     const renewals = taken.acquired.map(({ from, to }) => ({ from, to, type: 'renew' as const }))
     const isStored = (await this.#queue.writes.durable()) === 'NONE' && !this.#queue.isRetired

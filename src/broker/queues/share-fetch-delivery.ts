@@ -6,7 +6,7 @@ import type { Offset } from '../../base/ids.ts'
 import { emptyRope, ropeFrom } from '../../base/rope.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import type { Clock } from '../../io/clock.ts'
-import type { Acknowledgement, AcknowledgeType, Taken } from '../../queues/types.ts'
+import type { Acknowledgement, AcknowledgeType, AcquiredRecord } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { coordinatorMoved } from '../../wire/kafka-errors.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
@@ -17,8 +17,8 @@ import type {
   Acquired,
   AcquireRequest,
   LeaderQueues,
-  Member,
   QueuePartition,
+  ShareMember,
 } from './share/share-delivery.ts'
 import { untilCalled } from './waits.ts'
 
@@ -55,7 +55,7 @@ export class ShareFetchDelivery implements LeaderQueues {
   }
 
   async acknowledge(
-    { groupId, memberId }: Member,
+    { groupId, memberId }: ShareMember,
     id: QueuePartition,
     ranges: readonly AcknowledgedRange[],
   ): Promise<KafkaErrorName> {
@@ -75,7 +75,7 @@ export class ShareFetchDelivery implements LeaderQueues {
     return error
   }
 
-  releaseMember({ groupId, memberId }: Member): void {
+  releaseMember({ groupId, memberId }: ShareMember): void {
     // A stopping node closes its clients' connections. That must not count as a failed delivery of their records.
     if (this.#queues.isStopping) return
     for (const queue of this.#queues.of(groupId)) {
@@ -102,7 +102,7 @@ export class ShareFetchDelivery implements LeaderQueues {
     let { recordsMax } = limits
     let bytesMax = Math.min(limits.bytesMax, memory?.roomBytes ?? limits.bytesMax)
     const acquired: Acquired[] = []
-    const locks: [QueueDriver, Taken][] = []
+    const locks: [QueueDriver, AcquiredRecord][] = []
     for (const queue of opened) {
       if (!(queue instanceof QueueDriver)) {
         acquired.push(nothing(coordinatorMoved.has(queue.error) ? 'NOT_LEADER_OR_FOLLOWER' : queue.error))
@@ -132,7 +132,7 @@ export class ShareFetchDelivery implements LeaderQueues {
 
 const nothing = (error: KafkaErrorName): Acquired => ({ error, records: emptyRope, ranges: [] })
 
-function undo(queue: QueueDriver, taken: Taken): void {
+function undo(queue: QueueDriver, taken: AcquiredRecord): void {
   queue.core.undoTake(taken)
   queue.settle()
 }

@@ -37,12 +37,12 @@ export type RefusedAppend = Exclude<AppendOutcome, { readonly error: 'NONE' }>
  * A batch's position among the batches of its client's connection. The client may be connected to this node, or to a
  * node that forwards the batch.
  */
-export interface OrderedPlace extends BatchOrder {
+export interface OrderSlot extends BatchOrder {
   readonly order: {
     readonly id: number
     readonly mayWait?: boolean
     /** Registers the batch. Returns an error if it must fail because an earlier batch was refused, otherwise null. */
-    arrive(place: OrderedPlace, header: BatchHeader, partition: PartitionStore): RefusedAppend | null
+    arrive(orderSlot: OrderSlot, header: BatchHeader, partition: PartitionStore): RefusedAppend | null
   }
 }
 
@@ -58,7 +58,7 @@ export interface ProducedBatch {
 }
 
 export const notLeaderYet: RefusedAppend = { ...noPartition('NOT_LEADER_OR_FOLLOWER'), mayResend: true }
-export const behindRefused: RefusedAppend = {
+export const earlierBatchRefused: RefusedAppend = {
   error: 'NOT_LEADER_OR_FOLLOWER',
   message: 'An earlier batch of this connection was refused, or lost between two nodes.',
   mayResend: true,
@@ -70,7 +70,7 @@ export const timedOutAppend: RefusedAppend = {
 export const failedAppend: RefusedAppend = { error: 'UNKNOWN_SERVER_ERROR', message: 'The append failed.' }
 
 /** The gateway's protocols do not support transactional producers. */
-const noTransactionsHere: RefusedAppend = {
+const transactionsUnsupported: RefusedAppend = {
   error: 'INVALID_TXN_STATE',
   message: 'Transactional batches must be sent with the Kafka protocol.',
 }
@@ -81,12 +81,12 @@ const noTransactionalId: RefusedAppend = {
 }
 
 /** From this version of Produce, a partition is added to the transaction implicitly by its first batch (KIP-890). */
-const addsSince = 12
+const implicitAddSince = 12
 
 /** Validates and appends a batch. Runs on the partition's leader. */
 export function appendProduced(
   { topic, partition, records, acks, produceVersion, transactionalId, untilMs }: ProducedBatch,
-  place: OrderedPlace,
+  orderSlot: OrderSlot,
   { clock, transactionalAppends }: { readonly clock: Clock; readonly transactionalAppends: TransactionalAppends },
 ): RefusedAppend | Promise<AppendOutcome> {
   const inTransaction = (batch: Batch) =>
@@ -96,7 +96,7 @@ export function appendProduced(
       produceVersion,
     )
   const rules = rulesOf(topic, produceVersion, clock.nowMs())
-  return appendBatch(topic, partition, records, acks, rules, { untilMs, place, inTransaction })
+  return appendBatch(topic, partition, records, acks, rules, { untilMs, orderSlot, inTransaction })
 }
 
 /** Appends a transactional batch. The caller has checked that the client may use the transactional id. */
@@ -107,7 +107,7 @@ export function appendInTransaction(
 ): RefusedAppend | Promise<AppendOutcome> {
   const { transactionalId } = asked
   if (transactionalId === null) return noTransactionalId
-  return appends.append({ ...asked, transactionalId, adds: produceVersion >= addsSince })
+  return appends.append({ ...asked, transactionalId, adds: produceVersion >= implicitAddSince })
 }
 
 /** Refuses writes to internal topics. The coordinators that write them do not use this path. */
@@ -155,7 +155,7 @@ export function appendBatch(
   kafka: {
     readonly untilMs: number
     /** Null if the batch has no ordering constraint. */
-    readonly place: OrderedPlace | null
+    readonly orderSlot: OrderSlot | null
     readonly inTransaction: (batch: Batch) => RefusedAppend | Promise<AppendOutcome>
   } | null = null,
 ): RefusedAppend | Promise<AppendOutcome> {
@@ -171,12 +171,14 @@ export function appendBatch(
   const isTransactional = (header.attributes & transactionalBit) !== 0
   const isOfClient = rules.isExempt !== true
   if (kafka === null)
-    return isTransactional ? noTransactionsHere : partition.append({ header, bytes, whyNoValues, isOfClient }, acks)
-  const { untilMs, place } = kafka
-  const refusal = place?.order.arrive(place, header, partition) ?? null
+    return isTransactional
+      ? transactionsUnsupported
+      : partition.append({ header, bytes, whyNoValues, isOfClient }, acks)
+  const { untilMs, orderSlot } = kafka
+  const refusal = orderSlot?.order.arrive(orderSlot, header, partition) ?? null
   if (refusal !== null) return refusal
   const fingerprint = header.producerId < 0 ? undefined : fingerprintOf(header)
-  const timed = { header, bytes, untilMs, place, whyNoValues, fingerprint, isOfClient }
+  const timed = { header, bytes, untilMs, orderSlot, whyNoValues, fingerprint, isOfClient }
   return isTransactional ? kafka.inTransaction(timed) : partition.append(timed, acks)
 }
 

@@ -97,7 +97,7 @@ export class DelayedFetches {
 }
 
 interface Watch {
-  readonly place: number
+  readonly position: number
   readonly partition: PartitionStore
   readonly wanted: PartitionRead
   /** Bytes below this offset are already counted. */
@@ -124,18 +124,18 @@ class DelayedFetch {
   }
 
   watch(wanted: readonly PartitionRead[], found: readonly ReadResult[], idle: IdlePartitions | null): void {
-    let place = 0
-    for (; place < wanted.length; place++) this.#watchOne(place, wanted[place]!, found[place]!, false)
+    let position = 0
+    for (; position < wanted.length; position++) this.#watchOne(position, wanted[position]!, found[position]!, false)
     if (idle !== null)
-      this.#unsubscribers.push(idle.onWake(one => this.#watchOne(place++, one.wanted, one.found, true)))
+      this.#unsubscribers.push(idle.onWake(one => this.#watchOne(position++, one.wanted, one.found, true)))
   }
 
-  #watchOne(place: number, want: PartitionRead, found: ReadResult, hasChanged: boolean): void {
+  #watchOne(position: number, want: PartitionRead, found: ReadResult, hasChanged: boolean): void {
     const { partition, from } = want
     if (partition === null) return
     const seen = (want.isCommitted ? found.lastStableOffset : found.highWatermark) as Offset
     const countedTo = Math.max(from, seen) as Offset
-    const watch: Watch = { place, partition, wanted: want, countedTo, queued: false }
+    const watch: Watch = { position, partition, wanted: want, countedTo, queued: false }
     this.#unsubscribers.push(partition.onChange(() => this.#onChange(watch)))
     // The partition may have changed between the read and this subscription.
     if (hasChanged || readableEnd(partition, want) !== seen || !isLedAsFound(want)) this.#onChange(watch)
@@ -151,7 +151,7 @@ class DelayedFetch {
   }
 
   #onChange(watch: Watch): void {
-    this.#changed.add(watch.place)
+    this.#changed.add(watch.position)
     if (watch.queued) return
     watch.queued = true
     this.#queue.push(watch)

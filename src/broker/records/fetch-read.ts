@@ -121,15 +121,15 @@ export async function readInOrder(
   let first = true
   let isCutShort = false
   const budget = new FetchBudget(total, wanted.length)
-  const begun: Reading[] = []
+  const begun: PendingRead[] = []
   try {
     for (let step = 0; step < wanted.length || begun.length > 0; ) {
       if (step < wanted.length) {
-        const place = (start + step) % wanted.length
-        const want = wanted[place]!
-        const known = withoutReading(want, isCutShort ? 0 : left, first, changed.has(place))
+        const position = (start + step) % wanted.length
+        const want = wanted[position]!
+        const known = withoutReading(want, isCutShort ? 0 : left, first, changed.has(position))
         if (known !== null) {
-          found[place] = (isCutShort || budget.reads > 0) && isBehind(want, known) ? asLate(known) : known
+          found[position] = (isCutShort || budget.reads > 0) && isBehind(want, known) ? asLate(known) : known
           step++
           continue
         }
@@ -138,12 +138,12 @@ export async function readInOrder(
         isCutShort = !fits && !first && budget.reads > 0 && left <= total / 2
         if (isCutShort) continue
         if (begun.length === 0 || (fits && want.bytesMax <= memory.roomBytes && mayOverlap(begun, first))) {
-          begun.push(begin(place, want, left, first && begun.length === 0, budget, memory))
+          begun.push(begin(position, want, left, first && begun.length === 0, budget, memory))
           step++
           continue
         }
       }
-      const { place, want, lastStableOffset, end, to, minOne, read } = begun.shift()!
+      const { position, want, lastStableOffset, end, to, minOne, read } = begun.shift()!
       const partition = want.partition!
       const told: ReadOutcome = read instanceof Promise ? await read : read
       const isAsRead = to === null || isAllCommitted(partition, to, told)
@@ -154,13 +154,13 @@ export async function readInOrder(
       if (isTooLarge && first) {
         // The reads before this one returned nothing, so it has the first batch after all.
         result.release?.()
-        begun.unshift(begin(place, want, left, true, budget, memory))
+        begun.unshift(begin(position, want, left, true, budget, memory))
       } else if ((isTooLarge && read instanceof Promise) || (!first && bytes > left)) {
         // A read exceeds what is left only if it overlapped with a first batch that exceeded its own limit.
-        found[place] = asLate(withoutRecords(result))
+        found[position] = asLate(withoutRecords(result))
         isCutShort = true
       } else {
-        found[place] = result
+        found[position] = result
         first &&= bytes === 0
         left = Math.max(left - bytes, 0)
       }
@@ -181,9 +181,9 @@ function isBehind({ partition, from, isCommitted }: PartitionRead, result: ReadR
   return partition !== null && from < (isCommitted ? result.lastStableOffset : result.highWatermark)
 }
 
-interface Reading {
+interface PendingRead {
   /** The index of `want` in the fetch. */
-  readonly place: number
+  readonly position: number
   readonly want: PartitionRead
   readonly lastStableOffset: Offset | null
   /** The end of the readable offsets when the read began. */
@@ -196,7 +196,7 @@ interface Reading {
 }
 
 /** Whether another read may begin before the results of `begun` are known. */
-function mayOverlap(begun: readonly Reading[], first: boolean): boolean {
+function mayOverlap(begun: readonly PendingRead[], first: boolean): boolean {
   const oldest = begun[0]!
   // The first batch may take the whole response. Only the store is slow enough to risk that.
   if (!(oldest.read instanceof Promise) || (first && !oldest.isOfStore) || begun.length >= readsMax) return false
@@ -204,13 +204,13 @@ function mayOverlap(begun: readonly Reading[], first: boolean): boolean {
 }
 
 function begin(
-  place: number,
+  position: number,
   want: PartitionRead,
   left: number,
   minOne: boolean,
   budget: FetchBudget,
   memory: ResponseMemory,
-): Reading {
+): PendingRead {
   const partition = want.partition!
   const { lastStableOffset } = partition
   const to = want.isCommitted ? lastStableOffset : null
@@ -223,7 +223,7 @@ function begin(
   const read = charged(memory, bytesMax, () => partition.read(request))
   // Prevent an unhandled rejection; the caller awaits the read later and gets the error then.
   if (read instanceof Promise) read.catch(() => undefined)
-  return { place, want, lastStableOffset, end, to, minOne, isOfStore: budget.reads > storeReads, read }
+  return { position, want, lastStableOffset, end, to, minOne, isOfStore: budget.reads > storeReads, read }
 }
 
 /** Maximum size of a single file read. */

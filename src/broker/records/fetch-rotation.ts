@@ -37,12 +37,12 @@ export class FetchRotation {
     let isLate = false
     let hasRecords = false
     for (let step = 0; step < found.length; step++) {
-      const place = (start + step) % found.length
-      hasRecords ||= found[place]!.records.length > 0
-      if (found[place]!.isLate !== true) continue
+      const position = (start + step) % found.length
+      hasRecords ||= found[position]!.records.length > 0
+      if (found[position]!.isLate !== true) continue
       isLate = true
       if (!hasRecords) continue
-      this.#next.set(connection, partitions[place]!)
+      this.#next.set(connection, partitions[position]!)
       return
     }
     if (!isLate) this.#next.delete(connection)

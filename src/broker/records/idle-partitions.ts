@@ -25,7 +25,7 @@ export interface FetchPartition {
   /** Partitions are read in the order of their ranks. */
   rank?: number
   /** The partition's state when it last became idle. */
-  idle?: Idle | undefined
+  idle?: IdlePartitionState | undefined
 }
 
 export function requestedPartition(
@@ -48,13 +48,13 @@ export function requestedPartition(
 }
 
 /** A partition's state at the time it became idle. */
-export interface Idle {
+export interface IdlePartitionState {
   readonly asked: FetchPartition
   readonly wanted: PartitionRead
   readonly found: ReadResult
   readonly unsubscribe: () => void
   /** What a response says for `found`. Only a consumer without a session gets it, again in every response. */
-  answer: FetchResponse['responses'][number]['partitions'][number] | undefined
+  response: FetchResponse['responses'][number]['partitions'][number] | undefined
 }
 
 /**
@@ -67,9 +67,9 @@ export class IdlePartitions {
   /** Number of this consumer's fetches in progress. A fetch may skip partitions only if it is the only one. */
   fetches = 0
   readonly #active = new Set<FetchPartition>()
-  readonly #idle = new Set<Idle>()
-  #woken: Idle[] = []
-  #onWake: ((idle: Idle) => void) | null = null
+  readonly #idle = new Set<IdlePartitionState>()
+  #woken: IdlePartitionState[] = []
+  #onWake: ((idle: IdlePartitionState) => void) | null = null
   #conditions: readonly unknown[] = []
   #scannedMs = Number.NEGATIVE_INFINITY
 
@@ -78,12 +78,12 @@ export class IdlePartitions {
   }
 
   /** The partitions that were idle at or after the last `begin`, and have changed since. */
-  get woken(): readonly Idle[] {
+  get woken(): readonly IdlePartitionState[] {
     return this.#woken
   }
 
   /** The idle partitions, with their state when they became idle. */
-  get all(): Iterable<Idle> {
+  get all(): Iterable<IdlePartitionState> {
     return this.#idle
   }
 
@@ -113,7 +113,7 @@ export class IdlePartitions {
   /** Marks an active partition as idle. The caller has just verified that the consumer is at its end. */
   makeIdle(asked: FetchPartition, wanted: PartitionRead, found: ReadResult): void {
     const unsubscribe = wanted.partition!.onChange(() => this.activate(asked))
-    const idle = { asked, wanted, found, unsubscribe, answer: undefined }
+    const idle = { asked, wanted, found, unsubscribe, response: undefined }
     asked.idle = idle
     this.#active.delete(asked)
     this.#idle.add(idle)
@@ -143,7 +143,7 @@ export class IdlePartitions {
    * For a waiting fetch: calls `listener` for each partition in `woken`, now and later. Returns a function that
    * unsubscribes.
    */
-  onWake(listener: (idle: Idle) => void): () => void {
+  onWake(listener: (idle: IdlePartitionState) => void): () => void {
     this.#onWake = listener
     for (const idle of this.#woken) listener(idle)
     return () => {

@@ -23,7 +23,7 @@ function begin() {
   /** A request with one batch, whose first record has this timestamp. */
   const arrive = (baseTimestamp: number, own: Refused | null = null) => {
     const request = order.begin()
-    const place = order.place(request, 't', 0)
+    const place = order.orderSlot(request, 't', 0)
     const header = { baseTimestamp, producerId: -1, baseSequence: -1 } as BatchHeader
     const refused = order.arrive(place, header, null) ?? own
     if (refused !== null) place.refused(refused)
@@ -113,7 +113,7 @@ describe('a batch with an out-of-order sequence number', () => {
   const errorsOf = (sequences: readonly number[], refusal: Refused, attributes = 0) => {
     const order = new ProduceOrderGuard(1, {}, new ManualClock())
     return sequences.map(baseSequence => {
-      const place = order.place(order.begin(), 't', 0)
+      const place = order.orderSlot(order.begin(), 't', 0)
       order.arrive(place, { producerId: 1, producerEpoch: 0, baseSequence, attributes } as BatchHeader, null)
       return order.outcomeOf(place, refusal).error
     })

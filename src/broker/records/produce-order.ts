@@ -57,12 +57,12 @@ const fencesMax = 50_000
 
 /** If a producer sends the batch after a sequence gap this many times in a row, it has abandoned the missing batch. */
 const gapRefusalsMax = 3
-const gapForGood: Refused = {
+const permanentGap: Refused = {
   error: 'UNKNOWN_PRODUCER_ID',
   message: 'An earlier batch of this producer never arrived; continue with a new epoch.',
 }
 
-const overtaking: Refused = {
+const earlierBatchPending: Refused = {
   error: 'NOT_ENOUGH_REPLICAS',
   message: 'An earlier batch of this producer has not arrived yet; retry.',
 }
@@ -145,7 +145,7 @@ export class ProduceOrderGuard {
   readonly #pace = new GroupCommitEligibility()
   #count = 0
   /** Numbers of the requests without a response, oldest first. */
-  readonly #unanswered = new Set<number>()
+  readonly #inFlight = new Set<number>()
   readonly #plain = new Map<string, PlainFence>()
   readonly #sequenced = new BoundedMap<string, SequenceFence>(fencesMax)
   /**
@@ -167,17 +167,17 @@ export class ProduceOrderGuard {
 
   /** The number of the oldest request without a response. */
   get #oldest(): number {
-    return this.#unanswered.values().next().value ?? Number.POSITIVE_INFINITY
+    return this.#inFlight.values().next().value ?? Number.POSITIVE_INFINITY
   }
 
   /** Returns the number of a new request. `end` must be called with it. */
   begin(): number {
-    this.#pace.noteRequest(this.#clock.monotonicMs(), this.#unanswered.size > 0)
-    this.#unanswered.add(++this.#count)
+    this.#pace.noteRequest(this.#clock.monotonicMs(), this.#inFlight.size > 0)
+    this.#inFlight.add(++this.#count)
     return this.#count
   }
 
-  place(request: number, topic: string, index: number): ProduceOrderSlot {
+  orderSlot(request: number, topic: string, index: number): ProduceOrderSlot {
     return new ProduceOrderSlot(this, request, ++this.#count, topic, index)
   }
 
@@ -185,27 +185,27 @@ export class ProduceOrderGuard {
    * Registers a new batch. Returns the error that it inherits from an earlier refused batch, or null. `partition` is
    * null if this node does not lead it.
    */
-  arrive(place: ProduceOrderSlot, header: BatchHeader, partition: PartitionStore | null): Refused | null {
-    place.header = header
-    if (isSequenced(header)) return this.#sequenced.size === 0 ? null : this.#arriveSequenced(place, header, partition)
-    const fence = this.#plain.size === 0 ? undefined : this.#plain.get(keyOf(place))
-    if (fence === undefined || !stands(fence)) return null
+  arrive(slot: ProduceOrderSlot, header: BatchHeader, partition: PartitionStore | null): Refused | null {
+    slot.header = header
+    if (isSequenced(header)) return this.#sequenced.size === 0 ? null : this.#arriveSequenced(slot, header, partition)
+    const fence = this.#plain.size === 0 ? undefined : this.#plain.get(keyOf(slot))
+    if (fence === undefined || !isActive(fence)) return null
     // Accept the retry only after the client has received all errors. An earlier retry may contain newer records, or be
     // followed by them.
     if (header.baseTimestamp !== fence.timestamp || fence.newest > this.#oldest) return fence.refusal
-    fence.last = place.number - 1
+    fence.last = slot.number - 1
     return null
   }
 
-  #arriveSequenced(place: ProduceOrderSlot, header: BatchHeader, partition: PartitionStore | null): Refused | null {
+  #arriveSequenced(slot: ProduceOrderSlot, header: BatchHeader, partition: PartitionStore | null): Refused | null {
     const nowMs = this.#clock.monotonicMs()
     for (let one = this.#sequenced.oldest; one !== undefined && one[1].untilMs <= nowMs; one = this.#sequenced.oldest) {
       this.#sequenced.delete(one[0])
     }
-    const fence = this.#sequenced.get(keyOf(place))
-    if (fence === undefined || !stands(fence)) return null
+    const fence = this.#sequenced.get(keyOf(slot))
+    if (fence === undefined || !isActive(fence)) return null
     if (!isLaterSequence(header.baseSequence, fence.sequence)) {
-      fence.last = place.number - 1
+      fence.last = slot.number - 1
       return null
     }
     // The retry may have gone to another leader. If the partition has state for this producer, its own sequence check
@@ -214,36 +214,36 @@ export class ProduceOrderGuard {
     return isKnown ? null : fence.refusal
   }
 
-  refusalOf(place: ProduceOrderSlot): Refused | null {
+  refusalOf(slot: ProduceOrderSlot): Refused | null {
     if (this.#plain.size === 0) return null
-    const fence = this.#plain.get(keyOf(place))
-    return fence !== undefined && covers(fence, place) ? fence.refusal : null
+    const fence = this.#plain.get(keyOf(slot))
+    return fence !== undefined && covers(fence, slot) ? fence.refusal : null
   }
 
-  noteRefusal(place: ProduceOrderSlot, refusal: Refused): void {
-    const { header } = place
-    if (header === null || !retriable.has(refusal.error) || !this.#unanswered.has(place.request)) return
-    if (isSequenced(header)) this.#fenceSequence(place, header, refusal)
-    else this.#fencePlain(place, header, refusal)
+  noteRefusal(slot: ProduceOrderSlot, refusal: Refused): void {
+    const { header } = slot
+    if (header === null || !retriable.has(refusal.error) || !this.#inFlight.has(slot.request)) return
+    if (isSequenced(header)) this.#fenceSequence(slot, header, refusal)
+    else this.#fencePlain(slot, header, refusal)
   }
 
-  #fenceSequence(place: ProduceOrderSlot, { baseSequence }: BatchHeader, refusal: Refused): void {
-    const key = keyOf(place)
+  #fenceSequence(slot: ProduceOrderSlot, { baseSequence }: BatchHeader, refusal: Refused): void {
+    const key = keyOf(slot)
     const before = this.#sequenced.get(key)
-    if (before !== undefined && place.number <= before.last) {
-      before.first = Math.min(before.first, place.number)
+    if (before !== undefined && slot.number <= before.last) {
+      before.first = Math.min(before.first, slot.number)
       if (isLaterSequence(baseSequence, before.sequence)) before.sequence = baseSequence
       return
     }
     // Keep the start of the previous fence, because batches after an earlier refusal may still be in flight.
-    const first = before?.first ?? place.number
+    const first = before?.first ?? slot.number
     const untilMs = this.#clock.monotonicMs() + sequenceMsMax
     this.#sequenced.set(key, { refusal, first, last: Number.POSITIVE_INFINITY, sequence: baseSequence, untilMs })
   }
 
-  #fencePlain(place: ProduceOrderSlot, { baseTimestamp }: BatchHeader, refusal: Refused): void {
-    const { number } = place
-    const key = keyOf(place)
+  #fencePlain(slot: ProduceOrderSlot, { baseTimestamp }: BatchHeader, refusal: Refused): void {
+    const { number } = slot
+    const key = keyOf(slot)
     const fence = this.#plain.get(key)
     this.#refusals++
     if (fence === undefined || number > fence.last) {
@@ -264,20 +264,20 @@ export class ProduceOrderGuard {
    * error. On OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka would bump its epoch and then duplicate the batches that were
    * written but not acknowledged.
    */
-  outcomeOf(place: ProduceOrderSlot, outcome: AppendOutcome): AppendOutcome {
-    const fence = this.#sequenced.size === 0 ? undefined : this.#sequenced.get(keyOf(place))
-    const isCovered = fence !== undefined && covers(fence, place)
+  outcomeOf(slot: ProduceOrderSlot, outcome: AppendOutcome): AppendOutcome {
+    const fence = this.#sequenced.size === 0 ? undefined : this.#sequenced.get(keyOf(slot))
+    const isCovered = fence !== undefined && covers(fence, slot)
     if (outcome.error === 'NONE') {
-      if (isCovered && stands(fence) && isLaterSequence((place.header as BatchHeader).baseSequence, fence.sequence))
-        fence.last = place.number
-      if (this.#gaps.size > 0) this.#gaps.delete(keyOf(place))
+      if (isCovered && isActive(fence) && isLaterSequence((slot.header as BatchHeader).baseSequence, fence.sequence))
+        fence.last = slot.number
+      if (this.#gaps.size > 0) this.#gaps.delete(keyOf(slot))
       return outcome
     }
-    const isEarly = !isUsedSequence(outcome) && mayHaveOvertaken(place, fence)
-    const ofGap = isCovered ? fence.refusal : isEarly ? overtaking : outcome
+    const isEarly = !isUsedSequence(outcome) && mayHaveOvertaken(slot, fence)
+    const ofGap = isCovered ? fence.refusal : isEarly ? earlierBatchPending : outcome
     const refusal = outcome.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' ? ofGap : outcome
-    this.noteRefusal(place, refusal)
-    return this.#isGapForGood(place, refusal) ? gapForGood : refusal
+    this.noteRefusal(slot, refusal)
+    return this.#isGapPermanent(slot, refusal) ? permanentGap : refusal
   }
 
   /**
@@ -285,10 +285,10 @@ export class ProduceOrderGuard {
    * expires during its first request. It then retries the next batch until that expires too, for up to two minutes.
    * UNKNOWN_PRODUCER_ID makes it renumber its batches, which is safe because none of them is in the log.
    */
-  #isGapForGood(place: ProduceOrderSlot, refusal: Refused): boolean {
-    const { header } = place
+  #isGapPermanent(slot: ProduceOrderSlot, refusal: Refused): boolean {
+    const { header } = slot
     if (header === null || (header.attributes & transactionalBit) !== 0) return false
-    const key = keyOf(place)
+    const key = keyOf(slot)
     const before = this.#gaps.get(key)
     this.#gaps.delete(key)
     if (!isBehindGap(refusal)) return false
@@ -314,10 +314,10 @@ export class ProduceOrderGuard {
    * responses queued behind this one count too.
    */
   #releasesRefusal(request: number): boolean {
-    const [oldest, next = Number.POSITIVE_INFINITY] = this.#unanswered
+    const [oldest, next = Number.POSITIVE_INFINITY] = this.#inFlight
     if (oldest !== request) return false
     for (const fence of this.#plain.values())
-      if (stands(fence) && fence.first < next && fence.newest > request) return true
+      if (isActive(fence) && fence.first < next && fence.newest > request) return true
     return false
   }
 
@@ -344,12 +344,12 @@ export class ProduceOrderGuard {
 
   /** Records that the response is being sent, together with any finished responses queued behind it. */
   #release(request: number, hasPaused: boolean): void {
-    this.#unanswered.delete(request)
+    this.#inFlight.delete(request)
     this.#pace.noteResponse(this.#clock.monotonicMs())
     if (this.#plain.size === 0) return
     const oldest = this.#oldest
     for (const [key, fence] of this.#plain) {
-      if (stands(fence) && fence.first < oldest) {
+      if (isActive(fence) && fence.first < oldest) {
         if (hasPaused) fence.last = this.#count
         else fence.reportedMs ??= this.#clock.monotonicMs()
       }
@@ -364,7 +364,7 @@ export class ProduceOrderGuard {
    */
   async #watch(): Promise<void> {
     this.#isWatching = true
-    const reported = () => [...this.#plain.values()].filter(fence => stands(fence) && fence.reportedMs !== null)
+    const reported = () => [...this.#plain.values()].filter(fence => isActive(fence) && fence.reportedMs !== null)
     for (let fences = reported(); fences.length > 0; fences = reported()) {
       const beganMs = this.#clock.monotonicMs()
       const hasPaused = await this.#pauses()
@@ -372,7 +372,7 @@ export class ProduceOrderGuard {
       const blockedMs = this.#connection.input === 'blocked' ? nowMs - beganMs : 0
       for (const fence of fences) {
         fence.reportedMs = (fence.reportedMs as number) + blockedMs
-        if (stands(fence) && (hasPaused || fence.reportedMs <= nowMs - reportedMsMax)) fence.last = this.#count
+        if (isActive(fence) && (hasPaused || fence.reportedMs <= nowMs - reportedMsMax)) fence.last = this.#count
       }
     }
     this.#isWatching = false
@@ -412,7 +412,7 @@ export class ProduceOrderGuards {
 }
 
 const isSequenced = ({ producerId, baseSequence }: BatchHeader) => producerId >= 0 && baseSequence >= 0
-const stands = ({ last }: Fence) => last === Number.POSITIVE_INFINITY
+const isActive = ({ last }: Fence) => last === Number.POSITIVE_INFINITY
 const covers = ({ first, last }: Fence, { number }: ProduceOrderSlot) => first < number && number <= last
 
 /**

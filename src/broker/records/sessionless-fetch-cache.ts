@@ -29,7 +29,7 @@ interface Connection {
   readonly signal: AbortSignal
 }
 
-interface Remembered {
+interface RememberedFetch {
   /** The remembered partitions, by topic name or id and then by index. */
   readonly topics: Map<string, Map<number, FetchPartition>>
   readonly idle: IdlePartitions
@@ -39,7 +39,7 @@ interface Remembered {
 
 export class SessionlessFetchCache {
   readonly #partitionsMax: number
-  readonly #last = new WeakMap<Connection, Remembered>()
+  readonly #last = new WeakMap<Connection, RememberedFetch>()
   #partitions = 0
 
   constructor(partitionsMax = partitionsMaxDefault) {
@@ -72,14 +72,14 @@ export class SessionlessFetchCache {
     return { partitions, idle: last.idle }
   }
 
-  #open(connection: Connection): Remembered {
-    const last: Remembered = { topics: new Map(), idle: new IdlePartitions(), partitions: [], byTopicId: false }
+  #open(connection: Connection): RememberedFetch {
+    const last: RememberedFetch = { topics: new Map(), idle: new IdlePartitions(), partitions: [], byTopicId: false }
     this.#last.set(connection, last)
     connection.signal.addEventListener('abort', () => this.#forget(last), { once: true })
     return last
   }
 
-  #forget(last: Remembered): void {
+  #forget(last: RememberedFetch): void {
     for (const known of last.topics.values()) for (const asked of known.values()) last.idle.remove(asked)
     last.topics.clear()
     this.#partitions -= last.partitions.length
@@ -91,7 +91,7 @@ export class SessionlessFetchCache {
  * Updates a connection's remembered fetch with a new request, and returns the request's partitions. Returns null if the
  * request lists a partition twice or a topic that cannot exist; it is then not worth remembering.
  */
-function update(last: Remembered, topics: FetchRequest['topics'], count: number): FetchPartition[] | null {
+function update(last: RememberedFetch, topics: FetchRequest['topics'], count: number): FetchPartition[] | null {
   const { idle, byTopicId } = last
   const keyOf = (topic: string, topicId: TopicId) => (byTopicId ? topicId : topic)
   const all = new Array<FetchPartition>(count)

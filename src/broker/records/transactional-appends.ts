@@ -101,10 +101,10 @@ export class TransactionalAppends {
     return markers.verificationsOf(partition).ask(
       batch.header,
       () => verifier.verify(question).catch((): KafkaErrorName => 'UNKNOWN_SERVER_ERROR'),
-      answer => {
+      response => {
         // If the leader epoch changed during the verification, another leader may have written the marker.
         const isOutdated = partition.leaderEpoch !== leaderEpoch || this.#isLeftOpen(queue[0] as Waiting)
-        this.#goOn(queue, answer === 'NONE' && isOutdated ? 'NOT_ENOUGH_REPLICAS' : answer)
+        this.#goOn(queue, response === 'NONE' && isOutdated ? 'NOT_ENOUGH_REPLICAS' : response)
       },
     )
   }
@@ -145,10 +145,10 @@ export class TransactionalAppends {
       batches.note(batch.header, at)
       const message = `The batch is not part of a transaction that includes this partition: ${error}.`
       const refusal = { error, message, mayResend: passing.has(error) }
-      batch.place?.refused(refusal)
+      batch.orderSlot?.refused(refusal)
       return refusal
     }
-    const isBehindGap = missed?.isAfterMissed(batch.header, at, sequence => hasStored(partition, batch, sequence))
+    const isBehindGap = missed?.followsRefused(batch.header, at, sequence => hasStored(partition, batch, sequence))
     if (isBehindGap !== true) return partition.append(batch, acks)
     // A new leader that is still fetching the producer state cannot tell a missing batch from a late copy.
     if (partition.lastStableOffset === null) return this.#outcome(waiting, 'NOT_ENOUGH_REPLICAS')

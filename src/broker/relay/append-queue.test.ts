@@ -32,7 +32,7 @@ function queueAt(leader: number) {
     add(names: string, timeoutMs = 30_000) {
       for (const name of names) {
         const adding = queue.add({
-          place: null,
+          orderSlot: null,
           untilMs: clock.monotonicMs() + timeoutMs,
           restore() {},
           attempt({ round }) {

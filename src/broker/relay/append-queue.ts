@@ -12,16 +12,16 @@ import { nextBackoffMs } from '../../base/backoff.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { AppendOutcome, PartitionStore, Refused } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
-import { behindRefused, type OrderedPlace, timedOutAppend } from '../records/append.ts'
+import { earlierBatchRefused, type OrderSlot, timedOutAppend } from '../records/append.ts'
 import { type ProduceOrderSlot, retriable } from '../records/produce-order.ts'
 
 export interface QueuedBatch {
   /** The batch's position in its connection's order. Null with acks=0. */
-  readonly place: ProduceOrderSlot | null
+  readonly orderSlot: ProduceOrderSlot | null
   /** Deadline for the response to its request, in monotonic time. */
   readonly untilMs: number
   /** Tries to append the batch at the leader, locally or by forwarding. */
-  attempt(place: ForwardedBatchSlot): AppendOutcome | Promise<AppendOutcome>
+  attempt(orderSlot: ForwardedBatchSlot): AppendOutcome | Promise<AppendOutcome>
   /** Reverts the changes that a refused attempt made to the batch's bytes. */
   restore(): void
 }
@@ -63,10 +63,10 @@ export class ForwardedAppendRequest {
 }
 
 /** A batch's position in its round, the series of batches sent to one leader. */
-export class ForwardedBatchSlot implements OrderedPlace {
+export class ForwardedBatchSlot implements OrderSlot {
   readonly round: ForwardedAppendRequest
   readonly number: number
-  readonly order: OrderedPlace['order']
+  readonly order: OrderSlot['order']
   readonly #ofConnection: ProduceOrderSlot | null
 
   constructor(round: ForwardedAppendRequest, ofConnection: ProduceOrderSlot | null) {
@@ -77,7 +77,7 @@ export class ForwardedBatchSlot implements OrderedPlace {
   }
 
   get refusal(): Refused | null {
-    return this.number > this.round.refusedAt ? behindRefused : (this.#ofConnection?.refusal ?? null)
+    return this.number > this.round.refusedAt ? earlierBatchRefused : (this.#ofConnection?.refusal ?? null)
   }
 
   refused({ error }: Refused): void {
@@ -85,7 +85,7 @@ export class ForwardedBatchSlot implements OrderedPlace {
   }
 }
 
-const refusalOf = (place: OrderedPlace) => place.refusal
+const refusalOf = (orderSlot: OrderSlot) => orderSlot.refusal
 
 /**
  * Whether the batches sent after one with this error must be refused too. That includes a sequence gap, which may be
@@ -147,12 +147,12 @@ export class ForwardingAppendQueue {
 
   #send(entry: Entry, round: ForwardedAppendRequest): void {
     if (round.underWay++ === 0) round.settled = round.last
-    const place = new ForwardedBatchSlot(round, entry.batch.place)
-    const appending = place.refusal ?? entry.batch.attempt(place)
-    if (!(appending instanceof Promise) && appending.error !== 'NONE') place.refused(appending)
+    const orderSlot = new ForwardedBatchSlot(round, entry.batch.orderSlot)
+    const appending = orderSlot.refusal ?? entry.batch.attempt(orderSlot)
+    if (!(appending instanceof Promise) && appending.error !== 'NONE') orderSlot.refused(appending)
     Promise.resolve(appending).then(
       outcome => {
-        if (outcome.error !== 'NONE' && affectsOrder(outcome.error)) this.#onRefusal(entry, place, outcome)
+        if (outcome.error !== 'NONE' && affectsOrder(outcome.error)) this.#onRefusal(entry, orderSlot, outcome)
         else {
           this.#resetBackoff()
           entry.resolve(outcome)
@@ -166,12 +166,12 @@ export class ForwardingAppendQueue {
     )
   }
 
-  #onRefusal(entry: Entry, place: ForwardedBatchSlot, refusal: Refused): void {
-    if (place.round !== this.#round) {
+  #onRefusal(entry: Entry, orderSlot: ForwardedBatchSlot, refusal: Refused): void {
+    if (orderSlot.round !== this.#round) {
       refuse(entry, refusal)
       return
     }
-    place.refused(refusal)
+    orderSlot.refused(refusal)
     entry.refusal = refusal
     this.#refusedSinceMs ??= this.#deps.clock.monotonicMs()
     this.#wait(entry)
@@ -271,6 +271,6 @@ const lastRefusal = ({ refusal }: Entry): Refused => (refusal?.mayResend === tru
 
 /** Fails a batch. The connection then refuses the batches behind it until the client has seen the error. */
 function refuse({ batch, resolve }: Entry, { mayResend: _, ...refusal }: Refused): void {
-  batch.place?.refused(refusal)
+  batch.orderSlot?.refused(refusal)
   resolve(refusal)
 }

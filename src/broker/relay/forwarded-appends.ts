@@ -42,13 +42,13 @@ export class ForwardedAppends {
     this.#deps = deps
   }
 
-  append(given: ProducedBatch, header: BatchHeader, place: ProduceOrderSlot | null, context: RequestContext) {
+  append(given: ProducedBatch, header: BatchHeader, orderSlot: ProduceOrderSlot | null, context: RequestContext) {
     // Upgrade acks=0 to acks=1. Otherwise a batch that waits at the old leader during a leader change could be dropped
     // silently.
     const batch = given.acks === 0 ? { ...given, acks: 1 as const } : given
     const { partition, records, untilMs } = batch
     return this.#queueOf(context.connection, partition).add({
-      place,
+      orderSlot,
       untilMs,
       attempt: inRound => this.#attempt(batch, inRound, context),
       restore: () => records !== null && restore(records, header),
@@ -63,28 +63,32 @@ export class ForwardedAppends {
     return queue
   }
 
-  #attempt(batch: ProducedBatch, place: ForwardedBatchSlot, context: RequestContext): Refused | Promise<AppendOutcome> {
+  #attempt(
+    batch: ProducedBatch,
+    orderSlot: ForwardedBatchSlot,
+    context: RequestContext,
+  ): Refused | Promise<AppendOutcome> {
     const { storage } = this.#deps
     const { partition, records } = batch
-    const { leader } = place.round
+    const { leader } = orderSlot.round
     const view = ClientZoneView.of(context)
     if (leader === storage.nodeId) {
       if (view !== null && partition.isStored) partition.noteZone(view.zone, records?.length ?? 0)
-      return appendProduced(batch, place, context.deps)
+      return appendProduced(batch, orderSlot, context.deps)
     }
-    if (view?.isRelayedHere(partition) === true) return this.#forward(batch, place, view.zone, true)
+    if (view?.isRelayedHere(partition) === true) return this.#forward(batch, orderSlot, view.zone, true)
     if (storage.topicById(partition.topicId) === undefined) return noPartition('UNKNOWN_TOPIC_OR_PARTITION')
     // A sick node returns an error instead of forwarding, or its clients would keep sending through it.
     const isOn =
       (context.deps.configs.settings.forwardsProduce && !storage.isSick) || sharedListenerOf(context) !== null
     if (!isOn || (leader >= 0 && !takesForwarded(storage, leader))) return noPartition('NOT_LEADER_OR_FOLLOWER')
     // Without a lease this node's metadata may be stale.
-    return leader < 0 || !storage.isLeased ? notLeaderYet : this.#forward(batch, place, view?.zone ?? '', false)
+    return leader < 0 || !storage.isLeased ? notLeaderYet : this.#forward(batch, orderSlot, view?.zone ?? '', false)
   }
 
-  async #forward(batch: ProducedBatch, place: ForwardedBatchSlot, zone: string, isAcrossZones: boolean) {
+  async #forward(batch: ProducedBatch, orderSlot: ForwardedBatchSlot, zone: string, isAcrossZones: boolean) {
     const { partition, records, acks, produceVersion, transactionalId, untilMs } = batch
-    const { round, number, order } = place
+    const { round, number, order } = orderSlot
     const timeoutMs = Math.max(Math.ceil(untilMs - this.#deps.clock.monotonicMs()), 0)
     const request = {
       stream: round.id,

@@ -10,7 +10,7 @@ import { within } from '../../engine/api/deadline.ts'
 import type { Acks, AppendOutcome, Refused } from '../../engine/api/storage.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
-import { appendProduced, behindRefused, notLeaderYet, type OrderedPlace, timedOutAppend } from '../records/append.ts'
+import { appendProduced, earlierBatchRefused, notLeaderYet, type OrderSlot, timedOutAppend } from '../records/append.ts'
 import { retriable } from '../records/produce-order.ts'
 import type { RequestContext } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
@@ -47,27 +47,28 @@ export function relayedAppendHandler(): Handler {
     async handle(request, context) {
       const arrivals = streams.get(request.stream) ?? { id: --lastId, last: 0, lost: 0, refused: null }
       streams.set(request.stream, arrivals)
-      if (request.number <= arrivals.last) return responseOf(behindRefused)
+      if (request.number <= arrivals.last) return responseOf(earlierBatchRefused)
       if (request.number > arrivals.last + 1) arrivals.lost = request.number - 1
       arrivals.last = request.number
-      const place = placeOf(arrivals, request)
+      const orderSlot = placeOf(arrivals, request)
       const isBehindLost = arrivals.lost > request.settled
-      const appending = place.refusal ?? (isBehindLost ? behindRefused : appendHere(request, place, context))
+      const appending =
+        orderSlot.refusal ?? (isBehindLost ? earlierBatchRefused : appendHere(request, orderSlot, context))
       const outcome =
         appending instanceof Promise
           ? ((await within(context.deps.clock, request.timeoutMs, appending)) ?? timedOutAppend)
           : appending
-      if (outcome.error !== 'NONE') place.refused(outcome)
+      if (outcome.error !== 'NONE') orderSlot.refused(outcome)
       return responseOf(outcome)
     },
     failed: (_request, error) => responseOf({ error: error as Refused['error'], message: 'The append failed.' }),
   })
 }
 
-function placeOf(arrivals: StreamState, { number, settled, topicId, index, mayWait, relay }: Request): OrderedPlace {
+function placeOf(arrivals: StreamState, { number, settled, topicId, index, mayWait, relay }: Request): OrderSlot {
   const refusalNow = () => {
     const first = arrivals.refused?.get(`${topicId}-${index}`) ?? 0
-    return first > settled && first < number ? behindRefused : null
+    return first > settled && first < number ? earlierBatchRefused : null
   }
   return {
     order: { id: arrivals.id, mayWait, arrive: refusalNow },
@@ -89,7 +90,7 @@ function placeOf(arrivals: StreamState, { number, settled, topicId, index, mayWa
  */
 function appendHere(
   { topicId, index, records, acks, timeoutMs, produceVersion, transactionalId, zone }: Request,
-  place: OrderedPlace,
+  orderSlot: OrderSlot,
   { deps }: RequestContext,
 ): Refused | Promise<AppendOutcome> {
   const { storage, clock } = deps
@@ -99,7 +100,7 @@ function appendHere(
   if (partition.isStored) partition.noteZone(zone, records?.length ?? 0)
   const untilMs = clock.monotonicMs() + timeoutMs
   const batch = { topic, partition, records, acks: acks as Acks, produceVersion, transactionalId, untilMs }
-  return appendProduced(batch, place, deps)
+  return appendProduced(batch, orderSlot, deps)
 }
 
 function responseOf(outcome: AppendOutcome): Response {

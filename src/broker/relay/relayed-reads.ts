@@ -67,7 +67,7 @@ interface Reading {
 }
 
 interface Relayed {
-  readonly place: number
+  readonly position: number
   readonly asked: FetchPartition
   readonly partition: PartitionStore
   readonly reading: Reading
@@ -111,7 +111,7 @@ export class FetchRelay {
     const readings = this.#readings.get(context.connection) ?? new WeakMap<PartitionStore, Reading>()
     this.#readings.set(context.connection, readings)
     const seen = new Set<PartitionStore>()
-    return partitions.flatMap((asked, place) => {
+    return partitions.flatMap((asked, position) => {
       const topic = findTopic(context, accessRules.fetch, context.version >= topicIdsSince, asked.topic, asked.topicId)
       const partition = typeof topic === 'string' ? undefined : topic.partitions[asked.partition]
       if (partition === undefined || !isRelayed(partition) || seen.has(partition)) return []
@@ -119,7 +119,7 @@ export class FetchRelay {
       readings.set(partition, reading)
       seen.add(partition)
       // Copy `asked`, because a later request may change the session while this one waits.
-      return [{ place, asked: { ...asked }, partition, reading, isAcrossZones: view !== null }]
+      return [{ position, asked: { ...asked }, partition, reading, isAcrossZones: view !== null }]
     })
   }
 
@@ -130,8 +130,8 @@ export class FetchRelay {
     context: RequestContext,
   ): Promise<ReadResult[]> {
     const { fetchBytesMax, fetchWaitMsMax } = context.deps.configs.settings
-    const places = new Set(relayed.map(({ place }) => place))
-    const own = partitions.filter((_, place) => !places.has(place))
+    const positions = new Set(relayed.map(({ position }) => position))
+    const own = partitions.filter((_, position) => !positions.has(position))
     const ended = new AbortController()
     const end = () => ended.abort()
     const { signal } = context.connection
@@ -147,17 +147,17 @@ export class FetchRelay {
     let here: readonly ReadResult[] = []
     try {
       if (own.length > 0) here = await this.#readHere(own, request, { ...context, endOfWait: ended.signal })
-      if (here.some(isNews)) endEarly()
+      if (here.some(isNew)) endEarly()
       await polling
       // The local read returns no records if its wait was aborted, even if some have arrived, so read again without
       // waiting.
-      if (own.length > 0 && !here.some(isNews)) here = await this.#readHere(own, { ...request, maxWaitMs: 0 }, context)
+      if (own.length > 0 && !here.some(isNew)) here = await this.#readHere(own, { ...request, maxWaitMs: 0 }, context)
     } finally {
       end()
       signal.removeEventListener('abort', end)
     }
     const bytesMax = Math.max(0, Math.min(request.maxBytes, fetchBytesMax))
-    const taken = this.#take(relayed, request, bytesMax, isEarly, context.connection.answerMemory)
+    const taken = this.#take(relayed, request, bytesMax, isEarly, context.connection.responseMemory)
     // Records from other nodes get the response's byte budget first, because they are expensive to read again and are
     // not available for every fetch.
     let left = bytesMax - bytesOf([...taken.values()])
@@ -168,7 +168,7 @@ export class FetchRelay {
       return found
     })
     let next = 0
-    return partitions.map((_, place) => taken.get(place) ?? (fitting[next++] as ReadResult))
+    return partitions.map((_, position) => taken.get(position) ?? (fitting[next++] as ReadResult))
   }
 
   /**
@@ -240,7 +240,7 @@ export class FetchRelay {
           reading.endsAtMs = this.#clock.monotonicMs()
           if (found.records.length > 0) reading.servedAtMs = reading.endsAtMs
         }
-        if (isNews(found)) this.#keep(reading, read, { ...found, aborted: (aborted ?? []) as AbortedTransaction[] })
+        if (isNew(found)) this.#keep(reading, read, { ...found, aborted: (aborted ?? []) as AbortedTransaction[] })
         else reading.read = null
       }
       read.onEnd?.()
@@ -263,7 +263,7 @@ export class FetchRelay {
     const nowMs = this.#clock.monotonicMs()
     let bytes = 0
     for (const one of relayed) {
-      const { place, asked, reading } = one
+      const { position, asked, reading } = one
       const found = readOf(one, request)?.found ?? null
       const length = found?.records.length ?? 0
       if (found === null || (bytes > 0 && length > 0 && bytes + length > bytesMax)) {
@@ -271,13 +271,13 @@ export class FetchRelay {
         const isBehind = reading.ends.highWatermark < asked.fetchOffset
         const isUnanswered = !isEarly && reading.read !== null
         const isOld = nowMs - reading.endsAtMs >= keptMs
-        taken.set(place, isBehind || isUnanswered || isOld ? nothingFound('NONE') : reading.ends)
+        taken.set(position, isBehind || isUnanswered || isOld ? nothingFound('NONE') : reading.ends)
         continue
       }
       this.#forget(reading)
       bytes += length
       memory?.charge(length)
-      taken.set(place, { ...found, release: () => memory?.release(length) })
+      taken.set(position, { ...found, release: () => memory?.release(length) })
     }
     return taken
   }
@@ -311,7 +311,7 @@ export class FetchRelay {
   }
 }
 
-const isNews = ({ error, records, readReplica }: ReadResult) =>
+const isNew = ({ error, records, readReplica }: ReadResult) =>
   error !== 'NONE' || records.length > 0 || readReplica !== undefined
 
 const questionOf = ({ fetchOffset, currentLeaderEpoch }: FetchPartition, { isolationLevel }: FetchRequest) =>
@@ -337,7 +337,7 @@ const asConsumer = {
 /** The leader's side of forwarded fetches. Each long poll is served as a fetch without a session. */
 export function relayedReadHandler(readHere: ReadHere): Handler {
   let heldBytes = 0
-  const answerMemory: ResponseMemory = {
+  const responseMemory: ResponseMemory = {
     get roomBytes() {
       return Math.max(memoryBytes() - heldBytes, 0)
     },
@@ -352,7 +352,7 @@ export function relayedReadHandler(readHere: ReadHere): Handler {
     const asked = partitions.map(one => ({ ...one, topic: '', toldHighWatermark: -1, toldLogStart: -1 }))
     // Give each poll its own abort signal, because many concurrent polls would exceed the event listener limit of a
     // shared one.
-    const connection = { ...peerConnection, answerMemory, signal: new AbortController().signal }
+    const connection = { ...peerConnection, responseMemory, signal: new AbortController().signal }
     const found = await readHere(
       asked,
       { ...asConsumer, ...limits },

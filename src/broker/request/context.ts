@@ -53,7 +53,7 @@ export interface ConnectionContext extends QueuedInput, Identity {
   /** Whether other threads read, verify and send the records of large fetches (decision 154). */
   readonly usesThreads?: boolean
   /** The memory budget for responses. Undefined means unlimited. */
-  readonly answerMemory?: ResponseMemory | undefined
+  readonly responseMemory?: ResponseMemory | undefined
   /** When the server accepted the connection, in monotonic time. By default, when its first request arrived. */
   readonly openedMs?: number
   /** Set from each envelope, for the request in it. */

@@ -18,17 +18,17 @@ export interface ApiStats {
 }
 
 export class RequestStats {
-  readonly #byKey = new Map<number, Counted>()
+  readonly #byKey = new Map<number, CountedApiStats>()
 
-  /** Records one request. `answer` is null if it has no response. */
-  note(api: Api, answer: unknown, ms: number): void {
+  /** Records one request. `response` is null if it has no response. */
+  note(api: Api, response: unknown, ms: number): void {
     let counted = this.#byKey.get(api.key)
     if (counted === undefined) {
       counted = { api: api.name, ms: new Histogram(latencyBoundsMs), errors: new Map(), count: errorsIn(api) }
       this.#byKey.set(api.key, counted)
     }
     counted.ms.record(ms)
-    if (answer !== null) counted.count(answer, counted.errors)
+    if (response !== null) counted.count(response, counted.errors)
   }
 
   /** Returns the statistics of all APIs that have had requests, sorted by name. */
@@ -37,7 +37,7 @@ export class RequestStats {
   }
 }
 
-interface Counted extends ApiStats {
+interface CountedApiStats extends ApiStats {
   readonly count: CountErrors
 }
 

@@ -15,7 +15,7 @@ interface Entry extends EncodedElement {
   readonly arrivals: number
 }
 
-interface Shared {
+interface SharedTopicRows {
   readonly encode: (row: unknown) => EncodedElement
   /** The encoded topics, by their authorized operations and then by topic. */
   readonly entries: Map<number, Map<Topic, Entry>>
@@ -24,13 +24,13 @@ interface Shared {
 }
 
 /** The shared topics, by node list (replaced when a node changes), and then by node id, API version and view. */
-const inProgress = new WeakMap<readonly ClusterNode[], Map<string, Shared>>()
+const inProgress = new WeakMap<readonly ClusterNode[], Map<string, SharedTopicRows>>()
 
 /** One request's access to the shared topics. It must be closed. */
 export class SharedTopics {
-  readonly #views: Map<string, Shared>
+  readonly #views: Map<string, SharedTopicRows>
   readonly #key: string
-  readonly #shared: Shared
+  readonly #shared: SharedTopicRows
   readonly #arrival: number
 
   /** `viewKey` is that of the request's `partitionView`, taken in the same synchronous run. */

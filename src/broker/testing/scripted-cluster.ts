@@ -17,7 +17,7 @@ import type {
   CreateOutcome,
   Election,
   GrowOutcome,
-  Move,
+  PartitionReassignment,
   PartitionStore,
   Quorum,
   Storage,
@@ -243,7 +243,7 @@ export class ScriptedNode extends forwarding<Storage>() {
     return outcome
   }
 
-  override async reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]> {
+  override async reassign(id: TopicId, moves: readonly PartitionReassignment[]): Promise<readonly ChangeOutcome[]> {
     const partitions = this.#cluster.shared.topicById(id)?.partitions ?? []
     await null
     return moves.map(({ partition: index, replicas }) => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { offset } from '../../base/ids.ts'
 import type { LoadedQueue, QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { encodeChange } from '../../queues/encoding.ts'
-import type { Change } from '../../queues/types.ts'
+import type { QueueStateChange } from '../../queues/types.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { ShareGroupHeartbeatRequest } from '../../wire/messages/share-group-heartbeat.ts'
@@ -25,7 +25,7 @@ export function shareHeartbeat(client: TestClient, fields: Partial<ShareGroupHea
 
 export interface Owner extends LoadedQueue {
   /** Writes the next round. */
-  write(change: Partial<Change>): Promise<KafkaErrorName>
+  write(change: Partial<QueueStateChange>): Promise<KafkaErrorName>
 }
 
 /** Loads a queue as its partition leader would. */

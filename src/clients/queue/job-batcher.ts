@@ -7,7 +7,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { nextIteration } from '../../platform/real-time.ts'
-import { type QueueDeps, RetryBackoff, retrying, Turns } from './retries.ts'
+import { CallLimiter, type QueueDeps, RetryBackoff, retrying } from './retries.ts'
 import { noteHook, runningHooks } from './running-hooks.ts'
 import {
   type Added,
@@ -73,7 +73,7 @@ export class JobBatcher {
   #batch: Batch | null = null
   #wasStale = false
   readonly #aside = new Set<Promise<void>>()
-  readonly #turns = new Turns()
+  readonly #turns = new CallLimiter()
 
   constructor(deps: QueueDeps) {
     this.#deps = deps

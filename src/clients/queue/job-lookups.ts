@@ -4,7 +4,7 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { FoundJob } from '../../wire/queue-operations.ts'
-import { type QueueDeps, RetryBackoff, retrying, Turns } from './retries.ts'
+import { CallLimiter, type QueueDeps, RetryBackoff, retrying } from './retries.ts'
 import type { UnfinishedState } from './transport.ts'
 
 export interface ResultOptions {
@@ -25,7 +25,7 @@ const pauseMsMax = 5_000
 export class JobLookups {
   readonly #deps: QueueDeps
   readonly #waits = new Set<AbortController>()
-  readonly #turns = new Turns()
+  readonly #turns = new CallLimiter()
   #longPolls = 0
 
   constructor(deps: QueueDeps) {

@@ -7,7 +7,7 @@ import type { QueueDeps } from './retries.ts'
 import type { Acknowledgement, Delivery, Remarks } from './transport.ts'
 
 /** A time by both clocks. The monotonic one stands still while the machine is suspended. */
-export interface Moment {
+export interface ClockReading {
   readonly monotonicMs: number
   readonly wallMs: number
 }
@@ -26,7 +26,7 @@ export class JobLock {
    * When the client asked for the lock, or for its last renewal. Only this proves how old the lock is at most, because
    * a response can wait in the network or in a frozen process for any time.
    */
-  asked: Moment
+  asked: ClockReading
   /** The automatic renewal that is in flight, or that the broker has refused. */
   renewal: Promise<void> | null = null
   /** Why the last renewal failed. */
@@ -38,7 +38,7 @@ export class JobLock {
   #controller: AbortController | null = null
   #abort: { readonly reason: unknown } | null = null
 
-  constructor(delivery: Delivery, isRenewed: boolean, nowMs: number, asked: Moment) {
+  constructor(delivery: Delivery, isRenewed: boolean, nowMs: number, asked: ClockReading) {
     this.delivery = delivery
     this.isRenewed = isRenewed
     this.lockMs = delivery.lockMs
@@ -102,12 +102,12 @@ export class JobLockTracker {
     this.#renewals = new AcknowledgementBatcher(deps)
   }
 
-  now(): Moment {
+  now(): ClockReading {
     const { clock } = this.#deps
     return { monotonicMs: clock.monotonicMs(), wallMs: clock.nowMs() }
   }
 
-  hold(delivery: Delivery, isRenewed: boolean, asked: Moment): JobLock {
+  hold(delivery: Delivery, isRenewed: boolean, asked: ClockReading): JobLock {
     const lock = new JobLock(delivery, isRenewed, this.#deps.clock.monotonicMs(), asked)
     this.holdAgain(lock)
     return lock
@@ -275,6 +275,6 @@ export class JobLockTracker {
 }
 
 /** The fraction of the lock's duration that may have passed. */
-function usedAtMost({ asked, lockMs }: JobLock, now: Moment): number {
+function usedAtMost({ asked, lockMs }: JobLock, now: ClockReading): number {
   return Math.max(now.monotonicMs - asked.monotonicMs, now.wallMs - asked.wallMs) / lockMs
 }

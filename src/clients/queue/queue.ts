@@ -42,7 +42,7 @@ import type {
   QueueOptions,
   TakeOptions,
 } from './queue-types.ts'
-import { type QueueDeps, retrying, Turns } from './retries.ts'
+import { CallLimiter, type QueueDeps, retrying } from './retries.ts'
 import type {
   Added,
   Bytes,
@@ -128,7 +128,7 @@ class OpenedQueue<T> implements Queue<T> {
   readonly #codec: ValueCodec<T>
   readonly #host: OpenQueues
   readonly #order: CallOrder
-  readonly #turns = new Turns()
+  readonly #turns = new CallLimiter()
   readonly #isNamed: boolean
   readonly #takes: JobFetcher
   readonly #locks: JobLockTracker

@@ -103,7 +103,7 @@ export function retrying<T>(deps: QueueDeps, call: () => Promise<T>): Promise<T>
 const turnsMax = 16
 
 /** Lets thousands of calls take turns, so that they share a connection. A call's timeout begins with its turn. */
-export class Turns {
+export class CallLimiter {
   readonly #waiting = new Set<PromiseWithResolvers<void>>()
   #running = 0
   #successes = 0

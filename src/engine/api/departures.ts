@@ -39,7 +39,7 @@ export interface DepartureRequest {
   readonly acceptsDataLoss?: boolean
 }
 
-export interface DepartureResult {
+export interface NodeRemovalResult {
   readonly error: KafkaErrorName
   readonly message: string | null
   /** Whether the request changed the node's state. */
@@ -52,7 +52,7 @@ export interface DepartureService {
   /** Returns `unknown` for a node that was never in the cluster. */
   stateOf(nodeId: NodeId): 'active' | 'draining' | 'lost' | 'removed' | 'unknown'
   /** Drains, undrains, removes or describes a node. Every request is idempotent. */
-  change(request: DepartureRequest): Promise<DepartureResult>
+  change(request: DepartureRequest): Promise<NodeRemovalResult>
 }
 
 /** Describes a drain in one line. */

@@ -247,7 +247,7 @@ export interface Batch {
    */
   readonly untilMs?: number
   /** The batch's position among the batches of its connection, whose order is preserved. */
-  readonly place?: BatchOrder | null
+  readonly orderSlot?: BatchOrder | null
   /** The fingerprint of an idempotent producer's batch as it arrived, before any recompression or LogAppendTime. */
   readonly fingerprint?: number | undefined
   /** True for a batch of a linked topic. It is stored unchanged, and only if the log ends at its base offset. */

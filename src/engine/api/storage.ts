@@ -100,7 +100,7 @@ export interface Storage {
    * reassignment in progress. Resolves with one outcome for each move once the metadata has them. The data then moves
    * in the background, and so does leadership if the leader is not a new replica.
    */
-  reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]>
+  reassign(id: TopicId, moves: readonly PartitionReassignment[]): Promise<readonly ChangeOutcome[]>
   /**
    * Removes a topic's explicit replica assignments. Fails with `UNSUPPORTED_VERSION` while a node runs an earlier
    * release.
@@ -292,7 +292,7 @@ export type GrowOutcome = ChangeOutcome
 /** The replicas of each partition, preferred leader first. */
 export type Assignments = readonly (readonly NodeId[])[]
 
-export interface Move {
+export interface PartitionReassignment {
   readonly partition: number
   readonly replicas: readonly NodeId[] | null
 }

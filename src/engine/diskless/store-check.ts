@@ -87,10 +87,10 @@ export class StoreFencingCheck {
       sleep: waitMs => lifetime.sleep(waitMs),
       goesOn: true,
     })
-    const isNews = why !== null && this.#unfit === null
+    const isNew = why !== null && this.#unfit === null
     this.#isFencing = why === null
     this.#unfit = why === null ? null : { why, atMs: clock.monotonicMs() }
-    if (isNews && isInUse) report({ event: 'archive problem', what: this.problem as string })
+    if (isNew && isInUse) report({ event: 'archive problem', what: this.problem as string })
     return why
   }
 

@@ -14,10 +14,10 @@ import type { Node } from '../../node/node.ts'
 import { nodesText } from '../api/cluster-findings.ts'
 import {
   type DepartureRequest,
-  type DepartureResult,
   type DepartureService,
   type Drain,
   drainText,
+  type NodeRemovalResult,
 } from '../api/departures.ts'
 import { isUndecided } from '../api/faults.ts'
 import { outdatedNodes, proposeAtLevel, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
@@ -33,8 +33,8 @@ const pollMs = 100
 /** How long drain progress is cached. Metrics request it often, and computing it scans all segments. */
 const keptMs = 1000
 
-const unchanged: DepartureResult = { error: 'NONE', message: null, isChanged: false }
-const failed = (error: DepartureResult['error'], message: string) => ({ error, message, isChanged: false })
+const unchanged: NodeRemovalResult = { error: 'NONE', message: null, isChanged: false }
+const failed = (error: NodeRemovalResult['error'], message: string) => ({ error, message, isChanged: false })
 
 export class NodeDepartures implements DepartureService {
   readonly #clock: Clock
@@ -64,7 +64,7 @@ export class NodeDepartures implements DepartureService {
     return metadata.nodes.get(nodeId)?.state ?? (hasLeft(metadata, nodeId) ? 'removed' : 'unknown')
   }
 
-  async change(request: DepartureRequest): Promise<DepartureResult> {
+  async change(request: DepartureRequest): Promise<NodeRemovalResult> {
     const node = this.#node()
     if (!node.isAlone && !(await node.catchUp())) {
       return failed('REQUEST_TIMED_OUT', 'this node cannot reach a majority of the cluster')
@@ -77,7 +77,7 @@ export class NodeDepartures implements DepartureService {
     }
   }
 
-  async #change({ nodeId, action, acceptsDataLoss = false }: DepartureRequest): Promise<DepartureResult> {
+  async #change({ nodeId, action, acceptsDataLoss = false }: DepartureRequest): Promise<NodeRemovalResult> {
     const state = this.stateOf(nodeId)
     if (state === 'unknown') return failed('BROKER_ID_NOT_REGISTERED', `there is no node ${nodeId}`)
     if (action === 'drain') return this.#become({ nodeId, state: 'draining' })
@@ -97,7 +97,7 @@ export class NodeDepartures implements DepartureService {
     return { ...removed, isChanged: removed.isChanged || first.isChanged }
   }
 
-  async #remove(nodeId: NodeId): Promise<DepartureResult> {
+  async #remove(nodeId: NodeId): Promise<NodeRemovalResult> {
     const untilMs = this.#clock.monotonicMs() + settleMsMax
     for (;;) {
       const drain = this.drains().find(one => one.nodeId === nodeId)
@@ -109,7 +109,7 @@ export class NodeDepartures implements DepartureService {
     }
   }
 
-  async #become(change: Omit<CommandOf<'setNodeState'>, 'do'>): Promise<DepartureResult> {
+  async #become(change: Omit<CommandOf<'setNodeState'>, 'do'>): Promise<NodeRemovalResult> {
     const node = this.#node()
     const command = { do: 'setNodeState', ...change, nowMs: this.#clock.nowMs() } as const
     const isSo = () => this.stateOf(change.nodeId) === change.state

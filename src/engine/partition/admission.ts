@@ -15,7 +15,7 @@ import type { Compute } from '../../io/compute.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 import type { Acks, AppendOutcome, Batch, Refused } from '../api/storage.ts'
 import type { DecompressionLimit } from './decompression-limit.ts'
-import { type Moment, RefusedProducerBatches } from './missed-batches.ts'
+import { type RefusalTime, RefusedProducerBatches } from './missed-batches.ts'
 import { OrderedQueue } from './ordered-queue.ts'
 import {
   canValidateInline,
@@ -55,7 +55,7 @@ export interface AppendAdmissionDeps {
 
 export type Resolve = (outcome: AppendOutcome) => void
 
-interface Waiting {
+interface WaitingBatch {
   readonly batch: Batch
   readonly acks: Acks
   readonly sinceMs: number
@@ -80,10 +80,10 @@ const validatingBytesMax = 32 << 20
 
 export class AppendAdmission {
   readonly #deps: AppendAdmissionDeps
-  readonly #missed = new RefusedProducerBatches()
+  readonly #refused = new RefusedProducerBatches()
   /** Batches that are being validated, and those queued behind them. */
   readonly #validations = new OrderedQueue<ValidationResult>()
-  #waiting: Waiting[] = []
+  #waiting: WaitingBatch[] = []
   /** When a waiting batch last left the queue to be appended. */
   #movedMs = Number.NEGATIVE_INFINITY
   #waitTimer: Timer | null = null
@@ -105,28 +105,28 @@ export class AppendAdmission {
    * Whether a batch follows a refused batch of the same producer. If the log has no state for that producer, only this
    * check detects the sequence gap.
    */
-  isAfterMissed(header: BatchHeader): boolean {
-    const at = this.#missed.isEmpty ? null : this.#moment()
-    return at !== null && this.#missed.isAfterMissed(header, at)
+  followsRefused(header: BatchHeader): boolean {
+    const at = this.#refused.isEmpty ? null : this.#refusalTime()
+    return at !== null && this.#refused.followsRefused(header, at)
   }
 
   /**
    * Records that a batch was refused and will be retried, so that later batches do not overtake it. Returns the
    * refusal.
    */
-  miss({ header, place, isCopy }: Batch, refusal: Refused): Refused {
-    const at = isCopy === true ? null : this.#moment()
-    if (at !== null) this.#missed.note(header, at)
-    place?.refused(refusal)
+  noteRefused({ header, orderSlot, isCopy }: Batch, refusal: Refused): Refused {
+    const at = isCopy === true ? null : this.#refusalTime()
+    if (at !== null) this.#refused.note(header, at)
+    orderSlot?.refused(refusal)
     return refusal
   }
 
   /** Call when the partition's leader or leader epoch has changed. */
   leaderChanged(): void {
-    this.#missed.follow(this.#deps.ownEpoch())
+    this.#refused.follow(this.#deps.ownEpoch())
   }
 
-  #moment(): Moment | null {
+  #refusalTime(): RefusalTime | null {
     const leaderEpoch = this.#deps.ownEpoch()
     return leaderEpoch === null ? null : { leaderEpoch, nowMs: this.#deps.clock.monotonicMs() }
   }
@@ -135,11 +135,11 @@ export class AppendAdmission {
   drain(): void {
     const { room, clock } = this.#deps
     while (this.#waiting.length > 0 && this.#end === null) {
-      const { batch, acks, resolve } = this.#waiting[0] as Waiting
-      const refusal = batch.place?.refusal ?? null
+      const { batch, acks, resolve } = this.#waiting[0] as WaitingBatch
+      const refusal = batch.orderSlot?.refusal ?? null
       if (refusal !== null) {
         this.#waiting.shift()
-        resolve(this.miss(batch, refusal))
+        resolve(this.noteRefused(batch, refusal))
         continue
       }
       if (!room.hasRoom(batch.bytes.length)) {
@@ -159,8 +159,8 @@ export class AppendAdmission {
   }
 
   /** Fails all waiting batches with `refusal`. With `forGood`, all later batches fail too. */
-  refuseAll(refusal: Refused, forGood: boolean): void {
-    if (forGood) {
+  refuseAll(refusal: Refused, isFinal: boolean): void {
+    if (isFinal) {
       this.#end = refusal
       this.#waitTimer?.cancel()
       this.#stopListening?.()
@@ -181,7 +181,7 @@ export class AppendAdmission {
       this.#validations.weight + bytes <= withinBudget('ceiling', validatingBytesMax)
     this.#validations.add(bytes, hasRoom ? this.#validate(batch) : tooManyValidations, validated => {
       if (validated.error === 'NONE') this.#admit({ ...batch, ...validated.batch }, acks, resolve)
-      else resolve(validated.error === 'KAFKA_STORAGE_ERROR' ? this.miss(batch, validated) : validated)
+      else resolve(validated.error === 'KAFKA_STORAGE_ERROR' ? this.noteRefused(batch, validated) : validated)
     })
   }
 
@@ -232,9 +232,9 @@ export class AppendAdmission {
 
   /** Appends or queues a batch that has passed validation. */
   #admit(batch: Batch, acks: Acks, resolve: Resolve): void {
-    const refusal = batch.place?.refusal ?? null
+    const refusal = batch.orderSlot?.refusal ?? null
     if (refusal !== null) {
-      resolve(this.miss(batch, refusal))
+      resolve(this.noteRefused(batch, refusal))
       return
     }
     const mustWait =
@@ -246,7 +246,7 @@ export class AppendAdmission {
   #wait(batch: Batch, acks: Acks, resolve: Resolve): void {
     const { clock, room } = this.#deps
     if (room.isDiskFull && !room.hasRoom(batch.bytes.length)) {
-      resolve(this.miss(batch, diskFull))
+      resolve(this.noteRefused(batch, diskFull))
       return
     }
     this.#waiting.push({ batch, acks, sinceMs: clock.monotonicMs(), resolve })
@@ -259,25 +259,25 @@ export class AppendAdmission {
     this.#waitTimer = this.#deps.clock.setTimer(checkMs, () => {
       this.#waitTimer = null
       this.drain()
-      this.#refuseWaiting(waiting => this.#whyNoLonger(waiting))
+      this.#refuseWaiting(waiting => this.#timeoutRefusal(waiting))
       this.#armWaitTimer()
     })
   }
 
-  #whyNoLonger({ batch, sinceMs }: Waiting): Refused | null {
+  #timeoutRefusal({ batch, sinceMs }: WaitingBatch): Refused | null {
     const { clock, room } = this.#deps
-    const { untilMs, place, bytes } = batch
+    const { untilMs, orderSlot, bytes } = batch
     const endMs = untilMs === undefined ? Math.max(sinceMs, this.#movedMs) + waitMsMax : untilMs - checkMs
-    if (clock.monotonicMs() < endMs) return place?.refusal ?? null
+    if (clock.monotonicMs() < endMs) return orderSlot?.refusal ?? null
     return room.hasRoom(bytes.length) ? slowReplicas : slowDisk
   }
 
   /** Refuses batches in queue order, so that a refusal also applies to the batches behind it. */
-  #refuseWaiting(why: (waiting: Waiting) => Refused | null): void {
+  #refuseWaiting(why: (waiting: WaitingBatch) => Refused | null): void {
     for (const waiting of this.#waiting.splice(0)) {
       const refusal = why(waiting)
       if (refusal === null) this.#waiting.push(waiting)
-      else waiting.resolve(this.miss(waiting.batch, refusal))
+      else waiting.resolve(this.noteRefused(waiting.batch, refusal))
     }
   }
 }

@@ -58,7 +58,7 @@ export class PartitionAppends {
         if (admittance !== 'take') return admittance === 'refuse'
         return !node.partitions.mustWait(state.id, { bytes: batch.bytes.length, limits: settings() })
       },
-      take: (batch, acks, resolve) => this.#take(batch, acks, resolve),
+      take: (batch, acks, resolve) => this.#appendNow(batch, acks, resolve),
     })
   }
 
@@ -94,7 +94,7 @@ export class PartitionAppends {
   /** Call when the partition's leader or leader epoch has changed. */
   leaderChanged(): void {
     this.#admission.leaderChanged()
-    if (!this.#state.isReady) this.#admission.refuseAll(this.#unwritten(notLeader), false)
+    if (!this.#state.isReady) this.#admission.refuseAll(this.#markResendable(notLeader), false)
   }
 
   /** Call when the topic's settings have changed. Waiting batches are checked again. */
@@ -104,13 +104,13 @@ export class PartitionAppends {
   }
 
   close(): void {
-    this.#admission.refuseAll(gone, true)
+    this.#admission.refuseAll(partitionGone, true)
   }
 
   append(batch: Batch, acks: Acks): Promise<AppendOutcome> {
     if (isLinked(this.#state.deps.settings()) && batch.isCopy !== true) return Promise.resolve(linked)
-    const refusal = this.#refuses(acks)
-    if (refusal !== null) return Promise.resolve(this.#admission.miss(batch, refusal))
+    const refusal = this.#refusalFor(acks)
+    if (refusal !== null) return Promise.resolve(this.#admission.noteRefused(batch, refusal))
     const state = this.#state
     return new Promise(resolve =>
       this.#admission.add(batch, acks, outcome =>
@@ -119,8 +119,8 @@ export class PartitionAppends {
     )
   }
 
-  #refuses(acks: Acks): Refused | null {
-    if (this.#state.isClosed) return gone
+  #refusalFor(acks: Acks): Refused | null {
+    if (this.#state.isClosed) return partitionGone
     if (this.#state.open?.progress.suspect === true) {
       return refuse(
         'KAFKA_STORAGE_ERROR',
@@ -135,23 +135,23 @@ export class PartitionAppends {
     if (minInsyncReplicas === null) return null
     const there = replicas === 1 ? 'there is one replica' : `there are ${replicas} replicas`
     const refusal = refuse('NOT_ENOUGH_REPLICAS', `min.insync.replicas is ${minInsyncReplicas} and ${there}`)
-    return minInsyncReplicas <= Math.min(wanted, members.all) ? this.#unwritten(refusal) : refusal
+    return minInsyncReplicas <= Math.min(wanted, members.all) ? this.#markResendable(refusal) : refusal
   }
 
   /**
    * Sets `mayResend` on the error for an unwritten batch if the cause is transient. NOT_ENOUGH_REPLICAS counts as
    * transient if all nodes are connected, because the replicas are then only slow.
    */
-  #unwritten(refusal: Refused): Refused {
+  #markResendable(refusal: Refused): Refused {
     const { error } = refusal
     const isSlow = refusal === slowReplicas || (error === 'NOT_ENOUGH_REPLICAS' && this.#state.node.hasAllPeers)
     return isSlow || error === 'NOT_LEADER_OR_FOLLOWER' ? { ...refusal, mayResend: true } : refusal
   }
 
-  #take(batch: Batch, acks: Acks, resolve: (outcome: AppendOutcome) => void): void {
+  #appendNow(batch: Batch, acks: Acks, resolve: (outcome: AppendOutcome) => void): void {
     const { node, clock } = this.#state.deps
     const { producerId, producerEpoch } = batch.header
-    if (this.#admission.isAfterMissed(batch.header)) {
+    if (this.#admission.followsRefused(batch.header)) {
       // If the replication core has state for the producer, the core detects sequence gaps itself.
       if (this.#producer(producerId)?.epoch !== producerEpoch) {
         resolve(behindGap)
@@ -159,21 +159,21 @@ export class PartitionAppends {
       }
     }
     if (this.#admittanceOf(batch) === 'refuse') {
-      resolve(this.#admission.miss(batch, slowStore))
+      resolve(this.#admission.noteRefused(batch, slowStore))
       return
     }
     this.#rolls.appendedAtMs = clock.nowMs()
     clock.calendar?.noteArrival(this.#state.id, this.#state.logEndOffset)
-    const { header, appendTimeMs } = this.#timed(batch)
+    const { header, appendTimeMs } = this.#withAppendTime(batch)
     const { recordCount, lastOffsetDelta, crc, maxTimestamp, baseSequence } = header
     const bytes = batch.bytes.length
     const transaction = batch.transaction ?? transactionPart(header, batch.bytes)
     // A transactional batch is never delayed to share a commit with later batches, because the transaction's next step
     // waits for it.
-    const mayWait = batch.place?.order.mayWait === true && transaction === null
+    const mayWait = batch.orderSlot?.order.mayWait === true && transaction === null
     const { fingerprint } = batch
     // A standalone broker records no origin: its producers have one connection, so Kafka's window covers all retries.
-    const receiver = batch.place?.relay ?? (node.isAlone ? undefined : node.peer.nodeId)
+    const receiver = batch.orderSlot?.relay ?? (node.isAlone ? undefined : node.peer.nodeId)
     const origin = receiver === undefined || fingerprint === undefined ? undefined : { receiver, fingerprint }
     const payload = new ProducedBatchPayload(
       origin === undefined ? header : { ...header, origin },
@@ -196,7 +196,7 @@ export class PartitionAppends {
       origin,
       fingerprint,
       isOfOwnEpoch: batch.isOfOwnEpoch === true,
-      sender: batch.place?.order.id,
+      sender: batch.orderSlot?.order.id,
       limits,
       link: limits.link === undefined ? undefined : this.#linkRule(batch),
     }
@@ -218,7 +218,7 @@ export class PartitionAppends {
    * Stamps the batch with the broker's time if the topic uses LogAppendTime. The changed fields are covered by the
    * batch's checksum.
    */
-  #timed({ header, bytes, isCopy }: Batch): { header: BatchHeader; appendTimeMs: number } {
+  #withAppendTime({ header, bytes, isCopy }: Batch): { header: BatchHeader; appendTimeMs: number } {
     if (this.#state.deps.settings().timestampType !== 'LogAppendTime' || isCopy === true)
       return { header, appendTimeMs: -1 }
     const now = this.#rolls.appendedAtMs
@@ -235,12 +235,13 @@ export class PartitionAppends {
 
   #outcomeOf(result: ProduceResult, batch: Batch, appendTimeMs: number): AppendOutcome {
     if (result.ok) return this.#accepted(result.base, appendTimeMs)
-    if (this.#state.isClosed) return gone
+    if (this.#state.isClosed) return partitionGone
     const known = result.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' ? this.#producer(batch.header.producerId) : undefined
     const refusal =
       known === undefined ? refusalOf(result.error) : isAheadOf(known, batch.header) ? behindGap : usedSequence
-    if (result.isDefinite && comesAgain(result.error)) return this.#admission.miss(batch, this.#unwritten(refusal))
-    batch.place?.refused(refusal)
+    if (result.isDefinite && isRetriable(result.error))
+      return this.#admission.noteRefused(batch, this.#markResendable(refusal))
+    batch.orderSlot?.refused(refusal)
     return refusal
   }
 
@@ -250,7 +251,7 @@ export class PartitionAppends {
   }
 }
 
-const gone: Refused = refuse('UNKNOWN_TOPIC_OR_PARTITION', 'the partition is gone')
+const partitionGone: Refused = refuse('UNKNOWN_TOPIC_OR_PARTITION', 'the partition is gone')
 const linked: Refused = refuse(
   'POLICY_VIOLATION',
   'the topic is a linked copy of a topic in another cluster, and accepts producers only after its promotion',
@@ -258,28 +259,28 @@ const linked: Refused = refuse(
 const slowStore: Refused = refuse('KAFKA_STORAGE_ERROR', 'the object store does not keep up, or cannot be reached')
 const notLeader: Refused = refuse('NOT_LEADER_OR_FOLLOWER', 'another node leads this partition')
 
-const sentences: Readonly<Partial<Record<string, string>>> = {
+const errorMessages: Readonly<Partial<Record<string, string>>> = {
   NOT_LEADER_OR_FOLLOWER: notLeader.message,
   NOT_ENOUGH_REPLICAS: 'fewer replicas are alive than min.insync.replicas asks for',
   NOT_ENOUGH_REPLICAS_AFTER_APPEND: 'written, and not by as many replicas as min.insync.replicas asks for',
   OUT_OF_ORDER_SEQUENCE_NUMBER: 'the batch does not follow the one before of its producer',
   INVALID_PRODUCER_EPOCH: 'a newer producer has taken over this producer id',
-  UNKNOWN_TOPIC_OR_PARTITION: gone.message,
+  UNKNOWN_TOPIC_OR_PARTITION: partitionGone.message,
 }
 
 /** Errors caused by the batch itself or its producer. After any other error the producer retries the batch. */
-const faultsOfProducers: ReadonlySet<ProduceError> = new Set([
+const producerErrors: ReadonlySet<ProduceError> = new Set([
   'OUT_OF_ORDER_SEQUENCE_NUMBER',
   'INVALID_PRODUCER_EPOCH',
   'INVALID_TXN_STATE',
   'TRANSACTION_COORDINATOR_FENCED',
 ])
 
-function comesAgain(error: ProduceError): boolean {
-  return !faultsOfProducers.has(error)
+function isRetriable(error: ProduceError): boolean {
+  return !producerErrors.has(error)
 }
 
 function refusalOf(error: ProduceError): Refused {
   if (error === 'THROTTLED') return slowReplicas
-  return refuse(error, sentences[error] ?? `${error} at this node`)
+  return refuse(error, errorMessages[error] ?? `${error} at this node`)
 }

@@ -19,9 +19,9 @@ test('batches that follow a refused batch are refused until the producer retries
   const missed = new RefusedProducerBatches()
   missed.note(batch(0), at(0))
   missed.note(batch(14), at(0))
-  assert.equal(missed.isAfterMissed(batch(14), at(10)), true)
-  assert.equal(missed.isAfterMissed(batch(0), at(20)), false)
-  assert.equal(missed.isAfterMissed(batch(14), at(30)), false)
+  assert.equal(missed.followsRefused(batch(14), at(10)), true)
+  assert.equal(missed.followsRefused(batch(0), at(20)), false)
+  assert.equal(missed.followsRefused(batch(14), at(30)), false)
 })
 
 test('a refused batch blocks later batches, even if a refusal from an older leader epoch is on record', () => {
@@ -29,7 +29,7 @@ test('a refused batch blocks later batches, even if a refusal from an older lead
   missed.note({ ...batch(0), producerId: 1 }, at(0, 3))
   missed.note(batch(0), at(10, 4))
   missed.follow(4 as LeaderEpoch)
-  assert.equal(missed.isAfterMissed(batch(14), at(20, 4)), true)
+  assert.equal(missed.followsRefused(batch(14), at(20, 4)), true)
   missed.follow(null)
   assert.equal(missed.isEmpty, true)
 })
@@ -42,17 +42,17 @@ test('a refused batch blocks nothing in a new epoch, after a minute, or without 
     [batch(14), at(10, 4)],
   ] as const) {
     missed.note(batch(0), at(0))
-    assert.equal(missed.isAfterMissed(next, moment), false)
+    assert.equal(missed.followsRefused(next, moment), false)
   }
   missed.note(plain, at(0))
-  assert.equal(missed.isAfterMissed(plain, at(1)), false)
+  assert.equal(missed.followsRefused(plain, at(1)), false)
 })
 
 test('a refused batch is remembered during its leader epoch, and forgotten when the leadership ends', () => {
   const missed = new RefusedProducerBatches()
   missed.note(batch(0), at(0, 3))
   missed.follow(3 as LeaderEpoch)
-  assert.equal(missed.isAfterMissed(batch(14), at(10, 3)), true)
+  assert.equal(missed.followsRefused(batch(14), at(10, 3)), true)
   missed.follow(null)
   assert.ok(missed.isEmpty)
 })
@@ -60,10 +60,10 @@ test('a refused batch is remembered during its leader epoch, and forgotten when 
 test('transaction markers are exempt from the rule that a refused batch blocks later batches', () => {
   const missed = new RefusedProducerBatches()
   missed.note(batch(-1), at(0))
-  assert.equal(missed.isAfterMissed(batch(0), at(1)), false)
+  assert.equal(missed.followsRefused(batch(0), at(1)), false)
   missed.note(batch(0), at(2))
-  assert.equal(missed.isAfterMissed(batch(-1), at(3)), false)
-  assert.equal(missed.isAfterMissed(batch(14), at(4)), true)
+  assert.equal(missed.followsRefused(batch(-1), at(3)), false)
+  assert.equal(missed.followsRefused(batch(14), at(4)), true)
 })
 
 test('a refused batch also blocks later batches whose sequence numbers have wrapped around', () => {
@@ -71,6 +71,6 @@ test('a refused batch also blocks later batches whose sequence numbers have wrap
   const nearEnd = 2 ** 31 - 8
   missed.note(batch(nearEnd), at(0))
   missed.note(batch(9), at(0))
-  assert.equal(missed.isAfterMissed(batch(9), at(10)), true)
-  assert.equal(missed.isAfterMissed(batch(nearEnd), at(20)), false)
+  assert.equal(missed.followsRefused(batch(9), at(10)), true)
+  assert.equal(missed.followsRefused(batch(nearEnd), at(20)), false)
 })

@@ -10,7 +10,7 @@ import type { LeaderEpoch } from '../../base/ids.ts'
 import { isLaterSequence } from '../../log/producers/producers.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 
-interface Missed extends Moment {
+interface RefusedSequence extends RefusalTime {
   readonly epoch: number
   readonly sequence: number
 }
@@ -19,7 +19,7 @@ interface Missed extends Moment {
  * When a batch was refused. The leader epoch matters because another leader may have appended the batch since, and the
  * partition then has state for its producer.
  */
-export interface Moment {
+export interface RefusalTime {
   readonly leaderEpoch: LeaderEpoch
   readonly nowMs: number
 }
@@ -30,7 +30,7 @@ const rememberedMs = 60_000
 const producersMax = 1000
 
 export class RefusedProducerBatches {
-  readonly #missed = new BoundedMap<number, Missed>(producersMax)
+  readonly #missed = new BoundedMap<number, RefusedSequence>(producersMax)
 
   get isEmpty(): boolean {
     return this.#missed.size === 0
@@ -46,7 +46,7 @@ export class RefusedProducerBatches {
   }
 
   /** Records a batch that was refused. Markers and coordinators' writes have no sequence number and are ignored. */
-  note({ producerId, producerEpoch, baseSequence }: BatchHeader, at: Moment): void {
+  note({ producerId, producerEpoch, baseSequence }: BatchHeader, at: RefusalTime): void {
     if (producerId < 0 || baseSequence < 0) return
     const known = this.#missed.get(producerId)
     if (known?.epoch === producerEpoch && isLaterSequence(baseSequence, known.sequence) && isWaitedFor(known, at))
@@ -59,7 +59,7 @@ export class RefusedProducerBatches {
    * forgotten when its retry arrives, or when `isStored` finds its sequence number in the log. It was then a late copy,
    * from a connection that the producer had given up, and nobody will retry it.
    */
-  isAfterMissed(header: BatchHeader, at: Moment, isStored?: (sequence: number) => boolean): boolean {
+  followsRefused(header: BatchHeader, at: RefusalTime, isStored?: (sequence: number) => boolean): boolean {
     const { producerId, producerEpoch, baseSequence } = header
     const missed = baseSequence < 0 ? undefined : this.#missed.get(producerId)
     if (missed === undefined) return false
@@ -70,6 +70,6 @@ export class RefusedProducerBatches {
   }
 }
 
-function isWaitedFor(missed: Missed, { leaderEpoch, nowMs }: Moment): boolean {
+function isWaitedFor(missed: RefusedSequence, { leaderEpoch, nowMs }: RefusalTime): boolean {
   return missed.leaderEpoch === leaderEpoch && nowMs - missed.nowMs < rememberedMs
 }

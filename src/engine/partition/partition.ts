@@ -37,7 +37,7 @@ import { LegacySegmentTimestamps } from './legacy-timestamps.ts'
 import { PartitionLookups } from './lookups.ts'
 import { isReadReplica, readReplicasOf } from './read-replicas.ts'
 import { PartitionReads } from './reads.ts'
-import { PartitionRetention, type Retained } from './retention.ts'
+import { PartitionRetention, type RetentionResult } from './retention.ts'
 import { SegmentRoller } from './rolls.ts'
 import { type Leadership, type PartitionDeps, PartitionState } from './state.ts'
 import { markerBatch, PartitionTransactions } from './transactions.ts'
@@ -363,7 +363,7 @@ export class Partition implements PartitionStore {
   }
 
   /** The leader's periodic check: rolls an old segment and applies retention. Returns the amount deleted, or null. */
-  async tick(heldFrom = async (_due: readonly DueSegment[]) => 0): Promise<Retained | null> {
+  async tick(heldFrom = async (_due: readonly DueSegment[]) => 0): Promise<RetentionResult | null> {
     const { open, isClosed } = this.#state
     return isClosed || open === null || !this.isReady ? null : this.#retention.check(open, this.#rolls, heldFrom)
   }

@@ -97,13 +97,13 @@ export class PeerReplicas implements RemoteReplicas {
   ): Promise<ReplicaRead | null> {
     const { from, minOne } = request
     const bytesMax = Math.min(request.bytesMax, readBytesMax)
-    const answer = await this.#ask(holders, readApi, { ...id, from, bytesMax, minOne }, ({ errorCode, records }) => {
+    const response = await this.#ask(holders, readApi, { ...id, from, bytesMax, minOne }, ({ errorCode, records }) => {
       // A follower that does not know yet that the offset is committed responds with nothing.
       const isBehind = errorCode === 0 && onRefusal !== undefined && minOne && (records?.length ?? 0) === 0
       if (errorCode !== 0 || isBehind) onRefusal?.(isBehind ? 'OFFSET_NOT_AVAILABLE' : kafkaErrorName(errorCode))
       return errorCode === 0 && !isBehind
     })
-    return answer === null ? null : { records: answer.records ?? emptyRope }
+    return response === null ? null : { records: response.records ?? emptyRope }
   }
 
   async find(
@@ -112,18 +112,18 @@ export class PeerReplicas implements RemoteReplicas {
     within: Offset,
     timestampMs: number | null,
   ): Promise<FoundRecord | 'nothing' | null> {
-    const answer = await this.#ask(holders, findApi, { ...id, within, timestampMs: timestampMs ?? -1 })
-    if (answer === null) return null
-    const { offset, leaderEpoch } = answer
+    const response = await this.#ask(holders, findApi, { ...id, within, timestampMs: timestampMs ?? -1 })
+    if (response === null) return null
+    const { offset, leaderEpoch } = response
     if (offset < 0) return 'nothing'
-    return { offset: offset as Offset, timestampMs: answer.timestampMs, leaderEpoch: leaderEpoch as LeaderEpoch }
+    return { offset: offset as Offset, timestampMs: response.timestampMs, leaderEpoch: leaderEpoch as LeaderEpoch }
   }
 
   async transactions(id: PartitionId, holders: readonly NodeId[], within: Offset): Promise<SegmentTransactions | null> {
-    const answer = await this.#ask(holders, transactionsApi, { ...id, within })
-    if (answer === null) return null
-    const { ended, hasGap } = answer
-    const lists = { aborted: answer.aborted as readonly AbortedRange[], open: answer.open as readonly OpenRange[] }
+    const response = await this.#ask(holders, transactionsApi, { ...id, within })
+    if (response === null) return null
+    const { ended, hasGap } = response
+    const lists = { aborted: response.aborted as readonly AbortedRange[], open: response.open as readonly OpenRange[] }
     return ended === null ? lists : { ...lists, ended: new Set(ended), hasGap }
   }
 
@@ -132,7 +132,7 @@ export class PeerReplicas implements RemoteReplicas {
     holders: readonly NodeId[],
     api: A,
     body: Draft<A['request']>,
-    isUseful = (answer: Body<A['response']>) => (answer as { errorCode: number }).errorCode === kafkaErrors.NONE,
+    isUseful = (response: Body<A['response']>) => (response as { errorCode: number }).errorCode === kafkaErrors.NONE,
   ): Promise<Body<A['response']> | null> {
     const up = new Set(this.#storage.nodes().flatMap(({ nodeId, isUp }) => (isUp ? [nodeId] : [])))
     const untilMs = this.#clock.monotonicMs() + waitMsMax
@@ -141,9 +141,9 @@ export class PeerReplicas implements RemoteReplicas {
       const underWay = this.#underWay.get(nodeId) ?? 0
       if (leftMs <= 0 || underWay >= underWayMax) continue
       this.#underWay.set(nodeId, underWay + 1)
-      const answer = await this.#forwarder.askNode(nodeId, api, body, Math.min(leftMs, holderMsMax))
+      const response = await this.#forwarder.askNode(nodeId, api, body, Math.min(leftMs, holderMsMax))
       this.#underWay.set(nodeId, (this.#underWay.get(nodeId) ?? 1) - 1)
-      if (answer !== null && isUseful(answer)) return answer
+      if (response !== null && isUseful(response)) return response
     }
     return null
   }

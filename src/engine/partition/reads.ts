@@ -10,7 +10,7 @@ import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
 import { readPastEmpty, readWithRecords, watchedForReplacement } from '../compaction/compacted-reads.ts'
 import { isInGap, readAfterGap } from './gaps.ts'
 import { nextRecordTime, type Readable } from './next-record-time.ts'
-import { type Miss, readRemote } from './remote-reads.ts'
+import { type ReadFailure, readRemote } from './remote-reads.ts'
 import type { PartitionState } from './state.ts'
 
 /**
@@ -73,7 +73,7 @@ export class PartitionReads {
     return readAfterGap({ record, segment }, request, one => this.read(one), this.#outcome('NONE'))
   }
 
-  async #readRemote(request: ReadRequest, own: Miss | 'no replica'): Promise<ReadOutcome> {
+  async #readRemote(request: ReadRequest, own: ReadFailure | 'no replica'): Promise<ReadOutcome> {
     const { error, records, ...more } = await readRemote(this.#state, request, own)
     if (request.isLookup !== true) this.#state.traffic.bytesOut += records.length
     this.#state.log.store.reads.remoteBytes += records.length
@@ -127,7 +127,7 @@ export class PartitionReads {
    * Falls back to other replicas or the object store after a failed local read. If another node sent the request, it
    * gets the error instead and tries the other sources itself.
    */
-  #missed(request: ReadRequest, miss: Miss): Promise<ReadOutcome> | ReadOutcome {
+  #missed(request: ReadRequest, miss: ReadFailure): Promise<ReadOutcome> | ReadOutcome {
     // A read that failed because the partition was deleted is not a disk error.
     if (this.#state.isClosed) return this.#outcome('UNKNOWN_TOPIC_OR_PARTITION')
     return request.isOfReplica === true ? this.#outcome(errorsForNodes[miss]) : this.#readRemote(request, miss)
@@ -184,7 +184,7 @@ const errorsForNodes = {
   unavailable: 'KAFKA_STORAGE_ERROR',
 } as const
 
-function missOf(error: unknown): Miss {
+function missOf(error: unknown): ReadFailure {
   if (error instanceof InvariantViolation) throw error
   if (error instanceof TidelogError && error.code === 'CORRUPT') return 'corrupt'
   return systemCode(error) === 'ENOENT' ? 'absent' : 'unavailable'

@@ -20,7 +20,7 @@ export interface RemoteSources {
 }
 
 /** Why a source returned no records. Only `unavailable` is transient. */
-export type Miss = 'corrupt' | 'absent' | 'unavailable'
+export type ReadFailure = 'corrupt' | 'absent' | 'unavailable'
 
 /**
  * Reads from other replicas or the object store. `own` says why the local read returned nothing. If this node is not
@@ -29,7 +29,7 @@ export type Miss = 'corrupt' | 'absent' | 'unavailable'
 export async function readRemote(
   sources: RemoteSources,
   request: ReadRequest,
-  own: Miss | 'no replica',
+  own: ReadFailure | 'no replica',
 ): Promise<TieredReadOutcome> {
   const { id, node } = sources
   const segmentNow = () => segmentAt(node.metadata.partition(id) ?? { chain: [] }, request.from)
@@ -58,10 +58,10 @@ async function fromReplicas(
   { id, node, others }: RemoteSources,
   request: ReadRequest,
   segment: Segment,
-): Promise<TieredReadOutcome | Miss> {
+): Promise<TieredReadOutcome | ReadFailure> {
   const holders = otherReplicas(node, segment)
   if (holders.length === 0) return 'absent'
-  const misses: Miss[] = []
+  const misses: ReadFailure[] = []
   const onRefusal = (error: string) => {
     misses.push(error === 'CORRUPT_MESSAGE' ? 'corrupt' : error === 'REPLICA_NOT_AVAILABLE' ? 'absent' : 'unavailable')
   }
@@ -74,7 +74,10 @@ async function fromReplicas(
   return misses.includes('corrupt') ? 'corrupt' : 'absent'
 }
 
-async function fromStore({ tieredReads }: RemoteSources, request: ReadRequest): Promise<TieredReadOutcome | Miss> {
+async function fromStore(
+  { tieredReads }: RemoteSources,
+  request: ReadRequest,
+): Promise<TieredReadOutcome | ReadFailure> {
   if (tieredReads?.covers(request.from) !== true) return 'absent'
   const read = await tieredReads.read(request)
   if (read.error === 'NONE') return read

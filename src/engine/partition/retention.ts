@@ -27,7 +27,7 @@ export class PartitionRetention {
   }
 
   /** The leader's periodic check: rolls the open segment if it is old enough, then applies retention. Returns what was deleted. */
-  async check(open: SegmentReplica, rolls: SegmentRoller, heldFrom: AskHolds): Promise<Retained | null> {
+  async check(open: SegmentReplica, rolls: SegmentRoller, heldFrom: AskHolds): Promise<RetentionResult | null> {
     const { settings, clock } = this.#state.deps
     const checked = settings()
     const rules = retentionRules(checked)
@@ -74,7 +74,7 @@ export class PartitionRetention {
     await node.propose({ do: 'advanceStart', topicId: id.topicId, partition: id.index, version, offset })
   }
 
-  async #retain(rules: RetentionRules, nowMs: number): Promise<Retained | null> {
+  async #retain(rules: RetentionRules, nowMs: number): Promise<RetentionResult | null> {
     const closed = this.#sealed()
     let start = this.#retainedFrom(rules, nowMs)
     while (start > this.#state.logStartOffset && (await this.#askForTimes(start, rules, nowMs))) {
@@ -164,7 +164,7 @@ export function retentionRules(settings: TopicSettings): RetentionRules {
   return settings.deletesOld ? settings : noLimits
 }
 
-export type Retained = Omit<RetentionEvent, 'event' | 'topic' | 'partition'>
+export type RetentionResult = Omit<RetentionEvent, 'event' | 'topic' | 'partition'>
 
 interface ClosedSegment {
   readonly end: Offset | null
@@ -172,7 +172,7 @@ interface ClosedSegment {
 }
 
 /** The amount of data deleted by moving the log start offset from `former` to `start`. */
-function amountBetween(closed: readonly ClosedSegment[], former: Offset, start: Offset): Omit<Retained, 'rule'> {
+function amountBetween(closed: readonly ClosedSegment[], former: Offset, start: Offset): Omit<RetentionResult, 'rule'> {
   const gone = closed.filter(({ end }) => end !== null && end > former && end <= start)
   const bytes = gone.reduce((sum, segment) => sum + segment.bytes, 0)
   return { segments: gone.length, records: start - former, bytes, start }

@@ -30,7 +30,7 @@ export interface SchemaLookup {
 type Field = keyof SchemaValidation
 
 /** The first records whose keys, or whose values, name one schema. `schema` is null for those that name none. */
-interface Use {
+interface SchemaUse {
   readonly field: Field
   readonly schema: SchemaKey | null
   readonly indexes: number[]
@@ -49,7 +49,7 @@ const recordNames = new WeakMap<StoredSchema, Set<string>>()
 /** The schemas that the records of one batch name. */
 export class NamedSchemas {
   readonly #rules: SchemaValidation
-  readonly #uses = { key: new Map<Use['schema'], Use>(), value: new Map<Use['schema'], Use>() }
+  readonly #uses = { key: new Map<SchemaUse['schema'], SchemaUse>(), value: new Map<SchemaUse['schema'], SchemaUse>() }
   #hasTooMany = false
 
   constructor(rules: SchemaValidation) {
@@ -94,14 +94,14 @@ export class NamedSchemas {
     }
   }
 
-  async #unregistered(uses: readonly Use[], lookup: SchemaLookup): Promise<Use[]> {
+  async #unregistered(uses: readonly SchemaUse[], lookup: SchemaLookup): Promise<SchemaUse[]> {
     const turns = new Turns(lookup.clock)
-    const refused: Use[] = []
+    const refused: SchemaUse[] = []
     for (const use of uses) if (!(await this.#isRegistered(use, lookup, turns))) refused.push(use)
     return refused
   }
 
-  async #isRegistered({ field, schema }: Use, lookup: SchemaLookup, turns: Turns): Promise<boolean> {
+  async #isRegistered({ field, schema }: SchemaUse, lookup: SchemaLookup, turns: Turns): Promise<boolean> {
     if (schema === null) return false
     if (typeof schema === 'string') await guidIndexOf(lookup.registry()).prepare(turns)
     const strategy = this.#rules[field]
@@ -117,7 +117,7 @@ export class NamedSchemas {
   }
 
   /** The messages do not say where else an id is registered, because the producer may not be allowed to know. */
-  #invalid(refused: readonly Use[], topic: string): Refused {
+  #invalid(refused: readonly SchemaUse[], topic: string): Refused {
     const errors = new Map<number, RecordError>()
     for (const { field, schema, indexes } of refused.slice(0, 2 * recordErrorsMax)) {
       const subject = {

@@ -39,7 +39,7 @@ export interface TimeLookup {
 }
 
 /** The dependencies for inspecting batches, whether local or remote. */
-type Reading = Pick<TimeLookup, 'log' | 'compute'>
+type BatchReadDeps = Pick<TimeLookup, 'log' | 'compute'>
 
 /** A segment that is searched on other nodes or in the object store. */
 export interface RemoteSegment {
@@ -149,7 +149,7 @@ async function findRemotely(
  * batches whose headers state a timestamp of at least `sinceMs`.
  */
 export async function findAmong(
-  lookup: Reading,
+  lookup: BatchReadDeps,
   batches: (sinceMs: number) => AsyncIterable<Batch>,
   timestampMs: number | null,
 ): Promise<FoundRecord | null> {
@@ -248,7 +248,7 @@ function maxSince(lookup: TimeLookup, segment: SegmentReplica, timestampMs: numb
   return maxAmong(lookup, batchesThatMayHold(lookup, segment, timestampMs))
 }
 
-async function maxAmong(lookup: Reading, batches: AsyncIterable<Batch>): Promise<FoundRecord | null> {
+async function maxAmong(lookup: BatchReadDeps, batches: AsyncIterable<Batch>): Promise<FoundRecord | null> {
   let best: FoundRecord | null = null
   for await (const batch of batches) {
     if (batch.isStated && best !== null && latestIn(batch.header) <= best.timestampMs) continue
@@ -271,7 +271,7 @@ function latestIn(header: BatchHeader): number {
  * batch's start if the batch cannot be read.
  */
 async function findInBatch(
-  lookup: Reading,
+  lookup: BatchReadDeps,
   batch: Batch,
   satisfies: (timestampMs: number) => boolean,
 ): Promise<FoundRecord | null> {
@@ -284,7 +284,7 @@ async function findInBatch(
 }
 
 /** Finds the batch's first record with the highest timestamp, ignoring records below the log start offset. */
-async function maxInBatch(lookup: Reading, batch: Batch): Promise<FoundRecord | null> {
+async function maxInBatch(lookup: BatchReadDeps, batch: Batch): Promise<FoundRecord | null> {
   const found: { best: FoundRecord | null } = { best: null }
   const isRead = await walkBatch(lookup, batch, record => {
     if (found.best === null || record.timestampMs > found.best.timestampMs) found.best = record
@@ -293,7 +293,7 @@ async function maxInBatch(lookup: Reading, batch: Batch): Promise<FoundRecord | 
   return isRead ? found.best : startOf(lookup, batch)
 }
 
-function startOf({ log: { logStartOffset } }: Reading, { header }: Batch): FoundRecord {
+function startOf({ log: { logStartOffset } }: BatchReadDeps, { header }: Batch): FoundRecord {
   const { baseOffset, maxTimestamp: timestampMs, leaderEpoch } = header
   return { offset: Math.max(baseOffset, logStartOffset) as Offset, timestampMs, leaderEpoch }
 }
@@ -303,7 +303,7 @@ function startOf({ log: { logStartOffset } }: Reading, { header }: Batch): Found
  * be read.
  */
 async function walkBatch(
-  { log, compute }: Reading,
+  { log, compute }: BatchReadDeps,
   { header, bytes }: Batch,
   visit: (record: FoundRecord) => boolean,
 ): Promise<boolean> {

@@ -100,7 +100,7 @@ export class ObjectUploader {
     const attempts = await this.#store(key, written, part => wanted.check(part, object.isUnanswered))
     // Reuse the object's buffers only if the first attempt succeeded. After a retry, an earlier request may still be
     // sending them.
-    if (attempts === 1) object.giveBack()
+    if (attempts === 1) object.release()
     const { part } = written
     const { lost, isContradicted } = object
     return { key, part, range: rangeOf(ref, part), lost, isContradicted, isSound: attempts !== null }

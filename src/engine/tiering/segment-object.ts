@@ -162,7 +162,7 @@ export class SegmentObjectBuilder {
    * Returns the buffers to the pool for the next object. Do not call it while a request that uses them may still be in
    * flight.
    */
-  giveBack(): void {
+  release(): void {
     for (const release of this.#held.splice(0)) release()
     this.#cached.release()
   }
@@ -192,7 +192,7 @@ export class SegmentObjectBuilder {
       return first
     }
     const buffer = this.#pool.take(records.length)
-    this.#held.push(() => buffer.giveBack())
+    this.#held.push(() => buffer.release())
     let at = 0
     for (const chunk of records.chunks) at += chunk.copy(buffer.bytes, at)
     release?.()

@@ -238,7 +238,7 @@ class ForwardedEntry implements JournalEntry {
    * Releases this entry's reference to the batch's cache memory. The reference is needed because the batch may be
    * flushed and evicted while it is being rewritten.
    */
-  readonly #giveBack: () => void
+  readonly #release: () => void
   #file: JournalFile | null = null
 
   constructor(pinned: Pinned, goesWith: number, onDone: () => void) {
@@ -251,7 +251,7 @@ class ForwardedEntry implements JournalEntry {
     this.#pinned = pinned
     this.#goesWith = goesWith
     this.#onDone = onDone
-    this.#giveBack = lend(cached?.slabs ?? [])
+    this.#release = lend(cached?.slabs ?? [])
   }
 
   placed(file: JournalFile): void {
@@ -268,7 +268,7 @@ class ForwardedEntry implements JournalEntry {
       this.#pinned.unpin()
       this.#pinned.file = this.#file
     } else if (this.#file !== null) this.#file.pins-- // Flushed or dropped meanwhile.
-    this.#giveBack()
+    this.#release()
     this.#onDone()
   }
 }

@@ -66,7 +66,7 @@ export class PartitionFiles {
     let position: number = first.position
     // Hold the memory: if the replica is dropped meanwhile, its batches are released and could be overwritten during
     // the write.
-    const giveBack = lend(run.flatMap(batch => batch.cached.slabs))
+    const release = lend(run.flatMap(batch => batch.cached.slabs))
     try {
       while (left.length > 0 && !replica.isDropped) {
         const beganMs = this.#store.io.clock.monotonicMs()
@@ -77,7 +77,7 @@ export class PartitionFiles {
         if (left.length > 0) await pace?.rest(beganMs)
       }
     } finally {
-      giveBack()
+      release()
     }
   }
 

@@ -37,7 +37,7 @@ interface StaleRange {
   isDoubtful?: boolean
 }
 
-interface Pass {
+interface ErasePass {
   readonly sinceMs: number
   /** The files that are not erased yet, by name. */
   readonly left: Map<string, StaleRange>
@@ -60,7 +60,7 @@ export class JournalEraser {
   /** Set if batches were released after the last pass began. */
   #owed: { readonly notedMs: number; sinceMs: number } | null = null
   #floorMs = unknownMs
-  #pass: Pass | null = null
+  #pass: ErasePass | null = null
   #working: Promise<void> | null = null
   #isPressing = false
   #isClosed = false
@@ -155,7 +155,7 @@ export class JournalEraser {
     return this.#working
   }
 
-  #begin(dueMs: number): Pass | null {
+  #begin(dueMs: number): ErasePass | null {
     const { files, isForwarding } = this.#store
     // A batch that is being forwarded may yet reach a later file, although its replica is dropped.
     if (isForwarding) return null
@@ -174,7 +174,7 @@ export class JournalEraser {
     }
   }
 
-  async #advance(pass: Pass): Promise<void> {
+  async #advance(pass: ErasePass): Promise<void> {
     const { files, journal, settings } = this.#store
     await files.removeUndeleted()
     await this.#zeroSpares(pass)
@@ -200,7 +200,7 @@ export class JournalEraser {
   }
 
   /** Looks for stale bytes behind the entries of a live file. If it has some, the file must be freed. */
-  async #inspect(pass: Pass, live: JournalFile): Promise<void> {
+  async #inspect(pass: ErasePass, live: JournalFile): Promise<void> {
     const range = pass.left.get(live.name)
     const isOver = () => {
       passOverUsed(pass, live)
@@ -213,7 +213,7 @@ export class JournalEraser {
     })
   }
 
-  async #zeroSpares(pass: Pass): Promise<void> {
+  async #zeroSpares(pass: ErasePass): Promise<void> {
     const { files, io, settings } = this.#store
     for (const [name, range] of pass.left) {
       if (range.from >= range.to || !files.isSpare(name)) continue
@@ -272,7 +272,7 @@ export class JournalEraser {
 }
 
 /** Takes out of a file's stale range what a later generation has overwritten. */
-function passOverUsed({ left, staleThrough }: Pass, { name, seq, usedBytes }: JournalFile): void {
+function passOverUsed({ left, staleThrough }: ErasePass, { name, seq, usedBytes }: JournalFile): void {
   const range = left.get(name)
   if (range !== undefined && seq > staleThrough) range.from = Math.max(range.from, usedBytes)
 }

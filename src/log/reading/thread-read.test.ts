@@ -33,7 +33,7 @@ async function onDisk(fills: readonly number[], isSealed: boolean) {
       const count = await file.read(bytes, position)
       thread.reads++
       thread.bytes += count
-      return { bytes, run: verifyBatches(bytes.subarray(0, count), expected), release: () => memory.giveBack() }
+      return { bytes, run: verifyBatches(bytes.subarray(0, count), expected), release: () => memory.release() }
     },
   })
   descriptors.use = (path, mode, task) => use(path, mode, file => task(withThread(file)))

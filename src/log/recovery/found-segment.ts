@@ -166,7 +166,7 @@ export function deduplicateBatches(found: FoundSegment): void {
 }
 
 /** Applies a checkpoint entry of the journal. `isNews` is true if it was written after the checkpoint table. */
-export function takeCheckpoint(found: FoundSegment, entry: CheckpointEntry, isNews: boolean): void {
+export function takeCheckpoint(found: FoundSegment, entry: CheckpointEntry, isNew: boolean): void {
   // A checkpoint means that the new replica has a file, which was created only after the dropped replica's files
   // were deleted.
   if (found.dropped !== null) found.dropped.file.pins--
@@ -180,7 +180,7 @@ export function takeCheckpoint(found: FoundSegment, entry: CheckpointEntry, isNe
   }
   // A newer checkpoint with the same `flushedEnd` is still applied: it may record an accepted loss or a truncated
   // file.
-  if (entry.flushedEnd < known || (entry.flushedEnd === known && !isNews)) return
+  if (entry.flushedEnd < known || (entry.flushedEnd === known && !isNew)) return
   const progress = toProgress(entry)
   if (entry.flushedEnd > known) found.points.push(pointOf(progress))
   found.aborted.push(...toAborted(entry.aborted))

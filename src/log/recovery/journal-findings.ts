@@ -202,11 +202,11 @@ export class JournalFindings {
     })
   }
 
-  #foundCheckpoint(header: EntryHeader, body: Buffer, isNews: boolean): void {
+  #foundCheckpoint(header: EntryHeader, body: Buffer, isNew: boolean): void {
     const entry = decodeOrThrowCorrupt(checkpointEntry, body, 'a checkpoint entry of the journal')
     this.#foundOf(header.segmentId as SegmentId, found => {
       found.damageSeen = this.damage
-      takeCheckpoint(found, entry, isNews)
+      takeCheckpoint(found, entry, isNew)
     })
   }
 

@@ -111,7 +111,7 @@ describe('the log cache', () => {
       for (let i = 0; i < 300; i++) {
         const buffer = pool.take(bytes)
         const cached = cache.admit(ropeOf(buffer.bytes.subarray(0, bytes)))
-        buffer.giveBack()
+        buffer.release()
         for (const slab of [buffer, ...cached.slabs]) memory.add(slab.bytes.buffer)
         cache.flushed({ cached, evict: () => {} })
         assert.ok(heldBytes() <= (1024 + 128 + 256) * kib, `${heldBytes()} bytes, with one request`)
@@ -131,7 +131,7 @@ describe('the log cache', () => {
       const cache = new LogCache(1024 * kib)
       const { buffer, rope } = arrive(pool, 60 * kib, 7)
       const cached = cache.admit(rope)
-      buffer.giveBack()
+      buffer.release()
       assert.equal(cached.rope.chunks[0]?.buffer, buffer.bytes.buffer)
       assert.ok(flattenRope(cached.rope).every(byte => byte === 7))
       assert.equal(cache.bytes, 64 * kib)
@@ -145,7 +145,7 @@ describe('the log cache', () => {
       for (const bytes of [40 * kib, 16 * kib]) {
         const { buffer, rope } = arrive(pool, bytes, 7)
         const cached = cache.admit(rope)
-        buffer.giveBack()
+        buffer.release()
         assert.ok(flattenRope(cached.rope).every(byte => byte === 7))
         assert.equal(pool.lentBytes, 0)
       }
@@ -156,7 +156,7 @@ describe('the log cache', () => {
       const cache = new LogCache(1024 * kib)
       const { buffer, rope } = arrive(pool, 60 * kib, 7)
       const cached = cache.admit(rope)
-      buffer.giveBack()
+      buffer.release()
       const release = lend(cached.slabs)
       cache.dropUnflushed(cached)
       assert.ok(flattenRope(rope).every(byte => byte === 7))
@@ -171,7 +171,7 @@ describe('the log cache', () => {
       for (let i = 0; i < 40; i++) {
         const { buffer, rope } = arrive(pool, 60 * kib, i)
         const cached = cache.admit(rope)
-        buffer.giveBack()
+        buffer.release()
         cache.flushed({ cached, evict: () => undefined })
         new Batch(cache, 20 * kib)
         if (i % 2 === 0) cache.makeRoom(400 * kib)

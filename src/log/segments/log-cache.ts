@@ -266,7 +266,7 @@ export class LogCache {
   #letGo(slab: Slab, buffer: PooledBuffer): void {
     this.#arrived.delete(buffer)
     this.#arrivedBytes -= buffer.bytes.length
-    whenUnread(slab, () => buffer.giveBack())
+    whenUnread(slab, () => buffer.release())
   }
 
   #recycle(slab: Slab): void {

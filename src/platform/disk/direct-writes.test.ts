@@ -57,7 +57,7 @@ test('a partial O_DIRECT write resumes at a sector boundary, and always releases
     const calls: FileCalls = {
       ...threadCalls,
       lend: () => Buffer.alloc(4096),
-      giveBack: () => seen.push('given back'),
+      release: () => seen.push('given back'),
       async write(_fd, [chunk], position) {
         assert.deepEqual(chunk, bytes.subarray(position - 4096))
         seen.push(`${chunk?.toString('latin1', 0, 1)} at ${position}`)

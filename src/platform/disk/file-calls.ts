@@ -29,7 +29,7 @@ export interface FileCalls {
   writeAndSync(fd: number, chunks: readonly Buffer[], position: number): Promise<number>
   /** Lends a small page-aligned buffer, which spares a short write one of the large ones. Null if none is free. */
   lend(bytes: number): Buffer | null
-  giveBack(memory: Buffer): void
+  release(memory: Buffer): void
 }
 
 /** Uses the callback API of `node:fs`, which costs a third less per call than file handles. */
@@ -62,7 +62,7 @@ export const threadCalls: FileCalls = {
   },
 
   lend: () => null,
-  giveBack: () => undefined,
+  release: () => undefined,
 }
 
 export function lengthOf(chunks: readonly Buffer[]): number {

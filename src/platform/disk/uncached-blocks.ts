@@ -186,7 +186,7 @@ export class DirectReadAhead {
 
 export interface LentBlock {
   readonly bytes: Buffer
-  giveBack(): void
+  release(): void
 }
 
 /**
@@ -197,12 +197,12 @@ export function lendBlock(view: (memory: Buffer) => Buffer): LentBlock | null {
   const block = freeBlock(null)
   if (block === undefined) return null
   if (block.lent === null) {
-    const giveBack = () => invariant(--block.users >= 0, 'a block is given back once by each who holds it')
-    block.lent = { bytes: view(block.space), giveBack }
+    const release = () => invariant(--block.users >= 0, 'a block is given back once by each who holds it')
+    block.lent = { bytes: view(block.space), release }
     // This also keeps the block's memory alive for as long as its view.
     registerReused(block.lent.bytes, () => {
       block.users++
-      return giveBack
+      return release
     })
   }
   block.users++

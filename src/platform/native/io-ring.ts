@@ -163,7 +163,7 @@ export class IoRing implements FileCalls {
     return this.#memory
   }
 
-  giveBack(): void {
+  release(): void {
     this.#isLent = false
   }
 

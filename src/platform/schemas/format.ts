@@ -1,5 +1,5 @@
 /** What the registry needs from each schema format. */
-import type { Likeness, SchemaSource } from '../../io/schemas.ts'
+import type { NormalizedSchema, SchemaSource } from '../../io/schemas.ts'
 
 /** Every function throws an `Error` whose message tells the user what is wrong with the schema or the record. */
 export interface Format<Parsed> {
@@ -9,7 +9,7 @@ export interface Format<Parsed> {
   /** Equal for schemas that differ only in white space, comments or form. It leaves out what the schema imports. */
   canonical(schema: Parsed): string
   /** Absent if clients print a schema without changing its canonical form. */
-  likeness?(schema: Parsed): Likeness
+  likeness?(schema: Parsed): NormalizedSchema
   /** Why `reader` cannot read all that `writer` writes. Each reason names the field and the rule. */
   conflicts(reader: Parsed, writer: Parsed): string[]
   /** The schema as text that every client can parse. */

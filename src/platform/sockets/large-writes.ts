@@ -21,19 +21,19 @@ const turns = new TimeSlicer(nodeClock, async () => {
 export const isLong = ({ length }: Rope): boolean => length > smallPieceBytes && length > bulkPieceBytes()
 
 /**
- * Resolves to whether the kernel accepted the whole payload. Calls `moved` after each accepted piece. The caller must
+ * Resolves to whether the kernel accepted the whole payload. Calls `onProgress` after each accepted piece. The caller must
  * not write to the socket meanwhile.
  */
-export async function sendLong(socket: Writable, answer: Rope, moved: () => void): Promise<boolean> {
-  const cursor = new RopeCursor(answer)
+export async function sendLong(socket: Writable, response: Rope, onProgress: () => void): Promise<boolean> {
+  const cursor = new RopeCursor(response)
   try {
-    for (let at = 0; at < answer.length; ) {
-      const { chunks, length } = cursor.slice(at, Math.min(at + bulkPieceBytes(), answer.length))
+    for (let at = 0; at < response.length; ) {
+      const { chunks, length } = cursor.slice(at, Math.min(at + bulkPieceBytes(), response.length))
       at += length
       // Only start the write inside `turns.run`, and await it outside: the client may be slow to read.
       const { taken } = await turns.run(() => ({ taken: written(socket, chunks) }))
       await taken
-      moved()
+      onProgress()
     }
     return true
   } catch {

@@ -24,16 +24,16 @@ const waitingBytes = 32 << 10
 /** Like `sendLong`. When it resolves, nothing uses the response's buffers any more. */
 export async function sendByThread(
   socket: Socket,
-  answer: Rope,
-  moved: () => void,
+  response: Rope,
+  onProgress: () => void,
   send: ThreadSend,
 ): Promise<boolean> {
-  const cursor = new RopeCursor(answer)
-  const next = (at: number, bytes: number) => cursor.slice(at, Math.min(at + bytes, answer.length)).chunks
+  const cursor = new RopeCursor(response)
+  const next = (at: number, bytes: number) => cursor.slice(at, Math.min(at + bytes, response.length)).chunks
   // What Node has queued for the socket goes first.
   const descriptor = () => (socket.writable && socket.writableLength === 0 ? descriptorOf(socket) : null)
   try {
-    for (let at = 0, stepBytes = stepBytesMax; at < answer.length; ) {
+    for (let at = 0, stepBytes = stepBytesMax; at < response.length; ) {
       const chunks = next(at, stepBytes).slice(0, chunksPerWriteMax)
       const bytes = lengthOf(chunks)
       // Do not slice megabytes of tiny batches again for each step.
@@ -45,7 +45,7 @@ export async function sendByThread(
         await written(socket, piece)
         at += lengthOf(piece)
       }
-      moved()
+      onProgress()
     }
     return true
   } catch {

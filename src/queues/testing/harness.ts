@@ -4,7 +4,7 @@ import type { Clock, ClockTrust } from '../../io/clock.ts'
 import { decodeChange, decodeState, encodeChange, encodeState } from '../encoding.ts'
 import { SharePartitionQueue } from '../queue.ts'
 import { QueueState } from '../state.ts'
-import type { AcknowledgeType, Found, QueueConfig, Take, Taken } from '../types.ts'
+import type { AcknowledgeType, AcquiredRecord, Found, QueueConfig, Take } from '../types.ts'
 
 export const defaults: QueueConfig = {
   deliveryLimit: 5,
@@ -61,7 +61,7 @@ export class Harness {
     this.queue.read({ from, to, found, opened: record !== undefined })
   }
 
-  take(countMax: number, rest: Partial<Take> = {}): Taken | null {
+  take(countMax: number, rest: Partial<Take> = {}): AcquiredRecord | null {
     return this.queue.take({ member: 'a', countMax, batches: [{ from: 0, to: 2 ** 53 }], wholeBatches: false, ...rest })
   }
 

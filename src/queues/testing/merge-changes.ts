@@ -1,9 +1,9 @@
 /** Merges changes. Tests make larger changes with it than a queue makes by itself. */
 import { latest } from '../state.ts'
-import type { Change, Range } from '../types.ts'
+import type { QueueStateChange, Range } from '../types.ts'
 
 /** One change with the effect of `earlier` followed by `later`. */
-export function mergeChanges(earlier: Change, later: Change): Change {
+export function mergeChanges(earlier: QueueStateChange, later: QueueStateChange): QueueStateChange {
   const overridden = ascending<Range>(later.finished, later.assigned)
   return {
     frontier: Math.max(earlier.frontier, later.frontier),

@@ -20,11 +20,11 @@ import { SharePartitionQueue } from '../queue.ts'
 import { QueueState } from '../state.ts'
 import type {
   Acknowledgement,
-  Change,
   Found,
   Handover,
   Holder,
   QueueConfig,
+  QueueStateChange,
   Range,
   Read,
   RetryRules,
@@ -100,10 +100,10 @@ class Walk {
   #logStart: number
   #config: QueueConfig
   #queue: SharePartitionQueue
-  #inFlight: Change | null = null
-  #lastSent: Change | null = null
+  #inFlight: QueueStateChange | null = null
+  #lastSent: QueueStateChange | null = null
   /** All changes that were applied, merged. */
-  #merged: Change
+  #merged: QueueStateChange
   #staleRead: Read | null = null
   #storedRevived: readonly Revived[] = []
   #revivedInFlight: readonly Revived[] | null = null
@@ -627,7 +627,7 @@ class Walk {
     if (durableVersion === version) this.#checkStoreIsCurrent()
   }
 
-  #store(change: Change): void {
+  #store(change: QueueStateChange): void {
     if (this.#revivedInFlight !== null) this.#storedRevived = decodeRevived(encodeRevived(this.#revivedInFlight))
     this.#stored.apply(decodeChange(encodeChange(change)))
     this.#merged = mergeChanges(this.#merged, change)

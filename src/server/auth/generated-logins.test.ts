@@ -62,8 +62,8 @@ async function converse(frames: readonly Rope[], tokens = signed) {
   const parts = { users: () => users, clock, random: new Prng(1), failureDelayMs: 0, tokens, onRefusal }
   const logins = new KafkaSaslService({
     service: {
-      answerSize: () => 'small',
-      async answer(frame, connection) {
+      responseSize: () => 'small',
+      async respond(frame, connection) {
         if (flattenRope(frame).readInt16BE() !== apis.apiVersions.key) principal = connection.principal
         return null
       },
@@ -78,7 +78,7 @@ async function converse(frames: readonly Rope[], tokens = signed) {
   })
   const connection = { ...testConnection }
   for (const frame of [...frames, frameOf(apis.metadata, 1, { topics: [] })]) {
-    await logins.answer(frame, connection).catch(error => {
+    await logins.respond(frame, connection).catch(error => {
       if (!(error instanceof ProtocolError)) throw error
     })
   }

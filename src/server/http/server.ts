@@ -281,7 +281,7 @@ export class HttpServer {
       // The client may have disconnected while the request was queued.
       if (request.socket.destroyed) return
       if ('refusal' in asked) refuse(request, response, asked.refusal)
-      else this.#answer(request, response, asked, isHealth)
+      else this.#respond(request, response, asked, isHealth)
     }
     pace.enter(go, () => refuse(request, response, tooMany), request.socket.remoteAddress)
   }
@@ -344,7 +344,7 @@ export class HttpServer {
     return { request, host, isAuthenticated: this.#callers?.areAuthenticated === true }
   }
 
-  #answer(request: IncomingMessage, response: ServerResponse, asked: RequestTarget, isHealth: boolean): void {
+  #respond(request: IncomingMessage, response: ServerResponse, asked: RequestTarget, isHealth: boolean): void {
     const pages = this.#options.consoleMode === 'off' ? undefined : this.#options.pages
     const refusal = this.#refusalOf(request, asked)
     const isOfClient = refusal?.code === 'FOREIGN_HOST' || refusal?.code === 'LOGIN_REQUIRED'

@@ -14,7 +14,7 @@ describe('the Kafka listener', () => {
     const sizes = Object.values(apis).map(api => {
       const header = Buffer.alloc(8)
       header.writeInt16BE(api.key)
-      return [api.name, service.answerSize(ropeOf(header))] as const
+      return [api.name, service.responseSize(ropeOf(header))] as const
     })
     const special = sizes.filter(([, size]) => size !== 'medium')
     assert.deepEqual(special, [
@@ -33,7 +33,7 @@ describe('the Kafka listener', () => {
     const sizeOf = (version: number, topics: ReturnType<typeof named> | null) => {
       const body = version < 8 ? { groupId: 'g', topics } : { groups: [{ groupId: 'g', topics }] }
       const frame = encodeRequest(apis.offsetFetch, version, { correlationId: 1, clientId: null }, body)
-      return service.answerSize(sliceRope(frame, 4, frame.length))
+      return service.responseSize(sliceRope(frame, 4, frame.length))
     }
     for (const version of [2, 7, 9]) {
       const sizes = [named(1), named(4), named(5), named(1000), null].map(topics => sizeOf(version, topics))
@@ -45,6 +45,6 @@ describe('the Kafka listener', () => {
     const [chunk] = encodeRequest(apis.apiVersions, 0, { correlationId: 1, clientId: null }, {}).chunks
     const frame = Buffer.from(chunk!.subarray(4))
     frame.writeInt16BE(9999)
-    assert.equal(service.answerSize(ropeOf(frame)), 'medium')
+    assert.equal(service.responseSize(ropeOf(frame)), 'medium')
   })
 })

@@ -18,7 +18,7 @@ import type { Service } from '../net/service.ts'
  * SyncGroup wait for the group's other members, and the coordinator bounds their memory. Other responses at worst list
  * all topics.
  */
-const answerSizes: ReadonlyMap<number, ResponseSize> = new Map([
+const responseSizes: ReadonlyMap<number, ResponseSize> = new Map([
   [apis.produce.key, 'small'],
   [apis.listOffsets.key, 'small'],
   [apis.offsetForLeaderEpoch.key, 'small'],
@@ -33,14 +33,14 @@ const fewOffsetsMax = 4
 const fewOffsetsBytesMax = 1024
 
 /** Creates the service of a Kafka listener. It calls `broker` for each request to get the current broker. */
-export function kafkaService(broker: () => Broker): Service & { answerSize(frame: Rope): ResponseSize } {
+export function kafkaService(broker: () => Broker): Service & { responseSize(frame: Rope): ResponseSize } {
   return {
-    answerSize(frame: Rope) {
+    responseSize(frame: Rope) {
       const { apiKey, apiVersion } = peekRequest(frame)
       if (apiKey === apis.offsetFetch.key && namesFewOffsets(frame, apiVersion)) return 'small'
-      return answerSizes.get(apiKey) ?? 'medium'
+      return responseSizes.get(apiKey) ?? 'medium'
     },
-    answer: (frame, connection) => broker().handle(frame, connection),
+    respond: (frame, connection) => broker().handle(frame, connection),
   }
 }
 
@@ -67,11 +67,11 @@ function namesFewOffsets(frame: Rope, version: number): boolean {
  * connection. A node that starts without a quorum serves no clients, but an operator must be able to recover the
  * cluster through that node.
  */
-export function recoveryOnly(service: Pick<Service, 'answerSize' | 'answer'>, isReady: () => boolean): Service {
+export function recoveryOnly(service: Pick<Service, 'responseSize' | 'respond'>, isReady: () => boolean): Service {
   return {
-    answerSize: (frame, connection) => service.answerSize(frame, connection),
-    answer(frame, connection) {
-      if (isReady() || recoveryKeys.has(peekRequest(frame).apiKey)) return service.answer(frame, connection)
+    responseSize: (frame, connection) => service.responseSize(frame, connection),
+    respond(frame, connection) {
+      if (isReady() || recoveryKeys.has(peekRequest(frame).apiKey)) return service.respond(frame, connection)
       return Promise.reject(
         new ProtocolError('this node waits for a majority of its cluster, and serves no clients yet'),
       )

@@ -54,8 +54,8 @@ class Door {
     }
     this.logins = new KafkaSaslService({
       service: {
-        answerSize: () => 'small',
-        answer: async (_frame, { principal }) => ropeOf(Buffer.from(principal)),
+        responseSize: () => 'small',
+        respond: async (_frame, { principal }) => ropeOf(Buffer.from(principal)),
       },
       authenticator,
       mechanisms: ['PLAIN', 'SCRAM-SHA-256'],
@@ -80,7 +80,7 @@ class Door {
   }
 
   async send(frame: Rope): Promise<Rope> {
-    const answer = await this.logins.answer(frame, this.connection)
+    const answer = await this.logins.respond(frame, this.connection)
     assert.ok(answer !== null)
     this.isShut = answer.isLast === true
     return answer
@@ -186,10 +186,10 @@ describe('a connection that requires SASL', () => {
   it('ends when its user is deleted', async () => {
     const listener = new Door()
     await listener.logIn('alice')
-    assert.equal(listener.logins.whyOver(listener.connection), null)
+    assert.equal(listener.logins.closeReason(listener.connection), null)
     listener.users.delete('alice')
     assert.match(
-      listener.logins.whyOver(listener.connection) ?? '',
+      listener.logins.closeReason(listener.connection) ?? '',
       /the credentials of User:alice are no longer valid/,
     )
   })

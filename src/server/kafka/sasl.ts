@@ -75,8 +75,8 @@ export class KafkaSaslService implements Service {
   }
 
   /** Before authentication, requests count as `large`, so that they are processed one at a time. */
-  answerSize(frame: Rope, connection: ConnectionContext) {
-    return this.isUnauthenticated(connection) ? 'large' : this.#options.service.answerSize(frame, connection)
+  responseSize(frame: Rope, connection: ConnectionContext) {
+    return this.isUnauthenticated(connection) ? 'large' : this.#options.service.responseSize(frame, connection)
   }
 
   /**
@@ -93,22 +93,22 @@ export class KafkaSaslService implements Service {
     return (this.#visits.get(connection)?.exchange ?? null) !== null
   }
 
-  whyOver(connection: ConnectionContext): string | null {
+  closeReason(connection: ConnectionContext): string | null {
     const login = this.#visits.get(connection)?.login ?? null
     const isGone = login !== null && !this.#options.authenticator.isStillValid(login)
     return isGone ? `the credentials of ${login.principal} are no longer valid` : null
   }
 
   /** Deliberately not `async`, because the extra promise would cost every request three more microtasks. */
-  answer(frame: Rope, connection: ConnectionContext): Promise<SentResponse | null> {
+  respond(frame: Rope, connection: ConnectionContext): Promise<SentResponse | null> {
     try {
-      return Promise.resolve(this.#answer(frame, connection))
+      return Promise.resolve(this.#respond(frame, connection))
     } catch (error) {
       return Promise.reject(error)
     }
   }
 
-  #answer(frame: Rope, connection: ConnectionContext): SentResponse | Promise<SentResponse | null> {
+  #respond(frame: Rope, connection: ConnectionContext): SentResponse | Promise<SentResponse | null> {
     if (this.isUnauthenticated(connection) && ++this.#visitOf(connection).rounds > roundsMax) {
       throw new ProtocolError('it sent too many requests without authenticating')
     }
@@ -119,7 +119,7 @@ export class KafkaSaslService implements Service {
     if (request.apiKey === apis.saslAuthenticate.key && this.#asks)
       return this.#authenticate(frame, request, connection)
     if (request.apiKey !== apis.apiVersions.key) this.#mustBeIn(connection, visit)
-    return this.#options.service.answer(frame, visit?.login ? visit.context : connection)
+    return this.#options.service.respond(frame, visit?.login ? visit.context : connection)
   }
 
   get #asks(): boolean {
@@ -170,7 +170,7 @@ export class KafkaSaslService implements Service {
   async #authenticate(frame: Rope, request: RequestPrefix, connection: ConnectionContext): Promise<SentResponse> {
     const api = apis.saslAuthenticate
     const { authBytes } = bodyOf(api, request, frame)
-    const answer = (error: KafkaErrorName, errorMessage: string | null, bytes: Buffer, sessionLifetimeMs = 0) =>
+    const response = (error: KafkaErrorName, errorMessage: string | null, bytes: Buffer, sessionLifetimeMs = 0) =>
       encodeResponse(api, request.apiVersion, request.correlationId, {
         errorCode: kafkaErrors[error],
         errorMessage,
@@ -179,17 +179,17 @@ export class KafkaSaslService implements Service {
       })
     const visit = this.#visits.get(connection)
     if (visit === undefined || visit.exchange === null) {
-      return answer('ILLEGAL_SASL_STATE', 'SaslHandshake comes first.', Buffer.alloc(0))
+      return response('ILLEGAL_SASL_STATE', 'SaslHandshake comes first.', Buffer.alloc(0))
     }
     try {
       const { toClient, lifetimeMs } = await this.#step(authBytes, connection, visit)
-      return answer('NONE', null, toClient, lifetimeMs)
+      return response('NONE', null, toClient, lifetimeMs)
     } catch (error) {
       // Close without a response. Clients treat SASL_AUTHENTICATION_FAILED as fatal, but retry after a closed
       // connection.
       if (error instanceof AuthenticationBusy) return wordless
       if (!(error instanceof AuthenticationFailed)) throw error
-      return { ...answer('SASL_AUTHENTICATION_FAILED', error.message, Buffer.alloc(0)), isLast: true }
+      return { ...response('SASL_AUTHENTICATION_FAILED', error.message, Buffer.alloc(0)), isLast: true }
     }
   }
 
@@ -292,7 +292,7 @@ function ofUser(connection: ConnectionContext, login: () => Login | null): Conne
     get usesThreads() {
       return connection.usesThreads ?? false
     },
-    answerMemory: connection.answerMemory,
+    responseMemory: connection.responseMemory,
   }
 }
 

@@ -20,7 +20,7 @@ export interface ConnectionLimits {
   /** The limit on the bytes of requests in flight. A single larger request runs alone. */
   readonly inFlightBytesMax: number
   /** The limit on the bytes of finished responses that wait for the response to an earlier request. */
-  readonly heldAnswerBytesMax: number
+  readonly heldResponseBytesMax: number
   /** How long the first request may take to arrive, counted from its first byte. It is enforced up to a second late. */
   readonly firstRequestMsMax: number
   /** How long a partly received frame may stall. */
@@ -32,7 +32,7 @@ export interface ConnectionLimits {
   /** The idle timeout, or -1 for none. */
   readonly idleMsMax: number
   /** How long a client may read nothing of its response while response memory is short. */
-  readonly untakenMsMax: number
+  readonly unreadResponseMsMax: number
   /** How long a closing connection may take to send the responses to its earlier requests. */
   readonly closingMsMax: number
 }
@@ -42,13 +42,13 @@ export const defaultLimits: ConnectionLimits = {
   frameBytesMax: 100 * 1024 * 1024,
   pendingMax: { small: 256, medium: 2, large: 1, held: 2 },
   inFlightBytesMax: 32 * 1024 * 1024,
-  heldAnswerBytesMax: 1024 * 1024,
+  heldResponseBytesMax: 1024 * 1024,
   firstRequestMsMax: 9_000,
   frameStallMsMax: 30_000,
   frameBytesPerSecondMin: 64 * 1024,
   loginMsMax: 10_000,
   idleMsMax: 600_000,
-  untakenMsMax: 30_000,
+  unreadResponseMsMax: 30_000,
   closingMsMax: 500,
 }
 

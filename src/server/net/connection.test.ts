@@ -165,7 +165,7 @@ describe('a connection', () => {
       client.send('a', 'b')
       await service.untilBegun(2)
       const bytes = frameOf('A')
-      service.asked[0]?.resolve({ chunks: [bytes], length: bytes.length, quietMs: 500 })
+      service.asked[0]?.resolve({ chunks: [bytes], length: bytes.length, throttleMs: 500 })
       await client.untilAnswers(1)
       service.reply('b')
       await client.untilAnswers(2)
@@ -181,7 +181,7 @@ describe('a connection', () => {
       const client = connect()
       client.send('a')
       await service.untilBegun(1)
-      service.asked[0]?.resolve({ chunks: [], length: 0, quietMs: 500 })
+      service.asked[0]?.resolve({ chunks: [], length: 0, throttleMs: 500 })
       await settle()
       client.send('b')
       await settle()
@@ -342,7 +342,7 @@ describe('a connection', () => {
     })
 
     it('stops starting requests while too many response bytes are queued behind a slow request', async () => {
-      await open({ heldAnswerBytesMax: 64 * kibibyte })
+      await open({ heldResponseBytesMax: 64 * kibibyte })
       const client = connect()
       client.send('slow', 'a', 'b', 'c')
       await service.untilBegun(4)

@@ -22,7 +22,7 @@ const idleMsMin = 20
  * while the client waits for a response, although it will resend that request.
  */
 const pauseMsMax = 1000
-const partingMsMax = 2000
+const disconnectMsMax = 2000
 
 /**
  * For the clients that would drop the records of a failed request. One may send a request just as the node closes the
@@ -32,7 +32,7 @@ const partingMsMax = 2000
 export async function disconnectGracefully(connections: readonly Closable[], clock: Clock): Promise<void> {
   const beganMs = clock.monotonicMs()
   const sending = new Set(connections)
-  for (let ms = 0; ms < partingMsMax && connections.some(one => one.isOpen); ms = clock.monotonicMs() - beganMs) {
+  for (let ms = 0; ms < disconnectMsMax && connections.some(one => one.isOpen); ms = clock.monotonicMs() - beganMs) {
     for (const one of sending) {
       if (one.isAuthenticating) continue
       if (one.idleMs < idleMsMin && !(ms >= pauseMsMax && one.hasRequestInFlight)) continue
@@ -45,7 +45,7 @@ export async function disconnectGracefully(connections: readonly Closable[], clo
 
 /** Drains each connection as soon as it is in no SASL exchange. */
 export async function drainAll(connections: readonly Closable[], clock: Clock): Promise<void> {
-  const untilMs = clock.monotonicMs() + partingMsMax
+  const untilMs = clock.monotonicMs() + disconnectMsMax
   for (let waiting = connections; ; await sleep(clock, checkMs)) {
     const isLate = clock.monotonicMs() >= untilMs
     for (const one of waiting) if (isLate || !one.isAuthenticating) one.drain()

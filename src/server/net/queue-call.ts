@@ -14,4 +14,4 @@ export interface QueueCall<T> {
 }
 
 /** Runs `work`, but not while the broker is being replaced. `describe` returns null unless it is a queue's call. */
-export type Pass = <T>(work: () => Promise<T>, describe?: () => QueueCall<T> | null) => Promise<T>
+export type QueueCallGate = <T>(work: () => Promise<T>, describe?: () => QueueCall<T> | null) => Promise<T>

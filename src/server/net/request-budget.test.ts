@@ -29,7 +29,7 @@ class Member implements BudgetMember {
     return this.reads && this.#budget.admits(this)
   }
 
-  onLaneOver(): void {
+  onOverdraftExpired(): void {
     this.lanesLost++
   }
 }
@@ -95,7 +95,7 @@ describe('the memory budget for requests', () => {
     const { budget, members } = budgetOf(1, 2)
     assert.equal(members[0]!.arrive(), true)
     assert.equal(members[1]!.arrive(), false)
-    budget.leaveLane(members[0]!)
+    budget.endOverdraft(members[0]!)
     assert.equal(members[1]!.woken, 1)
     assert.equal(budget.admits(members[0]!), false)
   })

@@ -6,14 +6,14 @@
  * first, then the others, each in the order in which they stopped.
  *
  * Partly received requests could fill the whole budget and deadlock. So one such connection at a time may exceed the
- * budget until one of its requests completes. The code calls this permission the *lane*. It also admits a request that
- * is larger than the whole budget. A connection that holds the lane too long is notified and loses it.
+ * budget until one of its requests completes. This permission is the *overdraft*. It also admits a request that
+ * is larger than the whole budget. A connection that holds the overdraft too long is notified and loses it.
  */
 import type { Clock, Timer } from '../../io/clock.ts'
 
 /** The size of one socket read. One connection is resumed for each such chunk of free budget. */
 const chunkBytes = 64 * 1024
-const laneMsMax = 2_000
+const overdraftMsMax = 2_000
 /**
  * Paused connections are also woken at this interval, because the connections that were resumed first may have nothing
  * to send and so never release memory.
@@ -29,17 +29,17 @@ export interface BudgetMember {
    */
   onRoom(): boolean
   /** Called when the connection has been allowed to exceed the budget for too long, and loses that permission. */
-  onLaneOver(): void
+  onOverdraftExpired(): void
 }
 
 export class RequestBudget {
   readonly bytesMax: number
   readonly #clock: Clock
   #used = 0
-  readonly #waitingHalfway = new Set<BudgetMember>()
-  readonly #waitingEmpty = new Set<BudgetMember>()
+  readonly #waitingMidRequest = new Set<BudgetMember>()
+  readonly #waitingBetweenRequests = new Set<BudgetMember>()
   #retry: Timer | null = null
-  #lane: { readonly member: BudgetMember; readonly timer: Timer } | null = null
+  #overdraft: { readonly member: BudgetMember; readonly timer: Timer } | null = null
 
   constructor(bytesMax: number, clock: Clock) {
     this.bytesMax = bytesMax
@@ -51,7 +51,7 @@ export class RequestBudget {
   }
 
   get waitingMembers(): number {
-    return this.#waitingHalfway.size + this.#waitingEmpty.size
+    return this.#waitingMidRequest.size + this.#waitingBetweenRequests.size
   }
 
   /** Counts bytes that have already arrived, so it never refuses. `admits` says whether to read more. */
@@ -68,12 +68,12 @@ export class RequestBudget {
    * Whether the connection may read more now. If not, the budget calls `member.onRoom` once when reading may resume.
    */
   admits(member: BudgetMember): boolean {
-    if (this.#used < this.bytesMax || this.#lane?.member === member) return true
-    if (this.#lane === null && member.isFrameArriving) {
-      this.#enterLane(member)
+    if (this.#used < this.bytesMax || this.#overdraft?.member === member) return true
+    if (this.#overdraft === null && member.isFrameArriving) {
+      this.#beginOverdraft(member)
       return true
     }
-    const waiting = member.isFrameArriving ? this.#waitingHalfway : this.#waitingEmpty
+    const waiting = member.isFrameArriving ? this.#waitingMidRequest : this.#waitingBetweenRequests
     waiting.add(member)
     this.#retryLater()
     return false
@@ -83,30 +83,30 @@ export class RequestBudget {
    * Ends the connection's permission to exceed the budget, if it has one. Called when one of its requests has
    * completed.
    */
-  leaveLane(member: BudgetMember): void {
-    if (this.#lane?.member !== member) return
-    this.#emptyLane()
+  endOverdraft(member: BudgetMember): void {
+    if (this.#overdraft?.member !== member) return
+    this.#clearOverdraft()
     this.#wake()
   }
 
   /** Removes a connection that has closed. */
   forget(member: BudgetMember): void {
-    this.#waitingHalfway.delete(member)
-    this.#waitingEmpty.delete(member)
-    this.leaveLane(member)
+    this.#waitingMidRequest.delete(member)
+    this.#waitingBetweenRequests.delete(member)
+    this.endOverdraft(member)
   }
 
-  #enterLane(member: BudgetMember): void {
-    const timer = this.#clock.setTimer(laneMsMax, () => {
-      member.onLaneOver()
-      this.leaveLane(member)
+  #beginOverdraft(member: BudgetMember): void {
+    const timer = this.#clock.setTimer(overdraftMsMax, () => {
+      member.onOverdraftExpired()
+      this.endOverdraft(member)
     })
-    this.#lane = { member, timer }
+    this.#overdraft = { member, timer }
   }
 
-  #emptyLane(): void {
-    this.#lane?.timer.cancel()
-    this.#lane = null
+  #clearOverdraft(): void {
+    this.#overdraft?.timer.cancel()
+    this.#overdraft = null
   }
 
   /**
@@ -115,19 +115,19 @@ export class RequestBudget {
    */
   #wake(): void {
     if (this.waitingMembers === 0) return
-    let places = Math.ceil((this.bytesMax - this.#used) / chunkBytes)
-    for (const member of this.#waitingHalfway) {
-      if (places <= 0 && this.#lane !== null) break
-      this.#waitingHalfway.delete(member)
-      if (places <= 0) this.#enterLane(member)
+    let resumable = Math.ceil((this.bytesMax - this.#used) / chunkBytes)
+    for (const member of this.#waitingMidRequest) {
+      if (resumable <= 0 && this.#overdraft !== null) break
+      this.#waitingMidRequest.delete(member)
+      if (resumable <= 0) this.#beginOverdraft(member)
       const reads = member.onRoom()
-      if (reads) places--
-      else if (this.#lane?.member === member) this.#emptyLane()
+      if (reads) resumable--
+      else if (this.#overdraft?.member === member) this.#clearOverdraft()
     }
-    for (const member of this.#waitingEmpty) {
-      if (places <= 0) break
-      this.#waitingEmpty.delete(member)
-      if (member.onRoom()) places--
+    for (const member of this.#waitingBetweenRequests) {
+      if (resumable <= 0) break
+      this.#waitingBetweenRequests.delete(member)
+      if (member.onRoom()) resumable--
     }
     this.#retryLater()
   }

@@ -24,7 +24,7 @@ export class RequestPacer {
   }
 
   /** Whether a request that arrives now must be postponed. */
-  isOver(nowMs: number): boolean {
+  mustPostpone(nowMs: number): boolean {
     return nowMs >= this.#endMs
   }
 

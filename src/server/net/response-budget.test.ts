@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { answerBytesMin, ResponseBudget } from './response-budget.ts'
+import { ResponseBudget, responseBytesMin } from './response-budget.ts'
 
 const mib = 1 << 20
 
@@ -12,8 +12,8 @@ test('all buffered responses together stay within the response memory limit, plu
     return bytes
   })
   assert.deepEqual([held[0], held[1]], [8 * mib, 6 * mib])
-  assert.equal(held.at(-1), answerBytesMin)
-  assert.ok(budget.usedBytes <= 32 * mib + 500 * answerBytesMin, `${budget.usedBytes} bytes are held`)
+  assert.equal(held.at(-1), responseBytesMin)
+  assert.ok(budget.usedBytes <= 32 * mib + 500 * responseBytesMin, `${budget.usedBytes} bytes are held`)
   for (const bytes of held) budget.release(bytes)
   assert.deepEqual([budget.usedBytes, budget.roomBytes], [0, 8 * mib])
 })

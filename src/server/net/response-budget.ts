@@ -4,7 +4,7 @@
  *
  * No request waits for this budget. A response may use only a fraction of the free memory, so some always remains for
  * the next response. A response may always include one batch. If many clients read nothing, responses get smaller, but
- * clients that do read keep making progress. The budget is exceeded by at most `answerBytesMin` or one batch per
+ * clients that do read keep making progress. The budget is exceeded by at most `responseBytesMin` or one batch per
  * connection.
  */
 import type { ResponseMemory } from '../../broker/records/fetch-read.ts'
@@ -13,14 +13,14 @@ import type { ResponseMemory } from '../../broker/records/fetch-read.ts'
  * The bytes that a response may always use, even if the budget is exhausted. A socket usually accepts this much at
  * once, so the memory is freed immediately.
  */
-export const answerBytesMin = 64 * 1024
+export const responseBytesMin = 64 * 1024
 /** The fraction of the free budget that one response may use. */
-const answerPart = 1 / 4
+const responseFraction = 1 / 4
 /**
  * With less than this fraction free, memory counts as short, and clients that do not read their responses are
  * disconnected.
  */
-const shortPart = 1 / 4
+const reserveFraction = 1 / 4
 
 export class ResponseBudget implements ResponseMemory {
   readonly bytesMax: number
@@ -35,7 +35,7 @@ export class ResponseBudget implements ResponseMemory {
   }
 
   get roomBytes(): number {
-    return Math.max(answerBytesMin, Math.floor((this.bytesMax - this.#used) * answerPart))
+    return Math.max(responseBytesMin, Math.floor((this.bytesMax - this.#used) * responseFraction))
   }
 
   get isShort(): boolean {
@@ -43,11 +43,11 @@ export class ResponseBudget implements ResponseMemory {
   }
 
   /**
-   * Whether `bytes` more can be charged, possibly for a long time, and still leave the fraction `shortPart` of the
+   * Whether `bytes` more can be charged, possibly for a long time, and still leave the fraction `reserveFraction` of the
    * budget free.
    */
   fits(bytes: number): boolean {
-    return this.bytesMax - this.#used - bytes >= this.bytesMax * shortPart
+    return this.bytesMax - this.#used - bytes >= this.bytesMax * reserveFraction
   }
 
   charge(bytes: number): void {

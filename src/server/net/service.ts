@@ -7,18 +7,18 @@ import type { Frame } from './framing.ts'
 
 /** Handles the requests of a connection. */
 export interface Service<F extends Frame = Rope> {
-  answerSize(frame: F, connection: ConnectionContext): ResponseSize
+  responseSize(frame: F, connection: ConnectionContext): ResponseSize
   /** Whether the client still has to authenticate. Until then its requests must be small, and it has a deadline. */
   isUnauthenticated?(connection: ConnectionContext): boolean
   /** Whether a SASL exchange has begun and not ended, also for a re-authentication. */
   isAuthenticating?(connection: ConnectionContext): boolean
   /** Called about once a second. Returns a reason to close the connection, or null to keep it. */
-  whyOver?(connection: ConnectionContext): string | null
+  closeReason?(connection: ConnectionContext): string | null
   /**
    * Returns the encoded response, or null for a request that expects none. A `ProtocolError` closes the connection
    * after the responses to earlier requests are sent.
    */
-  answer(frame: F, connection: ConnectionContext): Promise<SentResponse | null>
+  respond(frame: F, connection: ConnectionContext): Promise<SentResponse | null>
 }
 
 /** A response with optional hooks for what happens after it is sent. */

@@ -12,7 +12,7 @@ import { kafkaFraming } from './framing.ts'
 import { Listener } from './listener.ts'
 
 const mib = 1 << 20
-const answerBytes = 16 * mib
+const responseBytes = 16 * mib
 
 /** Enough turns of the event loop for what a loopback socket was given to arrive. */
 async function settle(): Promise<void> {
@@ -53,8 +53,8 @@ describe('a client that does not read its response', () => {
     client.on('data', () => undefined)
     client.write(frameOf('large'))
     await service.untilBegun(1)
-    memory = service.asked[0]?.connection.answerMemory as ResponseMemory
-    service.reply('large', frameOf(Buffer.alloc(answerBytes - 4)))
+    memory = service.asked[0]?.connection.responseMemory as ResponseMemory
+    service.reply('large', frameOf(Buffer.alloc(responseBytes - 4)))
     await settle()
   })
   afterEach(async () => {
@@ -81,7 +81,7 @@ describe('a client that does not read its response', () => {
     memory.charge(40 * mib)
     await pass(60)
     assert.deepEqual([listener.connectionCount, service.released], [1, []])
-    await take(answerBytes)
+    await take(responseBytes)
     assert.deepEqual(service.released, ['large'])
   })
 
@@ -101,7 +101,7 @@ describe('a client that does not read its response', () => {
       await take(2 * mib)
     }
     assert.equal(listener.connectionCount, 1)
-    await take(answerBytes - client.bytesRead)
+    await take(responseBytes - client.bytesRead)
     assert.deepEqual(service.released, ['large'])
   })
 })

@@ -23,7 +23,7 @@ export class UnsentBytes {
     this.#socket = socket
   }
 
-  /** The number of unsent bytes as of the last call to `stillMs`. */
+  /** The number of unsent bytes as of the last call to `stalledMs`. */
   get bytes(): number {
     return this.#bytes
   }
@@ -32,7 +32,7 @@ export class UnsentBytes {
    * Records that the client has read data. Needed for a long response, whose pieces can leave the length of the
    * socket's write queue unchanged.
    */
-  took(nowMs: number): void {
+  noteProgress(nowMs: number): void {
     this.#sinceMs = nowMs
   }
 
@@ -40,7 +40,7 @@ export class UnsentBytes {
    * Samples the socket's write queue, and returns how long its length has been unchanged. Returns 0 if the queue is
    * empty.
    */
-  stillMs(nowMs: number): number {
+  stalledMs(nowMs: number): number {
     const bytes = queuedBytes(this.#socket)
     if (bytes === 0 || bytes !== this.#bytes) this.#sinceMs = nowMs
     this.#bytes = bytes

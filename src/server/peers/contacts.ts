@@ -8,7 +8,7 @@ import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import { factsOf, type HandshakeResult } from './handshake.ts'
 import { Reconnector } from './reconnector.ts'
 
-export interface ContactDeps {
+export interface JoinAddressRetryDeps {
   readonly clock: Clock
   readonly self: () => NodeFacts
   readonly isCutOff: () => boolean
@@ -19,7 +19,7 @@ export interface ContactDeps {
   readonly onForeign: (sentence: string) => void
 }
 
-export function contactReconnector(contacts: readonly Address[], deps: ContactDeps): Reconnector {
+export function contactReconnector(contacts: readonly Address[], deps: JoinAddressRetryDeps): Reconnector {
   return new Reconnector(deps.clock, deps.isCutOff, async () => {
     for (const contact of contacts) {
       if (!deps.isCutOff()) return

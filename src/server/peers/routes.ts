@@ -48,9 +48,9 @@ export class PeerRoutes {
     this.#source = source
     for (const nodeId of before.keys()) if (!this.#known.has(nodeId)) this.#routes.delete(nodeId)
     for (const peer of nodes) this.#routeAt(peer).record(peer)
-    const isNews = ({ nodeId, host, port }: PeerAddress) =>
+    const isNew = ({ nodeId, host, port }: PeerAddress) =>
       before.get(nodeId)?.host !== host || before.get(nodeId)?.port !== port
-    return nodes.filter(isNews).map(({ nodeId }) => nodeId)
+    return nodes.filter(isNew).map(({ nodeId }) => nodeId)
   }
 
   /** Records an address that a running node has announced. */

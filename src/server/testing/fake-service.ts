@@ -27,12 +27,12 @@ export class FakeService implements Service {
   #wakers: (() => void)[] = []
 
   /** A request that begins with `large`, `medium` or `held` has such an answer. */
-  answerSize(frame: Rope): ResponseSize {
+  responseSize(frame: Rope): ResponseSize {
     const text = flattenRope(frame).toString()
     return (['large', 'medium', 'held'] as const).find(size => text.startsWith(size)) ?? 'small'
   }
 
-  answer(frame: Rope, connection: ConnectionContext): Promise<SentResponse | null> {
+  respond(frame: Rope, connection: ConnectionContext): Promise<SentResponse | null> {
     const text = flattenRope(frame).toString()
     this.begun.push(text)
     const { promise, resolve, reject } = Promise.withResolvers<SentResponse | null>()

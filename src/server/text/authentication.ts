@@ -34,7 +34,7 @@ export class TextProtocolSession {
   }
 
   /** Why the connection must be closed, or null if it may continue. */
-  get whyOver(): string | null {
+  get closeReason(): string | null {
     const { login } = this.#visitor
     const isOver = login !== null && !this.#deps.authenticator.isStillValid(login)
     return isOver ? `the credentials of ${login.principal} are no longer valid` : null
@@ -49,11 +49,11 @@ export class TextProtocolSession {
     if (this.isUnauthenticated && 'text' in content) return needsLogin
     // Check the credentials before and after the command, because it may wait behind another command or for a record.
     // The periodic check closes the connection only a little later.
-    if (this.whyOver !== null) return loginOver
+    if (this.closeReason !== null) return loginOver
     const crowded = this.#deps.admit(this.#visitor)
     if (crowded !== null) return { text: `ERR ${crowded}` }
     const reply = await run(content, this.#visitor, watch)
-    if (reply.settled === undefined || this.whyOver === null) return reply
+    if (reply.settled === undefined || this.closeReason === null) return reply
     reply.settled(false)
     return loginOver
   }

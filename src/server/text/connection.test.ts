@@ -30,7 +30,7 @@ describe('an incomplete frame of the text protocol', () => {
       advertise: null,
       service: textService(() => ({ run: async content => ({ text: 'text' in content ? 'OK' : content.fault }) })),
       framing: ({ bytesMax }) => new TextReader(bytesMax),
-      answersAfterEnd: true,
+      respondsAfterEnd: true,
       limits: { ...defaultLimits, frameBytesMax: 1000 },
       requestBudgetBytesMax: 1 << 20,
       connectionsMax: 10,

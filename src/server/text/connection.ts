@@ -22,7 +22,7 @@ export interface ServedClient {
   run(content: TextContent, watch: WatchClient): Promise<TextReply>
   /** Whether the client still has to authenticate. */
   readonly isUnauthenticated?: boolean
-  readonly whyOver?: string | null
+  readonly closeReason?: string | null
 }
 
 export function textService(clientOf: (connection: ConnectionContext) => ServedClient): Service<TextFrame> {
@@ -34,12 +34,12 @@ export function textService(clientOf: (connection: ConnectionContext) => ServedC
   }
   return {
     isUnauthenticated: connection => visitOf(connection).client.isUnauthenticated ?? false,
-    whyOver: connection => visitOf(connection).client.whyOver ?? null,
-    answerSize: ({ content }) => (isPut(content) ? 'small' : 'large'),
-    async answer({ mode, content }, connection) {
+    closeReason: connection => visitOf(connection).client.closeReason ?? null,
+    responseSize: ({ content }) => (isPut(content) ? 'small' : 'large'),
+    async respond({ mode, content }, connection) {
       const { client, turns } = visitOf(connection)
       const reply = await turns.run(isPut(content), () => client.run(content, onGone => watch(connection, onGone)))
-      return answerOf(mode, reply)
+      return responseOf(mode, reply)
     },
   }
 }
@@ -63,8 +63,8 @@ function watch({ signal }: ConnectionContext, onGone: () => void): () => void {
  * Encodes a reply's length and text into one buffer, because some clients assume that their first read returns the
  * whole reply.
  */
-function answerOf(mode: TextMode, { text, line, settled }: TextReply): SentResponse {
+function responseOf(mode: TextMode, { text, line, settled }: TextReply): SentResponse {
   const bytes = encodeTextReply(mode, mode === 'lines' ? (line ?? text) : text)
-  const answer = { chunks: [bytes], length: bytes.length }
-  return settled === undefined ? answer : { ...answer, settled }
+  const response = { chunks: [bytes], length: bytes.length }
+  return settled === undefined ? response : { ...response, settled }
 }

@@ -82,7 +82,7 @@ export class TextServer {
       advertise: null,
       service: textService(clientOf),
       framing: () => new TextReader(limits.frameBytesMax),
-      answersAfterEnd: true,
+      respondsAfterEnd: true,
       asksLogin: () => options.authenticator.mechanisms !== null,
       holdMs: address => options.behind().broker.holdMs(address),
       currentQuotas: () => options.behind().broker.connectionQuotas,

@@ -132,7 +132,8 @@ class TextWebSocket {
     const isLate = this.#client.isUnauthenticated && nowMs - this.#beganMs >= loginMsMax
     if (isLate) this.#socket.close(policyViolation, 'log in in time')
     // A close reason has at most 123 bytes, so it cannot name the user.
-    else if (this.#client.whyOver !== null) this.#socket.close(policyViolation, 'the credentials are no longer valid')
+    else if (this.#client.closeReason !== null)
+      this.#socket.close(policyViolation, 'the credentials are no longer valid')
     else if (this.#socket.bufferedAmount > 0 && quietMs >= frameStallMsMax) this.#socket.terminate()
     else if (idleMsMax >= 0 && this.#inFlight === 0 && quietMs >= idleMsMax) this.#socket.close(goingAway)
   }

@@ -132,7 +132,7 @@ export class ClusterRouting implements Routing {
     const { from: fetchOffset, bytesMax, waitMs: maxWaitMs } = ask
     const partitions = [{ partition: index, fetchOffset, partitionMaxBytes: bytesMax }]
     let refusal: KafkaErrorName = 'NOT_LEADER_OR_FOLLOWER'
-    const answer = await this.#deps.forwarder.ask({
+    const response = await this.#deps.forwarder.ask({
       api: apis.fetch,
       leader: () => this.#deps.forwarder.leaderOf(topic.id, index),
       body: () => {
@@ -147,9 +147,9 @@ export class ClusterRouting implements Routing {
       },
       waitMs: maxWaitMs + answerMs,
     })
-    const found = answer?.responses[0]?.partitions[0]
+    const found = response?.responses[0]?.partitions[0]
     if (found === undefined) {
-      const error = answer === null ? refusal : kafkaErrorName(answer.errorCode)
+      const error = response === null ? refusal : kafkaErrorName(response.errorCode)
       return nothingFound(error)
     }
     const { highWatermark, lastStableOffset, logStartOffset, records } = found
@@ -196,8 +196,8 @@ export class ClusterRouting implements Routing {
     if (leaderId === this.#deps.storage.nodeId) return voters
     if (leaderId < 0) return null
     const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
-    const answer = await this.#deps.forwarder.askNode(leaderId, apis.describeQuorum, { topics }, quorumWaitMs)
-    const told = answer?.topics[0]?.partitions[0]
+    const response = await this.#deps.forwarder.askNode(leaderId, apis.describeQuorum, { topics }, quorumWaitMs)
+    const told = response?.topics[0]?.partitions[0]
     if (told === undefined || errorOf(told) !== 'NONE') return null
     return told.currentVoters.map(({ replicaId, logEndOffset, lastFetchTimestamp }) => ({
       nodeId: replicaId as NodeId,

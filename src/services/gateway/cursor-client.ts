@@ -64,7 +64,7 @@ export class TextCursorClient {
     const { nodeId, boot, incarnation, forwarder, coordinatorOf } = this.#deps
     let number = ++this.#number
     let asked: NodeId | null = null
-    const answer = await forwarder.ask({
+    const response = await forwarder.ask({
       api: takeApi,
       body: to => {
         // The previous coordinator may have handed out a record in a response that was lost. Report that record as not
@@ -81,23 +81,23 @@ export class TextCursorClient {
       hasMoved: ({ errorCode }) => coordinatorMoved.has(kafkaErrorName(errorCode)),
       waitMs,
     })
-    if (answer === null) {
+    if (response === null) {
       if (asked !== null) this.#settle(asked, number, false)
       return { is: 'refused', refusal: noResponse }
     }
-    const holder = answer.nodeId as NodeId
+    const holder = response.nodeId as NodeId
     const settled = (isSent: boolean) => this.#settle(holder, number, isSent)
-    const is = outcomeKinds[answer.outcome] ?? 'refused'
+    const is = outcomeKinds[response.outcome] ?? 'refused'
     switch (is) {
       case 'text':
-        return { is, text: String(answer.text), settled }
+        return { is, text: String(response.text), settled }
       case 'passed':
         return { is, settled }
       case 'no text':
-        return { is, why: answer.message }
+        return { is, why: response.message }
       case 'refused': {
-        const error = kafkaErrorName(answer.errorCode) as Refused['error']
-        return { is, refusal: { error, message: answer.message } }
+        const error = kafkaErrorName(response.errorCode) as Refused['error']
+        return { is, refusal: { error, message: response.message } }
       }
       default:
         return { is }

@@ -53,7 +53,7 @@ import type { JobHandles } from './job-handles.ts'
 import type { PartitionView } from './leader-offsets.ts'
 import type { NewRecord, Produced } from './new-records.ts'
 import { commitOffset, committedOffsets, marksOf, offsetAt } from './offsets.ts'
-import { denied, refuse, sentenceOf, unknownTopic } from './outcomes.ts'
+import { denied, messageOf, refuse, unknownTopic } from './outcomes.ts'
 import { findBatches, never, type ReadDone, type ReadRequest, readRecords } from './read-records.ts'
 import { timeoutMs } from './requests.ts'
 import type { FoundOffset, OffsetBounds, OffsetQuery, Routing, Voter } from './routing.ts'
@@ -212,7 +212,7 @@ export class Gateway {
     return this.#attempt('deleteTopic', async () => {
       const removed = await deleteTopic(this.#context(), name)
       const error = kafkaErrorName(removed?.errorCode ?? -1)
-      return error === 'NONE' ? { error } : { error, message: removed?.errorMessage ?? sentenceOf(error, name) }
+      return error === 'NONE' ? { error } : { error, message: removed?.errorMessage ?? messageOf(error, name) }
     })
   }
 

@@ -127,8 +127,8 @@ export function encodeView({ described, offsets, leftOut }: GroupView): Draft<ty
   return { errorCode: 0, type, state, protocolType, protocol, members, offsets: told, leftOut }
 }
 
-export function decodeView(groupId: string, answer: Body<typeof viewGroupApi.response>): GroupView {
-  const { errorCode, offsets, leftOut, state, type, ...rest } = answer
+export function decodeView(groupId: string, response: Body<typeof viewGroupApi.response>): GroupView {
+  const { errorCode, offsets, leftOut, state, type, ...rest } = response
   const kind = type === 'classic' ? {} : { type: type as GroupType }
   const error = kafkaErrorName(errorCode)
   return {

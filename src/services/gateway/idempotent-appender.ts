@@ -232,7 +232,7 @@ export class IdempotentAppender {
     const { storage, forwarder } = this.#deps
     if (storage.topicById(topicId) === undefined) return { outcome: gone, attempts: 0 }
     let attempts = 0
-    const answer = await forwarder.ask({
+    const response = await forwarder.ask({
       api: apis.produce,
       // Build a new batch for each attempt, because the leader takes ownership of the bytes that it receives.
       body: () => {
@@ -246,7 +246,7 @@ export class IdempotentAppender {
         forwarder.isLeaderStale(topicId, kafkaErrorName(responses[0]?.partitionResponses[0]?.errorCode ?? -1)),
       waitMs,
     })
-    const place = answer?.responses[0]?.partitionResponses[0]
+    const place = response?.responses[0]?.partitionResponses[0]
     if (place === undefined) return { outcome: leaderless, attempts }
     const error = kafkaErrorName(place.errorCode)
     const { baseOffset, logAppendTimeMs, logStartOffset, errorMessage } = place

@@ -143,9 +143,9 @@ export async function askFacts(
           const { partition, timeOf } = asked[i] as FactsQuery
           return { topicId: partition.topicId, index: partition.index, timeOf }
         })
-        const answer = await forwarder.askNode(leader, factsApi, { partitions }, waitMs)
-        if (answer === null) return
-        for (const [at, told] of answer.partitions.entries()) {
+        const response = await forwarder.askNode(leader, factsApi, { partitions }, waitMs)
+        if (response === null) return
+        for (const [at, told] of response.partitions.entries()) {
           if (told.start >= 0) facts[some[at] as number] = told as LeaderFacts
         }
       }

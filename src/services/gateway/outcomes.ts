@@ -15,11 +15,11 @@ export function denied({ refusal, operation, resource }: AccessRule, name: strin
 }
 
 export function refuse(error: KafkaErrorName, what: string): Refused {
-  return { error: error as Refused['error'], message: sentenceOf(error, what) }
+  return { error: error as Refused['error'], message: messageOf(error, what) }
 }
 
 /** Returns the error message for the topic, partition or group named `what`. */
-export function sentenceOf(error: KafkaErrorName, what: string): string {
+export function messageOf(error: KafkaErrorName, what: string): string {
   switch (error) {
     case 'UNKNOWN_TOPIC_OR_PARTITION':
       return `There is no ${what}, or it was deleted meanwhile.`

@@ -136,12 +136,14 @@ export class BrokerOverview {
     if (cluster === null || others.length === 0) return here
     const ask = ({ nodeId }: (typeof others)[number]) =>
       this.#deps.forwarder.askNode(nodeId, apis.listGroups, { statesFilter: [], typesFilter: [] }, waitMs)
-    const answers = await Promise.all(others.map(ask))
+    const responses = await Promise.all(others.map(ask))
     const all = new Map(here.groups.map(group => [group.groupId, group]))
-    for (const { groupId, protocolType, groupState, groupType } of answers.flatMap(answer => answer?.groups ?? [])) {
+    for (const { groupId, protocolType, groupState, groupType } of responses.flatMap(
+      response => response?.groups ?? [],
+    )) {
       all.set(groupId, { groupId, type: groupType as GroupType, protocolType, state: groupState as GroupState })
     }
-    const isComplete = here.isComplete && answers.every(answer => answer?.errorCode === kafkaErrors.NONE)
+    const isComplete = here.isComplete && responses.every(response => response?.errorCode === kafkaErrors.NONE)
     return { isComplete, groups: this.#seen([...all.values()]) }
   }
 
@@ -187,11 +189,11 @@ export class BrokerOverview {
     const { cluster } = this.#deps
     if (cluster === null || cluster.coordinates(groupId)) return this.groupHere(groupId, bounds)
     const { offsetsMax, lookups } = bounds
-    const answer = await viewGroup(this.#deps.forwarder, { groupId, offsetsMax, lookupsMax: lookups.left })
-    const error = answer === null ? 'COORDINATOR_NOT_AVAILABLE' : kafkaErrorName(answer.errorCode)
+    const response = await viewGroup(this.#deps.forwarder, { groupId, offsetsMax, lookupsMax: lookups.left })
+    const error = response === null ? 'COORDINATOR_NOT_AVAILABLE' : kafkaErrorName(response.errorCode)
     if (error === 'GROUP_ID_NOT_FOUND') return null
-    if (answer === null || error !== 'NONE') return 'LOADING'
-    const view = decodeView(groupId, answer)
+    if (response === null || error !== 'NONE') return 'LOADING'
+    const view = decodeView(groupId, response)
     const offsets = view.offsets.filter(({ topic }) => this.#mayDescribe(topic))
     return { ...view, offsets }
   }

@@ -9,7 +9,7 @@ import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
-import { sentenceOf } from './outcomes.ts'
+import { messageOf } from './outcomes.ts'
 import type { Routing } from './routing.ts'
 
 export interface ReadRequest {
@@ -60,7 +60,7 @@ export async function readRecords(
   const found = await findBatches(deps, topic, partition, ask)
   try {
     if (found.error !== 'NONE') {
-      return { error: found.error, message: sentenceOf(found.error, `${ask.topic}-${ask.partition}`), next: null }
+      return { error: found.error, message: messageOf(found.error, `${ask.topic}-${ask.partition}`), next: null }
     }
     const { recordsMax = Number.POSITIVE_INFINITY } = ask
     const bounds = { recordsMax, bytesMax: bytesMaxOf(deps, ask) }

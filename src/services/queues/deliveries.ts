@@ -1,7 +1,7 @@
 /** The queue service's calls for workers: they take jobs from the partition leaders, and acknowledge them there. */
 
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
-import type { Acknowledged, Acknowledgement, Taken, TakenRecord, TakeRequest } from '../../broker/queues/api.ts'
+import type { Acknowledged, Acknowledgement, TakenRecord, TakenRecords, TakeRequest } from '../../broker/queues/api.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { errorText } from '../../broker/queues/job-errors.ts'
 import { byLeader } from '../../broker/queues/leader-router.ts'
@@ -26,7 +26,7 @@ const lockLost = failure(
 const noReceipt = failure('INVALID_REQUEST', 'This is not a receipt of the topic.')
 export const done = { error: 'NONE', lockMs: 0 } as const
 
-export async function takeJobs(gateway: Gateway, request: TakeRequest): Promise<Done<Taken>> {
+export async function takeJobs(gateway: Gateway, request: TakeRequest): Promise<Done<TakenRecords>> {
   const deps = gateway.queueDeps
   const { groupId, recordsMax = 1, bytesMax = bytesMaxDefault, waitMs = 0 } = request
   const { features } = deps.storage

@@ -15,7 +15,7 @@ import {
   placeIn,
   type QueueDescription,
   type Scrape,
-  type Taken,
+  type TakenRecords,
   type TakeRequest,
 } from '../../broker/queues/api.ts'
 import { totalsOf } from '../../broker/queues/counts.ts'
@@ -186,7 +186,7 @@ export class QueueService {
    * after `waitMs`. Needs READ on the group and on the topic. Charges `consumer_byte_rate`; as after a read, the caller
    * must apply the throttle time.
    */
-  take(request: TakeRequest): Promise<Done<Taken>> {
+  take(request: TakeRequest): Promise<Done<TakenRecords>> {
     return takeJobs(this.#gateway, request).catch(this.#deps.failed)
   }
 

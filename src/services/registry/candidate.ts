@@ -1,7 +1,13 @@
 /** A schema that a client has sent: finds it among a subject's versions, and checks its compatibility with them. */
 import { schemaGuids } from '../../base/feature-levels.ts'
 import type { SchemaReference, StoredSchema, SubjectVersion } from '../../cluster/schemas/types.ts'
-import { entriesLastMark, type Identity, isSerialized, type Likeness, type SchemaSource } from '../../io/schemas.ts'
+import {
+  entriesLastMark,
+  type Identity,
+  isSerialized,
+  type NormalizedSchema,
+  type SchemaSource,
+} from '../../io/schemas.ts'
 import { RegistryError, registryErrors } from './errors.ts'
 import type { GivenSchema } from './request.ts'
 import type { RegistryView } from './view.ts'
@@ -12,7 +18,7 @@ const conflictsMax = 20
 const movedEntries = { level: schemaGuids, name: 'Imports of schemas with a map field before a nested message' }
 
 /** Undefined for a schema that does not parse. */
-const likenesses = new WeakMap<StoredSchema, Likeness | undefined>()
+const likenesses = new WeakMap<StoredSchema, NormalizedSchema | undefined>()
 
 type Version = Pick<SubjectVersion, 'id'>
 
@@ -116,7 +122,10 @@ export class Candidate {
     return this.#findLike(versions, (a, b) => a.indexes !== b.indexes)
   }
 
-  async #findLike<V extends Version>(versions: readonly V[], fits: (own: Likeness, other: Likeness) => boolean) {
+  async #findLike<V extends Version>(
+    versions: readonly V[],
+    fits: (own: NormalizedSchema, other: NormalizedSchema) => boolean,
+  ) {
     const { likeness: own } = await this.#identify()
     if (own === undefined) return undefined
     const { type } = this.#source
@@ -131,7 +140,7 @@ export class Candidate {
     return undefined
   }
 
-  async #likenessOf(schema: StoredSchema): Promise<Likeness | undefined> {
+  async #likenessOf(schema: StoredSchema): Promise<NormalizedSchema | undefined> {
     // A descriptor is served as a text that declares no entries.
     const job = { source: this.#view.sourceOf(schema), salt: '', skipsEntries: isSerialized(schema) }
     const identity = await this.#view.work('identify', job).catch(error => {

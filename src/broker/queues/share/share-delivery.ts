@@ -17,14 +17,18 @@ export interface LeaderQueues {
    * Applies the ranges synchronously and atomically, and resolves when they are durable. Calls in the same event loop
    * iteration share one write.
    */
-  acknowledge(member: Member, partition: QueuePartition, ranges: readonly AcknowledgedRange[]): Promise<KafkaErrorName>
+  acknowledge(
+    member: ShareMember,
+    partition: QueuePartition,
+    ranges: readonly AcknowledgedRange[],
+  ): Promise<KafkaErrorName>
   /** Frees a member's locks without backoff, when its share session ends. */
-  releaseMember(member: Member): void
+  releaseMember(member: ShareMember): void
   /** The group's lock duration. */
   lockMs(groupId: string): number
 }
 
-export interface Member {
+export interface ShareMember {
   readonly groupId: string
   readonly memberId: string
 }
@@ -34,7 +38,7 @@ export interface QueuePartition {
   readonly partition: number
 }
 
-export interface AcquireRequest extends Member {
+export interface AcquireRequest extends ShareMember {
   readonly partitions: readonly QueuePartition[]
   readonly recordsMax: number
   /** If true, at most `recordsMax` records are acquired (KIP-1206). Otherwise the last batch is acquired to its end. */

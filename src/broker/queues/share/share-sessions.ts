@@ -4,11 +4,11 @@
  * because that would take records from a consumer that is working on them.
  */
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
-import type { Member, QueuePartition } from './share-delivery.ts'
+import type { QueuePartition, ShareMember } from './share-delivery.ts'
 
 export const shareEpochs = { initial: 0, final: -1 } as const
 
-export interface ShareSession extends Member {
+export interface ShareSession extends ShareMember {
   /** The session's partitions by `partitionKey`, in the order in which the next fetch tries them. */
   readonly partitions: ReadonlyMap<string, QueuePartition>
   /** Aborts when the session ends or is replaced. */
@@ -25,7 +25,7 @@ export interface SessionUpdate {
 
 export interface ShareSessionsDeps {
   readonly sessionsMax: (groupId: string) => number
-  readonly onEnd: (member: Member) => void
+  readonly onEnd: (member: ShareMember) => void
   /** Overrides the limit on partitions in all sessions, for tests. */
   readonly partitionsMax?: number
 }
@@ -44,7 +44,7 @@ const epochMax = 0x7fff_ffff
 
 export const partitionKey = ({ topicId, partition }: QueuePartition): string => `${topicId} ${partition}`
 
-const memberKey = ({ groupId, memberId }: Member): string => `${memberId.length} ${memberId}${groupId}`
+const memberKey = ({ groupId, memberId }: ShareMember): string => `${memberId.length} ${memberId}${groupId}`
 
 export class ShareSessions {
   readonly #deps: ShareSessionsDeps
@@ -61,7 +61,7 @@ export class ShareSessions {
   }
 
   /** Empty if the member has no session. */
-  partitionsOf(member: Member): Iterable<QueuePartition> {
+  partitionsOf(member: ShareMember): Iterable<QueuePartition> {
     return this.#sessions.get(memberKey(member))?.partitions.values() ?? []
   }
 
@@ -69,7 +69,7 @@ export class ShareSessions {
    * Opens a session, replacing the member's previous one if there is one. The member keeps its locked records, and can
    * acknowledge them in the new session.
    */
-  open({ groupId, memberId }: Member, update: SessionUpdate): ShareSession | KafkaErrorName {
+  open({ groupId, memberId }: ShareMember, update: SessionUpdate): ShareSession | KafkaErrorName {
     if (update.connection.aborted) return 'SHARE_SESSION_NOT_FOUND'
     const key = memberKey({ groupId, memberId })
     const former = this.#sessions.get(key)
@@ -89,7 +89,7 @@ export class ShareSessions {
    * Validates a request of an open session and advances its epoch. After a final request, the caller applies its
    * acknowledgements and calls `end`.
    */
-  resume(member: Member, epoch: number, update: SessionUpdate | null): ShareSession | KafkaErrorName {
+  resume(member: ShareMember, epoch: number, update: SessionUpdate | null): ShareSession | KafkaErrorName {
     if (epoch === shareEpochs.initial) return 'INVALID_SHARE_SESSION_EPOCH'
     const session = this.#sessions.get(memberKey(member))
     if (session === undefined || update?.connection.aborted === true) return 'SHARE_SESSION_NOT_FOUND'

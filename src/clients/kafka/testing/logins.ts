@@ -29,9 +29,9 @@ export function requireLogins(rig: Rig, mechanisms: readonly SaslMechanism[], se
   const log = new AuthenticationLog(pino({ level: 'silent' }), clock)
   const options = { authenticator, mechanisms, sessionMsMax, clock, log, isAlwaysAsked: true, isEncrypted: false }
   for (const [id, server] of network.servers) {
-    const service = { answerSize: () => 'small' as const, answer: server.handle.bind(server) }
+    const service = { responseSize: () => 'small' as const, respond: server.handle.bind(server) }
     const sasl = new KafkaSaslService({ ...options, service })
-    network.servers.set(id, { handle: (frame, connection) => sasl.answer(frame, connection) })
+    network.servers.set(id, { handle: (frame, connection) => sasl.respond(frame, connection) })
   }
 }
 

@@ -3,11 +3,11 @@ import { test } from 'node:test'
 import { encodeState } from '../../../queues/encoding.ts'
 import { pageSize } from '../../../queues/offset-set.ts'
 import { QueueState } from '../../../queues/state.ts'
-import type { Change } from '../../../queues/types.ts'
+import type { QueueStateChange } from '../../../queues/types.ts'
 import { EncodedQueueState } from './encoded-state.ts'
 
 test("a change to a share partition's state re-encodes only the pages of that state which it affects", () => {
-  const nothing: Change = { frontier: 0, finished: [], assigned: [], totals: { dead: 0, expired: 0 } }
+  const nothing: QueueStateChange = { frontier: 0, finished: [], assigned: [], totals: { dead: 0, expired: 0 } }
   const first = new EncodedQueueState(new QueueState())
   first.apply({ ...nothing, frontier: 3 * pageSize + 5 })
   const content = EncodedQueueState.decode(first.parts())

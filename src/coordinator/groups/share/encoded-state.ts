@@ -7,7 +7,7 @@ import { ownCopy } from '../../../base/own-copy.ts'
 import { decodeState, encodeHead, encodePage } from '../../../queues/encoding.ts'
 import { pageSize } from '../../../queues/offset-set.ts'
 import type { QueueState } from '../../../queues/state.ts'
-import type { Change, Range } from '../../../queues/types.ts'
+import type { QueueStateChange, Range } from '../../../queues/types.ts'
 
 export class EncodedQueueState {
   /** Callers must not modify it. */
@@ -25,7 +25,7 @@ export class EncodedQueueState {
     return decoded
   }
 
-  apply(change: Change): void {
+  apply(change: QueueStateChange): void {
     this.#forget({ from: this.state.frontier, to: change.frontier })
     for (const range of change.finished) this.#forget(range)
     for (const range of change.assigned) this.#forget(range)

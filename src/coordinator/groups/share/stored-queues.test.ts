@@ -9,7 +9,7 @@ import { Prng } from '../../../base/prng.ts'
 import { decodeState, encodeChange } from '../../../queues/encoding.ts'
 import type { QueueState } from '../../../queues/state.ts'
 import { mergeChanges } from '../../../queues/testing/merge-changes.ts'
-import type { Change } from '../../../queues/types.ts'
+import type { QueueStateChange } from '../../../queues/types.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { isRefused, type Pending, type Refused, type Step } from '../model/membership.ts'
@@ -27,7 +27,7 @@ interface Owner {
   model: NonNullable<Model>
   round: number
   /** Sent and not confirmed. */
-  open: Change | null
+  open: QueueStateChange | null
   isWaiting: boolean
 }
 
@@ -44,7 +44,7 @@ function modelOf(state: QueueState): NonNullable<Model> {
   return { frontier: state.frontier, unfinished }
 }
 
-function changed({ frontier, unfinished }: NonNullable<Model>, change: Change): NonNullable<Model> {
+function changed({ frontier, unfinished }: NonNullable<Model>, change: QueueStateChange): NonNullable<Model> {
   const after = new Map(unfinished)
   for (let at = frontier; at < change.frontier; at++) after.set(at, 0)
   for (const { from, to } of change.finished) for (let at = from; at < to; at++) after.delete(at)
@@ -250,7 +250,7 @@ class Walk {
     })
   }
 
-  #randomChange(model: NonNullable<Model>): Change {
+  #randomChange(model: NonNullable<Model>): QueueStateChange {
     const frontier = model.frontier + this.#below(4)
     const candidates = [...changed(model, { ...nothing, frontier }).unfinished.keys()].sort((a, b) => a - b)
     const fates = candidates.map(from => ({ from, to: from + 1, fate: this.#below(4) }))
@@ -296,7 +296,7 @@ class Walk {
   }
 }
 
-const nothing: Change = { frontier: 0, finished: [], assigned: [], totals: { dead: 0, expired: 0 } }
+const nothing: QueueStateChange = { frontier: 0, finished: [], assigned: [], totals: { dead: 0, expired: 0 } }
 
 test("after a crash at any write, a share partition's state loads as one that was confirmed or requested", () => {
   const { WALK_SEEDS = 12 } = process.env

@@ -34,7 +34,7 @@ export class RequestBody implements BudgetMember {
     return this.#isReading
   }
 
-  onLaneOver(): void {
+  onOverdraftExpired(): void {
     if (this.#isReading) this.#request.socket.destroy()
   }
 

@@ -94,7 +94,7 @@ export class FrameConnection implements BudgetMember {
     return reads
   }
 
-  onLaneOver(): void {
+  onOverdraftExpired(): void {
     if (this.isFrameArriving) this.#disconnect('memory is short and its request did not arrive')
   }
 
@@ -123,7 +123,7 @@ export class FrameConnection implements BudgetMember {
     requests.charge(this.#arrivedBytes)
     requests.release(before)
     if (hasCompleted) this.#arrivingMs = 0
-    if (!this.isFrameArriving) requests.leaveLane(this)
+    if (!this.isFrameArriving) requests.endOverdraft(this)
     this.onRoom()
   }
 
@@ -140,7 +140,7 @@ export class FrameConnection implements BudgetMember {
     const exchange = new FrameExchange(this.#request, body, requests, reply => {
       this.#inFlight.delete(id)
       exchange.release()
-      requests.leaveLane(this)
+      requests.endOverdraft(this)
       this.#send(id, reply)
     })
     this.#inFlight.set(id, exchange)
@@ -168,7 +168,7 @@ export class FrameConnection implements BudgetMember {
     this.#timer = clock.setTimer(bounds.checkMs, () => this.#check())
     if (this.isFrameArriving && !this.#socket.writableNeedDrain) this.#arrivingMs += bounds.checkMs
     if (this.#inFlight.size + this.#socket.writableLength === 0) this.#idleMs += bounds.checkMs
-    if (this.#unsent.stillMs(clock.monotonicMs()) >= bounds.stallMsMax)
+    if (this.#unsent.stalledMs(clock.monotonicMs()) >= bounds.stallMsMax)
       this.#disconnect('it did not read its responses')
     else if (this.#arrivingMs > bounds.requestMsMax) this.#disconnect('a request arrived too slowly')
     else if (this.#idleMs > bounds.keepAliveMs) this.#socket.destroy()

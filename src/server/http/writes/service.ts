@@ -17,7 +17,7 @@ import { connectionOf } from '../../auth/caller.ts'
 import { PerClientGatewayCache } from '../../auth/caller-gateways.ts'
 import type { SharedLimits } from '../../net/listener.ts'
 import type { LongPolls } from '../../net/long-polls.ts'
-import type { Pass, QueueCall } from '../../net/queue-call.ts'
+import type { QueueCall, QueueCallGate } from '../../net/queue-call.ts'
 import { refuseRaw } from '../answer.ts'
 import type { HttpAuthenticator, HttpCaller } from '../authenticator.ts'
 import { HttpProblem, problem, problemStatus } from '../problem.ts'
@@ -34,7 +34,7 @@ export interface HttpWriteServiceDeps {
   readonly subject: NodeAccess
   /** The pending long polls, shared with the read routes. */
   readonly waits: LongPolls
-  readonly pass: Pass
+  readonly pass: QueueCallGate
   readonly intercept?: InterceptQueueCall | undefined
   readonly callers: HttpAuthenticator
   readonly changes: HttpAuditLog
