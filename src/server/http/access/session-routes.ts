@@ -33,10 +33,10 @@ export async function describeSession(seen: CallerView, { client }: ReadCall): P
 
 function permissionOf(refusal: Problem | null): Permission {
   if (refusal === null) return { allowed: true, reason: null }
-  return { allowed: false, reason: `${message(refusal.message)} ${message(refusal.hint)}` }
+  return { allowed: false, reason: `${sentence(refusal.message)} ${sentence(refusal.hint)}` }
 }
 
-const message = (text: string) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
+const sentence = (text: string) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
 
 export async function logIn({ caller, sessions, body }: WriteCall): Promise<Reply> {
   objectIn(body, 'the body', [])
