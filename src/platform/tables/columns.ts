@@ -161,7 +161,7 @@ export function match(before: Columns, root: Struct, version: Version): Matched 
       const isNewNumber = field.number !== undefined && keepsNumbers && !source.numbers.includes(field.number)
       const isUnknown = source.owner === undefined && source.numbers.length === 0 && message === ''
       const form = column ? formsOf(field).find(each => holds(column, field, each))! : formsOf(field).at(-1)!
-      if (form !== field.shape) for (const layer of layersOf(field.shape)) unrefined.add(layer)
+      if (form !== field.shape) for (const layer of layersOf(field.shape)) if (layer.unrefined) unrefined.add(layer)
       // An earlier schema with plain text says nothing about what a later one has written.
       const isPlain = isJsonText(form) === false && schema >= source.schema
       sources[id] = {

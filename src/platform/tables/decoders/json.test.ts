@@ -130,6 +130,13 @@ describe('a JSON property that another part of its schema only refines', () => {
     assert.deepEqual(await table.values(), [expected, expected])
   })
 
+  it('leaves another field its type while it is a list that stays JSON text', async () => {
+    const table = earlierTable()
+    const schema = extended({ list: arrayOf(integer), n: integer }, { list: note })
+    await table.commit(table.register('JSON', schema)('{"list":[1],"n":2}'))
+    assert.deepEqual(await table.present(), [{ list: '[1]', n: 2n }])
+  })
+
   it('goes on in the columns of an earlier version that did not refine it', async () => {
     const table = earlierTable()
     await table.commit(table.register('JSON', object({ status: string, cents: integer }))(paid))
