@@ -122,6 +122,6 @@ it('a table of release 0.8.0 goes on in its columns on nodes of both releases, a
       (await ask(cluster.node(1).httpPort, '/api/v1/cluster')).text,
     ),
   )
-  const logged = cluster.nodes.map(({ said }) => said.match(/(?<=times without an offset.*zone=)\S+/g) ?? [])
+  const logged = cluster.nodes.map(({ said }) => said.match(/(?<="zone":")[^"]+/g) ?? [])
   assert.deepEqual(logged, [[], ['UTC'], ['+01:00']])
 })
