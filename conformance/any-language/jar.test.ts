@@ -141,15 +141,15 @@ describe('the jar', () => {
     it(`runs the Spring example and tests for EmbeddedKafka, and finds a planted bug, with Spring Boot ${boot}`, async () => {
       const cwd = at(`spring-${boot}`)
       cpSync(join(root, 'examples/spring'), cwd, { recursive: true })
-      let pom = readFileSync(join(cwd, 'pom.xml'), 'utf8')
-      // The example runs as it is first, without spring-kafka-test.
+      const pom = readFileSync(join(cwd, 'pom.xml'), 'utf8')
+      // The example first runs as it is, without spring-kafka-test.
       if (pom.includes(boot)) await check(cwd, 2, {})
-      else
-        pom = pom
-          .replace('4.2.0', boot)
-          .replace(/boot(<\/groupId>\s*<artifactId>)spring-boot-starter-kafka/, 'kafka$1spring-kafka')
-      const kafkaTest = '<groupId>org.springframework.kafka</groupId><artifactId>spring-kafka-test</artifactId>'
-      writeFileSync(join(cwd, 'pom.xml'), pom.replace('</dependencies>', `<dependency>${kafkaTest}</dependency>$&`))
+      const added = ['spring-kafka', 'spring-kafka-test'].map(
+        name => `<dependency><groupId>org.springframework.kafka</groupId><artifactId>${name}</artifactId></dependency>`,
+      )
+      // Spring Boot 3 has no starter for Kafka.
+      const ofVersion = pom.includes(boot) ? pom : pom.replace('4.2.0', boot).replace('starter-kafka', 'starter')
+      writeFileSync(join(cwd, 'pom.xml'), ofVersion.replace('</dependencies>', `${added.join('')}$&`))
       cpSync(join(here, 'spring'), join(cwd, 'src/test/java/shop'), { recursive: true })
       await check(cwd, 11, { countsTwice: /expected: &lt;7&gt; but was: &lt;1\d&gt;.*set replay to &apos;redelivery/s })
     })
