@@ -91,6 +91,11 @@ test('times without an offset, and times that stay text, are named', async () =>
   assert.deepEqual([table.named('localTime'), table.named('notTime')], [['local'], ['until']])
 })
 
+test('dates without a time of day stay text, which no time zone can move', async () => {
+  const table = await Inferred.of([{ born: '1990-05-17', limit: 'infinity' }])
+  assert.deepEqual([table.typed, table.inference.findings], ['born string, limit string', []])
+})
+
 test('64-bit ids keep all their digits', async () => {
   const events = times(500, n => ({
     hash: BigInt.asUintN(64, BigInt(n + 1) * 0x9e3779b97f4a7c15n),

@@ -24,8 +24,9 @@ const noCounts = {
   /** Numbers that such a column cannot hold. */
   notLong: 0,
   notDouble: 0,
-  /** Strings that a timestamp column can hold, and those of them that have no offset from UTC. */
+  /** Strings that a timestamp column can hold, those of them with a time of day, and those without an offset. */
   time: 0,
+  timeOfDay: 0,
   localTime: 0,
   /** The members of all objects, and those of them whose name seems to be an id. */
   members: 0,
@@ -139,6 +140,7 @@ function includeString({ counts }: Place, cursor: Cursor): void {
   const row = { hasMore: false, problem: null, hasLocalTime: false }
   if (timeColumn.kind !== 'scalar' || timeColumn.convert!(text, row) instanceof Misfit) return
   counts.time++
+  if (text.includes(':')) counts.timeOfDay++
   if (row.hasLocalTime) counts.localTime++
 }
 

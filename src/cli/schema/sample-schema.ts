@@ -90,10 +90,8 @@ export function drafter(root: Place, records: number): (cuts: Cuts) => Draft {
           return { type: numbers!.type }
         }
         const others = counts.string - counts.time
-        if (others > straysMax || counts.time <= others) {
-          if (counts.time > others) find(at.path, 'notTime', `${others} of ${counts.string}`)
-          return { type: kind }
-        }
+        if (counts.timeOfDay <= others) return { type: kind }
+        if (others > straysMax) return find(at.path, 'notTime', `${others} of ${counts.string}`) ?? { type: kind }
         strays += others
         if (counts.localTime > 0) find(at.path, 'localTime')
         return { type: kind, format: 'date-time' }
