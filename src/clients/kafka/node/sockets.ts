@@ -33,7 +33,9 @@ export function dialerFor(tls: boolean | ConnectionOptions): Host['dial'] {
         return true
       }
       socket = open({ host: address.host, port: address.port, onread: { buffer, callback } })
-      socket.setNoDelay(true).setKeepAlive(true, keepAliveMs).unref()
+      socket.setNoDelay(true).unref()
+      // If this is set earlier, a system that refuses the option, such as Wine, fails the whole connection.
+      socket.once('connect', () => socket?.setKeepAlive(true, keepAliveMs))
       // A runtime that ignores `onread` emits `data`.
       socket.on('data', onData).on('error', error => end(failureOf(error)))
       socket.on('close', () => end({ problem: 'it closed the connection' }))
