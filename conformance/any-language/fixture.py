@@ -1,5 +1,6 @@
 """What the fixture promises. python.test.ts runs this under pytest-xdist, and expects `test_wrong_…` to fail."""
 
+import asyncio
 import json
 import multiprocessing
 import os
@@ -11,7 +12,7 @@ import time
 import urllib.request
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 from tidelog import Broker, Record, TidelogError, start_broker
 
 pytest_plugins = ["pytester"]
@@ -180,3 +181,89 @@ def test_a_test_leaves_nothing_to_the_next(pytester: pytest.Pytester) -> None:
             pass
     """)
     pytester.runpytest_subprocess().assert_outcomes(passed=4, failed=1)
+
+
+@pytest.mark.tidelog_under_faults(require_faults=True)
+def test_wrong_reruns_that_meet_no_fault(tidelog: Broker) -> None:
+    pass
+
+
+@pytest.mark.tidelog_under_faults(broker="tidelog")
+def test_wrong_scope_of_the_running_broker(tidelog: Broker) -> None:
+    pass
+
+
+def test_reruns_start_wider_fixtures_once_and_report_their_teardown(pytester: pytest.Pytester) -> None:
+    test = """
+        import pytest
+        from confluent_kafka import Producer
+
+        @pytest.fixture(scope="module")
+        def table():
+            print("[table]")
+            yield
+            raise ValueError("in the teardown")
+
+        @pytest.mark.tidelog_under_faults(kinds=["refusal"])
+        def test_last(tidelog, database, table):
+            print("[run]")
+            tidelog.create_topic("t")
+            producer = Producer({"bootstrap.servers": tidelog.bootstrap})
+            producer.produce("t", b"a")
+            producer.flush()
+    """
+    pytester.makeconftest("""
+        import pytest
+
+        @pytest.fixture(scope="session")
+        def database():
+            print("[database]")
+    """)
+    pytester.makepyfile(test_a=test, test_b=test)
+    result = pytester.runpytest_subprocess("-s", "--tb=no")
+    assert [result.stdout.str().count(f"[{name}]") for name in ["database", "table", "run"]] == [1, 2, 4]
+    result.assert_outcomes(passed=2, errors=2)
+
+
+def test_reruns_warn_if_no_fault_was_possible_and_free_a_fixed_port(pytester: pytest.Pytester) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = listener.getsockname()[1]
+    pytester.makepyfile(f"""
+        import pytest
+        pytestmark = pytest.mark.tidelog(port={port})
+
+        @pytest.mark.tidelog_under_faults
+        def test_idle(tidelog):
+            pass
+
+        @pytest.mark.tidelog_under_faults(require_faults=True)
+        def test_skipped(tidelog):
+            pytest.skip()
+
+        def test_next(tidelog):
+            tidelog.create_topic("t")
+    """)
+    result = pytester.runpytest_subprocess()
+    result.assert_outcomes(passed=2, skipped=1, warnings=1)
+    result.stdout.fnmatch_lines(["*No fault was possible*"])
+
+
+def test_waits_for_asyncio_let_the_loop_and_its_calls_go_on(tidelog: Broker) -> None:
+    async def scenario() -> None:
+        reading = asyncio.create_task(tidelog.read_async("later", count=2, timeout=60))
+        waiting = asyncio.create_task(tidelog.wait_for_lag_async("g", timeout=60))
+        with pytest.raises(TidelogError, match=r"After 0.1 s the group g has not committed.*TIMED_OUT"):
+            await tidelog.wait_for_lag_async("g", timeout=0.1)
+        tidelog.create_topic("later")
+        tidelog.produce("later", "a")
+        with pytest.raises(TidelogError, match=r"After 0.1 s the topic later has 1 of 2 records.*TIMED_OUT"):
+            await tidelog.read_async("later", count=2, timeout=0.1)
+        assert not reading.done() and not waiting.done()
+        tidelog.produce("later", "b")
+        assert [record.value for record in await reading] == [b"a", b"b"]
+        consumer = Consumer({"bootstrap.servers": tidelog.bootstrap, "group.id": "g"})
+        consumer.commit(offsets=[TopicPartition("later", 0, 2)], asynchronous=False)
+        consumer.close()
+        await waiting
+
+    asyncio.run(scenario())

@@ -34,11 +34,11 @@ class Application extends AsyncDisposableStack {
 
   async consume(
     handle: (id: string, payload: EachMessagePayload, consumer: Consumer) => unknown,
-    { autoCommit = true, onJoin = () => {} } = {},
+    { autoCommit = true, onJoin = (_partitions: number[], _consumer: Consumer) => {} } = {},
   ) {
     const consumer = this.#kafka.consumer({ groupId: 'g', retry: { restartOnFailure: async () => !this.disposed } })
     this.defer(() => consumer.disconnect())
-    consumer.on(consumer.events.GROUP_JOIN, onJoin)
+    consumer.on(consumer.events.GROUP_JOIN, ({ payload }) => onJoin(payload.memberAssignment['in'] ?? [], consumer))
     await consumer.subscribe({ topic: 'in', fromBeginning: true })
     await consumer.run({
       autoCommit,
@@ -66,7 +66,9 @@ const commit = (consumer: Consumer, { topic, partition, message }: EachMessagePa
     throw error.cause ?? error
   })
 
-const pairs: Record<string, [FaultKind[], (app: Application, isCorrect: boolean) => Promise<void>]> = {
+type Pairs = Record<string, [FaultKind[], (app: Application, isCorrect: boolean) => Promise<void>]>
+
+const pairs: Pairs = {
   'a sum counts a record twice': [
     ['redelivery', 'rebalance'],
     async (app, isCorrect) => {
@@ -146,7 +148,45 @@ const pairs: Record<string, [FaultKind[], (app: Application, isCorrect: boolean)
   ],
 }
 
-for (const [name, [kinds, test]] of Object.entries(pairs)) {
+/** For the kinds that a test must ask for. */
+const optionalPairs: Pairs = {
+  'a worker goes on with its backlog after a rebalance': [
+    ['backlog-rebalance'],
+    async (app, isCorrect) => {
+      await app.fill()
+      const [backlog, handled] = [[] as string[], [] as string[]]
+      const onJoin = (_: number[], consumer: Consumer) => {
+        consumer.seek({ topic: 'in', partition: 0, offset: String(handled.length) })
+        if (isCorrect) backlog.length = 0
+      }
+      const worker = setInterval(() => handled.push(...backlog.splice(0, 1)), 300)
+      app.defer(() => clearInterval(worker))
+      await app.consume(id => backlog.push(id), { autoCommit: false, onJoin })
+      await until(() => handled.includes('6'))
+      assert.deepEqual(handled, ids)
+    },
+  ],
+  'the state of a partition that returns is not loaded': [
+    ['second-member'],
+    async (app, isCorrect) => {
+      await app.fill()
+      let [stored, cached] = [[] as string[], [] as string[]]
+      const onJoin = (partitions: number[]) => {
+        if (partitions.length === 0) cached = []
+        else if (isCorrect) cached = stored
+      }
+      const handle = (id: string) => {
+        cached = stored = [...new Set([...cached, id])]
+      }
+      await app.consume(handle, { onJoin })
+      await until(() => stored.includes('6'))
+      assert.deepEqual(stored, ids)
+    },
+  ],
+}
+
+for (const [name, [kinds, test]] of Object.entries({ ...pairs, ...optionalPairs })) {
+  const isOptional = name in optionalPairs
   describe(name, { concurrency: true }, () => {
     const run = (isCorrect: boolean, faultsMax: number) =>
       underFaults(
@@ -154,15 +194,15 @@ for (const [name, [kinds, test]] of Object.entries(pairs)) {
           await using app = new Application(broker)
           await test(app, isCorrect)
         },
-        { faultsMax },
+        { faultsMax, ...(isOptional && { kinds }) },
       )
 
     it('`underFaults` finds this planted bug within four reruns', () =>
       assert.rejects(run(false, 4), { fault: new RegExp(`^(${kinds.join('|')})/`) }))
 
     it('`underFaults` reports no failure once this bug is fixed', async () => {
-      const { passed, notRepeated } = await run(true, 12)
-      assert.deepEqual([passed.length > 3, notRepeated], [true, []])
+      const { passed, notRepeated } = await run(true, isOptional ? 3 : 12)
+      assert.deepEqual([passed.length > (isOptional ? 0 : 3), notRepeated], [true, []])
     })
   })
 }

@@ -78,6 +78,8 @@ for name in d.metadata.get_all("License-File"): print(d.read_text("licenses/" + 
       test_wrong_marker_with_a_positional_argument: /only keyword arguments/,
       test_wrong_reruns_without_the_fixture: /needs the fixture tidelog/,
       test_wrong_name_of_an_option: /no option max_faults. It takes faults_max/,
+      test_wrong_reruns_that_meet_no_fault: /<failure.*No fault was possible/s,
+      test_wrong_scope_of_the_running_broker: /wider scope than function/,
       test_wrong_hang_after_a_fault: /then timed out.*set replay to/s,
     }
     for (const [name, failure] of Object.entries(await pytest('-n', '2', 'fixture.py', 'test_totals.py')))
@@ -85,8 +87,8 @@ for name in d.metadata.get_all("License-File"): print(d.read_text("licenses/" + 
   })
 
   it('finds each bug planted in a librdkafka program within four reruns, and passes the fixed version', async () => {
-    const results = Object.entries(await pytest('-n', '4', 'pairs.py'))
-    assert.equal(results.length, 16)
+    const results = Object.entries(await pytest('-n', '4', 'pairs.py', 'optional_pairs.py'))
+    assert.equal(results.length, 28)
     for (const [name, failure] of results)
       assert.match(failure, name.includes('bug') ? /AssertionError.*set replay to/s : /^$/, `${name}: ${failure}`)
   })

@@ -35,3 +35,22 @@ func TestEachOrderIsStoredOnce(t *testing.T) {
 		}
 	}
 }
+
+// Runs again for each fault that the producer could meet. It fails with kgo.DisableIdempotentWrite().
+func TestAnOrderIsStoredOnceUnderFaults(t *testing.T) {
+	StartTidelog(t, "{}").UnderFaults("{}", func(t testing.TB, broker *Tidelog) {
+		broker.Call("createTopic", "orders")
+		client, err := kgo.NewClient(kgo.SeedBrokers(broker.Bootstrap))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("tea")}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		var records []any
+		if err := json.Unmarshal(broker.Call("read", "orders"), &records); err != nil || len(records) != 1 {
+			t.Fatalf("wanted one order, and got %v (%v)", records, err)
+		}
+	})
+}

@@ -1,11 +1,16 @@
-// Gives a test a tidelog broker. Copy this file, and put the command tidelog on the PATH, or its path into TIDELOG.
+// Gives a test a tidelog broker. Copy this file, which needs Go 1.24, and put the command tidelog on the PATH, or its path into TIDELOG.
 package orders
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
+	"runtime/debug"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -15,7 +20,7 @@ type Tidelog struct {
 	Bootstrap      string `json:"bootstrap"`
 	SchemaRegistry string `json:"schemaRegistry"`
 	t              testing.TB
-	turn           sync.Mutex
+	turn           *sync.Mutex
 	requests       *json.Encoder
 	responses      *json.Decoder
 }
@@ -36,7 +41,7 @@ func StartTidelog(t testing.TB, options string) *Tidelog {
 		input.Close()
 		server.Wait()
 	})
-	broker := &Tidelog{t: t, requests: json.NewEncoder(input), responses: json.NewDecoder(output)}
+	broker := &Tidelog{t: t, turn: new(sync.Mutex), requests: json.NewEncoder(input), responses: json.NewDecoder(output)}
 	if err := broker.responses.Decode(broker); err != nil {
 		t.Fatalf("tidelog test-server did not start: %v", err)
 	}
@@ -64,3 +69,121 @@ func (broker *Tidelog) Call(name string, args ...any) json.RawMessage {
 	}
 	return response.Result
 }
+
+// UnderFaults runs the test once, and again for each fault that its clients could have met. It takes the options of
+// underFaults as JSON. Each run has a new broker, or with `{"broker":"current"}` this one after a reset.
+// A test that met no fault fails, unless the options have `"requireFaults":false`.
+func (broker *Tidelog) UnderFaults(options string, test func(t testing.TB, broker *Tidelog)) {
+	t := broker.t
+	t.Helper()
+	given := map[string]any{"requireFaults": true}
+	if err := json.Unmarshal([]byte(options), &given); err != nil {
+		t.Fatal(err)
+	}
+	var runs []*faultRun
+	for result := broker.Call("underFaults", given); ; {
+		var step struct {
+			Run      *Tidelog
+			Warnings []string
+			Failure  *struct {
+				Run         int
+				Explanation string
+			}
+		}
+		if err := json.Unmarshal(result, &step); err != nil {
+			t.Fatal(err)
+		}
+		switch {
+		case step.Run != nil:
+			run, ofRun := &faultRun{TB: t}, *broker
+			ofRun.t, ofRun.Bootstrap, ofRun.SchemaRegistry = run, step.Run.Bootstrap, step.Run.SchemaRegistry
+			runs = append(runs, run)
+			result = broker.Call("endRun", run.execute(func() { test(run, &ofRun) }))
+			continue
+		case step.Failure != nil && step.Failure.Run > 0:
+			t.Fatalf("%s\n%s", runs[step.Failure.Run-1].output(), step.Failure.Explanation)
+		case runs[0].Skipped():
+			t.Skip(runs[0].output())
+		case step.Failure != nil:
+			t.Fatal(step.Failure.Explanation)
+		}
+		for _, warning := range step.Warnings {
+			t.Log(warning)
+		}
+		return
+	}
+}
+
+// faultRun keeps the failures of one run from the test, because only a failure that recurs counts.
+type faultRun struct {
+	testing.TB
+	ctx             context.Context
+	lock            sync.Mutex
+	log             strings.Builder
+	cleanups        []func()
+	failed, skipped bool
+}
+
+// execute runs the test and its cleanups, and returns the argument of endRun.
+func (run *faultRun) execute(test func()) any {
+	var cancel func()
+	run.ctx, cancel = context.WithCancel(run.TB.Context())
+	run.guard(test)
+	cancel()
+	for len(run.cleanups) > 0 {
+		last := run.cleanups[len(run.cleanups)-1]
+		run.cleanups = run.cleanups[:len(run.cleanups)-1]
+		run.guard(last)
+	}
+	if !run.Failed() {
+		return nil
+	}
+	output := run.output()
+	return map[string]bool{"timedOut": strings.Contains(output, "TIMED_OUT") || strings.Contains(output, "deadline exceeded")}
+}
+
+// guard gives the work a goroutine that FailNow can end.
+func (run *faultRun) guard(work func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		defer func() {
+			if cause := recover(); cause != nil {
+				run.Errorf("panic: %v\n%s", cause, debug.Stack())
+			}
+		}()
+		work()
+	}()
+	<-done
+}
+
+// note adds a line with the place of the call to Log, Error, Fatal or Skip.
+func (run *faultRun) note(text string) {
+	_, file, line, _ := runtime.Caller(2)
+	run.locked(func() { fmt.Fprintf(&run.log, "\n%s:%d: %s", file, line, strings.TrimSpace(text)) })
+}
+
+func (run *faultRun) locked(work func()) {
+	run.lock.Lock()
+	defer run.lock.Unlock()
+	work()
+}
+
+func (run *faultRun) output() (text string)    { run.locked(func() { text = run.log.String() }); return }
+func (run *faultRun) Failed() (is bool)        { run.locked(func() { is = run.failed }); return }
+func (run *faultRun) Skipped() (is bool)       { run.locked(func() { is = run.skipped }); return }
+func (run *faultRun) Context() context.Context { return run.ctx }
+func (run *faultRun) Cleanup(work func()) {
+	run.locked(func() { run.cleanups = append(run.cleanups, work) })
+}
+func (run *faultRun) Fail()                        { run.locked(func() { run.failed = true }) }
+func (run *faultRun) FailNow()                     { run.Fail(); runtime.Goexit() }
+func (run *faultRun) SkipNow()                     { run.locked(func() { run.skipped = true }); runtime.Goexit() }
+func (run *faultRun) Log(args ...any)              { run.note(fmt.Sprintln(args...)) }
+func (run *faultRun) Logf(f string, args ...any)   { run.note(fmt.Sprintf(f, args...)) }
+func (run *faultRun) Error(args ...any)            { run.note(fmt.Sprintln(args...)); run.Fail() }
+func (run *faultRun) Errorf(f string, args ...any) { run.note(fmt.Sprintf(f, args...)); run.Fail() }
+func (run *faultRun) Fatal(args ...any)            { run.note(fmt.Sprintln(args...)); run.FailNow() }
+func (run *faultRun) Fatalf(f string, args ...any) { run.note(fmt.Sprintf(f, args...)); run.FailNow() }
+func (run *faultRun) Skip(args ...any)             { run.note(fmt.Sprintln(args...)); run.SkipNow() }
+func (run *faultRun) Skipf(f string, args ...any)  { run.note(fmt.Sprintf(f, args...)); run.SkipNow() }

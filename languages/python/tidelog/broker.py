@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import contextlib
 import math
-from collections.abc import Iterator, Mapping, Sequence
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, TypeVar
 
 from tidelog.server import Server, TidelogError
+
+_Result = TypeVar("_Result")
+_POLL_SECONDS = 0.02
 
 
 @dataclass(frozen=True)
@@ -107,6 +112,40 @@ class Broker:
         """Waits up to `timeout` seconds until the group has committed all but `lag` records."""
         self.call("waitForLag", group, lag, _given(topics=topics, timeoutMs=round(timeout * 1000)))
 
+    async def read_async(
+        self,
+        topic: str,
+        *,
+        count: int | None = None,
+        partition: int | None = None,
+        committed: bool = False,
+        timeout: float = 10,
+    ) -> list[Record]:
+        """As `read`, but the event loop and other calls go on while it waits."""
+        if count is None:
+            return await asyncio.to_thread(self.read, topic, partition=partition, committed=committed)
+        if not isinstance(count, int) or count < 1:
+            raise TidelogError("USAGE", f"count must be a whole number from 1 on, not {count!r}.")
+
+        def check() -> list[Record]:
+            try:
+                records = self.read(topic, partition=partition, committed=committed)
+            except TidelogError as error:
+                if error.code != "NOT_FOUND":
+                    raise
+                raise TidelogError("TIMED_OUT", f"After 0 ms the read still fails: {error.args[1]}") from None
+            if len(records) < count:
+                raise TidelogError("TIMED_OUT", f"After 0 ms the topic {topic} has {len(records)} of {count} records.")
+            return records[:count]
+
+        return await _poll(check, timeout)
+
+    async def wait_for_lag_async(
+        self, group: str, lag: int = 0, *, topics: Sequence[str] | None = None, timeout: float = 10
+    ) -> None:
+        """As `wait_for_lag`, but the event loop and other calls go on while it waits."""
+        await _poll(lambda: self.wait_for_lag(group, lag, topics=topics, timeout=0), timeout)
+
     def advance_clock(self, seconds: float) -> None:
         """Moves the broker's clock forward, for retention and delayed jobs."""
         if not isinstance(seconds, int | float) or not 0 <= seconds < math.inf:
@@ -136,6 +175,20 @@ def lend(server: Server, addresses: Mapping[str, Any]) -> Iterator[Broker]:
         yield broker
     finally:
         broker._has_ended = True
+
+
+async def _poll(check: Callable[[], _Result], timeout: float) -> _Result:
+    """Repeats a check that times out at once. One long call would hold up all others, also those of the event loop."""
+    deadline = time.monotonic() + timeout
+    while True:
+        try:
+            return await asyncio.to_thread(check)
+        except TidelogError as error:
+            if error.code != "TIMED_OUT":
+                raise
+            if time.monotonic() >= deadline:
+                raise TidelogError(error.code, error.args[1].replace("After 0 ms", f"After {timeout} s")) from None
+        await asyncio.sleep(_POLL_SECONDS)
 
 
 def _given(**fields: Any) -> dict[str, Any]:

@@ -7,7 +7,7 @@
 import type { Storage } from '../../engine/api/storage.ts'
 import type { KeptTopic } from '../kept-topics.ts'
 
-export const faultKinds = [
+export const defaultKinds = [
   'lost-response',
   'refusal',
   'redelivery',
@@ -15,6 +15,8 @@ export const faultKinds = [
   'late-partition',
   'repeated-job',
 ] as const
+/** Tests that were written before the last two kinds keep their runs. */
+export const faultKinds = [...defaultKinds, 'backlog-rebalance', 'second-member'] as const
 export type FaultKind = (typeof faultKinds)[number]
 
 /** `record` counts the records that clients have sent to the topic, from 1. */
@@ -39,7 +41,7 @@ export class FaultPlan {
   /** For each kind and each topic or partition, its first faults. */
   readonly #possible = new Map<FaultKind, Map<string, Set<string>>>(faultKinds.map(kind => [kind, new Map()]))
   /** A test usually ends after its last record, before a heartbeat could bring a fault. Only a commit can bring one sooner. */
-  readonly #unreachable = { rebalance: '', redelivery: '' }
+  readonly #unreachable: Partial<Record<FaultKind, string>> = { rebalance: '', redelivery: '', 'second-member': '' }
   readonly #usesNames: boolean
   /** The topics as they were when the run began. Null before and after the run, when no fault can begin. */
   #atStart: ReadonlyMap<string, KeptTopic> | null = null
@@ -80,7 +82,7 @@ export class FaultPlan {
     const name = group + (record !== undefined ? `/record${record}` : offset !== undefined ? `/offset${offset}` : '')
     const groups = this.#possible.get(kind) as Map<string, Set<string>>
     const names = groups.get(group) ?? new Set()
-    if ((kind === 'rebalance' || kind === 'redelivery') && !names.has(name)) this.#unreachable[kind] = name
+    if (kind in this.#unreachable && !names.has(name)) this.#unreachable[kind] = name
     if (names.size < this.#faultsMax && (groups.has(group) || groups.size <= this.#faultsMax))
       groups.set(group, names.add(name))
     if (this.#isBegun || name !== this.#wanted) return false
@@ -92,9 +94,14 @@ export class FaultPlan {
     this.#unreachable.redelivery = ''
   }
 
+  /** Whether this run's fault is of that kind, and has not begun. */
+  awaits(kind: FaultKind): boolean {
+    return this.#wanted?.startsWith(kind) === true && !this.#isBegun
+  }
+
   /** The number of the record or offset at which this run's fault of that kind happens, or null. */
   wantedAt(kind: FaultKind): number | null {
-    return this.#wanted?.startsWith(kind) && !this.#isBegun ? Number(/\d+$/.exec(this.#wanted)?.[0]) : null
+    return this.awaits(kind) ? Number(/\d+$/.exec(this.#wanted ?? '')?.[0]) : null
   }
 
   /** The kinds take turns, and so do the partitions within a kind, so that a bound leaves none of them out. */

@@ -62,7 +62,7 @@ export async function runOnce(test: Test, { broker: given, fault, faultsMax, tim
     plan.end()
     await reads.end()
   }
-  if (isRunning) await given.settle()
+  if (isRunning) await given.settle(plan.sentence !== null)
   return { plan, failed }
 }
 

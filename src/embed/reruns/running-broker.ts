@@ -20,6 +20,8 @@ export class RunningBroker implements Disposable {
   #snapshot: Snapshot | null = null
   /** The groups that had members when the run began. One that a fault has emptied is about to get them back. */
   #groups: readonly string[] = []
+  /** The groups that lose their members also without a fault, because the test stops them. */
+  readonly #stopped = new Set<string>()
 
   constructor(broker: EmbeddedBroker) {
     if (inUse.has(broker)) throw wrongUse('A broker can rerun only one test at a time.')
@@ -29,7 +31,7 @@ export class RunningBroker implements Disposable {
 
   /** Gives the broker the data that it had before the first run, and returns its topics. */
   async reset(): Promise<ReadonlyMap<string, KeptTopic>> {
-    if (this.#snapshot === null) await this.settle()
+    if (this.#snapshot === null) await this.settle(false)
     this.#snapshot ??= await this.broker.snapshot()
     // Also before the first run: this restarts the fetches that are waiting, which no fault could meet.
     await this.broker.reset(this.#snapshot)
@@ -38,7 +40,8 @@ export class RunningBroker implements Disposable {
   }
 
   /** Waits until the consumers have rejoined and committed. Otherwise the work of one run would appear in the next. */
-  async settle(): Promise<void> {
+  async settle(hasMetFault: boolean): Promise<void> {
+    if (!hasMetFault) for (const id of this.#missingIn(await this.#running())) this.#stopped.add(id)
     await until(rejoinMsMax, () => this.#haveRejoined())
     await until(commitMsMax, async () => (await this.#haveRejoined()) && this.#haveCommitted())
   }
@@ -49,8 +52,11 @@ export class RunningBroker implements Disposable {
 
   async #haveRejoined(): Promise<boolean> {
     const running = await this.#running()
-    const hasMembers = (id: string) => running.some(({ groupId }) => groupId === id)
-    return this.#groups.every(hasMembers) && running.every(({ state }) => state === 'Stable')
+    return this.#missingIn(running).length === 0 && running.every(({ state }) => state === 'Stable')
+  }
+
+  #missingIn(running: readonly { readonly groupId: string }[]): string[] {
+    return this.#groups.filter(id => !this.#stopped.has(id) && !running.some(({ groupId }) => groupId === id))
   }
 
   async #haveCommitted(): Promise<boolean> {

@@ -2,7 +2,7 @@
 import { EmbeddedBroker } from '../broker.ts'
 import { shown, wrongOption, wrongUse } from '../failure.ts'
 import { type BrokerStartOptions, checkNames, wholeOption } from '../options.ts'
-import { type FaultKind, faultKinds, faultNamePattern } from './fault-plan.ts'
+import { defaultKinds, type FaultKind, faultKinds, faultNamePattern } from './fault-plan.ts'
 import { type Run, runOnce, type Test } from './run.ts'
 import { RunningBroker } from './running-broker.ts'
 
@@ -14,7 +14,7 @@ export interface UnderFaultsOptions {
   readonly broker?: BrokerStartOptions | EmbeddedBroker
   /** How many faults are tried at most, the earliest of each kind first. Defaults to 20. */
   readonly faultsMax?: number
-  /** Tries only these kinds of faults. Defaults to all. */
+  /** Tries only these kinds of faults. Defaults to all except `backlog-rebalance` and `second-member`. */
   readonly kinds?: readonly FaultKind[]
   /** The name of a fault, from an earlier failure. The test then runs only once, with that fault. */
   readonly replay?: string
@@ -151,7 +151,14 @@ function explained({ error, fault, explanation }: RerunFailure): unknown {
 
 function checked(options: UnderFaultsOptions) {
   checkNames(options, optionNames, 'underFaults')
-  const { broker = {}, faultsMax = 20, kinds = faultKinds, replay, requireFaults = false, timeoutMs = 60_000 } = options
+  const {
+    broker = {},
+    faultsMax = 20,
+    kinds = defaultKinds,
+    replay,
+    requireFaults = false,
+    timeoutMs = 60_000,
+  } = options
   if (typeof broker !== 'object' || broker === null)
     throw wrongOption(`broker must be the options of a broker, or a running broker, not ${shown(broker)}.`)
   if ('brokers' in broker)
