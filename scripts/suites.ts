@@ -44,7 +44,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/coordinator/{groups/moving-groups,state/state-log}.test.ts',
     'src/engine/{engine-topics,health/cluster-view,health/failing-tasks,partition/time-lookup,replication-throttles}.test.ts',
     'src/{link/verify/verify,services/queues/handles/handles,services/text/text-service}.test.ts',
-    'src/server/{auth/generated-logins,net/connection}.test.ts',
+    'src/server/{auth/generated-logins,http/exporter-metrics,net/connection}.test.ts',
     'test/{other-systems,request-memory,secrets-in-messages,small-batches,table-memory}.test.ts',
   ],
   // They start programs, or wait in real time.

@@ -92,6 +92,8 @@ One kafka_exporter reports a whole cluster, whereas each node reports its share.
 | \`kafka_brokers < 3\` | works. A node that is cut off reports 1, so \`sum(kafka_brokers)\` still counts it. Nodes with only the storage role do not count |
 | \`count(kafka_broker_info)\` | counts the nodes that Prometheus reaches |
 | arithmetic between a group's series and a partition's | needs \`on (topic, partition)\`, because different nodes report them |
+| \`kafka_consumergroup_lag == -1\`, for a partition in which a group has committed nothing | finds nothing, because such a partition has no series |
+| \`kafka_topic_partition_in_sync_replica < kafka_topic_partition_replicas\` | works. It also holds for a [diskless topic](diskless.md#diskless-topics-in-an-ordinary-cluster) while a listed node is down, whereas \`…_under_replicated_partition\` stays 0 |
 | a filter on one \`instance\`, as in every panel of the dashboard Kafka Exporter Overview (7589) | shows only that node's share. Remove the filter from the panels and from the variable \`topic\` |
 | \`kafka_consumergroupzookeeper_lag_zookeeper\` | does not exist |
 

@@ -6,7 +6,7 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
 import { ClientZoneView, noRelays } from './client-zone.ts'
 import type { RequestContext, ZonedRequester } from './context.ts'
-import { listedReplicas, replicaPadder } from './listed-replicas.ts'
+import { replicaLister } from './listed-replicas.ts'
 import { sharedListenerOf } from './nodes.ts'
 
 /** The requesting principal and the broker's components. */
@@ -100,15 +100,11 @@ export function partitionView(asker: ZonedRequester) {
   // leader whose epoch is older than that of its committed offset, and would then wait five minutes. It keeps a usable
   // leader despite the error, whereas other clients may fail.
   const asksAgain = deps.relaying?.isJava(asker.connection) === true && !deps.storage.isLeased
-  const isUp = (nodeId: number) => alive.has(nodeId)
-  const pad = replicaPadder(deps.storage.nodes(), isUp)
+  // The view of a zone is not padded, because it must name no node that the client should not use.
+  const listsOf = replicaLister(deps.storage, view === null)
   const describe = (partition: PartitionStore) => {
     const { index, leader, leaderEpoch } = partition
-    // The view of a zone is not padded, because it must name no node that the client should not use.
-    const { replicas, inSyncReplicas } =
-      partition.isStored && view === null
-        ? pad(partition, deps.storage.topicById(partition.topicId)?.replicationFactor ?? 1)
-        : listedReplicas(partition, isUp)
+    const { replicas, inSyncReplicas } = listsOf(partition)
     const isLed = alive.has(leader)
     const mayBeReplaced = asksAgain && leader === deps.storage.nodeId && !partition.isIrreplaceable
     return {

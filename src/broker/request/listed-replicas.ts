@@ -4,15 +4,27 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { lacksReplicas } from '../../cluster/redundancy.ts'
-import type { ClusterNode, PartitionStore } from '../../engine/api/storage.ts'
+import type { ClusterNode, PartitionStore, Storage } from '../../engine/api/storage.ts'
 
 type ReplicaLists = Pick<PartitionStore, 'replicas' | 'inSyncReplicas'>
+
+/** Returns a function that gives the lists of a partition, with the nodes as they are now. */
+export function replicaLister(storage: Storage, isPadded = true): (partition: PartitionStore) => ReplicaLists {
+  const nodes = storage.nodes()
+  const alive = new Set(nodes.filter(node => node.isUp).map(({ nodeId }) => nodeId))
+  const isUp = (nodeId: NodeId) => alive.has(nodeId)
+  const pad = replicaPadder(nodes, isUp)
+  return partition =>
+    partition.isStored && isPadded
+      ? pad(partition, storage.topicById(partition.topicId)?.replicationFactor ?? 1)
+      : listedReplicas(partition, isUp)
+}
 
 /**
  * Lists a substitute in place of an assigned node that is away, and not beside it. The ISR is never larger than the
  * replica count of the worst segment, so it still fills the list only if no replica is missing.
  */
-export function listedReplicas(partition: PartitionStore, isUp: (nodeId: NodeId) => boolean): ReplicaLists {
+function listedReplicas(partition: PartitionStore, isUp: (nodeId: NodeId) => boolean): ReplicaLists {
   const { replicas, inSyncReplicas, assignment } = partition
   if (assignment.length === 0 || replicas.length <= assignment.length || partition.move !== null)
     return { replicas, inSyncReplicas }
@@ -32,7 +44,7 @@ export function listedReplicas(partition: PartitionStore, isUp: (nodeId: NodeId)
  * Returns a function that pads the list of a diskless partition, whose only replica is its writer, to `factor`. The
  * added nodes serve no reads. They count as in sync while they are up and no retained segment lacks a replica.
  */
-export function replicaPadder(nodes: readonly ClusterNode[], isUp: (nodeId: NodeId) => boolean) {
+function replicaPadder(nodes: readonly ClusterNode[], isUp: (nodeId: NodeId) => boolean) {
   // Clients know only running brokers, and a draining node will be stopped.
   const rankOf = ({ nodeId, role, state }: ClusterNode) =>
     (isUp(nodeId) ? 0 : 4) + (role === 'storage' ? 2 : 0) + (state ? 1 : 0)

@@ -3,6 +3,7 @@
  * series, and neither has a sum with an unknown part.
  */
 
+import { replicaLister } from '../../broker/request/listed-replicas.ts'
 import { lacksReplicas } from '../../cluster/redundancy.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { sumOf } from '../../services/gateway/admin/extents.ts'
@@ -68,16 +69,16 @@ export const exporterMetrics: readonly Metric[] = [
   {
     name: 'kafka_topic_partition_replicas',
     type: 'gauge',
-    help: 'Replicas of a partition.',
+    help: "Replicas of a partition, as Kafka's clients see them.",
     labels: ofPartition,
-    tell: snapshot => byPartition(snapshot, ({ replicas }) => replicas.length),
+    tell: snapshot => lengthsOf(snapshot, 'replicas'),
   },
   {
     name: 'kafka_topic_partition_in_sync_replica',
     type: 'gauge',
-    help: 'In-sync replicas of a partition.',
+    help: "In-sync replicas of a partition, as Kafka's clients see them.",
     labels: ofPartition,
-    tell: snapshot => byPartition(snapshot, ({ inSyncReplicas }) => inSyncReplicas.length),
+    tell: snapshot => lengthsOf(snapshot, 'inSyncReplicas'),
   },
   {
     name: 'kafka_topic_partition_under_replicated_partition',
@@ -132,6 +133,12 @@ type Partition = Topic['partitions'][number]
 /** A node without a controller does not learn of new leaders or lost replicas. */
 function* byPartition({ partitions, cluster }: Snapshot, figureOf: (partition: Partition) => number): Iterable<Sample> {
   if (cluster.controller !== null) for (const { labels, of } of partitions) yield { labels, value: figureOf(of) }
+}
+
+/** kafka_exporter counts the lists of a Metadata response, and alerts compare those counts with the replication factor. */
+function lengthsOf(snapshot: Snapshot, list: 'replicas' | 'inSyncReplicas'): Iterable<Sample> {
+  const listsOf = replicaLister(snapshot.subject.engine())
+  return byPartition(snapshot, partition => listsOf(partition)[list].length)
 }
 
 function* byLedPartition({ partitions, subject }: Snapshot, figureOf: (partition: Partition) => number) {
