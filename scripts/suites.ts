@@ -38,7 +38,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/engine/compaction/{catching-up,compaction,lag,tenant-pressure}.test.ts',
     'src/engine/tiering/{cleaner,local-retention,scrub,uploader}.test.ts',
     'src/embed/{broker,clock,failed-start,faults,queue,resets,stateless,users}.test.ts',
-    'src/embed/{tables/table,reruns/*}.test.ts',
+    'src/embed/{cluster/clients,tables/table,reruns/*}.test.ts',
     'src/clients/kafka/{consuming,groups,reading}/*.test.ts',
     'src/broker/{access/tenants,queues/fairness,records/idle-partitions,relay/moving-groups}.test.ts',
     'src/coordinator/{groups/moving-groups,state/state-log}.test.ts',

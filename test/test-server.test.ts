@@ -171,6 +171,42 @@ it('`tidelog test-server` reports a test that met no fault as failed, if faults 
   assert.match(failure.explanation, /^No fault was possible/)
 })
 
+it('`tidelog test-server` waits in a `read` with a count for a topic that a client creates later', async () => {
+  await using server = await serve()
+  await assert.rejects(server.call('read', 't', { count: 1, timeoutMs: 20 }), {
+    code: 'TIMED_OUT',
+    message: 'After 20 ms the topic t does not exist.',
+  })
+  const reading = server.call('read', 't', { count: 1, timeoutMs: 60_000 })
+  await using client = await connect(server.addresses)
+  await client.createTopic('t')
+  await client.produce('t', 0, buildBatch([{ value: 'x', timestampMs: Date.now() }]))
+  assert.equal((await reading)[0].value, 'x')
+})
+
+it('`tidelog test-server` names its own options in errors, and no flag of `tidelog start`', async () => {
+  await using other = await serve()
+  await using server = await serve()
+  await assert.rejects(server.call('createTopic', 't', { configs: { 'tidelog.flush': 'store' } }), /stateless: true/)
+  const port = Number(other.addresses.bootstrap.split(':')[1])
+  const cases: [object, RegExp][] = [
+    [{ configs: { 'log.dirs': 'data' } }, /the option storage/],
+    [{ configs: { 'remote.log.storage.system.enable': true } }, /stateless: true/],
+    [{ configs: { 'tidelog.http.address': 'localhost:1' } }, /the option http/],
+    [{ brokers: 3, configs: { 'node.id': 0 } }, /numbered from 1/],
+    [{ stateless: true, journalStore: 's3://bucket' }, /^journalStore must be a folder/],
+    [{ port }, /another port for the option port$/],
+    [{ http: port }, /another port for the option http$/],
+    [{ text: port }, /another port for the option text$/],
+    [{ brokers: 1, oneAddress: port }, /another port for the option oneAddress$/],
+  ]
+  for (const [options, expected] of cases) {
+    const { error } = await server.send(JSON.stringify({ call: 'newBroker', args: [options] }))
+    assert.match(error?.message, expected)
+    assert.doesNotMatch(error.message, /--/)
+  }
+})
+
 it('`tidelog test-server` explains an invalid argument in terms of JSON, not of JavaScript', async () => {
   await using server = await serve()
   await server.call('createTopic', 't')

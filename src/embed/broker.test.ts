@@ -109,6 +109,22 @@ describe('an embedded broker', () => {
     assert.deepEqual(live, ['3', '4'])
   })
 
+  it('waits for a topic that does not exist yet, in read() with waitForTopic and in waitForLag()', async () => {
+    const firstOf = (options: object) => broker.read('later', { until: 'never', waitForTopic: true, ...options }).next()
+    const reads = Promise.all([firstOf({}), firstOf({ from: 'latest' })])
+    assert.equal((await firstOf({ signal: AbortSignal.timeout(20) })).done, true)
+    await assert.rejects(broker.waitForLag('g', 0, { topics: ['later'], timeoutMs: 20 }), {
+      code: 'TIMED_OUT',
+      message: /the group g has no topic later/,
+    })
+    await broker.createTopic('later')
+    await broker.produce('later', { value: 'first' })
+    assert.deepEqual(
+      (await reads).map(({ value }) => String(value?.value)),
+      ['first', 'first'],
+    )
+  })
+
   it('refuses invalid calls with an error code and a one-line message', async () => {
     await broker.createTopic('exists')
     const read = (options: object, topic = 'exists') => valuesOf(broker, topic, options)
@@ -173,6 +189,29 @@ describe('the options of startBroker()', () => {
       places.map(([place]) => place?.partition),
       [0, 1, 2, 3],
     )
+  })
+
+  it('may set the broker id, which a reset or a wipe keeps', async () => {
+    const dir = await mkdtemp(join(tmpdir(), 'tidelog-id-'))
+    after(() => rm(dir, { recursive: true }))
+    for (const options of [{}, { stateless: true }, { storage: { dir } }]) {
+      await using broker = await startBroker({ ...options, configs: { 'node.id': 0 } })
+      await using client = await connect(broker)
+      for (let round = 0; round < 2; round++) {
+        await broker.createTopic('t')
+        assert.equal((await client.produce('t', 0, batch('a'))).error, 'NONE')
+        const { brokers, controllerId, topics } = await client.call(apis.metadata, 9, { topics: [{ name: 't' }] })
+        assert.deepEqual([brokers[0]?.nodeId, controllerId, topics[0]?.partitions[0]?.leaderId], [0, 0, 0])
+        await broker.deleteTopic('t')
+        await ('stateless' in options ? broker.wipe() : broker.reset())
+      }
+    }
+    await assert.rejects(startBroker({ storage: { dir }, configs: { 'broker.id': 2 } }), {
+      code: 'CONFIG',
+      message: /belongs to node 0, not to node 2; correct the config node\.id, or choose another storage\.dir$/,
+    })
+    for (const configs of [{ 'node.id': -1 }, { 'node.id': '' }, { 'node.id': 0, 'broker.id': 1 }])
+      await assert.rejects(startBroker({ configs }), { code: 'CONFIG' })
   })
 
   it('fail the start if the port is in use', async () => {

@@ -27,6 +27,8 @@ import type { Faults } from './faults.ts'
 import type { PausableRequestGate } from './gate.ts'
 import { ProcessKeepAlive } from './keep-alive.ts'
 import { lagOf } from './lag.ts'
+import { untilMarked } from './markers.ts'
+import { throwWithOptionNames } from './option-names.ts'
 import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions, wholeOption } from './options.ts'
 import { type BrokerParts, type Member, openParts, principal } from './parts.ts'
 import { embeddedTransport, faultError, lastJobs } from './queue-transport.ts'
@@ -91,7 +93,7 @@ export async function startBroker(options: BrokerStartOptions = {}): Promise<Emb
         return await EmbeddedBroker.start(given, options.onFatal, undefined, removeStore)
       } catch (error) {
         await removeStore()
-        throw error
+        throwWithOptionNames(error)
       }
     }),
   )
@@ -365,6 +367,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     this.#assertOpen()
     return new ProcessKeepAlive().during(async () => {
       const { waitForTable } = await import('./tables/table.ts')
+      await this.#pass(() => untilMarked(() => [this.#server]))
       return this.#pass(() =>
         waitForTable(this.#server, orThrow(this.#currentGateway().topic(textOf(topic, 'A topic'))).topic),
       )
@@ -501,7 +504,11 @@ export class EmbeddedBroker implements AsyncDisposable {
         assertSame()
         return this.#fate.unlessMet(() => this.#gate.pass(() => work(this.#gate.passing)))
       },
-      transactions: broker.transactions,
+      untilMarked: () =>
+        untilMarked(() => {
+          assertSame()
+          return this.#member?.serving() ?? [this.#server]
+        }),
     }
   }
 

@@ -5,6 +5,7 @@ import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import { maskedValue } from '../base/secrets.ts'
 import type { Done, Refused } from '../engine/api/refusals.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
+import { withOptionNames } from './option-names.ts'
 
 /** The Kafka errors that map to a specific code. Any other maps to `REFUSED`. */
 const codes: Partial<Readonly<Record<KafkaErrorName, ErrorCode>>> = {
@@ -26,7 +27,7 @@ const codes: Partial<Readonly<Record<KafkaErrorName, ErrorCode>>> = {
 export function orThrow<T>(done: Done<T>): { readonly error: 'NONE' } & T {
   if (done.error === 'NONE') return done as { readonly error: 'NONE' } & T
   const { error, message } = done as Refused
-  throw new TidelogError(codes[error] ?? 'REFUSED', `${message} (${error})`)
+  throw new TidelogError(codes[error] ?? 'REFUSED', `${withOptionNames(message)} (${error})`)
 }
 
 /** The error for an invalid argument. */

@@ -31,6 +31,8 @@ export async function lagOf(
       for (const partition of partitions) readers.set(`${topic}-${partition}`, member)
   let [lag, hasCommitted] = [0, false]
   for (const name of topics ?? gateway.topics().flatMap(({ name, internal }) => (internal ? [] : [name]))) {
+    // The application may still create it.
+    if ((await gateway.find(name)).error === 'UNKNOWN_TOPIC_OR_PARTITION') return `has no topic ${name} to read`
     const { offsets } = orThrow(await gateway.committed(groupId, name))
     const hasOffsets = offsets.some(offset => offset !== null)
     if (!hasOffsets && topics !== null) return uncommitted

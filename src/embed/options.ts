@@ -1,6 +1,7 @@
 /** Validates the options of an embedded broker and converts them to the settings of a small node. */
 import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
+import type { NodeId } from '../base/ids.ts'
 import { parseBrokerConfigs } from '../config/configs.ts'
 import { nearestName } from '../config/nearest-name.ts'
 import { nodeLogSettings } from '../engine/settings.ts'
@@ -16,6 +17,7 @@ import {
   type Settings,
 } from '../server/settings/types.ts'
 import { shown, wrongOption, wrongUse } from './failure.ts'
+import { withOptionNames } from './option-names.ts'
 import { MovableTime, timeMsMax } from './time/movable-time.ts'
 import { type EmbeddedTls, embeddedTls, type TlsOptions } from './tls.ts'
 import { checkUsers, type GivenUsers } from './users.ts'
@@ -169,7 +171,8 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
   const startMs = options.now === undefined ? null : timeOf(options.now)
   if (startMs !== null && dir !== null)
     throw wrongOption('A broker with a data directory keeps real time, to protect its records: leave out now.')
-  const broker = checkConfigs(options.configs ?? {}, {
+  const { nodeId, configs } = splitNodeId(options.configs ?? {})
+  const broker = checkConfigs(configs, {
     ...embeddedConfigs,
     ...(isStateless && statelessConfigs),
     ...(startMs !== null && movedConfigs),
@@ -191,7 +194,7 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
     sizes: sizesFor(broker),
     settings: {
       dataDir: dir ?? 'memory',
-      nodeId: null,
+      nodeId,
       cluster: null,
       shards: 1,
       host: '127.0.0.1',
@@ -242,6 +245,18 @@ function wordsOf(name: string): string {
     .join()
 }
 
+/** Takes the broker's id out of the configs, where the server does not accept it. The default id counts as not given. */
+function splitNodeId(given: NonNullable<BrokerStartOptions['configs']>) {
+  if (typeof given !== 'object') return { nodeId: null, configs: given }
+  const { 'node.id': named, 'broker.id': formerly, ...configs } = given
+  const text = String(named ?? formerly ?? 1).trim()
+  if (formerly !== undefined && String(formerly).trim() !== text)
+    throw wrongOption('node.id and broker.id are two names of one config: leave out one of them.')
+  if (!/^\d+$/.test(text)) throw wrongOption(`node.id must be a whole number from 0 on, not ${shown(text)}.`)
+  const nodeId = wholeOption('node.id', Number(text), 0, 2 ** 31 - 1) as NodeId
+  return { nodeId: nodeId === 1 ? null : { nodeId, isRequired: true }, configs }
+}
+
 export function checkConfigs(
   configs: Readonly<Record<string, string | number | boolean>>,
   defaults: Readonly<Record<string, string>>,
@@ -255,7 +270,7 @@ export function checkConfigs(
     return [name, String(value)] as const
   })
   const parsed = parseBrokerConfigs([...Object.entries(defaults), ...given])
-  if (!parsed.ok) throw new TidelogError('CONFIG', parsed.errors.join(' '))
+  if (!parsed.ok) throw new TidelogError('CONFIG', withOptionNames(parsed.errors.join(' ')))
   return parsed.value
 }
 

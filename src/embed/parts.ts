@@ -2,6 +2,7 @@
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import type { Call, Verdict } from '../broker/request/intercept.ts'
+import { randomId } from '../cluster/identity.ts'
 import type { CalendarFollower } from '../io/calendar.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
@@ -34,6 +35,8 @@ export interface Member {
   readonly starts: ConsumerStarts
   /** The running brokers that reach this one, if they have a majority. Otherwise empty. */
   readonly majority: () => readonly NodeId[]
+  /** The brokers that serve on the side of the majority. */
+  readonly serving: () => readonly Server[]
   readonly enterCluster: EnterCluster
   /** Aborts the broker's start before it has begun to serve. */
   readonly signal: AbortSignal
@@ -75,7 +78,11 @@ export async function openParts(
   const { dir, time, memoryBytesMax, callsMax, logLevel, settings, sizes } = options
   // The directory must exist before its disk is inspected.
   if (dir !== null) await makeDataDir(dir)
-  const place = dir === null ? memoryStorage(memoryBytesMax, nodeRandom) : directoryStorage(dir, nodeRandom)
+  const nodeId = settings.nodeId?.nodeId
+  const place =
+    dir === null ? memoryStorage(memoryBytesMax, nodeRandom, nodeId) : directoryStorage(dir, nodeRandom, nodeId)
+  // The server gives its id only to a directory or a stateless node.
+  if (nodeId !== undefined && dir === null && settings.isStateless !== true) await place.clear(randomId(nodeRandom))
   const recorder = new RequestRecorder(callsMax, nodeClock.nowMs)
   const opened: { server: Server | null; gate: PausableRequestGate | null } = { server: null, gate: null }
   const gate = () => opened.gate as PausableRequestGate

@@ -3,7 +3,6 @@
 import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
-import type { TransactionCoordinator } from '../coordinator/transactions/coordinator.ts'
 import { sleep } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { nextIteration } from '../platform/real-time.ts'
@@ -30,9 +29,11 @@ export interface ReadOptions {
   /**
    * `'uncommitted'` (the default, as for Kafka's consumers) returns all records as they are written. `'committed'`
    * returns transactional records only once they are committed, and nothing after the start of an open transaction.
-   * A single broker first waits for the markers of the transactions that have just ended.
+   * It first waits for the markers of the transactions that have just ended.
    */
   readonly isolation?: 'uncommitted' | 'committed'
+  /** Waits until the topic exists, instead of throwing `NOT_FOUND`. For a topic that the application creates. */
+  readonly waitForTopic?: boolean
   /** Ends the iteration without an error. */
   readonly signal?: AbortSignal
 }
@@ -43,7 +44,8 @@ export interface ReadSource {
   gateway(): Gateway
   /** Runs `work` like a client request, so that a reset of the broker waits for it to finish. */
   pass<T>(work: (passing: AbortSignal) => Promise<T>): Promise<T>
-  readonly transactions?: Pick<TransactionCoordinator, 'list'>
+  /** Waits for the markers of the transactions that have just ended. */
+  untilMarked?(): Promise<void>
 }
 
 interface Cursor {
@@ -55,13 +57,14 @@ interface Cursor {
 
 /** The longest single wait for new records. After it, the reader checks that the broker is still open. */
 const waitMs = 1000
-const markersMsMax = 5000
+const topicPollMs = 10
 const bytesMax = 1 << 20
 const optionNames: ReadonlySet<string> = new Set([
   'partition',
   'from',
   'until',
   'isolation',
+  'waitForTopic',
   'signal',
 ] satisfies (keyof ReadOptions)[])
 
@@ -75,8 +78,12 @@ export async function* readTopic(
   const { signal, isolation } = options
   const isCommitted = isolation === 'committed'
   const isOver = () => signal?.aborted === true
-  if (isCommitted) await untilMarked(source)
-  let cursors = await source.pass(() => cursorsOf(source.gateway(), topic, options))
+  const isNew = options.waitForTopic === true && (await untilCreated(source, topic, isOver))
+  if (isNew && isOver()) return
+  if (isCommitted) await source.untilMarked?.()
+  // All records of a topic that was created during the read are new.
+  const start = isNew && options.from === 'latest' ? { ...options, from: 'earliest' as const } : options
+  let cursors = await source.pass(() => cursorsOf(source.gateway(), topic, start))
   while (!isOver()) {
     cursors = cursors.filter(({ next, end }) => end === null || next < end)
     if (cursors.length === 0) return
@@ -94,12 +101,14 @@ export async function* readTopic(
   }
 }
 
-/** As in Kafka, a commit returns before its markers are written. A test that reads next must still see its records. */
-async function untilMarked({ transactions }: ReadSource): Promise<void> {
-  const ending = { states: ['PrepareCommit', 'PrepareAbort'], producerIds: [], durationMs: -1, pattern: null }
-  const deadlineMs = nodeClock.monotonicMs() + markersMsMax
-  while ((await transactions?.list(ending))?.found.length && nodeClock.monotonicMs() < deadlineMs)
-    await sleep(nodeClock, 1)
+/** Waits until the topic exists or the read is over. Returns whether it was missing. */
+async function untilCreated(source: ReadSource, topic: string, isOver: () => boolean): Promise<boolean> {
+  const isMissing = async () =>
+    (await source.pass(() => source.gateway().find(topic))).error === 'UNKNOWN_TOPIC_OR_PARTITION'
+  if (!(await isMissing())) return false
+  do await sleep(nodeClock, topicPollMs)
+  while (!isOver() && (await isMissing()))
+  return true
 }
 
 async function cursorsOf(gateway: Gateway, topic: string, options: ReadOptions): Promise<Cursor[]> {
@@ -168,7 +177,14 @@ function found(read: ReadDone) {
 
 function checkRead(options: ReadOptions): void {
   checkNames(options, optionNames, 'read')
-  const { partition, from = 'earliest', until = 'end', isolation = 'uncommitted', signal } = options
+  const {
+    partition,
+    from = 'earliest',
+    until = 'end',
+    isolation = 'uncommitted',
+    waitForTopic = false,
+    signal,
+  } = options
   for (const index of partition === undefined ? [] : [partition].flat()) {
     if (!Number.isSafeInteger(index)) throw wrongUse(`A partition must be a whole number, not ${shown(index)}.`)
   }
@@ -177,6 +193,8 @@ function checkRead(options: ReadOptions): void {
   if (until !== 'end' && until !== 'never') throw wrongUse(`until must be 'end' or 'never', not ${shown(until)}.`)
   if (isolation !== 'uncommitted' && isolation !== 'committed')
     throw wrongUse(`isolation must be 'uncommitted' or 'committed', not ${shown(isolation)}.`)
+  if (typeof waitForTopic !== 'boolean')
+    throw wrongUse(`waitForTopic must be true or false, not ${shown(waitForTopic)}.`)
   if (signal !== undefined && !(signal instanceof AbortSignal)) throw wrongUse('signal must be an AbortSignal.')
 }
 

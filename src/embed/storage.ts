@@ -36,7 +36,7 @@ export type StorageSnapshot =
 
 const nodeIdDefault = 1 as NodeId
 
-export function memoryStorage(bytesMax: number, random: Random): EmbeddedStorage {
+export function memoryStorage(bytesMax: number, random: Random, nodeId = nodeIdDefault): EmbeddedStorage {
   let disk = new MemoryDisk(bytesMax)
   return {
     get disk() {
@@ -51,14 +51,14 @@ export function memoryStorage(bytesMax: number, random: Random): EmbeddedStorage
     },
     async clear(clusterId) {
       disk = new MemoryDisk(bytesMax)
-      await saveIdentity(disk, { ...newIdentity(random, nodeIdDefault), clusterId })
+      await saveIdentity(disk, { ...newIdentity(random, nodeId), clusterId })
       return disk
     },
     close: async () => {},
   }
 }
 
-export function directoryStorage(dir: string, random: Random): EmbeddedStorage {
+export function directoryStorage(dir: string, random: Random, nodeId = nodeIdDefault): EmbeddedStorage {
   const disk = nodeDisk(dir)
   const kept: string[] = []
   return {
@@ -78,7 +78,7 @@ export function directoryStorage(dir: string, random: Random): EmbeddedStorage {
     },
     async clear(clusterId) {
       await removeOwn(dir)
-      await saveIdentity(disk, { ...newIdentity(random, nodeIdDefault), clusterId })
+      await saveIdentity(disk, { ...newIdentity(random, nodeId), clusterId })
       return disk
     },
     async close() {

@@ -213,7 +213,7 @@ function unknownHandle(what: string, handle: unknown): never {
   )
 }
 
-/** With `count`, waits for that many records, in place of the option `until`. */
+/** With `count`, waits for the topic and for that many records, in place of the option `until`. */
 async function read(broker: ClusterBroker, topic: string, options: Options = {}) {
   if ('until' in Object(options)) throw wrongUse('To wait for records, give count in place of until.')
   checkNames(options, readOptionNames, 'read')
@@ -221,6 +221,7 @@ async function read(broker: ClusterBroker, topic: string, options: Options = {})
   const wanted = count === undefined ? null : wholeOption('count', count as number, 1)
   const waiting = wanted !== null && {
     until: 'never',
+    waitForTopic: true,
     signal: AbortSignal.timeout(wholeOption('timeoutMs', timeoutMs as number, 0)),
   }
   const records = []
@@ -233,10 +234,8 @@ async function read(broker: ClusterBroker, topic: string, options: Options = {})
     if (records.length === wanted) break
   }
   if (wanted === null || records.length === wanted) return records
-  throw new TidelogError(
-    'TIMED_OUT',
-    `After ${timeoutMs} ms the topic ${topic} has ${records.length} of ${wanted} records.`,
-  )
+  const state = broker.engine.topicByName(topic) ? `has ${records.length} of ${wanted} records` : 'does not exist'
+  throw new TidelogError('TIMED_OUT', `After ${timeoutMs} ms the topic ${topic} ${state}.`)
 }
 
 function startOf(from: unknown): ReadOptions['from'] {

@@ -87,8 +87,14 @@ export function checkClusterOptions(options: ClusterStartOptions): CheckedCluste
   )
     throw new TidelogError('CONFIG', 'racks must be an array of names.')
   const count = wholeOption('brokers', brokers, 1, brokersMax)
+  const checked = checkOptions(each)
+  if (checked.settings.nodeId !== null)
+    throw new TidelogError(
+      'CONFIG',
+      'The brokers of a cluster are numbered from 1: leave out the config node.id or broker.id.',
+    )
   return {
-    ...checkOptions(each),
+    ...checked,
     racks: [...racks],
     oneAddress: listenerOption('oneAddress', oneAddress),
     nodeIds: Array.from({ length: count }, (_, index) => (index + 1) as NodeId),
@@ -154,9 +160,8 @@ export function settingsOf(
 }
 
 /**
- * Short timeouts: no slow network lies between these brokers, and tests want a fast failover. When the program blocks
- * the event loop, all brokers stall together. That is safe, because a node does not count its own stall as silence of
- * its peers.
+ * Short timeouts: no slow network lies between these brokers, and tests want a fast failover. They are shorter than
+ * many a stall of the process, which `shared-clock.ts` therefore does not count.
  */
 export const clusterNodeSettings: NodeSettings = {
   ...nodeSettings,

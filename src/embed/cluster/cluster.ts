@@ -34,6 +34,7 @@ import { shown, wrongUse } from '../failure.ts'
 import { withWorkingSockets } from '../fake-ticks.ts'
 import { ProcessKeepAlive } from '../keep-alive.ts'
 import { MemoryDisk } from '../memory-disk.ts'
+import { throwWithOptionNames } from '../option-names.ts'
 import { embeddedTransport, lastJobs } from '../queue-transport.ts'
 import { type WithStore, withStore } from '../store.ts'
 import { type ClientTls, clientTls } from '../tls.ts'
@@ -47,6 +48,7 @@ import {
   checkClusterOptions,
 } from './cluster-options.ts'
 import { ClusterMember, type MemberDeps } from './member.ts'
+import { SharedClock } from './shared-clock.ts'
 
 /**
  * One broker of a cluster: the object that `startBroker` returns, without the methods that replace its state or close
@@ -74,7 +76,7 @@ export async function startCluster(options: ClusterStartOptions = {}): Promise<T
   return withWorkingSockets(async () => {
     const { oneAddress, settings } = checked
     const { host } = settings
-    const balancer = oneAddress && (await TcpBalancer.open({ host, port: oneAddress.port, portOption: 'port' }))
+    const balancer = oneAddress && (await TcpBalancer.open({ host, port: oneAddress.port, portOption: 'oneAddress' }))
     const advertise = balancer && { host, port: balancer.port }
     try {
       const stored = await withStore({ ...checked, settings: { ...settings, advertise } })
@@ -83,7 +85,7 @@ export async function startCluster(options: ClusterStartOptions = {}): Promise<T
       await balancer?.[Symbol.asyncDispose]()
       throw error
     }
-  })
+  }).catch(throwWithOptionNames)
 }
 
 /** A running cluster; see `startCluster`. Its brokers are numbered from 1 on. */
@@ -106,7 +108,8 @@ export class TestCluster implements AsyncDisposable {
   #voters: readonly number[]
   readonly #links: InProcessLinks
   readonly #balancer: TcpBalancer | null
-  readonly #shared: Pick<MemberDeps, 'testClock' | 'starts' | 'majority'>
+  readonly #shared: Pick<MemberDeps, 'clock' | 'testClock' | 'starts' | 'serving' | 'majority'>
+  readonly #brokersClock = new SharedClock(nodeClock)
   readonly #awake = new ProcessKeepAlive()
   #closing: Promise<void> | null = null
 
@@ -130,7 +133,8 @@ export class TestCluster implements AsyncDisposable {
       return this.#serving.map(({ parts }) => parts)
     })
     const majority = () => this.#together.map(({ nodeId }) => nodeId)
-    this.#shared = { testClock: this.clock, starts: new ConsumerStarts(), majority }
+    const serving = () => this.#serving.map(({ parts }) => parts.server)
+    this.#shared = { clock: this.#brokersClock, testClock: this.clock, starts: new ConsumerStarts(), serving, majority }
     if (balancer !== null) balancer.targets = () => this.#balanced.map(({ kafka }) => kafka)
   }
 
@@ -402,7 +406,9 @@ export class TestCluster implements AsyncDisposable {
     const close = () => {
       this.#closing ??= this.#awake.during(async () => {
         const killed = [...this.#members.values()].map(member => member.kill())
-        await Promise.all([...killed, this.#balancer?.[Symbol.asyncDispose]()]).finally(this.#removeStore)
+        await Promise.all([...killed, this.#balancer?.[Symbol.asyncDispose]()])
+          .finally(() => this.#brokersClock.close())
+          .finally(this.#removeStore)
       })
       return this.#closing
     }

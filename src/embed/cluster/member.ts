@@ -7,7 +7,6 @@ import { loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
 import { type Discard, identityOf } from '../../engine/stateless/entry.ts'
 import type { Disk } from '../../io/disk.ts'
 import type { InProcessLinks } from '../../node/links.ts'
-import { nodeClock } from '../../platform/clock.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import type { EnterCluster } from '../../server/cluster.ts'
 import { EmbeddedBroker } from '../broker.ts'
@@ -22,7 +21,7 @@ import {
 } from './cluster-options.ts'
 import { KillableClockAndDisk } from './incarnation.ts'
 
-export interface MemberDeps extends Pick<Member, 'testClock' | 'starts'> {
+export interface MemberDeps extends Pick<Member, 'clock' | 'testClock' | 'starts' | 'serving'> {
   readonly nodeId: NodeId
   readonly nodeIds: readonly NodeId[]
   /** The disk already holds a node identity, unless the broker is stateless. */
@@ -114,7 +113,7 @@ export class ClusterMember {
   }
 
   #begin(discard: Discard | null): Running {
-    const incarnation = new KillableClockAndDisk(nodeClock)
+    const incarnation = new KillableClockAndDisk(this.#deps.clock)
     const ending = new AbortController()
     const running: Running = {
       incarnation,
@@ -141,7 +140,7 @@ export class ClusterMember {
     signal: AbortSignal,
     discard: Discard | null,
   ): Promise<EmbeddedBroker> {
-    const { nodeId, nodeIds, options, links, testClock, starts, majority, onFatal } = this.#deps
+    const { nodeId, nodeIds, options, links, testClock, starts, serving, majority, onFatal } = this.#deps
     await this.#ended
     const disk = incarnation.diskOf(this.#disk)
     const settings = settingsOf(inRack(options, nodeId), nodeId, nodeIds, this.#ports)
@@ -162,6 +161,7 @@ export class ClusterMember {
       clock: incarnation.clock,
       testClock,
       starts,
+      serving,
       majority: () => (majority().includes(nodeId) ? majority() : []),
       signal,
       enterCluster,

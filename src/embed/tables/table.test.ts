@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
+import { MarkerWriter } from '../../coordinator/transactions/marker-writer.ts'
+import { connect } from '../../kafka.ts'
 import { rowsIn } from '../../platform/tables/testing/table.ts'
 import { type EmbeddedBroker, startBroker } from '../broker.ts'
 
@@ -35,6 +38,24 @@ test('the Iceberg table from waitForTable() matches its topic after snapshots an
   const { metadataFile } = await broker.waitForTable('orders')
   await broker.close()
   assert.ok(!existsSync(metadataFile))
+})
+
+test('the table from waitForTable() has the transaction that has just committed', async t => {
+  await using broker = await startBroker({ tables: true })
+  await broker.createTopic('orders', { configs })
+  await broker.waitForTable('orders')
+  await using kafka = connect(broker.bootstrap, { transactionalId: 'shop' })
+  const { write } = MarkerWriter.prototype
+  t.mock.method(
+    MarkerWriter.prototype,
+    'write',
+    async function (this: MarkerWriter, ...args: Parameters<typeof write>) {
+      await setTimeout(200)
+      return write.apply(this, args)
+    },
+  )
+  await kafka.transaction(tx => tx.produce(kafka.topic('orders'), { value: 'a' }))
+  assert.equal((await broker.waitForTable('orders')).rows, 1)
 })
 
 test('an embedded broker that is not set up for Iceberg tables names the missing option or config', async () => {
