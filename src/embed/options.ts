@@ -16,8 +16,7 @@ import {
   type LogLevel,
   type Settings,
 } from '../server/settings/types.ts'
-import { shown, wrongOption, wrongUse } from './failure.ts'
-import { withOptionNames } from './option-names.ts'
+import { shown, withOptionNames, wrongOption, wrongUse } from './failure.ts'
 import { MovableTime, timeMsMax } from './time/movable-time.ts'
 import { type EmbeddedTls, embeddedTls, type TlsOptions } from './tls.ts'
 import { checkUsers, type GivenUsers } from './users.ts'

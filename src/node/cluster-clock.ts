@@ -104,6 +104,8 @@ export class ClusterClock implements Clock {
   }
 
   trust(): ClockTrust {
+    // The nodes of an embedded cluster share one wall clock. To them, a stall of their process looks like a jump of it.
+    if (this.calendar !== undefined) return 'full'
     if (this.#connected.size === 0 && this.#deps.others().length === 0) return 'full'
     const { hasMajority, nodes } = this.skew
     // Timestamps written by an old release whose clock is behind make data seem older than it is.

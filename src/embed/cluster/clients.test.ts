@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { KafkaClient } from '../../../test/support/kafka-client.ts'
 import { eventually } from '../../../test/support/waiting.ts'
 import { connect } from '../../kafka.ts'
@@ -31,9 +32,27 @@ it('an embedded cluster serves a commit that arrives while its process stalls, a
     stall(500)
     assert.equal(await committing, 'NONE')
   }
+  // A busy machine also takes the CPU away again and again: within one task of the brokers, and between their tasks.
+  const committing = commit()
+  for (let slice = 0; slice < 25; slice++) {
+    stall(20)
+    assert.ok(cluster.broker(1).engine.isLeased)
+  }
+  assert.equal(await committing, 'NONE')
+  for (let iteration = 0; iteration < 30; iteration++) {
+    stall(40)
+    await setImmediate()
+    for (const id of [1, 2, 3]) assert.ok(cluster.broker(id).engine.isLeased, `broker ${id} in iteration ${iteration}`)
+  }
   const writer = await cluster.writerOf('t', 0)
   await cluster.kill(writer)
   assert.notEqual(await cluster.writerOf('t', 0), writer)
+})
+
+it('an embedded cluster still trusts its calendar after a stall, so that retention and timeouts go on', async () => {
+  await using cluster = await startCluster()
+  stall(500)
+  assert.equal(cluster.broker(1).engine.clusterClock?.trust(), 'full')
 })
 
 it('a committed read at any broker of an embedded cluster has the transaction that has just committed', async () => {

@@ -5,20 +5,23 @@
  */
 import type { Clock, Timer } from '../../io/clock.ts'
 
-/** The clock reads itself this often, so that an idle process is not taken for a stalled one. */
 const pulseMs = 10
-/** The most that the time between two readings counts. A lease lasts eight times as long. */
-const stepMsMax = 25
+/**
+ * The most that the time between two pulses counts, and so one iteration of the event loop. The renewal of a lease takes
+ * several iterations, and on a busy machine each of them may be slow.
+ */
+const stepMsMax = 15
 
 export class SharedClock implements Clock {
   readonly #machine: Clock
-  #readMs: number
-  #stalledMs = 0
+  /** The time of the last pulse, on the machine's clock and on this one. */
+  #pulsed: { readonly machineMs: number; readonly ownMs: number }
   #pulse: Timer
 
   constructor(machine: Clock) {
     this.#machine = machine
-    this.#readMs = machine.monotonicMs()
+    const machineMs = machine.monotonicMs()
+    this.#pulsed = { machineMs, ownMs: machineMs }
     this.#pulse = this.#nextPulse()
   }
 
@@ -27,10 +30,7 @@ export class SharedClock implements Clock {
   }
 
   monotonicMs(): number {
-    const machineMs = this.#machine.monotonicMs()
-    this.#stalledMs += Math.max(machineMs - this.#readMs - stepMsMax, 0)
-    this.#readMs = machineMs
-    return machineMs - this.#stalledMs
+    return this.#ownMsAt(this.#machine.monotonicMs())
   }
 
   /** A stall postpones the timer, so that it ends no timeout. */
@@ -50,9 +50,14 @@ export class SharedClock implements Clock {
     this.#pulse.cancel()
   }
 
+  #ownMsAt(machineMs: number): number {
+    return this.#pulsed.ownMs + Math.min(machineMs - this.#pulsed.machineMs, stepMsMax)
+  }
+
   #nextPulse(): Timer {
     return this.#machine.setTimer(pulseMs, () => {
-      this.monotonicMs()
+      const machineMs = this.#machine.monotonicMs()
+      this.#pulsed = { machineMs, ownMs: this.#ownMsAt(machineMs) }
       this.#pulse = this.#nextPulse()
     })
   }
