@@ -65,7 +65,10 @@ export const subjects: readonly (readonly [patterns: readonly string[], suites: 
   [['site/**', 'scripts/site-pages.ts'], 'site'],
 
   // Test programs
-  [['{src/,}sim/**'], 'simulated sim sim-cluster sim-nodes sim-client sim-large sim-year sim-tables search'],
+  [
+    ['sim/**', 'src/io/testing/**'],
+    'simulated sim sim-cluster sim-nodes sim-client sim-large sim-year sim-tables search',
+  ],
   [['test/kills/**'], 'kills kills-cluster kills-elastic kills-stateless'],
   [['test/sanitizers/**'], 'sanitizers'],
   [['conformance/{harness,scenarios,c,go,java,javascript,python,streams,kafka-tools,tidelog-kafka}/**'], 'conformance'],
