@@ -3,6 +3,8 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
 import { Prng } from '../src/base/prng.ts'
+import { infer } from '../src/cli/schema/inference.ts'
+import { JsonSample } from '../src/cli/schema/json-sample.ts'
 import {
   type ScalarKind,
   type Spelled,
@@ -41,6 +43,12 @@ function schemaOf(model: Model, prng: Prng): object {
       ? [{ type: 'array', items: member(model.items) }, { items: note() }]
       : [{ type: 'object', properties: mapValues(model.fields, member) }, { properties: mapValues(model.fields, note) }]
   return prng.pick([base, { allOf: [base, refinement] }, { ...base, oneOf: [refinement, { minProperties: 9 }] }])
+}
+
+function inferredFrom(texts: readonly string[]): string {
+  const sample = new JsonSample()
+  for (const text of texts) sample.add(Buffer.from(text))
+  return infer(sample).text
 }
 
 function jsonOf(model: Model, serializer: (typeof serializers)[string], prng: Prng): Spelled {
@@ -82,6 +90,10 @@ for (const [name, serializer] of Object.entries(serializers)) {
   describe(`an Iceberg table of JSON from ${name}`, () => {
     it('has every value, and no error, under a generated schema', async () => {
       for (const seed of seeds) await check(seed, (model, prng) => JSON.stringify(schemaOf(model, prng)))
+    })
+
+    it('has every value, and no error, under the schema that is inferred from its records', async () => {
+      for (const seed of seeds) await check(seed, (_model, _prng, texts) => inferredFrom(texts))
     })
   })
 }
