@@ -27,6 +27,7 @@ function cpuMs(...command: string[]): number {
     const { status, stdout, stderr } = spawnSync('bash', ['-c', '"$@" >&2 && times', 'bash', ...command], {
       cwd: work.path,
       encoding: 'utf8',
+      maxBuffer: 2 ** 26,
     })
     if (status !== 0) throw new Error(stderr.slice(-4000))
     return [...stdout.matchAll(/(\d+)m([\d.]+)s/g)].reduce(
@@ -42,22 +43,18 @@ if (values.jar === undefined)
 const jar = values.jar === undefined ? globSync(join(work.path, '*.jar')) : [resolve(values.jar)]
 const cache = join(root, 'conformance/.cache/bench-junit')
 mkdirSync(cache, { recursive: true })
-const classPath = [work.path, ...jar, await librariesOf(join(import.meta.dirname, 'junit/pom.xml'), cache)].join(
-  delimiter,
-)
-execFileSync('javac', [
-  '-proc:none',
-  '-cp',
-  classPath,
-  '-d',
-  work.path,
-  join(import.meta.dirname, 'junit/OneRecord.java'),
-])
-// Kafka's broker logs much more than its clients do, which a user can turn off.
-writeFileSync(join(work.path, 'logback-test.xml'), '<configuration><root level="OFF"/></configuration>')
-for (const kind of ['JUnit', 'Spring']) {
-  const [ours = 0, kafkas = 0] = ['WithTidelog', 'WithKafka'].map(name =>
-    cpuMs('java', '-cp', classPath, 'OneRecord', kind + name),
+const pathWith = async (pom: string, ...more: string[]) =>
+  [work.path, ...more, await librariesOf(join(import.meta.dirname, 'junit', pom), cache)].join(delimiter)
+// Each test has only the dependency that its own annotation needs.
+const paths = { WithTidelog: await pathWith('pom.xml', ...jar), WithKafka: await pathWith('with-kafka.xml') }
+const source = join(import.meta.dirname, 'junit/OneRecord.java')
+execFileSync('javac', ['-proc:none', '-cp', Object.values(paths).join(delimiter), '-d', work.path, source])
+for (const kind of ['Spring', 'JUnit']) {
+  // Spring Boot logs at the level INFO. Without it, Logback would log at DEBUG.
+  if (kind === 'JUnit')
+    writeFileSync(join(work.path, 'logback-test.xml'), '<configuration><root level="OFF"/></configuration>')
+  const [ours = 0, kafkas = 0] = Object.entries(paths).map(([name, path]) =>
+    cpuMs('java', '-cp', path, 'OneRecord', kind + name),
   )
   console.log(
     `a ${kind} test: ${ours} CPU ms with tidelog, ${kafkas} with @EmbeddedKafka, ${(ours / kafkas).toFixed(2)} times`,

@@ -22,7 +22,6 @@ import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.SpringBootTest;
 import org.springframework.kafka.annotation.KafkaListener;
 import org.springframework.kafka.core.KafkaTemplate;
-import org.springframework.kafka.test.EmbeddedKafkaBroker;
 import org.springframework.kafka.test.context.EmbeddedKafka;
 import org.springframework.test.annotation.DirtiesContext;
 import tidelog.junit.EmbeddedTidelog;
@@ -67,8 +66,8 @@ public final class OneRecord {
 
   abstract static class JUnitTest {
     @Test
-    void test(EmbeddedKafkaBroker broker) throws Exception {
-      writeAndRead(broker.getBrokersAsString());
+    void test() throws Exception {
+      writeAndRead(System.getProperty("spring.embedded.kafka.brokers"));
     }
   }
 

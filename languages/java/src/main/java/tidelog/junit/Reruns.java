@@ -109,7 +109,8 @@ final class Reruns implements TestTemplateInvocationContext, BeforeEachCallback,
     Throwable cause = errors.get(run.intValue() - 1);
     if (explanation.isEmpty() && cause instanceof Exception own) throw own;
     if (explanation.isEmpty() && cause instanceof Error own) throw own;
-    throw new AssertionFailedError(cause + "\n\n" + explanation, cause);
+    String what = cause instanceof AssertionError ? cause.getMessage() : cause.toString();
+    throw new AssertionFailedError(what + "\n\n" + explanation, cause);
   }
 
   /** Gives up the runs that are left after a failed assumption, so that a shared broker keeps no fault. */
