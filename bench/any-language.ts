@@ -21,21 +21,21 @@ const root = join(import.meta.dirname, '..')
 const tests = 200
 using work = mkdtempDisposableSync(join(tmpdir(), 'tidelog-bench-'))
 
-/** The median, in ms. The shell's `times` counts the children that were waited for. */
-function cpuMs(...command: string[]): number {
-  const rounds = Array.from({ length: Number(values.rounds) }, () => {
-    const { status, stdout, stderr } = spawnSync('bash', ['-c', '"$@" >&2 && times', 'bash', ...command], {
-      cwd: work.path,
-      encoding: 'utf8',
-      maxBuffer: 2 ** 26,
-    })
-    if (status !== 0) throw new Error(stderr.slice(-4000))
-    return [...stdout.matchAll(/(\d+)m([\d.]+)s/g)].reduce(
-      (sum, [, minutes, seconds]) => sum + 60_000 * Number(minutes) + 1000 * Number(seconds),
-      0,
-    )
-  })
-  return Math.round(rounds.sort((a, b) => a - b)[rounds.length >> 1] as number)
+/** The median of each command. They take turns, so that a change in the machine's load meets all alike. */
+function mediansMs(commands: readonly string[][]): number[] {
+  const rounds = Array.from({ length: Number(values.rounds) }, () => commands.map(cpuMs))
+  return commands.map((_, at) => rounds.map(round => round[at] ?? 0).sort((a, b) => a - b)[rounds.length >> 1] ?? 0)
+}
+
+/** The shell's `times` counts the children that were waited for. */
+function cpuMs(command: string[]): number {
+  const options = { cwd: work.path, encoding: 'utf8', maxBuffer: 2 ** 26 } as const
+  const { status, stdout, stderr } = spawnSync('bash', ['-c', '"$@" >&2 && times', 'bash', ...command], options)
+  if (status !== 0) throw new Error(stderr.slice(-4000))
+  const parts = [...stdout.matchAll(/(\d+)m([\d.]+)s/g)]
+  return Math.round(
+    parts.reduce((sum, [, minutes, seconds]) => sum + 60_000 * Number(minutes) + 1000 * Number(seconds), 0),
+  )
 }
 
 if (values.jar === undefined)
@@ -53,8 +53,8 @@ for (const kind of ['Spring', 'JUnit']) {
   // Spring Boot logs at the level INFO. Without it, Logback would log at DEBUG.
   if (kind === 'JUnit')
     writeFileSync(join(work.path, 'logback-test.xml'), '<configuration><root level="OFF"/></configuration>')
-  const [ours = 0, kafkas = 0] = Object.entries(paths).map(([name, path]) =>
-    cpuMs('java', '-cp', path, 'OneRecord', kind + name),
+  const [ours = 0, kafkas = 0] = mediansMs(
+    Object.entries(paths).map(([name, path]) => ['java', '-cp', path, 'OneRecord', kind + name]),
   )
   console.log(
     `a ${kind} test: ${ours} CPU ms with tidelog, ${kafkas} with @EmbeddedKafka, ${(ours / kafkas).toFixed(2)} times`,
@@ -69,8 +69,13 @@ if (values.pytest !== undefined) {
     join(work.path, 'test_cost.py'),
     ['import pytest', ...cases, 'def test_first(tidelog): pass\n'].join('\n'),
   )
-  const [withBrokers = 0, without = 0] = ['tidelog', 'request'].map(fixture =>
-    cpuMs(values.pytest as string, '-q', 'test_cost.py::test_first', `test_cost.py::test_many_${fixture}`),
+  const [withBrokers = 0, without = 0] = mediansMs(
+    ['tidelog', 'request'].map(fixture => [
+      values.pytest as string,
+      '-q',
+      'test_cost.py::test_first',
+      `test_cost.py::test_many_${fixture}`,
+    ]),
   )
   console.log(`a new broker for a pytest test: ${((withBrokers - without) / tests).toFixed(1)} CPU ms`)
 }
