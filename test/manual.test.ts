@@ -129,6 +129,7 @@ describe('the manual', () => {
     const others = new Set([
       ...ofChart,
       ...'clock.now clock.advance faults.once faults.always faults.clear faults.met faults.remove'.split(' '),
+      ...'spring.embedded.kafka.brokers tidelog.command tidelog.junit'.split(' '),
       'application.id',
       'auto.offset.reset',
       'batch.size',
