@@ -171,6 +171,17 @@ it('`tidelog test-server` reports a test that met no fault as failed, if faults 
   assert.match(failure.explanation, /^No fault was possible/)
 })
 
+it('`tidelog test-server` also gives the warnings of reruns that end in a failure', async () => {
+  await using server = await serve()
+  let step = await server.call('underFaults', {})
+  await server.call('createTopic', 't')
+  await using client = await KafkaClient.connect(Number(step.run.bootstrap.split(':')[1]))
+  await client.produce('t', 0, buildBatch([{ value: 'x', timestampMs: Date.now() }]))
+  for (const failure of [null, null, {}]) step = await server.call('endRun', failure)
+  assert.equal(step.failure.run, 3)
+  assert.match(step.warnings.join(), /never met them: lost-response/)
+})
+
 it('`tidelog test-server` waits in a `read` with a count for a topic that a client creates later', async () => {
   await using server = await serve()
   await assert.rejects(server.call('read', 't', { count: 1, timeoutMs: 20 }), {

@@ -101,7 +101,7 @@ func (broker *Tidelog) UnderFaults(options string, test func(t testing.TB, broke
 			result = broker.Call("endRun", run.execute(func() { test(run, &ofRun) }))
 			continue
 		case step.Failure != nil && step.Failure.Run > 0:
-			t.Fatalf("%s\n%s", runs[step.Failure.Run-1].output(), step.Failure.Explanation)
+			t.Fatalf("%s\n%s\n%s", runs[step.Failure.Run-1].output(), step.Failure.Explanation, strings.Join(step.Warnings, "\n"))
 		case runs[0].Skipped():
 			t.Skip(runs[0].output())
 		case step.Failure != nil:

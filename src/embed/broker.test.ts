@@ -167,7 +167,7 @@ describe('an embedded broker', () => {
 describe('the options of startBroker()', () => {
   it('are refused with the reason if they are invalid', async () => {
     const wrong: readonly (readonly [options: object, message: RegExp])[] = [
-      [{ storag: 'memory' }, /has no option 'storag'; did you mean storage\?/],
+      [{ storag: 'memory' }, /^A broker has no option 'storag'; did you mean storage\?/],
       [{ storage: 'disk' }, /storage must be 'memory' or/],
       [{ storage: { dir: '' } }, /storage must be/],
       [{ port: -1 }, /port must be a whole number from 0 to 65535, not -1/],

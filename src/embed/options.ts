@@ -145,7 +145,7 @@ const optionNames: ReadonlySet<string> = new Set([
 
 /** Throws `CONFIG` for an invalid option. */
 export function checkOptions(options: BrokerStartOptions): CheckedOptions {
-  checkNames(options, optionNames, 'startBroker')
+  checkNames(options, optionNames, 'A broker')
   const { logLevel = 'silent', memoryBytesMax = memoryBytesDefault, callsMax = callsDefault, onFatal } = options
   if (logLevel !== 'silent' && !logLevels.includes(logLevel)) {
     throw wrongOption(`logLevel must be silent or one of ${logLevels.join(', ')}, not ${shown(logLevel)}.`)

@@ -1,7 +1,7 @@
 /** `underFaults` for a test in another process: each run lasts until that process reports its outcome. */
 import type { EmbeddedBroker } from '../../embed/broker.ts'
 import { wrongUse } from '../../embed/failure.ts'
-import { rerun, type UnderFaultsOptions, warningsOf } from '../../embed/reruns/under-faults.ts'
+import { rerun, type UnderFaultsOptions } from '../../embed/reruns/under-faults.ts'
 
 const neverMs = 2 ** 31 - 1
 
@@ -24,9 +24,9 @@ export class RemoteReruns {
       this.#begun.resolve(null)
       return this.#run.promise
     }
-    this.#ended = rerun(test, { ...options, timeoutMs: neverMs }).then(({ report, failure }) => ({
+    this.#ended = rerun(test, { ...options, timeoutMs: neverMs }).then(({ report, warnings, failure }) => ({
       report,
-      warnings: failure === null ? warningsOf(report) : [],
+      warnings,
       failure: failure && {
         run: Object(failure.error).run ?? null,
         fault: failure.fault,

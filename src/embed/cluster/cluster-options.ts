@@ -79,7 +79,7 @@ export interface CheckedClusterOptions extends CheckedOptions {
 
 /** Throws `CONFIG` for an invalid option. */
 export function checkClusterOptions(options: ClusterStartOptions): CheckedClusterOptions {
-  checkNames(options, optionNames, 'startCluster')
+  checkNames(options, optionNames, 'A cluster')
   const { brokers = brokersDefault, racks = [], oneAddress, ...each } = options
   if (
     !Array.isArray(racks) ||

@@ -175,7 +175,7 @@ describe('an embedded cluster', () => {
     await assert.rejects(startCluster({ brokers: 0 }), { code: 'CONFIG', message: /^brokers must be .* from 1 to 9/ })
     await assert.rejects(startCluster({ nodes: 3 } as never), {
       code: 'CONFIG',
-      message: /^startCluster has no option/,
+      message: /^A cluster has no option/,
     })
   })
 })

@@ -34,6 +34,8 @@ export const faultNamePattern = new RegExp(
 export class FaultPlan {
   /** What has happened, once the run has met its fault. */
   sentence: string | null = null
+  /** Whether a consumer has had to wait for records, which may be long before the fault happens. */
+  hasWithheld = false
   readonly #wanted: string | null
   readonly #faultsMax: number
   readonly #topics: () => ReturnType<Storage['topics']>
@@ -59,6 +61,11 @@ export class FaultPlan {
     this.#topics = topics
   }
 
+  /** Whether the clients were treated differently than in a run without a fault. */
+  get hasInterfered(): boolean {
+    return this.sentence !== null || this.hasWithheld
+  }
+
   begin(topics: ReadonlyMap<string, KeptTopic>): void {
     this.#atStart = topics
   }
@@ -70,6 +77,13 @@ export class FaultPlan {
   /** The offset of the run's first record in a partition. Earlier records meet no fault. */
   startOf({ topic, partition = 0 }: Place): number {
     return this.#atStart?.get(topic)?.ends[partition] ?? 0
+  }
+
+  /** A record's place in words, also with the offset that a fault's name has if that is another. */
+  describe(topic: string, partition: number, offset: number): string {
+    const start = this.startOf({ topic, partition })
+    const inRun = start === 0 ? '' : ` (offset ${offset - start} from the start of the run)`
+    return `offset ${offset} of ${topic}-${partition}${inRun}`
   }
 
   /** Notes a fault that could happen now. True if it is this run's fault, which the caller must then begin. */

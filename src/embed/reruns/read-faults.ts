@@ -110,7 +110,7 @@ export class ReadFaults {
       return call.api === apis.consumerGroupHeartbeat ? this.#reassign(call, hold, reader) : null
     if (reader.stage !== 'reading' || !isTrigger(call, hold)) return null
     reader.stage = 'revoked'
-    const record = `the record at offset ${hold.offset} of ${hold.topic.name}-${hold.partition}`
+    const record = `the record at ${this.#plan.describe(hold.topic.name, hold.partition, hold.offset)}`
     if (hold.kind === 'second-member') {
       this.#plan.sentence = `A second member joined the group ${groupId} to take partitions for a second, after the consumer had received ${record}.`
       reader.stage = 'sharing'
@@ -200,6 +200,7 @@ export class ReadFaults {
         for (const found of ofTopic.partitions ?? []) {
           const { records: all, partitionIndex = 0 } = found
           const records = topic && all?.length ? await this.#allowed(call, topic, partitionIndex, all as Rope) : all
+          if (records?.length !== all?.length) this.#plan.hasWithheld = true
           if (records?.length) delivered++
           else if (all?.length) withheld++
           partitions.push({ ...found, ...(records && { records }) })

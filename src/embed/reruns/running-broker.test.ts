@@ -43,7 +43,8 @@ describe('underFaults() on a running broker', () => {
     await assert.rejects(underFaults(totals.test, { broker }), { fault, actual: ['1', ...ids] })
     await broker.createTopic('other')
     await totals.test()
-    await assert.rejects(underFaults(totals.test, { broker, replay: fault }), { fault, actual: ['1', ...ids] })
+    const message = /offset [1-9]\d* of orders-0 \(offset 0 from the start of the run\)/
+    await assert.rejects(underFaults(totals.test, { broker, replay: fault }), { fault, message, actual: ['1', ...ids] })
   })
 
   it('passes a correct consumer, and gives each run the data from before the first', async () => {
@@ -81,6 +82,42 @@ describe('underFaults() on a running broker', () => {
     }
     const fault = 'repeated-job/topic=pay/partition0/offset0'
     await assert.rejects(underFaults(test, { broker }), { fault, message: /ran again.*has not recovered/ })
+  })
+
+  it('suspects an earlier fault only if a control run fails too', async () => {
+    await using broker = await startBroker()
+    const queue = await broker.queue<string>('pay')
+    queue.work(() => {})
+    const failingAt = (...failing: number[]) => {
+      let runs = 0
+      return async () => {
+        assert.ok(!failing.includes(++runs))
+        for (const value of ['a', 'b']) await queue.add({ value })
+        await queue.idle({ timeoutMs: 60_000 })
+      }
+    }
+    await assert.rejects(underFaults(failingAt(4), { broker }), { fault: null, message: /no fault is to blame/ })
+    const message = /not have recovered from the earlier fault 'repeated-job.*offset0'/
+    await assert.rejects(underFaults(failingAt(4, 5), { broker }), { fault: null, message })
+  })
+
+  it('says so if a test fails while records are withheld for a fault that has not happened yet', async () => {
+    await using broker = await startBroker()
+    await broker.createTopic('t')
+    const kafka = new kafkajs.Kafka({ brokers: [broker.bootstrap], logLevel: kafkajs.logLevel.NOTHING })
+    // No heartbeat brings the rebalance within the test.
+    const times = { heartbeatInterval: 100_000, sessionTimeout: 200_000, maxWaitTimeInMs: 50 }
+    const consumer = kafka.consumer({ groupId: 'g', ...times })
+    await using _ = { [Symbol.asyncDispose]: () => consumer.disconnect() }
+    const fetched = Promise.withResolvers<number>()
+    await consumer.subscribe({ topic: 't', fromBeginning: true })
+    await consumer.run({ eachBatch: async ({ batch }) => fetched.resolve(batch.messages.length) })
+    const test = async () => {
+      await broker.produce('t', [{ value: 'a' }, { value: 'b' }])
+      assert.equal(await fetched.promise, 2)
+    }
+    const fault = 'rebalance/topic=t/partition0/offset0'
+    await assert.rejects(underFaults(test, { broker, replay: fault }), { fault, message: /withheld records/ })
   })
 
   it('lets a consumer finish the records of one run before the next begins', async () => {

@@ -50,6 +50,26 @@ describe('underFaults(), which reruns a test with injected faults,', () => {
     assert.partialDeepStrictEqual(await underFaults(failingAt(2)), report)
   })
 
+  it('does not count a repeat that missed its fault as a pass', async () => {
+    const missingUntil = (last: number) => {
+      let runs = 0
+      return async (broker: EmbeddedBroker) => (++runs > 2 && runs <= last) || assert.ok(await write(broker))
+    }
+    const fault = 'lost-response/topic1/record1'
+    await assert.rejects(underFaults(missingUntil(5)), { fault, message: /was lost\. To run only/ })
+    await assert.rejects(underFaults(missingUntil(100)), { fault, message: /No repeat met this fault.*fixed keys/ })
+  })
+
+  it('also warns if the reruns end in a failure', async t => {
+    const warn = t.mock.method(process, 'emitWarning', () => {})
+    let runs = 0
+    const test = async (broker: EmbeddedBroker) => ++runs === 2 || assert.ok(await write(broker))
+    await assert.rejects(underFaults(test), { fault: 'refusal/topic1/record1' })
+    await assert.rejects(underFaults(() => assert.fail()))
+    assert.equal(warn.mock.callCount(), 1)
+    assert.match(String(warn.mock.calls[0]?.arguments[0]), /never met them: lost-response.*fixed keys/)
+  })
+
   it('tries at most `faultsMax` faults, alternating between their kinds', async () => {
     let runs = 0
     assert.deepEqual(await underFaults(broker => write(broker, runs++ === 0 ? 9 : 1), { faultsMax: 3 }), {
@@ -69,7 +89,7 @@ describe('underFaults(), which reruns a test with injected faults,', () => {
   it('warns of a test that could meet no fault, and with `requireFaults` fails it', async t => {
     const warn = t.mock.method(process, 'emitWarning', () => {})
     await underFaults(() => {})
-    assert.match(String(warn.mock.calls[0]?.arguments[0]), /^No fault was possible/)
+    assert.match(String(warn.mock.calls[0]?.arguments[0]), /^No fault was possible.*bootstrap address/)
     const options = { requireFaults: true }
     await assert.rejects(
       underFaults(() => {}, options),

@@ -46,6 +46,7 @@ export interface RerunFailure {
 
 interface Reruns {
   readonly report: FaultReport
+  readonly warnings: readonly string[]
   readonly failure: RerunFailure | null
 }
 
@@ -57,8 +58,16 @@ const optionNames = new Set([
   'requireFaults',
   'timeoutMs',
 ] satisfies (keyof UnderFaultsOptions)[])
-/** A failure must occur again within this many runs. */
-const repeatsMax = 2
+/** A failure counts as chance after this many repeats have met its fault and passed. */
+const passesMax = 2
+/** Also counts the repeats that miss the fault. */
+const repeatsMax = 10
+const fixedKeys = 'Give records fixed keys, so that they go to the same partitions in each run.'
+const neverAgain = ` No repeat met this fault, and all of them passed. ${fixedKeys}`
+const noneWasPossible =
+  "No fault was possible, so the reruns prove nothing. No client wrote or read enough records at the broker of the run. Check that the clients' bootstrap address is that broker's."
+const tooEarly =
+  "The broker withheld records to prepare a fault, which waits for the consumer's next heartbeat. The test failed before the fault happened, so it may not wait long enough. Give each wait 30 seconds."
 const noFault = 'The test failed in a run that met no fault, so no fault is to blame.'
 const keptState =
   'The test passed once, and failed when it ran again without a fault. Each run must clear the state of the application.'
@@ -71,17 +80,16 @@ const keptState =
  */
 export async function underFaults(test: Test, options: UnderFaultsOptions = {}): Promise<FaultReport> {
   if (typeof test !== 'function') throw wrongUse(`underFaults needs a function, not ${shown(test)}.`)
-  const { report, failure } = await rerun(test, options)
+  const { report, warnings, failure } = await rerun(test, options)
+  for (const warning of warnings) process.emitWarning(warning, 'TidelogWarning')
   if (failure !== null) throw explained(failure)
-  for (const warning of warningsOf(report)) process.emitWarning(warning, 'TidelogWarning')
   return report
 }
 
-export function warningsOf({ passed, notMet, notRepeated }: FaultReport): string[] {
+function warningsOf({ notMet, notRepeated }: FaultReport): string[] {
   return [
-    passed.length + notMet.length + notRepeated.length === 0 &&
-      'No fault was possible, so the reruns prove nothing. No client wrote or read enough records at the broker of the run.',
-    notMet.length > 0 && `These faults were not tried, because their runs never met them: ${notMet.join(', ')}.`,
+    notMet.length > 0 &&
+      `These faults were not tried, because their runs never met them: ${notMet.join(', ')}. ${fixedKeys}`,
     notRepeated.length > 0 && `The test failed once, and not again, under these faults: ${notRepeated.join(', ')}.`,
   ].filter(warning => warning !== false)
 }
@@ -95,7 +103,8 @@ export async function rerun(test: Test, options: UnderFaultsOptions): Promise<Re
   const report = { passed: [] as string[], notMet: [] as string[], notRepeated: [] as string[], isLimited: false }
   const blame = (failing: Run, fault: string | null, explanation = explanationOf(failing, fault)) => ({
     report,
-    failure: { error: failing.failed?.error, fault: failing.plan.sentence === null ? null : fault, explanation },
+    warnings: warningsOf(report),
+    failure: { error: failing.failed?.error, fault: failing.plan.hasInterfered ? fault : null, explanation },
   })
   let clean = replay === undefined ? await run(null) : null
   if (clean?.failed) return blame(clean, null, '')
@@ -104,37 +113,54 @@ export async function rerun(test: Test, options: UnderFaultsOptions): Promise<Re
   if (clean?.failed) return blame(clean, null, keptState)
   const faults = clean?.plan.possible(kinds) ?? [replay as string]
   report.isLimited = faults.length > faultsMax
-  let unmet = noFault
+  let latestMet: string | null = null
   for (const fault of faults.slice(0, faultsMax)) {
     const first = await run(fault)
-    if (isRunning && first.plan.sentence !== null)
-      unmet = `The test failed in a run that met no fault. The application may not have recovered from the earlier fault '${fault}'.`
+    if (first.plan.sentence !== null) latestMet = fault
     if (first.failed === null) {
       report[first.plan.sentence === null ? 'notMet' : 'passed'].push(fault)
       continue
     }
-    if (first.plan.sentence === null) return blame(first, fault, unmet)
+    if (!first.plan.hasInterfered) {
+      if (!isRunning || latestMet === null || (await run(null)).failed === null) return blame(first, null)
+      const explanation = `The test failed in two runs that met no fault. The application may not have recovered from the earlier fault '${latestMet}'.`
+      return blame(first, null, explanation)
+    }
     if (clean === null) return blame(first, fault)
-    let again: Run | undefined
-    for (let left = repeatsMax; left > 0 && !again?.failed; left--) again = await run(fault)
-    if (again?.failed) {
-      const control = again.plan.sentence === null ? again : await run(null)
+    const { again, passes } = await repeat(() => run(fault))
+    if (again !== null) {
+      const control = again.plan.hasInterfered || isRunning ? await run(null) : again
       if (control.failed === null) return blame(again, fault)
       const lasting = ' The test then also failed without a fault, so the application has not recovered.'
       return isRunning ? blame(first, fault, explanationOf(first, fault, lasting)) : blame(control, fault)
     }
+    if (passes === 0) return blame(first, fault, explanationOf(first, fault, neverAgain))
     report.notRepeated.push(fault)
   }
-  if (!requireFaults || report.passed.length + report.notRepeated.length > 0) return { report, failure: null }
-  const explanation = warningsOf(report).join(' ')
-  return { report, failure: { error: wrongUse(explanation), fault: null, explanation } }
+  const warnings = warningsOf(report)
+  if (faults.length === 0) warnings.push(noneWasPossible)
+  if (!requireFaults || report.passed.length + report.notRepeated.length > 0) return { report, warnings, failure: null }
+  const explanation = warnings.join(' ')
+  return { report, warnings: [], failure: { error: wrongUse(explanation), fault: null, explanation } }
 }
 
-function explanationOf({ plan: { sentence }, failed }: Run, fault: string | null, sequel = ''): string {
-  if (sentence === null) return noFault
+/** Repeats a run until it fails `again`. A repeat that misses the fault says nothing about it, and is not among the `passes`. */
+async function repeat(run: () => Promise<Run>): Promise<{ again: Run | null; passes: number }> {
+  let passes = 0
+  for (let left = repeatsMax; left > 0 && passes < passesMax; left--) {
+    const again = await run()
+    if (again.failed !== null) return { again, passes }
+    if (again.plan.sentence !== null) passes++
+  }
+  return { again: null, passes }
+}
+
+function explanationOf({ plan: { sentence, hasWithheld }, failed }: Run, fault: string | null, sequel = ''): string {
+  const replay = `${sequel} To run only this fault, set replay to '${fault}'.`
+  if (sentence === null) return hasWithheld ? tooEarly + replay : noFault
   const { code, name } = Object(failed?.error)
   const timeout = ' The test then timed out: it hangs after this fault, or does not wait long enough.'
-  return `${sentence}${code === 'TIMED_OUT' || name === 'TimeoutError' ? timeout : ''}${sequel} To run only this fault, set replay to '${fault}'.`
+  return `${sentence}${code === 'TIMED_OUT' || name === 'TimeoutError' ? timeout : ''}${replay}`
 }
 
 /** Test runners print the stack, which begins with the message. */

@@ -55,7 +55,7 @@ export class WriteFaults {
         if (given?.type !== 'accept' || !this.#repeatable.get(keyOf(given.receipt))) return given
         const { partition, offset } = parseReceipt(given.receipt) as Receipt
         if (!this.#plan.offer('repeated-job', { topic, partition, offset })) return given
-        this.#plan.sentence = `The job at offset ${offset} of ${topic}-${partition} ran again, because its completion was lost.`
+        this.#plan.sentence = `The job at ${this.#plan.describe(topic, partition, offset)} ran again, because its completion was lost.`
         return { receipt: given.receipt, type: 'release', delayMs: 0 }
       })
     }
