@@ -23,7 +23,7 @@ final class BrokerOptions {
   private BrokerOptions() {}
 
   static Map<String, Object> of(EmbeddedTidelog declared, UnaryOperator<String> resolve) {
-    Map<String, Object> options = Json.read(resolve.apply(declared.options()));
+    Map<String, Object> options = parse(resolve.apply(declared.options()));
     Map<String, Object> configs = new HashMap<>(Map.of("num.partitions", declared.partitions()));
     if (options.get("configs") instanceof Map<?, ?> given) configs.putAll(Json.object(given));
     propertiesOf(declared, resolve).forEach((name, value) -> configs.put((String) name, ((String) value).strip()));
@@ -36,6 +36,15 @@ final class BrokerOptions {
     if (count != 1) options.put("brokers", count);
     if (port != 0) options.put("port", port);
     return Json.with(options, "configs", configs);
+  }
+
+  private static Map<String, Object> parse(String options) {
+    try {
+      return Json.read(options);
+    } catch (TidelogException error) {
+      throw new TidelogException(error.code(), "The attribute options of @EmbeddedTidelog is invalid. " + error.getMessage()
+          + " Names and strings need double quotes.", error);
+    }
   }
 
   private static int takePort(EmbeddedTidelog declared, Map<String, Object> configs) {
