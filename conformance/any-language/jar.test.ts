@@ -126,7 +126,7 @@ describe('the jar', () => {
       meetsNoFault: /No fault was possible/,
       failsWithoutAFault: /message="its own error" type="java.lang.IllegalStateException"/,
       namesAnUnknownKind: /kinds must be a list/,
-      hasMalformedOptions: /attribute options .*Expected a JSON object/,
+      hasMalformedOptions: /attribute options of @EmbeddedTidelog must be a JSON object/,
       hasAWrongProperty: /num\.partitions.*\[CONFIG\]/,
     })
     for (const warning of [

@@ -42,8 +42,8 @@ final class BrokerOptions {
     try {
       return Json.read(options);
     } catch (TidelogException error) {
-      throw new TidelogException(error.code(), "The attribute options of @EmbeddedTidelog is invalid. " + error.getMessage()
-          + " Names and strings need double quotes.", error);
+      throw new TidelogException(error.code(), "The attribute options of @EmbeddedTidelog must be a JSON object, with"
+          + " double quotes around names and strings.", error);
     }
   }
 
