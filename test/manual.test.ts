@@ -131,6 +131,7 @@ describe('the manual', () => {
       ...'clock.now clock.advance faults.once faults.always faults.clear faults.met faults.remove'.split(' '),
       ...'spring.embedded.kafka.brokers tidelog.command tidelog.junit'.split(' '),
       'application.id',
+      'auto.commit.interval.ms',
       'auto.offset.reset',
       'batch.size',
       'bootstrap.servers',
