@@ -52,8 +52,9 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
         gateway => gateway.addRecords(topic, records.map(recordOf), once, group),
         callOf('records', null, { topic }),
       )
-      if (refusal?.error !== 'STALE_MEMBER_EPOCH') return { places, stored, basis, error: refusal && errorOf(refusal) }
-      return { places, basis, error: new TidelogError('OVERLOADED', refusal.message), isStale: true }
+      if (refusal?.error !== 'STALE_MEMBER_EPOCH')
+        return { positions: places, stored, basis, error: refusal && errorOf(refusal) }
+      return { positions: places, basis, error: new TidelogError('OVERLOADED', refusal.message), isStale: true }
     },
     async take({ topic, group }, recordsMax, waitMs, signal) {
       const request = { groupId: group, topic, recordsMax, waitMs, signal }
@@ -67,7 +68,7 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
       )
       return results.map(result => (result.error === 'NONE' ? confirmationOf(result) : errorOf(result)))
     },
-    async giveBack({ topic, group }, receipts) {
+    async releaseUncounted({ topic, group }, receipts) {
       const acknowledgements = receipts.map(receipt => ({ receipt, type: 'giveBack' as const }))
       await ask(callOf('acknowledge', group, { topic }), gateway =>
         queuesOf(gateway).acknowledge(group, topic, acknowledgements),

@@ -1,40 +1,47 @@
 /**
  * Sends a queue client's job acknowledgements (accept, release, reject, renew) to the broker. One request is in flight
- * at a time, and acknowledgements that are made meanwhile share the next request. One that may wait at the broker does
- * not wait here too: its first attempt begins at once, and holds up no other.
+ * at a time, and acknowledgements that are made meanwhile share the next request. An acknowledgement with `mayWait` is
+ * the exception, because it may already wait at the broker to share a sync: its first attempt is sent immediately, and
+ * delays no other request.
  */
 import { nextIteration } from '../../platform/real-time.ts'
 import { type QueueDeps, RetryBackoff } from './retries.ts'
-import type { Acknowledgement, AcknowledgeResult, Remarks } from './transport.ts'
+import type { AcknowledgeDetails, Acknowledgement, AcknowledgeResult } from './transport.ts'
 
-interface Pending {
+interface PendingAcknowledgement {
   readonly acknowledgement: Acknowledgement
   readonly lockMs: number
   readonly sinceMs: number
-  readonly resolve: (result: number | Remarks) => void
+  readonly resolve: (result: number | AcknowledgeDetails) => void
   readonly reject: (error: unknown) => void
 }
 
 const batchMax = 5_000
-/** The fraction of a lock after which a silent node is left. A renewal then has time for two more nodes. */
-const failOverAfter = 1 / 6
+/**
+ * The client fails over from an unresponsive node after this fraction of the lock duration. A renewal then has time to
+ * try two more nodes.
+ */
+const failOverLockFraction = 1 / 6
 const failOverMsMin = 250
 
 export class AcknowledgementBatcher {
   readonly #deps: QueueDeps
   readonly #retries: RetryBackoff
-  #pending: Pending[] = []
-  /** Those that may wait at the broker, until this iteration of the event loop ends. */
-  #sharing: Pending[] = []
-  readonly #inFlight = new Set<readonly Pending[]>()
-  /** Those that have failed, until their last attempt ends. */
-  readonly #failed = new Set<Pending>()
-  #isSendingInTurn = false
-  /** The calls of `#sendInTurn` and `#sendAtOnce` that have not ended. */
-  #senders = 0
+  #pending: PendingAcknowledgement[] = []
+  /** The acknowledgements with `mayWait`, collected until this iteration of the event loop ends. */
+  #sharedSyncBatch: PendingAcknowledgement[] = []
+  readonly #inFlight = new Set<readonly PendingAcknowledgement[]>()
+  /** The acknowledgements that are being retried, until their last attempt ends. */
+  readonly #failed = new Set<PendingAcknowledgement>()
+  #isSendingQueued = false
+  /** The calls of `#sendQueued` and `#sendSharedSyncBatch` that have not ended. */
+  #activeSenders = 0
   #drained: PromiseWithResolvers<void> | null = null
-  /** How long the last request took. The next gets twice as long, so that a cluster which is only slow can respond. */
-  #lastMs = 0
+  /**
+   * How long the last request took. The next one gets at least twice as long before a failover, so that a cluster which
+   * is only slow can respond.
+   */
+  #lastRequestMs = 0
 
   constructor(deps: QueueDeps) {
     this.#deps = deps
@@ -44,90 +51,95 @@ export class AcknowledgementBatcher {
   /**
    * Resolves when the acknowledgement is durable. For the renewal of a job's lock, resolves with the lock's duration.
    */
-  send(acknowledgement: Acknowledgement, lockMs: number, mayWait = false): Promise<number | Remarks> {
+  send(acknowledgement: Acknowledgement, lockMs: number, mayWait = false): Promise<number | AcknowledgeDetails> {
     return new Promise((resolve, reject) => {
-      const one = { acknowledgement, lockMs, sinceMs: this.#retries.stopwatch.elapsedMs, resolve, reject }
-      if (!mayWait) this.#enqueue(one)
-      else if (this.#sharing.push(one) === 1) void this.#sendAtOnce()
+      const entry = { acknowledgement, lockMs, sinceMs: this.#retries.stopwatch.elapsedMs, resolve, reject }
+      if (!mayWait) this.#enqueue(entry)
+      else if (this.#sharedSyncBatch.push(entry) === 1) void this.#sendSharedSyncBatch()
     })
   }
 
-  /** Whether there are acknowledgements that were sent, and that the broker may not have all the same. */
+  /** Whether any acknowledgement is being retried. The broker may not have it, although it was sent. */
   get isRetrying(): boolean {
     return this.#failed.size > 0
   }
 
   async drained(): Promise<void> {
-    if (this.#senders === 0) return
+    if (this.#activeSenders === 0) return
     this.#drained ??= Promise.withResolvers()
     await this.#drained.promise
   }
 
-  #enqueue(one: Pending): void {
-    this.#pending.push(one)
-    if (!this.#isSendingInTurn) void this.#sendInTurn()
+  #enqueue(entry: PendingAcknowledgement): void {
+    this.#pending.push(entry)
+    if (!this.#isSendingQueued) void this.#sendQueued()
   }
 
-  async #sendAtOnce(): Promise<void> {
-    this.#begin()
+  async #sendSharedSyncBatch(): Promise<void> {
+    this.#senderStarted()
     await nextIteration()
-    for (const one of await this.#send(this.#sharing.splice(0), true)) this.#enqueue(one)
-    this.#end()
+    for (const entry of await this.#send(this.#sharedSyncBatch.splice(0), true)) this.#enqueue(entry)
+    this.#senderEnded()
   }
 
-  async #sendInTurn(): Promise<void> {
-    this.#isSendingInTurn = true
-    this.#begin()
+  async #sendQueued(): Promise<void> {
+    this.#isSendingQueued = true
+    this.#senderStarted()
     do {
       await nextIteration()
-      const again = await this.#send(this.#pending.splice(0, batchMax), false)
-      if (again.length === 0) this.#retries.succeeded()
+      const toRetry = await this.#send(this.#pending.splice(0, batchMax), false)
+      if (toRetry.length === 0) this.#retries.succeeded()
       else {
-        this.#pending = again.concat(this.#pending)
+        this.#pending = toRetry.concat(this.#pending)
         await this.#retries.backOff()
       }
     } while (this.#pending.length > 0)
-    this.#isSendingInTurn = false
-    this.#end()
+    this.#isSendingQueued = false
+    this.#senderEnded()
   }
 
-  #begin(): void {
-    if (this.#senders++ === 0) this.#retries.stopwatch.start(() => this.#timeOut())
+  #senderStarted(): void {
+    if (this.#activeSenders++ === 0) this.#retries.stopwatch.start(() => this.#rejectOverdue())
   }
 
-  #end(): void {
-    if (--this.#senders > 0) return
+  #senderEnded(): void {
+    if (--this.#activeSenders > 0) return
     this.#retries.stopwatch.pause()
     this.#drained?.resolve()
     this.#drained = null
   }
 
-  /** Ends the wait of overdue callers. Their acknowledgements get one more attempt, which can only help. */
-  #timeOut(): void {
+  /** Rejects the calls that have timed out. Their acknowledgements still get one more attempt, which can do no harm. */
+  #rejectOverdue(): void {
     for (const { sinceMs, reject } of [...this.#inFlight, this.#pending].flat())
       if (this.#retries.isOverdue(sinceMs)) reject(this.#retries.timeoutError())
   }
 
   /** Sends one request, and returns the acknowledgements that must be retried. */
-  async #send(batch: readonly Pending[], mayWait: boolean): Promise<Pending[]> {
+  async #send(batch: readonly PendingAcknowledgement[], mayWait: boolean): Promise<PendingAcknowledgement[]> {
     const { transport, name } = this.#deps
     const acknowledgements = batch.map(({ acknowledgement }) => acknowledgement)
-    const lockMs = batch.reduce((least, one) => Math.min(least, one.lockMs), Number.POSITIVE_INFINITY)
+    const lockMs = batch.reduce((least, entry) => Math.min(least, entry.lockMs), Number.POSITIVE_INFINITY)
     const beganMs = this.#retries.stopwatch.elapsedMs
     this.#inFlight.add(batch)
     const results = await transport
-      .acknowledge(name, acknowledgements, Math.max(lockMs * failOverAfter, failOverMsMin, 2 * this.#lastMs), mayWait)
+      .acknowledge(
+        name,
+        acknowledgements,
+        Math.max(lockMs * failOverLockFraction, failOverMsMin, 2 * this.#lastRequestMs),
+        mayWait,
+      )
       .catch((error): AcknowledgeResult[] => batch.map(() => error))
     this.#inFlight.delete(batch)
-    this.#lastMs = this.#retries.stopwatch.elapsedMs - beganMs
-    if (this.isRetrying) for (const one of batch) this.#failed.delete(one)
-    const again = batch.filter(({ sinceMs, resolve, reject }, index) => {
+    this.#lastRequestMs = this.#retries.stopwatch.elapsedMs - beganMs
+    if (this.isRetrying) for (const entry of batch) this.#failed.delete(entry)
+    const toRetry = batch.filter(({ sinceMs, resolve, reject }, index) => {
       const result = results[index] as AcknowledgeResult
       if (typeof result === 'number' || 'lockMs' in result) return void resolve(result)
-      const final = this.#retries.finalError(result, sinceMs)
-      return final === null || void reject(final)
+      const finalError = this.#retries.finalError(result, sinceMs)
+      return finalError === null || void reject(finalError)
     })
-    for (const one of again) this.#failed.add(one)
-    return again
+    for (const entry of toRetry) this.#failed.add(entry)
+    return toRetry
   }
 }

@@ -4,7 +4,7 @@ import { durationMs, usageError, wholeNumber } from '../shared/arguments.ts'
 import type { Added, JobOptions } from './transport.ts'
 
 /** Takes what `add` returned, or a job. A dead letter is refused, because its place would name another job. */
-export function placeIn(topic: string, job: unknown): Added {
+export function parseJobPosition(topic: string, job: unknown): Added {
   const { partition, offset, topic: its = topic } = (job ?? {}) as Partial<Added & { topic: string }>
   if (partition === undefined || offset === undefined) {
     throw usageError('A job is named by its id, or by its partition and offset as add() returns them.')

@@ -1,5 +1,5 @@
 /**
- * The client's end of the lasting connection (decision 64): sends requests as frames, and matches the responses by
+ * The client's end of the persistent connection (decision 64): sends requests as frames, and matches the responses by
  * their ids. It keeps the process alive only while a request is in flight.
  */
 import type { Socket } from 'node:net'
@@ -10,7 +10,10 @@ import { decodeFrame, encodeFrame, frameIdMax, framesInFlightMax, lengthBytes } 
 import { idleMsMax, type JsonRequest, type JsonResponse, lastResponseMsMax } from './json-request.ts'
 import { WaitTimers } from './stopwatch.ts'
 
-/** A new connection lets a balancer choose a node again, and lets a proxy check the credentials or finish a reload. */
+/**
+ * The maximum age of a connection. Reconnecting lets a load balancer choose a node again, and lets a proxy check the
+ * credentials or finish a reload.
+ */
 const ageMsMax = 300_000
 const checkMs = 5_000
 
@@ -21,12 +24,12 @@ export class FrameSocket {
   readonly #timers: WaitTimers
   readonly #inFlight = new Map<number, (outcome: JsonResponse | TidelogError) => void>()
   /** The start of an incomplete frame, and how many more bytes it is known to need. */
-  #arrived: Buffer[] = []
+  #partialFrame: Buffer[] = []
   #missingBytes = 0
-  #unwritten: Buffer[] = []
+  #pendingFrames: Buffer[] = []
   #lastId = 0
   readonly #openedMs: number
-  #usedMs: number
+  #lastUsedMs: number
   #isRetired = false
 
   constructor(socket: Socket, origin: string, clock: Clock) {
@@ -35,7 +38,7 @@ export class FrameSocket {
     this.#clock = clock
     this.#timers = new WaitTimers(clock)
     this.#openedMs = clock.monotonicMs()
-    this.#usedMs = this.#openedMs
+    this.#lastUsedMs = this.#openedMs
     const check = () => {
       timer = clock.setTimer(checkMs, check)
       if (!this.isOpen) this.retire()
@@ -54,10 +57,13 @@ export class FrameSocket {
     })
   }
 
-  /** Reads the clock: no timer runs while a serverless host freezes the process, and a NAT forgets the connection. */
+  /**
+   * Whether the connection can take requests. This reads the clock instead of relying on a timer: no timer runs while a
+   * serverless host freezes the process, and a NAT may drop the connection meanwhile.
+   */
   get isOpen(): boolean {
     const nowMs = this.#clock.monotonicMs()
-    const isFresh = nowMs - this.#usedMs < idleMsMax && nowMs - this.#openedMs < ageMsMax
+    const isFresh = nowMs - this.#lastUsedMs < idleMsMax && nowMs - this.#openedMs < ageMsMax
     return isFresh && !this.#isRetired && !this.#socket.destroyed
   }
 
@@ -65,40 +71,41 @@ export class FrameSocket {
     return this.isOpen && this.#inFlight.size < framesInFlightMax
   }
 
-  get isHalfFree(): boolean {
+  get isUnderHalfCapacity(): boolean {
     return this.#inFlight.size < framesInFlightMax / 2 && this.isOpen
   }
 
-  /** Needs `hasCapacity`. Rejects with `OVERLOADED` or `TIMED_OUT`. */
+  /** Sends a request. The caller must check `hasCapacity` first. Rejects with `OVERLOADED` or `TIMED_OUT`. */
   send({ path, body, timeoutMs, signal, isUrgent = false }: JsonRequest): Promise<JsonResponse> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted === true) return reject(this.#timeoutError())
       const id = ++this.#lastId % frameIdMax
       const settle = (outcome: JsonResponse | TidelogError) => {
         timer.cancel()
-        signal?.removeEventListener('abort', endWait)
+        signal?.removeEventListener('abort', onAbort)
         this.#inFlight.delete(id)
-        this.#rest()
+        this.#releaseIfIdle()
         if (outcome instanceof TidelogError) reject(outcome)
         else resolve(outcome)
       }
       const cancel = () => this.#write(encodeFrame(id, 'cancel', ''))
-      // The connection may be dead. If it is not, the broker still counts this request, and must lock no job for it.
-      const giveUp = () => {
+      // Retire the connection, because it may be dead. Also cancel the request: if the connection is alive, the broker
+      // still counts the request, and must lock no job for it.
+      const onTimeout = () => {
         if (signal?.aborted !== true) cancel()
         this.retire()
         settle(this.#timeoutError())
       }
-      const endWait = () => {
+      const onAbort = () => {
         cancel()
         timer.cancel()
-        timer = this.#timers.set(lastResponseMsMax, giveUp)
+        timer = this.#timers.set(lastResponseMsMax, onTimeout)
       }
-      let timer = this.#timers.set(timeoutMs, giveUp)
-      signal?.addEventListener('abort', endWait)
+      let timer = this.#timers.set(timeoutMs, onTimeout)
+      signal?.addEventListener('abort', onAbort)
       if (this.#inFlight.size === 0) this.#socket.ref()
       this.#inFlight.set(id, settle)
-      this.#usedMs = this.#clock.monotonicMs()
+      this.#lastUsedMs = this.#clock.monotonicMs()
       this.#write(encodeFrame(id, path, body), isUrgent)
     })
   }
@@ -106,32 +113,38 @@ export class FrameSocket {
   /** Takes no more requests, and closes when those in flight have ended. */
   retire(): void {
     this.#isRetired = true
-    this.#rest()
+    this.#releaseIfIdle()
   }
 
-  #rest(): void {
+  #releaseIfIdle(): void {
     if (this.#inFlight.size > 0) return
     if (this.#isRetired) this.#socket.destroy()
     else this.#socket.unref()
   }
 
-  /** The frames of one iteration of the event loop share a packet, as a job's acknowledgement and the next take do. */
+  /**
+   * Writes a frame. Frames of the same event loop iteration share a packet, such as a job's acknowledgement and the
+   * next take.
+   */
   #write(frame: Buffer, isUrgent = false): void {
-    if (isUrgent && this.#unwritten.length === 0) return void this.#socket.write(frame)
-    if (this.#unwritten.push(frame) > 1) return
+    if (isUrgent && this.#pendingFrames.length === 0) return void this.#socket.write(frame)
+    if (this.#pendingFrames.push(frame) > 1) return
     setImmediate(() => {
-      const frames = this.#unwritten
-      this.#unwritten = []
+      const frames = this.#pendingFrames
+      this.#pendingFrames = []
       this.#socket.write(frames.length === 1 ? frame : Buffer.concat(frames))
     })
   }
 
-  /** The broker's `FrameReader` would bring its buffer pools and codec into the client. */
+  /**
+   * Splits the received bytes into frames. It does not use the broker's `FrameReader`, which would pull the broker's
+   * buffer pools and codec into the client.
+   */
   #onData(chunk: Buffer): void {
-    this.#arrived.push(chunk)
+    this.#partialFrame.push(chunk)
     this.#missingBytes -= chunk.length
     if (this.#missingBytes > 0) return
-    const bytes = this.#arrived.length === 1 ? chunk : Buffer.concat(this.#arrived)
+    const bytes = this.#partialFrame.length === 1 ? chunk : Buffer.concat(this.#partialFrame)
     const endOf = (at: number) => at + lengthBytes + (at + lengthBytes > bytes.length ? 0 : bytes.readUInt32BE(at))
     try {
       let at = 0
@@ -139,7 +152,7 @@ export class FrameSocket {
         const { id, word, body } = decodeFrame([bytes.subarray(at + lengthBytes, endOf(at))])
         this.#inFlight.get(id)?.({ status: Number(word), body: JSON.parse(body.toString()) })
       }
-      this.#arrived = at === bytes.length ? [] : [bytes.subarray(at)]
+      this.#partialFrame = at === bytes.length ? [] : [bytes.subarray(at)]
       this.#missingBytes = endOf(at) - bytes.length
     } catch (error) {
       this.#socket.destroy(asError(error))

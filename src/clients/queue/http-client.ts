@@ -77,7 +77,7 @@ export class HttpClient {
 
   /** Whether requests travel in order on one connection, which has room for some that take their time. */
   get hasSpareFrames(): boolean {
-    return this.#nodes[this.#current]?.upgrader?.frames?.isHalfFree === true
+    return this.#nodes[this.#current]?.upgrader?.frames?.isUnderHalfCapacity === true
   }
 
   /**

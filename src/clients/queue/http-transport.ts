@@ -6,20 +6,20 @@ import type { ResultOf } from '../../wire/queue-operations.ts'
 import { type HttpClient, type Problem, RequestTooLarge } from './http-client.ts'
 import type { JsonRequest, JsonResponse } from './json-request.ts'
 import {
+  type AcknowledgeDetails,
   type Acknowledgement,
   type AcknowledgeResult,
   type Added,
   type AddOutcome,
-  type Basis,
+  type AddRequestId,
   type Bytes,
   bufferOf,
   confirmationOf,
   contentFromJson,
   type Delivery,
-  type Once,
   type OutgoingRecord,
   type QueueName,
-  type Remarks,
+  type RequestIdBasis,
   type Schedule,
   type Scheduled,
   type ScheduledRecord,
@@ -48,10 +48,11 @@ const errorCodes: Readonly<Record<string, ErrorCode>> = {
 /** A stray 413 for a small request must not make the client send each item alone from then on. */
 const listBytesMin = 4_096
 
-/** The batcher of adds has already waited for the end of the event loop's iteration. */
+/** Sends an add immediately, because `JobBatcher` has already waited for the end of the event loop iteration. */
 const urgent = { isUrgent: true }
 
-const unnamedMs = 10_000
+/** How long requests omit a field after a node of an earlier release has refused it. */
+const olderNodeFallbackMs = 10_000
 
 const earlierRelease = 'the node runs an earlier release, which lacks this feature'
 const unknownRouteAdvice = `either the URL of connect() leads to another port or path than the HTTP API's, or ${earlierRelease}`
@@ -61,12 +62,15 @@ export class HttpTransport implements Transport {
   readonly #report: (error: unknown) => void
   /** The timeout of one request: half of the queue's timeout, which leaves time to try another node if one hangs. */
   readonly #timeoutMs: number
-  /** The limit for a request with several items. It starts below nginx's default, and falls when a proxy refuses less. */
+  /**
+   * The size limit for a request with several items. It starts below nginx's default limit, and is lowered when a proxy
+   * refuses a smaller request.
+   */
   #listBytesMax = 999_999
-  /** Until this monotonic time, requests have no name, because a node of an earlier release has refused one. */
-  #unnamedUntilMs = 0
+  /** Until this monotonic time, adds omit `once`, because a node of an earlier release has refused that field. */
+  #omitRequestIdUntilMs = 0
   /** The same for `mayWait`. */
-  #unsharedUntilMs = 0
+  #omitMayWaitUntilMs = 0
   #hasTestClock = false
 
   constructor(client: HttpClient, timeoutMs: number, report: (error: unknown) => void) {
@@ -79,12 +83,12 @@ export class HttpTransport implements Transport {
     return bodyOf(await this.#post(groupPath(group, name), body, signal && { signal }))
   }
 
-  async add(queue: QueueName, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
-    const isNamed = nodeClock.monotonicMs() >= this.#unnamedUntilMs
+  async add(queue: QueueName, records: readonly OutgoingRecord[], once: AddRequestId): Promise<AddOutcome> {
+    const sendsRequestId = nodeClock.monotonicMs() >= this.#omitRequestIdUntilMs
     const group = records.some(({ ifUnfinished = 'add' }) => ifUnfinished !== 'add') ? queue.group : undefined
     const sent = {
-      records: records.map(record => recordToJson(record, isNamed, this.#hasTestClock)),
-      once: isNamed ? once : undefined,
+      records: records.map(record => recordToJson(record, sendsRequestId, this.#hasTestClock)),
+      once: sendsRequestId ? once : undefined,
       group,
     }
     const response = await this.#postList(topicPath(queue.topic, 'records'), sent, records.length, urgent)
@@ -92,25 +96,25 @@ export class HttpTransport implements Transport {
     const body = response.body as Partial<Problem> & {
       records?: readonly (Added | null)[]
       stored?: boolean[]
-      basis?: Basis
+      basis?: RequestIdBasis
     }
-    if (isNamed && unknownFieldIn(response) === 'once') {
-      this.#unnamedUntilMs = nodeClock.monotonicMs() + unnamedMs
+    if (sendsRequestId && unknownFieldIn(response) === 'once') {
+      this.#omitRequestIdUntilMs = nodeClock.monotonicMs() + olderNodeFallbackMs
       return this.add(queue, records, once)
     }
     if (body.basis !== undefined) this.#hasTestClock = body.basis.hasTestClock === true
-    const places = body.records?.length === records.length ? body.records : []
-    const error = response.status === 200 && places.length > 0 ? null : errorOf(response)
-    return { places, stored: body.stored, error, basis: body.basis, isStale: body.code === 'STALE_BASIS' }
+    const positions = body.records?.length === records.length ? body.records : []
+    const error = response.status === 200 && positions.length > 0 ? null : errorOf(response)
+    return { positions, stored: body.stored, error, basis: body.basis, isStale: body.code === 'STALE_BASIS' }
   }
 
-  async #addInHalves(queue: QueueName, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
+  async #addInHalves(queue: QueueName, records: readonly OutgoingRecord[], once: AddRequestId): Promise<AddOutcome> {
     const [first, second] = halvesOf(records.map((record, at) => ({ ...record, index: record.index ?? at })))
     const before = await this.add(queue, first, once)
     if (before.error !== null) return before
-    const after = await this.add(queue, second, once).catch((error): AddOutcome => ({ places: [], error }))
+    const after = await this.add(queue, second, once).catch((error): AddOutcome => ({ positions: [], error }))
     const stored = [...(before.stored ?? first.map(() => null)), ...(after.stored ?? [])]
-    return { ...after, stored, places: [...before.places, ...after.places] }
+    return { ...after, stored, positions: [...before.positions, ...after.positions] }
   }
 
   async take({ topic, group }: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<Delivery[]> {
@@ -130,33 +134,36 @@ export class HttpTransport implements Transport {
     const body = { topic: queue.topic, acknowledgements, mayWait: mayWait || undefined }
     const timeoutMs = this.#client.canFailOver ? Math.min(failOverMs, this.#timeoutMs) : this.#timeoutMs
     const response = await this.#postList(groupPath(queue.group, 'acknowledge'), body, length, { timeoutMs })
-    // A node of release 0.5.0 refuses a whole request for one postponement.
-    if (response === null || (length > 1 && isUnknownChoice(response) && acknowledgements.some(isPostponement))) {
+    // A node of release 0.5.0 refuses the whole request if it contains a `postpone`, so split the request.
+    if (response === null || (length > 1 && isUnknownEnumValue(response) && acknowledgements.some(isPostponement))) {
       const send = (half: readonly Acknowledgement[]) =>
         this.acknowledge(queue, half, failOverMs).catch(error => half.map(() => error))
       return (await Promise.all(halvesOf(acknowledgements).map(send))).flat()
     }
-    const { results } = response.body as { results?: readonly (Problem & Partial<Remarks>)[] }
+    const { results } = response.body as { results?: readonly (Problem & Partial<AcknowledgeDetails>)[] }
     if (results?.length === length) return results.map(resultOf)
     // A node of an earlier release refuses the whole request if it does not know a part of it, and changes nothing.
     if (mayWait && unknownFieldIn(response) === 'mayWait') {
-      this.#unsharedUntilMs = nodeClock.monotonicMs() + unnamedMs
+      this.#omitMayWaitUntilMs = nodeClock.monotonicMs() + olderNodeFallbackMs
       return this.acknowledge(queue, acknowledgements, failOverMs)
     }
-    const older = acknowledgements.map(acknowledgements.some(hasExtra) ? withoutExtra : inOlderForm)
-    if (response.status !== 400 || older.every((one, at) => one === acknowledgements[at])) throw errorOf(response)
+    const older = acknowledgements.map(
+      acknowledgements.some(hasResultOrProgress) ? withoutResultAndProgress : inOlderForm,
+    )
+    if (response.status !== 400 || older.every((acknowledgement, at) => acknowledgement === acknowledgements[at]))
+      throw errorOf(response)
     return (await this.acknowledge(queue, older, failOverMs)).map((result, at) =>
-      typeof result === 'number' && hasExtra(acknowledgements[at])
+      typeof result === 'number' && hasResultOrProgress(acknowledgements[at])
         ? { lockMs: result, notStored: errorOf(response).message }
         : result,
     )
   }
 
   canShareSyncs(): boolean {
-    return this.#client.hasSpareFrames && nodeClock.monotonicMs() >= this.#unsharedUntilMs
+    return this.#client.hasSpareFrames && nodeClock.monotonicMs() >= this.#omitMayWaitUntilMs
   }
 
-  async giveBack({ topic, group }: QueueName, receipts: readonly string[]): Promise<void> {
+  async releaseUncounted({ topic, group }: QueueName, receipts: readonly string[]): Promise<void> {
     const acknowledgements = receipts.map(receipt => ({ receipt, type: 'giveBack' }))
     bodyOf(await this.#post(groupPath(group, 'acknowledge'), { topic, acknowledgements }))
   }
@@ -173,21 +180,26 @@ export class HttpTransport implements Transport {
     return bodyOf<{ removed: boolean }>(await this.#post(topicPath(topic, 'unschedule'), { name })).removed
   }
 
-  #post(path: string, value: object, more?: Partial<JsonRequest>): Promise<JsonResponse> {
-    return this.#send(path, JSON.stringify(value), more)
+  #post(path: string, value: object, overrides?: Partial<JsonRequest>): Promise<JsonResponse> {
+    return this.#send(path, JSON.stringify(value), overrides)
   }
 
   /** Posts a body that lists `count` items. Returns null if it is too large, and the caller must split the list. */
-  #postList(path: string, value: object, count: number, more?: Partial<JsonRequest>): Promise<JsonResponse | null> {
-    return count === 1 ? this.#post(path, value, more) : this.#postSeveral(path, value, more)
+  #postList(
+    path: string,
+    value: object,
+    count: number,
+    overrides?: Partial<JsonRequest>,
+  ): Promise<JsonResponse | null> {
+    return count === 1 ? this.#post(path, value, overrides) : this.#postSeveral(path, value, overrides)
   }
 
-  async #postSeveral(path: string, value: object, more?: Partial<JsonRequest>): Promise<JsonResponse | null> {
+  async #postSeveral(path: string, value: object, overrides?: Partial<JsonRequest>): Promise<JsonResponse | null> {
     const body = JSON.stringify(value)
     const bytes = Buffer.byteLength(body)
     if (bytes > this.#listBytesMax) return null
     try {
-      return await this.#send(path, body, more)
+      return await this.#send(path, body, overrides)
     } catch (error) {
       if (!(error instanceof RequestTooLarge)) throw error
       this.#listBytesMax = Math.min(this.#listBytesMax, Math.max(bytes / 2, listBytesMin))
@@ -195,7 +207,7 @@ export class HttpTransport implements Transport {
     }
   }
 
-  #send(path: string, body: string, more?: Partial<JsonRequest>): Promise<JsonResponse> {
+  #send(path: string, body: string, overrides?: Partial<JsonRequest>): Promise<JsonResponse> {
     // Check the size here. The broker would close the connection during the upload, which the client would mistake for
     // an outage.
     if (body.length > bodyBytesMax / 3 && Buffer.byteLength(body) > bodyBytesMax) {
@@ -203,7 +215,7 @@ export class HttpTransport implements Transport {
         new TidelogError('TOO_LARGE', `The job does not fit into a request of ${bodyBytesMax} bytes.`),
       )
     }
-    return this.#client.send({ path, body, timeoutMs: this.#timeoutMs, ...more }, this.#report)
+    return this.#client.send({ path, body, timeoutMs: this.#timeoutMs, ...overrides }, this.#report)
   }
 }
 
@@ -214,15 +226,16 @@ function halvesOf<T>(items: readonly T[]): [T[], T[]] {
   return [items.slice(0, items.length >> 1), items.slice(items.length >> 1)]
 }
 
-function resultOf(result: Problem & Partial<Remarks>): AcknowledgeResult {
+function resultOf(result: Problem & Partial<AcknowledgeDetails>): AcknowledgeResult {
   return result.code === 'OK' ? confirmationOf(result) : errorOf({ status: 0, body: result })
 }
 
-/** Release 0.4.0 knows no results and no progress. */
-const hasExtra = (one: Acknowledgement | undefined) => (one?.result ?? one?.progress) !== undefined
-const withoutExtra = ({ result: _, progress: __, ...known }: Acknowledgement): Acknowledgement => known
+/** Release 0.4.0 supports neither results nor progress. */
+const hasResultOrProgress = (acknowledgement: Acknowledgement | undefined) =>
+  (acknowledgement?.result ?? acknowledgement?.progress) !== undefined
+const withoutResultAndProgress = ({ result: _, progress: __, ...known }: Acknowledgement): Acknowledgement => known
 
-/** The nearest acknowledgement that release 0.3.0 knows. */
+/** Converts an acknowledgement to the closest form that release 0.3.0 supports. */
 function inOlderForm(acknowledgement: Acknowledgement): Acknowledgement {
   const { error, ...known } = acknowledgement
   if (known.type === 'giveBack') return { ...known, type: 'release', delayMs: 0 }
@@ -237,7 +250,7 @@ function bodyOf<T>(response: JsonResponse): T {
 function errorOf({ status, body }: JsonResponse): TidelogError {
   const { code = `status ${status}`, message = 'The response is not from tidelog.', hint } = body as Partial<Problem>
   const isUnknownRoute = code === 'METHOD_NOT_ALLOWED' || code === 'UNKNOWN_PATH'
-  const isUnknownField = unknownFieldIn({ status, body }) !== null || isUnknownChoice({ status, body })
+  const isUnknownField = unknownFieldIn({ status, body }) !== null || isUnknownEnumValue({ status, body })
   const advice = isUnknownRoute ? unknownRouteAdvice : isUnknownField ? earlierRelease : hint
   const text = `${message.replace(/\.$/, '')}${advice === undefined ? '' : `; ${advice}`} (${code})`
   return new TidelogError(errorCodes[code] ?? (status > 500 ? 'OVERLOADED' : 'REFUSED'), text)
@@ -249,7 +262,7 @@ function unknownFieldIn({ status, body }: JsonResponse): string | null {
 }
 
 /** Whether the node refused a value of `type` or `ifUnfinished`. The client sends valid ones, so the node is older. */
-function isUnknownChoice({ status, body }: JsonResponse): boolean {
+function isUnknownEnumValue({ status, body }: JsonResponse): boolean {
   return status === 400 && /(\.type|ifUnfinished) must be /.test((body as Problem).message)
 }
 
@@ -266,7 +279,7 @@ function contentToJson({ key, value, headers, priority, attempts, backoffMs }: S
   }
 }
 
-function recordToJson(record: OutgoingRecord, isNamed: boolean, hasTestClock: boolean) {
+function recordToJson(record: OutgoingRecord, sendsRequestId: boolean, hasTestClock: boolean) {
   const { key, value, headers, priority, attempts, backoffMs } = contentToJson(record)
   const { delayMs, id, index, ifUnfinished } = record
   const atMs = hasTestClock ? record.atMs : undefined
@@ -277,7 +290,7 @@ function recordToJson(record: OutgoingRecord, isNamed: boolean, hasTestClock: bo
     atMs,
     delayMs: delayMs === 0 ? undefined : delayMs,
     id,
-    index: isNamed ? index : undefined,
+    index: sendsRequestId ? index : undefined,
     ifUnfinished,
     priority,
     attempts,

@@ -22,19 +22,20 @@ export interface IdleSource {
 
 export async function untilIdle({ name, clock }: QueueDeps, source: IdleSource, timeoutMs: number): Promise<void> {
   const beganMs = clock.monotonicMs()
-  const silence = Promise.withResolvers<null>()
-  const timer = clock.setTimer(timeoutMs + graceMs, () => silence.resolve(null))
+  const deadline = Promise.withResolvers<null>()
+  const timer = clock.setTimer(timeoutMs + graceMs, () => deadline.resolve(null))
   try {
-    // Partitions are counted at different moments, and a job may add another meanwhile. So one count is not enough.
-    for (let quiet = 0; quiet < 2; ) {
+    // Require two idle results in a row. Partitions are counted at different moments, and a job may add another job in
+    // between.
+    for (let idleCount = 0; idleCount < 2; ) {
       const wasBusy = source.isBusy()
-      const info = await Promise.race([source.info(), silence.promise])
-      const left = info === null ? 'the broker does not respond' : leftIn(info, wasBusy || source.isBusy())
-      quiet = left === null ? quiet + 1 : 0
-      if (left === null) continue
+      const info = await Promise.race([source.info(), deadline.promise])
+      const busyReason = info === null ? 'the broker does not respond' : busyReasonOf(info, wasBusy || source.isBusy())
+      idleCount = busyReason === null ? idleCount + 1 : 0
+      if (busyReason === null) continue
       const waitedMs = clock.monotonicMs() - beganMs
       if (waitedMs >= timeoutMs)
-        throw new TidelogError('TIMED_OUT', `After ${timeoutMs} ms the queue ${name.topic} is not idle: ${left}.`)
+        throw new TidelogError('TIMED_OUT', `After ${timeoutMs} ms the queue ${name.topic} is not idle: ${busyReason}.`)
       await pause(Math.min(waitedMs / 10, pollMsMax))
     }
   } finally {
@@ -42,11 +43,11 @@ export async function untilIdle({ name, clock }: QueueDeps, source: IdleSource, 
   }
 }
 
-function leftIn(info: QueueInfo, isBusy: boolean): string | null {
+function busyReasonOf(info: QueueInfo, isBusy: boolean): string | null {
   const { ready, locked, delayed, blocked, deadLettersWaiting, deadLetterProblem, isPaused, lastError } = info
-  // Unless it waits for a delayed job, a blocked job is about to be ready.
-  const isMoving = (blocked > 0 && delayed === 0) || deadLettersWaiting > 0
-  if (ready + locked === 0 && !(isMoving && deadLetterProblem === null))
+  // A blocked job is about to become ready, unless it waits for a delayed job.
+  const hasJobsInTransit = (blocked > 0 && delayed === 0) || deadLettersWaiting > 0
+  if (ready + locked === 0 && !(hasJobsInTransit && deadLetterProblem === null))
     return isBusy ? 'an add() or a handler of this program has not ended' : null
   return [
     `${ready} ready, ${locked} running, ${delayed} delayed, ${blocked} blocked`,

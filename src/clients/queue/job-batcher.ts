@@ -2,8 +2,8 @@
  * Sends the jobs that a program adds to a queue. One request is in flight at a time, and jobs that are added meanwhile
  * share the next request. That also keeps jobs in the order of the `add` calls, across retries.
  *
- * Each request has a name, by which the broker recognizes its retries. So a retry takes no new jobs, and no new request
- * begins until all jobs of the last one are written or their calls have failed.
+ * Each request has an id (`once`), by which the broker recognizes its retries. So a retry includes no new jobs, and no
+ * new request begins until all jobs of the last one are written or their calls have failed.
  */
 import { randomBytes } from 'node:crypto'
 import { nextIteration } from '../../platform/real-time.ts'
@@ -13,36 +13,37 @@ import {
   type Added,
   type AddedJob,
   type AddOutcome,
-  type Basis,
+  type AddRequestId,
   isRetriable,
-  type Once,
   type OutgoingRecord,
+  type RequestIdBasis,
 } from './transport.ts'
 
 /** One call of `add`. */
-interface Call {
+interface AddCall {
   readonly records: readonly OutgoingRecord[]
-  readonly places: AddedJob[]
+  /** The partition and offset of each record that is written. */
+  readonly positions: AddedJob[]
   readonly sinceMs: number
   readonly outcome: PromiseWithResolvers<AddedJob[]>
   /** The retries of this call's replacement jobs that are stored, but have not yet cancelled the older jobs. */
-  aside: Promise<void>[] | null
+  replacementRetries: Promise<void>[] | null
   /** The records before this index are written. */
   next: number
   /**
    * Whether this `add` call is retried in a request of its own. Set when the broker refused a shared request, perhaps
    * because of another call's record.
    */
-  isAlone: boolean
+  needsOwnRequest: boolean
   isDone: boolean
 }
 
 /** The records of one request. */
-interface Batch {
-  once: Once
+interface AddBatch {
+  once: AddRequestId
   readonly records: OutgoingRecord[]
   /** For each record, the call that it belongs to and its index within that call. */
-  readonly calls: Call[]
+  readonly calls: AddCall[]
   readonly indexes: number[]
 }
 
@@ -57,23 +58,23 @@ export class JobBatcher {
   readonly #deps: QueueDeps
   readonly #retries: RetryBackoff
   /** The pending `add` calls, oldest first. Those before `#first` are done. */
-  #calls: Call[] = []
+  #calls: AddCall[] = []
   #first = 0
   #sending: Promise<void> | null = null
   /**
    * When a request last succeeded. Timeouts count from here, so a queued call does not time out while earlier calls
    * make progress.
    */
-  #progressMs = Number.NEGATIVE_INFINITY
-  readonly #client = randomBytes(16).toString('base64url')
+  #lastSuccessMs = Number.NEGATIVE_INFINITY
+  readonly #clientId = randomBytes(16).toString('base64url')
   #sequence = 0
-  /** The broker's latest basis, and when it arrived by the monotonic clock. */
-  #basis: Basis & { readonly arrivedMs: number } = { nowMs: 0, partitions: 0, arrivedMs: 0 }
-  /** The request that may be written in part. */
-  #batch: Batch | null = null
+  /** The broker's latest time and partition count, and when they arrived by the monotonic clock. */
+  #basis: RequestIdBasis & { readonly arrivedMs: number } = { nowMs: 0, partitions: 0, arrivedMs: 0 }
+  /** The current request. Some of its records may already be written. */
+  #batch: AddBatch | null = null
   #wasStale = false
-  readonly #aside = new Set<Promise<void>>()
-  readonly #turns = new CallLimiter()
+  readonly #replacementRetries = new Set<Promise<void>>()
+  readonly #limiter = new CallLimiter()
 
   constructor(deps: QueueDeps) {
     this.#deps = deps
@@ -84,7 +85,16 @@ export class JobBatcher {
     if (records.length === 0) return Promise.resolve([])
     const outcome = Promise.withResolvers<AddedJob[]>()
     const sinceMs = this.#retries.stopwatch.elapsedMs
-    this.#calls.push({ records, places: [], sinceMs, outcome, aside: null, next: 0, isAlone: false, isDone: false })
+    this.#calls.push({
+      records,
+      positions: [],
+      sinceMs,
+      outcome,
+      replacementRetries: null,
+      next: 0,
+      needsOwnRequest: false,
+      isDone: false,
+    })
     this.#sending ??= this.#sendAll()
     // Make a test's clock wait for this add, because it may come from a hook that does not await it.
     if (runningHooks.size > 0 && !runningHooks.has(this.#sending)) noteHook(this.#sending)
@@ -92,7 +102,7 @@ export class JobBatcher {
   }
 
   get isBusy(): boolean {
-    return this.#sending !== null || this.#aside.size > 0
+    return this.#sending !== null || this.#replacementRetries.size > 0
   }
 
   /** The calls whose jobs are not all stored. */
@@ -103,35 +113,35 @@ export class JobBatcher {
   /** Resolves when every call has succeeded or failed. */
   async drained(): Promise<void> {
     await this.#sending
-    await Promise.allSettled(this.#aside)
+    await Promise.allSettled(this.#replacementRetries)
   }
 
   async #sendAll(): Promise<void> {
-    this.#retries.stopwatch.start(() => this.#timeOut())
+    this.#retries.stopwatch.start(() => this.#failOverdueCalls())
     do {
       // Yield, so that callers whose `add` has just resolved can add their next jobs to this batch.
       await nextIteration()
-      if (this.#batch === null || unwrittenOf(this.#batch).length === 0) this.#batch = this.#nextBatch()
+      if (this.#batch === null || unwrittenIndexesOf(this.#batch).length === 0) this.#batch = this.#nextBatch()
       await this.#send(this.#batch)
-      this.#dropDone()
+      this.#removeDoneCalls()
     } while (this.#first < this.#calls.length)
     this.#retries.stopwatch.pause()
     this.#batch = null
     this.#sending = null
   }
 
-  #nextBatch(): Batch {
+  #nextBatch(): AddBatch {
     const { nowMs, partitions, arrivedMs } = this.#basis
     const sinceMs = Math.floor(nowMs + this.#deps.clock.monotonicMs() - arrivedMs)
-    const once = { client: this.#client, sequence: this.#sequence++, sinceMs, partitions, isRetry: false }
-    const batch: Batch = { once, records: [], calls: [], indexes: [] }
+    const once = { client: this.#clientId, sequence: this.#sequence++, sinceMs, partitions, isRetry: false }
+    const batch: AddBatch = { once, records: [], calls: [], indexes: [] }
     const hasRuleById = new Map<string, boolean>()
     let size = 0
     for (let at = this.#first; at < this.#calls.length; at++) {
-      const call = this.#calls[at] as Call
+      const call = this.#calls[at] as AddCall
       if (call.isDone) continue
       for (let index = call.next; index < call.records.length; index++) {
-        if (call.places[index] !== undefined) continue
+        if (call.positions[index] !== undefined) continue
         const record = call.records[index] as OutgoingRecord
         size += sizeOf(record)
         if (batch.records.length === recordsMax || (size > sizeMax && batch.records.length > 0)) return batch
@@ -145,106 +155,116 @@ export class JobBatcher {
         batch.calls.push(call)
         batch.indexes.push(index)
       }
-      if (call.isAlone) break
+      if (call.needsOwnRequest) break
     }
     return batch
   }
 
-  async #send(batch: Batch): Promise<void> {
+  async #send(batch: AddBatch): Promise<void> {
     const { transport, name, clock } = this.#deps
     const { once } = batch
-    const members = unwrittenOf(batch)
-    if (members.length === 0) return
-    const isWhole = members.length === batch.records.length
+    const batchIndexes = unwrittenIndexesOf(batch)
+    if (batchIndexes.length === 0) return
+    const isWhole = batchIndexes.length === batch.records.length
     const records = isWhole
       ? batch.records
-      : members.map(index => ({ ...(batch.records[index] as OutgoingRecord), index }))
+      : batchIndexes.map(index => ({ ...(batch.records[index] as OutgoingRecord), index }))
     const {
-      places,
+      positions,
       stored,
-      error: refusal,
+      error: responseError,
       basis,
       isStale = false,
-    } = await transport.add(name, records, once).catch((error): AddOutcome => ({ places: [], error }))
-    for (const [at, place] of places.entries()) {
-      const member = members[at] as number
+    } = await transport.add(name, records, once).catch((error): AddOutcome => ({ positions: [], error }))
+    for (const [at, position] of positions.entries()) {
+      const batchIndex = batchIndexes[at] as number
       const isStored = records[at]?.id === undefined || (stored?.[at] ?? null)
-      if (place !== null) written(batch.calls[member] as Call, batch.indexes[member] as number, place, isStored)
+      if (position !== null)
+        markWritten(batch.calls[batchIndex] as AddCall, batch.indexes[batchIndex] as number, position, isStored)
     }
-    const isAside =
-      isRetriable(refusal) &&
-      this.#setAside(
+    const hasReplacementRetries =
+      isRetriable(responseError) &&
+      this.#retryReplacements(
         batch,
-        members.filter((_, at) => places[at] === null && stored?.[at] != null),
-        members.filter((_, at) => places[at] === null && stored?.[at] === true),
+        batchIndexes.filter((_, at) => positions[at] === null && stored?.[at] != null),
+        batchIndexes.filter((_, at) => positions[at] === null && stored?.[at] === true),
       )
     const error =
-      isAside && !batch.calls.some((call, at) => call.places[batch.indexes[at] as number] === undefined)
+      hasReplacementRetries &&
+      !batch.calls.some((call, at) => call.positions[batch.indexes[at] as number] === undefined)
         ? null
-        : refusal
+        : responseError
     if (basis !== undefined)
       this.#basis = { nowMs: basis.nowMs, partitions: basis.partitions, arrivedMs: clock.monotonicMs() }
-    // No broker has stored a record under a name that is stale or had no basis.
+    // Begin a new request after a success, or if the request id was stale or had no basis: no broker has stored a
+    // record under such an id. Otherwise retry with the same id.
     if (error === null || isStale || once.partitions === 0) this.#batch = null
     else batch.once = { ...once, isRetry: true }
-    const isRoutine = isStale && !this.#wasStale
+    const isFirstStale = isStale && !this.#wasStale
     this.#wasStale = isStale
-    if (isRoutine) return
+    if (isFirstStale) return
     if (error === null) {
-      this.#progressMs = this.#retries.stopwatch.elapsedMs
+      this.#lastSuccessMs = this.#retries.stopwatch.elapsedMs
       return this.#retries.succeeded()
     }
     if (isRetriable(error)) {
       this.#retries.failed(error)
-      this.#timeOut()
+      this.#failOverdueCalls()
       return this.#retries.backOff()
     }
-    const refused = new Set(members.map(member => batch.calls[member] as Call).filter(call => !call.isDone))
+    const refused = new Set(
+      batchIndexes.map(batchIndex => batch.calls[batchIndex] as AddCall).filter(call => !call.isDone),
+    )
     for (const call of refused) {
       if (refused.size === 1) fail(call, error)
-      else call.isAlone = true
+      else call.needsOwnRequest = true
     }
   }
 
   /**
-   * Retries the replacement jobs that are stored but have not cancelled the older job, and so were returned without an
-   * offset. Their order is settled, so each retry runs alongside later requests, and includes the other jobs with its
-   * id that have no offset. Returns whether there were any.
+   * Starts background retries for replacement jobs that are stored but have not cancelled the older job yet. The broker
+   * returns those without an offset. Their order in the log is fixed, so each retry runs alongside later requests. It
+   * includes the other jobs with the same id that have no offset. Returns whether any retry was started.
    */
-  #setAside({ once, records, calls, indexes }: Batch, unplaced: readonly number[], stored: readonly number[]): boolean {
+  #retryReplacements(
+    { once, records, calls, indexes }: AddBatch,
+    withoutOffset: readonly number[],
+    stored: readonly number[],
+  ): boolean {
     const { transport, name } = this.#deps
-    const byId = Map.groupBy(unplaced, at => records[at]?.id)
+    const byId = Map.groupBy(withoutOffset, at => records[at]?.id)
     for (const replacement of stored) {
-      const members = byId.get(records[replacement]?.id) ?? []
-      const again = members.map(index => ({ ...(records[index] as OutgoingRecord), index }))
+      const batchIndexes = byId.get(records[replacement]?.id) ?? []
+      const retryRecords = batchIndexes.map(index => ({ ...(records[index] as OutgoingRecord), index }))
       const attempt = async () => {
-        const { places, error } = await transport.add(name, again, { ...once, isRetry: true })
+        const { positions, error } = await transport.add(name, retryRecords, { ...once, isRetry: true })
         if (error !== null) throw error
-        for (const at of members) Object.assign(calls[at]?.places[indexes[at] as number] as AddedJob, places[0])
+        for (const at of batchIndexes)
+          Object.assign(calls[at]?.positions[indexes[at] as number] as AddedJob, positions[0])
       }
-      const finishing = this.#turns.run(() => retrying(this.#deps, attempt))
-      const forget = () => this.#aside.delete(finishing)
-      this.#aside.add(finishing)
-      finishing.then(forget, forget)
-      for (const at of members) {
-        const call = calls[at] as Call
-        call.aside ??= []
-        call.aside.push(finishing)
-        written(call, indexes[at] as number, { partition: -1, offset: -1 }, at === replacement)
+      const retry = this.#limiter.run(() => retrying(this.#deps, attempt))
+      const forget = () => this.#replacementRetries.delete(retry)
+      this.#replacementRetries.add(retry)
+      retry.then(forget, forget)
+      for (const at of batchIndexes) {
+        const call = calls[at] as AddCall
+        call.replacementRetries ??= []
+        call.replacementRetries.push(retry)
+        markWritten(call, indexes[at] as number, { partition: -1, offset: -1 }, at === replacement)
       }
     }
     return stored.length > 0
   }
 
-  #timeOut(): void {
+  #failOverdueCalls(): void {
     for (let at = this.#first; at < this.#calls.length; at++) {
-      const call = this.#calls[at] as Call
-      if (!this.#retries.isOverdue(Math.max(call.sinceMs, this.#progressMs))) return
+      const call = this.#calls[at] as AddCall
+      if (!this.#retries.isOverdue(Math.max(call.sinceMs, this.#lastSuccessMs))) return
       if (!call.isDone) fail(call, this.#retries.timeoutError())
     }
   }
 
-  #dropDone(): void {
+  #removeDoneCalls(): void {
     while (this.#calls[this.#first]?.isDone === true) this.#first++
     if (this.#first * 2 < this.#calls.length) return
     this.#calls = this.#calls.slice(this.#first)
@@ -252,27 +272,29 @@ export class JobBatcher {
   }
 }
 
-/** Returns the positions of the records that the batch's next attempt sends. */
-function unwrittenOf({ calls, indexes }: Batch): number[] {
-  const members: number[] = []
+/** Returns the indexes, within the batch, of the records that its next attempt sends. */
+function unwrittenIndexesOf({ calls, indexes }: AddBatch): number[] {
+  const batchIndexes: number[] = []
   for (const [at, call] of calls.entries()) {
-    if (call.isDone || call.places[indexes[at] as number] !== undefined) continue
-    const last = calls[members.at(-1) ?? at] as Call
-    if (last.isAlone && last !== call) break
-    members.push(at)
+    if (call.isDone || call.positions[indexes[at] as number] !== undefined) continue
+    const last = calls[batchIndexes.at(-1) ?? at] as AddCall
+    if (last.needsOwnRequest && last !== call) break
+    batchIndexes.push(at)
   }
-  return members
+  return batchIndexes
 }
 
-function written(call: Call, index: number, { partition, offset }: Added, isStored: boolean | null): void {
-  call.places[index] = Object.defineProperty({ partition, offset }, 'isStored', { value: isStored }) as AddedJob
-  while (call.places[call.next] !== undefined) call.next++
+function markWritten(call: AddCall, index: number, { partition, offset }: Added, isStored: boolean | null): void {
+  call.positions[index] = Object.defineProperty({ partition, offset }, 'isStored', { value: isStored }) as AddedJob
+  while (call.positions[call.next] !== undefined) call.next++
   if (call.isDone || call.next < call.records.length) return
   call.isDone = true
-  call.outcome.resolve(call.aside === null ? call.places : Promise.all(call.aside).then(() => call.places))
+  call.outcome.resolve(
+    call.replacementRetries === null ? call.positions : Promise.all(call.replacementRetries).then(() => call.positions),
+  )
 }
 
-function fail(call: Call, error: unknown): void {
+function fail(call: AddCall, error: unknown): void {
   call.isDone = true
   call.outcome.reject(error)
 }

@@ -18,7 +18,7 @@ interface Taker {
   readonly max: () => number
   /** When to stop waiting for jobs. Infinite for a worker. */
   readonly untilMs: number
-  /** The taker's signal is aborted, or its call has timed out. */
+  /** True once the taker's signal is aborted or its call has timed out. */
   isEnding: boolean
   readonly resolve: (locks: readonly JobLock[]) => void
   readonly reject: (error: unknown) => void
@@ -37,7 +37,7 @@ export class JobFetcher {
   readonly #locks: JobLockTracker
   readonly #retries: RetryBackoff
   #waiting: Taker[] = []
-  #takers = 0
+  #takerCount = 0
   #isScheduled = false
   #isPollingForWorkers = false
 
@@ -65,7 +65,7 @@ export class JobFetcher {
     }
     const timer = isWorker(taker) ? null : setWaitTimer(clock, Math.max(waitMs, 0) + timeoutMs, end)
     signal.addEventListener('abort', end)
-    if (this.#takers++ === 0) this.#retries.stopwatch.start(() => {})
+    if (this.#takerCount++ === 0) this.#retries.stopwatch.start(() => {})
     this.#waiting.push(taker)
     this.#schedule()
     try {
@@ -73,7 +73,7 @@ export class JobFetcher {
       if (locks.length === 0 && taker.isEnding && !signal.aborted) throw this.#retries.timeoutError()
       return locks
     } finally {
-      if (--this.#takers === 0) this.#retries.stopwatch.pause()
+      if (--this.#takerCount === 0) this.#retries.stopwatch.pause()
       timer?.cancel()
       signal.removeEventListener('abort', end)
     }
@@ -84,9 +84,9 @@ export class JobFetcher {
     this.#isScheduled = true
     setImmediate(() => {
       this.#isScheduled = false
-      const isHeld = (taker: Taker) => this.#isPollingForWorkers && isWorker(taker)
-      const takers = this.#waiting.filter(taker => !isHeld(taker))
-      this.#waiting = this.#waiting.filter(isHeld)
+      const mustWait = (taker: Taker) => this.#isPollingForWorkers && isWorker(taker)
+      const takers = this.#waiting.filter(taker => !mustWait(taker))
+      this.#waiting = this.#waiting.filter(mustWait)
       if (takers.length > 0) void this.#poll(takers)
     })
   }
@@ -96,21 +96,21 @@ export class JobFetcher {
     if (isForWorkers) this.#isPollingForWorkers = true
     const request = new AbortController()
     for (const taker of takers) taker.request = request
-    const unserved = await this.#request(takers, request.signal)
+    const stillWaiting = await this.#request(takers, request.signal)
     if (isForWorkers) this.#isPollingForWorkers = false
-    for (const taker of unserved) {
+    for (const taker of stillWaiting) {
       taker.request = null
       if (taker.isEnding) taker.resolve([])
     }
-    this.#waiting = unserved.filter(({ isEnding }) => !isEnding).concat(this.#waiting)
+    this.#waiting = stillWaiting.filter(({ isEnding }) => !isEnding).concat(this.#waiting)
     this.#schedule()
   }
 
   /** Sends one request for the takers' jobs and distributes the result. Returns the takers that must keep waiting. */
   async #request(takers: readonly Taker[], signal: AbortSignal): Promise<readonly Taker[]> {
     const { transport, name, clock } = this.#deps
-    const asked = this.#locks.now()
-    const beganMs = asked.monotonicMs
+    const requestedAt = this.#locks.now()
+    const beganMs = requestedAt.monotonicMs
     const sinceMs = this.#retries.stopwatch.elapsedMs
     const counts = takers.map(({ max }) => max())
     const total = counts.reduce((sum, count) => sum + count, 0)
@@ -121,30 +121,30 @@ export class JobFetcher {
       deliveries = await transport.take(name, Math.min(total, takeMax), waitMs, signal)
     } catch (error) {
       if (signal.aborted) return takers
-      const patient = takers.filter(taker => !this.#givesUp(taker, error, sinceMs))
-      if (patient.length > 0) await this.#retries.backOff(signal)
-      return patient
+      const retrying = takers.filter(taker => !this.#rejectIfFinal(taker, error, sinceMs))
+      if (retrying.length > 0) await this.#retries.backOff(signal)
+      return retrying
     }
     for (const taker of takers) taker.failingSinceMs = null
     const nowMs = clock.monotonicMs()
     // Back off after an early empty response, because a broker that is stopping ends every long poll at once.
     if (deliveries.length === 0 && nowMs - beganMs < waitMs / 2) await this.#retries.backOff(signal)
     else this.#retries.succeeded()
-    let given = 0
+    let distributed = 0
     return takers.filter((taker, index) => {
-      const share = deliveries.slice(given, given + (counts[index] as number))
-      given += share.length
+      const share = deliveries.slice(distributed, distributed + (counts[index] as number))
+      distributed += share.length
       // A response has jobs of only one partition, so only an empty response proves that no more jobs are ready.
       if (share.length === 0 && (deliveries.length > 0 || nowMs < taker.untilMs)) return true
-      return void taker.resolve(share.map(delivery => this.#locks.hold(delivery, isWorker(taker), asked)))
+      return void taker.resolve(share.map(delivery => this.#locks.hold(delivery, isWorker(taker), requestedAt)))
     })
   }
 
-  #givesUp(taker: Taker, error: unknown, sinceMs: number): boolean {
+  #rejectIfFinal(taker: Taker, error: unknown, sinceMs: number): boolean {
     taker.failingSinceMs ??= sinceMs
-    const final = this.#retries.finalError(error, taker.failingSinceMs)
-    if (final !== null) taker.reject(final)
-    return final !== null
+    const finalError = this.#retries.finalError(error, taker.failingSinceMs)
+    if (finalError !== null) taker.reject(finalError)
+    return finalError !== null
   }
 }
 

@@ -7,12 +7,12 @@ import type { ValueCodec } from './codec.ts'
 import { progressText, resultText } from './job-reports.ts'
 import type { JobLock, JobLockTracker } from './locks.ts'
 import {
+  type AcknowledgeDetails,
   type Acknowledgement,
   type Bytes,
   bufferOf,
   type Delivery,
   headersAsText,
-  type Remarks,
   textOf,
 } from './transport.ts'
 
@@ -241,7 +241,7 @@ export class LockedJob<T> implements Job<T> {
   }
 
   /** Like `settle`, for an interrupted handler. The attempt does not count, unless the handler had an outcome. */
-  giveBack(failure: Failure): Promise<void> {
+  releaseUncounted(failure: Failure): Promise<void> {
     return this.#outcome === null && this.#refusal === null ? this.#finish('giveBack', null) : this.settle(failure)
   }
 
@@ -249,7 +249,7 @@ export class LockedJob<T> implements Job<T> {
   abandon(isInterrupted: boolean, delayMs?: number): Promise<void> {
     const failure = { error: this.abortReason }
     this.#isAbandoned = this.#outcome === null
-    return isInterrupted ? this.giveBack(failure) : this.settle(failure, delayMs)
+    return isInterrupted ? this.releaseUncounted(failure) : this.settle(failure, delayMs)
   }
 
   get abortReason(): unknown {
@@ -293,8 +293,8 @@ export class LockedJob<T> implements Job<T> {
     if (failure !== null) acknowledgement = { ...acknowledgement, error: errorText(failure.error) }
     const result = type === 'accept' && this.#sendsResult ? resultText(this.#result) : null
     if (result !== null) acknowledgement = { ...acknowledgement, result: result.text }
-    const onConfirmed = (response: number | Remarks) => {
-      const { notStored, isCancelled }: Partial<Remarks> = typeof response === 'number' ? {} : response
+    const onConfirmed = (response: number | AcknowledgeDetails) => {
+      const { notStored, isCancelled }: Partial<AcknowledgeDetails> = typeof response === 'number' ? {} : response
       if (!isCancelled && type !== 'postpone' && type !== 'giveBack')
         this.#end = { type, error: failure?.error, result: this.#result }
       if (result?.error) this.#report(result.error, this)
@@ -315,7 +315,7 @@ export class LockedJob<T> implements Job<T> {
     if (error instanceof TidelogError && error.code === 'REFUSED') {
       this.#refusal = error
       this.#outcome = null
-      this.#locks.holdAgain(this.#lock)
+      this.#locks.trackAgain(this.#lock)
     }
     throw error
   }

@@ -4,9 +4,11 @@ import type { Timer } from '../../io/clock.ts'
 import { keepAlive } from '../../platform/real-time.ts'
 import { AcknowledgementBatcher } from './acknowledgements.ts'
 import type { QueueDeps } from './retries.ts'
-import type { Acknowledgement, Delivery, Remarks } from './transport.ts'
+import type { AcknowledgeDetails, Acknowledgement, Delivery } from './transport.ts'
 
-/** A time by both clocks. The monotonic one stands still while the machine is suspended. */
+/**
+ * One moment, read from both clocks. Both are needed, because the monotonic clock stops while the machine is suspended.
+ */
 export interface ClockReading {
   readonly monotonicMs: number
   readonly wallMs: number
@@ -23,27 +25,27 @@ export class JobLock {
   lockMs: number
   sinceMs: number
   /**
-   * When the client asked for the lock, or for its last renewal. Only this proves how old the lock is at most, because
-   * a response can wait in the network or in a frozen process for any time.
+   * When the client requested the lock, or its last renewal. Only the request time gives an upper bound on the lock's
+   * age, because a response can be delayed in the network or in a frozen process for any time.
    */
-  asked: ClockReading
+  requestedAt: ClockReading
   /** The automatic renewal that is in flight, or that the broker has refused. */
   renewal: Promise<void> | null = null
   /** Why the last renewal failed. */
   renewalError: unknown
   /** The job's latest progress. Each renewal repeats it, because a new leader does not have it. */
   progress: string | undefined
-  /** The job is acknowledged, and its lock is renewed until the broker confirms that. */
+  /** True while the job's acknowledgement is unconfirmed and its lock is still renewed (see `finish`). */
   isFinishing = false
   #controller: AbortController | null = null
   #abort: { readonly reason: unknown } | null = null
 
-  constructor(delivery: Delivery, isRenewed: boolean, nowMs: number, asked: ClockReading) {
+  constructor(delivery: Delivery, isRenewed: boolean, nowMs: number, requestedAt: ClockReading) {
     this.delivery = delivery
     this.isRenewed = isRenewed
     this.lockMs = delivery.lockMs
     this.sinceMs = nowMs
-    this.asked = asked
+    this.requestedAt = requestedAt
   }
 
   /**
@@ -74,15 +76,21 @@ export class JobLock {
 const checksPerLock = 10
 const checkMsMax = 1_000
 /** The fraction of a lock's duration after which it is renewed. The remaining time is for retries. */
-const renewAfter = 1 / 3
-/** The same before a handler that may block the event loop, and so may need nearly all of the lock. */
-const renewEarlyAfter = 1 / 10
-/** A lock that may be older than this is renewed before its job starts. With the default lock, no long poll is. */
-const doubtAfter = 1 / 2
+const renewAtFraction = 1 / 3
+/**
+ * The fraction after which `catchUp` renews a lock. The next handler may block the event loop, and so may need nearly
+ * all of the lock's duration.
+ */
+const renewEarlyAtFraction = 1 / 10
+/**
+ * A lock that may have used this fraction of its duration is renewed before its job starts. With the default lock
+ * duration, a long poll is too short to reach it.
+ */
+const renewBeforeStartAtFraction = 1 / 2
 
-/** How long closing waits for the broker to take jobs back, and how many jobs share a request. */
-const giveBackMsMax = 1_000
-const giveBackMax = 500
+/** How long `close` waits for the broker to release jobs, and how many jobs one such request carries. */
+const releaseOnCloseMsMax = 1_000
+const releaseBatchMax = 500
 
 export class JobLockTracker {
   readonly #deps: QueueDeps
@@ -107,36 +115,42 @@ export class JobLockTracker {
     return { monotonicMs: clock.monotonicMs(), wallMs: clock.nowMs() }
   }
 
-  hold(delivery: Delivery, isRenewed: boolean, asked: ClockReading): JobLock {
-    const lock = new JobLock(delivery, isRenewed, this.#deps.clock.monotonicMs(), asked)
-    this.holdAgain(lock)
+  hold(delivery: Delivery, isRenewed: boolean, requestedAt: ClockReading): JobLock {
+    const lock = new JobLock(delivery, isRenewed, this.#deps.clock.monotonicMs(), requestedAt)
+    this.trackAgain(lock)
     return lock
   }
 
-  /** Whether the lock cannot have run out. A job starts only then, because another worker may have finished it. */
-  isCertain(lock: JobLock): boolean {
-    return !lock.isAborted && usedAtMost(lock, this.now()) < 1
+  /**
+   * Whether the lock cannot have expired. A job starts only then, because otherwise another worker may have finished
+   * it.
+   */
+  isSurelyHeld(lock: JobLock): boolean {
+    return !lock.isAborted && elapsedFractionMax(lock, this.now()) < 1
   }
 
-  /** Renews those of the locks that may be about to end. Returns null if there are none. */
-  verify(locks: readonly JobLock[]): Promise<void> | null {
+  /** Renews the locks that may be about to expire. Returns null if there are none. */
+  renewIfNearExpiry(locks: readonly JobLock[]): Promise<void> | null {
     const now = this.now()
-    const doubtful = locks.filter(lock => usedAtMost(lock, now) >= doubtAfter)
-    if (doubtful[0] === undefined) return null
-    return this.#within(doubtful[0].lockMs / 2, Promise.all(doubtful.map(lock => this.#keep(lock))))
+    const nearExpiry = locks.filter(lock => elapsedFractionMax(lock, now) >= renewBeforeStartAtFraction)
+    if (nearExpiry[0] === undefined) return null
+    return this.#waitAtMost(nearExpiry[0].lockMs / 2, Promise.all(nearExpiry.map(lock => this.#ensureRenewal(lock))))
   }
 
   /** Undoes `finish`, for an acknowledgement that the broker has refused. */
-  holdAgain(lock: JobLock): void {
+  trackAgain(lock: JobLock): void {
     this.#held.add(lock)
-    this.#watch(lock)
+    this.#scheduleCheck(lock)
   }
 
   get isRetrying(): boolean {
     return this.#acknowledgements.isRetrying
   }
 
-  /** Whether the acceptance of this job may wait at the broker. With results, another program may be waiting for it. */
+  /**
+   * Whether this job's accept may wait at the broker to share a sync. Not if the queue keeps results, because another
+   * program may be waiting for the result.
+   */
   mayShareSync({ delivery }: JobLock): boolean {
     if (this.isRetrying || delivery.keepsResults === true || delivery.isSuspect === true) return false
     return this.#deps.transport.canShareSyncs?.() === true
@@ -146,42 +160,44 @@ export class JobLockTracker {
    * Accepts, releases or rejects a job. The acknowledgement is sent even if the lock seems to have expired, because
    * only the broker can decide that.
    */
-  finish(lock: JobLock, acknowledgement: Acknowledgement, mayWait = false): Promise<number | Remarks> {
+  finish(lock: JobLock, acknowledgement: Acknowledgement, mayWait = false): Promise<number | AcknowledgeDetails> {
     const sent = this.#acknowledgements.send(acknowledgement, lock.lockMs, mayWait)
-    // It may wait for seconds behind a request whose results cannot be stored. That must not make this job run again.
+    // If the queue keeps results, keep renewing the lock until the broker confirms. The acknowledgement may wait for
+    // seconds behind a request whose results cannot be stored, and that must not make this job run again.
     lock.isFinishing = lock.isRenewed && lock.delivery.keepsResults === true
-    const letGo = () => {
+    const untrack = () => {
       lock.isFinishing = false
       this.#held.delete(lock)
     }
-    if (lock.isFinishing) return sent.finally(letGo)
-    letGo()
+    if (lock.isFinishing) return sent.finally(untrack)
+    untrack()
     return sent
   }
 
-  giveBack(lock: JobLock): Promise<number | Remarks> {
+  /** Releases the job without using up an attempt, with the acknowledgement type `giveBack`. */
+  releaseUncounted(lock: JobLock): Promise<number | AcknowledgeDetails> {
     return this.finish(lock, { receipt: lock.delivery.receipt, type: 'giveBack' })
   }
 
-  /** Resolves with the reason if the job's progress was not stored. */
+  /** Renews the lock. Resolves with null, or with the reason why the job's progress was not stored. */
   async renew(lock: JobLock): Promise<string | null> {
     // Read the clock before sending. The broker restarts the lock's timeout later than that, so the client never
     // assumes a longer lock than the broker grants.
-    const asked = this.now()
+    const requestedAt = this.now()
     try {
       const { progress, delivery } = lock
       const renewal = { receipt: delivery.receipt, type: 'renew' as const, ...(progress !== undefined && { progress }) }
       const result = await this.#renewals.send(renewal, lock.lockMs)
       lock.lockMs = typeof result === 'number' ? result : result.lockMs
-      lock.sinceMs = asked.monotonicMs
-      lock.asked = asked
-      this.#watch(lock)
+      lock.sinceMs = requestedAt.monotonicMs
+      lock.requestedAt = requestedAt
+      this.#scheduleCheck(lock)
       if (typeof result === 'number') return null
       // The renewals go on, so that the job holds its key until its handler has ended.
       if (result.isCancelled) lock.abort(new TidelogError('CANCELLED', 'The job was cancelled.'))
       return result.notStored ?? null
     } catch (error) {
-      if (error instanceof TidelogError && error.code === 'LOCK_LOST') this.#lose(lock, error)
+      if (error instanceof TidelogError && error.code === 'LOCK_LOST') this.#markLost(lock, error)
       throw error
     }
   }
@@ -192,51 +208,55 @@ export class JobLockTracker {
    */
   async catchUp(waitMs: number): Promise<void> {
     const now = this.now()
-    const aged = [...this.#held].filter(lock => lock.isRenewed && usedAtMost(lock, now) >= renewEarlyAfter)
-    const sent = Promise.all([this.#acknowledgements.drained(), ...aged.map(lock => this.#keep(lock))])
-    await this.#within(waitMs, sent)
+    const aged = [...this.#held].filter(lock => lock.isRenewed && elapsedFractionMax(lock, now) >= renewEarlyAtFraction)
+    const sent = Promise.all([this.#acknowledgements.drained(), ...aged.map(lock => this.#ensureRenewal(lock))])
+    await this.#waitAtMost(waitMs, sent)
   }
 
   /**
-   * Waits for the pending acknowledgements. Then gives back the jobs from `take()` that are still locked, also those
-   * of the calls that are `ending`. That gets one attempt and a short wait, because their locks expire in any case.
+   * Waits for the pending acknowledgements. Then releases the jobs from `take()` that are still locked, including those
+   * that `pendingTakes` still receive. The release is tried once and awaited only briefly, because the locks expire in
+   * any case.
    */
-  async close(ending: Promise<unknown>): Promise<void> {
+  async close(pendingTakes: Promise<unknown>): Promise<void> {
     await this.#acknowledgements.drained()
-    const givenBack = Promise.all([this.#giveBackHeld(), ending.then(() => this.#giveBackHeld())])
-    await this.#within(giveBackMsMax, givenBack).finally(keepAlive())
+    const released = Promise.all([this.#releaseAllHeld(), pendingTakes.then(() => this.#releaseAllHeld())])
+    await this.#waitAtMost(releaseOnCloseMsMax, released).finally(keepAlive())
   }
 
-  async #giveBackHeld(): Promise<void> {
+  async #releaseAllHeld(): Promise<void> {
     const { transport, name } = this.#deps
     this.#timer?.cancel()
     this.#timer = null
     const receipts = [...this.#held].filter(lock => !lock.isRenewed).map(lock => lock.delivery.receipt)
-    for (const lock of this.#held) this.#lose(lock, new TidelogError('CLOSED', 'The queue is closed.'))
+    for (const lock of this.#held) this.#markLost(lock, new TidelogError('CLOSED', 'The queue is closed.'))
     const requests: Promise<void>[] = []
-    while (receipts.length > 0) requests.push(transport.giveBack(name, receipts.splice(0, giveBackMax)))
+    while (receipts.length > 0) requests.push(transport.releaseUncounted(name, receipts.splice(0, releaseBatchMax)))
     await Promise.allSettled(requests)
   }
 
-  async #within(waitMs: number, work: Promise<unknown>): Promise<void> {
+  async #waitAtMost(waitMs: number, work: Promise<unknown>): Promise<void> {
     const { promise: waited, resolve } = Promise.withResolvers<void>()
     const timer = this.#deps.clock.setTimer(waitMs, resolve)
     await Promise.race([work, waited])
     timer.cancel()
   }
 
-  #watch({ lockMs }: JobLock): void {
+  #scheduleCheck({ lockMs }: JobLock): void {
     const checkMs = Math.min(lockMs / checksPerLock, checkMsMax)
     if (this.#timer !== null && this.#checkMs <= checkMs) return
     this.#timer?.cancel()
     this.#checkMs = checkMs
     const { clock } = this.#deps
     const lateMs = clock.monotonicMs() + 2 * checkMs
-    this.#timer = clock.setTimer(checkMs, () => this.#check(clock.monotonicMs() > lateMs))
+    this.#timer = clock.setTimer(checkMs, () => this.#checkLocks(clock.monotonicMs() > lateMs))
   }
 
-  /** After the event loop was blocked, the response to a renewal may have arrived unread. It gets one more check. */
-  #check(wasBlocked: boolean): void {
+  /**
+   * Renews the locks that are due, and marks the expired ones as lost. If the event loop was blocked, a renewal's
+   * response may have arrived unread, so a lock with a pending renewal survives until the next check.
+   */
+  #checkLocks(wasBlocked: boolean): void {
     this.#timer = null
     const now = this.now()
     for (const lock of this.#held) {
@@ -244,15 +264,15 @@ export class JobLockTracker {
       const mayBeRenewed = wasBlocked && lock.renewal !== null && ageMs < 2 * lock.lockMs
       if (ageMs >= lock.lockMs && !mayBeRenewed) {
         const message = `The lock ran out after ${lock.lockMs} ms; the job may be delivered again.`
-        this.#lose(lock, new TidelogError('LOCK_LOST', message, lock.renewalError))
+        this.#markLost(lock, new TidelogError('LOCK_LOST', message, lock.renewalError))
         continue
       }
-      if (lock.isRenewed && usedAtMost(lock, now) >= renewAfter) void this.#keep(lock)
-      this.#watch(lock)
+      if (lock.isRenewed && elapsedFractionMax(lock, now) >= renewAtFraction) void this.#ensureRenewal(lock)
+      this.#scheduleCheck(lock)
     }
   }
 
-  #keep(lock: JobLock): Promise<void> {
+  #ensureRenewal(lock: JobLock): Promise<void> {
     lock.renewal ??= this.renew(lock).then(
       () => {
         lock.renewal = null
@@ -269,12 +289,12 @@ export class JobLockTracker {
    * Aborts the job's signal only if the lock is still held. A renewal that races with the job's own acknowledgement
    * also fails, but that is not a lost lock.
    */
-  #lose(lock: JobLock, reason: TidelogError): void {
+  #markLost(lock: JobLock, reason: TidelogError): void {
     if (this.#held.delete(lock) && !lock.isFinishing) lock.abort(reason)
   }
 }
 
-/** The fraction of the lock's duration that may have passed. */
-function usedAtMost({ asked, lockMs }: JobLock, now: ClockReading): number {
-  return Math.max(now.monotonicMs - asked.monotonicMs, now.wallMs - asked.wallMs) / lockMs
+/** An upper bound on the fraction of the lock's duration that has passed. */
+function elapsedFractionMax({ requestedAt, lockMs }: JobLock, now: ClockReading): number {
+  return Math.max(now.monotonicMs - requestedAt.monotonicMs, now.wallMs - requestedAt.wallMs) / lockMs
 }

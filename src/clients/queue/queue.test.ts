@@ -13,22 +13,22 @@ describe('queue.add()', () => {
     const first = await next(adds)
     assert.deepEqual(valuesOf(first), ['1', '2', '3'])
     const late = queue.add({ value: 4 })
-    first.resolve({ places: [place(0), null, place(1)], error: down })
+    first.resolve({ positions: [place(0), null, place(1)], error: down })
     await pass(20)
     const second = await next(adds)
     assert.deepEqual(valuesOf(second), ['2', '4'])
-    second.resolve({ places: [place(2), place(3)], error: null })
+    second.resolve({ positions: [place(2), place(3)], error: null })
     assert.deepEqual(await Promise.all([...early, late]), [place(0), [place(2), place(1)], place(3)])
   })
 
   it('retries with the same sequence number and job indexes, so that the broker can detect duplicates', async () => {
     const { queue, adds, names, next, pass } = await scripted()
-    const stale = (nowMs: number) => ({ places: [], error: down, isStale: true, basis: { nowMs, partitions: 3 } })
+    const stale = (nowMs: number) => ({ positions: [], error: down, isStale: true, basis: { nowMs, partitions: 3 } })
     const early = queue.add([1, 2, 3].map(value => ({ value })))
     ;(await next(adds)).resolve(stale(5_000))
     const first = await next(adds)
     const late = queue.add({ value: 4 })
-    first.resolve({ places: [place(0), null, null], error: down })
+    first.resolve({ positions: [place(0), null, null], error: down })
     await pass(20)
     const second = await next(adds)
     assert.deepEqual(
@@ -38,8 +38,8 @@ describe('queue.add()', () => {
         ['3', 2],
       ],
     )
-    second.resolve({ places: [place(1), place(2)], error: null })
-    ;(await next(adds)).resolve({ places: [place(3)], error: null })
+    second.resolve({ positions: [place(1), place(2)], error: null })
+    ;(await next(adds)).resolve({ positions: [place(3)], error: null })
     assert.deepEqual([await early, await late], [[0, 1, 2].map(place), place(3)])
     assert.deepEqual(
       names.slice(1).map(({ sequence, sinceMs, partitions, isRetry }) => [sequence, sinceMs, partitions, isRetry]),
@@ -58,7 +58,7 @@ describe('queue.add()', () => {
     for (const values of [['1', '2'], ['1'], ['2']]) {
       const asked = await next(adds)
       assert.deepEqual(valuesOf(asked), values)
-      asked.resolve(values.includes('1') ? { places: [], error: refused } : { places: [place(0)], error: null })
+      asked.resolve(values.includes('1') ? { positions: [], error: refused } : { positions: [place(0)], error: null })
     }
     assert.deepEqual(await outcomes, [
       { status: 'rejected', reason: refused },
@@ -90,7 +90,7 @@ describe('queue.add()', () => {
     await pass(100)
     first.reject(down)
     await pass(20)
-    ;(await next(adds)).resolve({ places: [place(0)], error: null })
+    ;(await next(adds)).resolve({ positions: [place(0)], error: null })
     assert.deepEqual(await added, place(0))
   })
 

@@ -11,7 +11,7 @@ import type { BodyOf, Control } from '../../wire/queue-operations.ts'
 import { checkOptions, durationMs, flag, nameOf, oneOf, usageError, wholeNumber } from '../shared/arguments.ts'
 import { errorText } from '../shared/error-text.ts'
 import { withTraceHeaders } from '../shared/tracing.ts'
-import { jobId, jobName, jobOptionsIn, placeIn } from './arguments.ts'
+import { jobId, jobName, jobOptionsIn, parseJobPosition } from './arguments.ts'
 import { CallOrder } from './call-order.ts'
 import { checkedBytes, codecOf, type ValueCodec } from './codec.ts'
 import { type IdleOptions, idleTimeoutMsDefault, untilIdle } from './idle.ts'
@@ -94,10 +94,10 @@ const addNames = ['id', 'generateId', 'ifUnfinished', 'delayMs', 'at', ...jobOpt
 const jobNames = [...contentNames, ...addNames]
 
 export interface QueueHost {
-  /** `report` receives the faults that the transport works around. */
+  /** `report` receives the errors that the transport recovers from by itself. */
   readonly transport: (timeoutMs: number, report: (error: unknown) => void) => Transport
   readonly clock?: Clock
-  /** Each queue and worker is in it until it has closed or ended. */
+  /** Tracks each queue until it has closed, and each worker until it has ended. */
   readonly open?: OpenQueues
 }
 
@@ -111,7 +111,8 @@ export function queueOpener({ transport, clock = nodeClock, open = new OpenQueue
     const deps = { name, transport: transport(durationMs('timeoutMs', timeoutMs, 1), report), clock, timeoutMs }
     const queue: OpenedQueue<T> = new OpenedQueue(deps, codecOf(codec), onError, open, flag('named', named))
     await retrying(deps, () => deps.transport.control(name.group, 'setup', { topic: name.topic, ...settings }))
-    // JSON has turned these values into null. Earlier releases accepted them, so they are reported instead of refused.
+    // JSON serializes NaN and Infinity as null. Earlier releases accepted such values, so report them instead of
+    // throwing.
     for (const [setting, value] of Object.entries(settings))
       if (typeof value === 'number' && !Number.isFinite(value))
         report(usageError(`${setting} is ${value}, so that setting is unchanged.`))
@@ -126,17 +127,17 @@ class OpenedQueue<T> implements Queue<T> {
   readonly group: string
   readonly #deps: QueueDeps
   readonly #codec: ValueCodec<T>
-  readonly #host: OpenQueues
-  readonly #order: CallOrder
-  readonly #turns = new CallLimiter()
+  readonly #openQueues: OpenQueues
+  readonly #callOrder: CallOrder
+  readonly #limiter = new CallLimiter()
   readonly #isNamed: boolean
-  readonly #takes: JobFetcher
+  readonly #fetcher: JobFetcher
   readonly #locks: JobLockTracker
   readonly #lookups: JobLookups
   readonly #source: JobSource<T>
   readonly #workers = new Set<RunningWorker<T>>()
   /** The `take()` calls that are waiting, each with the controller by which `close()` ends the wait. */
-  readonly #waits = new Map<AbortController, Promise<unknown>>()
+  readonly #pendingTakes = new Map<AbortController, Promise<unknown>>()
   #closing: Promise<void> | null = null
   /**
    * Set only after the workers have stopped, later than `#closing`, because handlers that are finishing may still add
@@ -148,38 +149,38 @@ class OpenedQueue<T> implements Queue<T> {
     deps: QueueDeps,
     codec: ValueCodec<T>,
     onError: ErrorListener<T> | undefined,
-    host: OpenQueues,
+    openQueues: OpenQueues,
     isNamed: boolean,
   ) {
     this.topic = deps.name.topic
     this.group = deps.name.group
     this.#deps = deps
     this.#codec = codec
-    this.#host = host
-    this.#order = new CallOrder(new JobBatcher(deps))
+    this.#openQueues = openQueues
+    this.#callOrder = new CallOrder(new JobBatcher(deps))
     this.#isNamed = isNamed
     this.#locks = new JobLockTracker(deps)
-    this.#takes = new JobFetcher(deps, this.#locks)
+    this.#fetcher = new JobFetcher(deps, this.#locks)
     this.#lookups = new JobLookups(deps)
     this.#source = {
       topic: this.topic,
       clock: deps.clock,
       onError,
       locks: this.#locks,
-      take: (max, signal) => this.#takes.take(max, Number.POSITIVE_INFINITY, signal),
-      open: (lock, report) => this.#open(lock, report),
+      take: (max, signal) => this.#fetcher.take(max, Number.POSITIVE_INFINITY, signal),
+      open: (lock, report) => this.#toJob(lock, report),
     }
   }
 
   add<Result>(jobs: NewJob<T> | readonly NewJob<T>[], options?: AddOptions): Promise<Result>
   async add(jobs: NewJob<T> | readonly NewJob<T>[], options: AddOptions = {}): Promise<unknown> {
-    if (this.#isClosed) throw closed()
+    if (this.#isClosed) throw closedError()
     checkOptions(options, addNames, 'add()')
     const isList = Array.isArray(jobs)
     if (isList && options.id !== undefined) throw usageError('Give each job of a list its own id.')
     const given: readonly NewJob<T>[] = isList ? jobs : [jobs]
     const records = given.map(job => this.#recordOf(job, options))
-    const added = await this.#order.add(records)
+    const added = await this.#callOrder.add(records)
     added.forEach((job, at) => {
       if (options.generateId || given[at]?.generateId) Object.assign(job, { id: records[at]?.id })
     })
@@ -187,9 +188,9 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   work(handler: Handlers<T>, options: WorkOptions<T> = {}): Worker {
-    if (this.#closing !== null || this.#host.isStopping) throw closed()
+    if (this.#closing !== null || this.#openQueues.isStopping) throw closedError()
     const worker = new RunningWorker(this.#source, handler, options)
-    for (const workers of [this.#workers, this.#host.workers]) {
+    for (const workers of [this.#workers, this.#openQueues.workers]) {
       workers.add(worker)
       void worker.ended.then(() => workers.delete(worker))
     }
@@ -197,66 +198,68 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   async take(options: TakeOptions = {}): Promise<Job<T>[]> {
-    if (this.#closing !== null) throw closed()
+    if (this.#closing !== null) throw closedError()
     checkOptions(options, ['max', 'waitMs', 'signal'], 'take()')
     const max = wholeNumber('max', options.max ?? 1, 1, takeMax)
     const untilMs = this.#deps.clock.monotonicMs() + durationMs('waitMs', options.waitMs ?? 0)
     const wait = new AbortController()
     const signal = options.signal === undefined ? wait.signal : AbortSignal.any([wait.signal, options.signal])
     const taking = this.#take(max, untilMs, signal)
-    this.#waits.set(wait, taking)
-    return taking.finally(() => this.#waits.delete(wait))
+    this.#pendingTakes.set(wait, taking)
+    return taking.finally(() => this.#pendingTakes.delete(wait))
   }
 
   async info(): Promise<QueueInfo> {
-    await this.#earlier()
+    await this.#waitForEarlierCalls()
     return this.#info()
   }
 
   async idle(options: IdleOptions = {}): Promise<void> {
-    if (this.#isClosed) throw closed()
+    if (this.#isClosed) throw closedError()
     checkOptions(options, ['timeoutMs'], 'idle()')
     const timeoutMs = durationMs('timeoutMs', options.timeoutMs ?? idleTimeoutMsDefault)
-    const isBusy = () => this.#order.isBusy || [...this.#workers].some(worker => worker.isBusy)
+    const isBusy = () => this.#callOrder.isBusy || [...this.#workers].some(worker => worker.isBusy)
     await untilIdle(this.#deps, { info: () => this.#info(), isBusy }, timeoutMs)
   }
 
   async get(id: string): Promise<JobStatus<T> | null> {
-    await this.#earlier(jobId(id))
+    await this.#waitForEarlierCalls(jobId(id))
     const job = await this.#lookups.find(id)
     return job && statusOf(this.#codec, id, job)
   }
 
   async result<Result>(id: string, options: ResultOptions = {}): Promise<Result> {
-    if (this.#isClosed) throw closed()
+    if (this.#isClosed) throw closedError()
     checkOptions(options, ['waitMs', 'signal'], 'result()')
     const waitMs = options.waitMs === undefined ? Number.POSITIVE_INFINITY : durationMs('waitMs', options.waitMs)
-    return (await this.#lookups.result(jobId(id), waitMs, options.signal, () => this.#earlier(id))) as Result
+    return (await this.#lookups.result(jobId(id), waitMs, options.signal, () =>
+      this.#waitForEarlierCalls(id),
+    )) as Result
   }
 
   async jobs(options: JobsOptions): Promise<JobPage<T>> {
     checkOptions(options, ['state', 'max', 'after'], 'jobs()')
     if (String(options.state) === 'completed') throw usageError('history() lists the completed jobs.')
     const state = oneOf('state', options.state, [...unfinishedStates, 'dead'] as const)
-    const body = { topic: this.topic, state, ...pageIn(options) }
-    await this.#earlier()
+    const body = { topic: this.topic, state, ...parsePage(options) }
+    await this.#waitForEarlierCalls()
     const { jobs, next } = await this.#control('jobs', body)
     return { jobs: jobs.map(job => summaryOf(this.#codec, state, job)), next }
   }
 
   async history(options: HistoryOptions = {}): Promise<HistoryPage<T>> {
-    if (this.#isClosed) throw closed()
+    if (this.#isClosed) throw closedError()
     checkOptions(options, ['state', 'name', 'max', 'after'], 'history()')
     const state = options.state === undefined ? undefined : oneOf('state', options.state, ['completed', 'dead'])
     const name = options.name === undefined ? undefined : jobName(options.name)
-    const { jobs, next } = await this.#control('history', { topic: this.topic, state, name, ...pageIn(options) })
+    const { jobs, next } = await this.#control('history', { topic: this.topic, state, name, ...parsePage(options) })
     return { jobs: jobs.map(job => statusOf(this.#codec, job.id ?? null, job) as EndedJob<T>), next }
   }
 
   async retryDead(...given: readonly (string | Added)[]): Promise<RetriedJobs> {
-    // A job that is undefined by mistake must not retry all the others.
-    if (given.length === 0) return this.#earlier().then(() => this.#control('retry', {}))
-    return this.#change(given[0], job => this.#control('retry', { job }))
+    // Count the arguments, so that an argument which is undefined by mistake does not retry all dead jobs.
+    if (given.length === 0) return this.#waitForEarlierCalls().then(() => this.#control('retry', {}))
+    return this.#changeJob(given[0], job => this.#control('retry', { job }))
   }
 
   async discardDead(...given: Parameters<Queue<T>['discardDead']>): Promise<number> {
@@ -268,33 +271,33 @@ class OpenedQueue<T> implements Queue<T> {
       // Other negative durations count as 0. This one is refused, because 0 would discard all dead jobs.
       if (which.olderThanMs < 0) throw usageError(`olderThanMs must be at least 0, not ${which.olderThanMs}.`)
       const olderThanMs = durationMs('olderThanMs', which.olderThanMs)
-      return this.#earlier().then(() => discard({ topic, olderThanMs }))
+      return this.#waitForEarlierCalls().then(() => discard({ topic, olderThanMs }))
     }
     if (given.length > 0 && typeof which !== 'string' && which?.offset === undefined)
       throw usageError('discardDead() takes an id, a job with its partition and offset, { olderThanMs } or nothing.')
     return given.length === 0
-      ? this.#earlier().then(() => discard({ topic }))
-      : this.#change(which, job => discard({ job }))
+      ? this.#waitForEarlierCalls().then(() => discard({ topic }))
+      : this.#changeJob(which, job => discard({ job }))
   }
 
   async cancel(job: string | Added, options?: CancelOptions): Promise<CancelOutcome> {
-    // Earlier releases ignore a second argument, as in `ids.map(queue.cancel, queue)`.
+    // Ignore a number as the second argument, as earlier releases did: `ids.map(queue.cancel, queue)` passes an index.
     if (options !== undefined && typeof options !== 'number') checkOptions(options, ['all', 'running'], 'cancel()')
     const all = flag('all', options?.all)
     if (all && typeof job !== 'string') throw usageError('cancel() with all needs an id.')
-    const how = { ...(all && { all }), ...(flag('running', options?.running) && { running: true }) }
-    return (await this.#change(job, address => this.#control('cancel', { ...address, ...how }))).outcome
+    const cancelFlags = { ...(all && { all }), ...(flag('running', options?.running) && { running: true }) }
+    return (await this.#changeJob(job, address => this.#control('cancel', { ...address, ...cancelFlags }))).outcome
   }
 
   async cancelAll(options: { readonly keepDelayed?: boolean } = {}): Promise<number> {
-    if (this.#isClosed) throw closed()
+    if (this.#isClosed) throw closedError()
     checkOptions(options, ['keepDelayed'], 'cancelAll()')
     const body = { topic: this.topic, keepDelayed: flag('keepDelayed', options.keepDelayed) }
-    return (await this.#order.changeAll(() => this.#controlOnce('clear', body))).cancelled
+    return (await this.#callOrder.changeAll(() => this.#controlOnce('clear', body))).cancelled
   }
 
   async promote(job: string | Added): Promise<PromoteOutcome> {
-    return (await this.#change(job, address => this.#control('promote', address))).outcome
+    return (await this.#changeJob(job, address => this.#control('promote', address))).outcome
   }
 
   async pause(): Promise<void> {
@@ -309,7 +312,7 @@ class OpenedQueue<T> implements Queue<T> {
     nameOf('schedule', name)
     checkOptions(timing, ['cron', 'timeZone', 'everyMs', 'skipIfUnfinished'], 'The timing of a schedule')
     checkJob(job, [...contentNames, ...jobOptionNames], 'The job of a schedule')
-    // Without the caller's trace, which every tick would continue.
+    // Leave out the caller's trace headers, or the job of every tick would continue that trace.
     const content = { ...this.#contentOf(job, job.headers), ...jobOptionsIn(job) }
     const { skipIfUnfinished, ...ticks } = timing
     const sent = flag('skipIfUnfinished', skipIfUnfinished) ? { ...ticks, skipWhileUnfinishedIn: this.group } : ticks
@@ -334,37 +337,40 @@ class OpenedQueue<T> implements Queue<T> {
     return this.close()
   }
 
-  /** A program may have given its listener only to a worker. */
+  /** Reports an error to the queue's `onError`, or else to a worker's, because a program may have set only that one. */
   report(error: unknown): void {
     reportError(this.#source.onError ?? [...this.#workers].find(worker => worker.onError)?.onError, error)
   }
 
   async #close(): Promise<void> {
-    for (const wait of this.#waits.keys()) wait.abort()
+    for (const wait of this.#pendingTakes.keys()) wait.abort()
     await Promise.all([...this.#workers].map(worker => worker.stop()))
     this.#isClosed = true
-    this.#lookups.close(closed())
-    await Promise.all([this.#order.drained(), this.#locks.close(Promise.allSettled(this.#waits.values()))])
-    this.#host.queues.delete(this)
+    this.#lookups.close(closedError())
+    await Promise.all([this.#callOrder.drained(), this.#locks.close(Promise.allSettled(this.#pendingTakes.values()))])
+    this.#openQueues.queues.delete(this)
   }
 
-  #earlier(id?: string): Promise<void> {
-    if (this.#isClosed) throw closed()
-    return this.#order.earlier(id)
+  #waitForEarlierCalls(id?: string): Promise<void> {
+    if (this.#isClosed) throw closedError()
+    return this.#callOrder.waitForEarlierCalls(id)
   }
 
-  #change<R>(job: string | Added | undefined, call: (address: BodyOf<'promote'>) => Promise<R>): Promise<R> {
-    if (this.#isClosed) throw closed()
+  #changeJob<R>(job: string | Added | undefined, call: (address: BodyOf<'promote'>) => Promise<R>): Promise<R> {
+    if (this.#isClosed) throw closedError()
     const id = typeof job === 'string' ? jobId(job) : undefined
-    const address = { topic: this.topic, ...(id === undefined ? placeIn(this.topic, job) : { id }) }
-    return this.#order.change(id, () => this.#turns.run(() => call(address)))
+    const address = { topic: this.topic, ...(id === undefined ? parseJobPosition(this.topic, job) : { id }) }
+    return this.#callOrder.change(id, () => this.#limiter.run(() => call(address)))
   }
 
   async #info(): Promise<QueueInfo> {
-    return { ...olderInfo, ...(await this.#control('info', { topic: this.topic })) }
+    return { ...infoDefaults, ...(await this.#control('info', { topic: this.topic })) }
   }
 
-  /** Sends a control request with retries, even after `close`: an earlier call may have been waiting for others. */
+  /**
+   * Sends a control request with retries. It works even after `close`, because a call that was made before the close
+   * may still have been waiting for earlier calls.
+   */
   #control<Name extends Control>(name: Name, body: BodyOf<Name>) {
     return retrying(this.#deps, () => this.#deps.transport.control(this.group, name, body))
   }
@@ -379,23 +385,24 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   async #call<R>(call: (transport: Transport) => Promise<R>): Promise<R> {
-    if (this.#isClosed) throw closed()
+    if (this.#isClosed) throw closedError()
     return retrying(this.#deps, () => call(this.#deps.transport))
   }
 
   async #take(max: number, untilMs: number, signal: AbortSignal): Promise<Job<T>[]> {
     const { clock } = this.#deps
     const report = (error: unknown, job?: Job<T>) => reportError(this.#source.onError, error, job)
-    // A take that may wait gets the jobs of earlier adds anyway.
-    if (this.#order.isBusy && untilMs <= clock.monotonicMs()) await this.#order.earlier()
+    // A take without a wait first lets this program's earlier calls finish, so that it sees the jobs they add. A take
+    // with a wait gets those jobs anyway.
+    if (this.#callOrder.isBusy && untilMs <= clock.monotonicMs()) await this.#callOrder.waitForEarlierCalls()
     for (;;) {
-      const locks = await this.#takes.take(() => max, untilMs - clock.monotonicMs(), signal)
-      if (this.#closing === null) await this.#locks.verify(locks)
-      // Closing gives these jobs back, so the caller must not start them.
+      const locks = await this.#fetcher.take(() => max, untilMs - clock.monotonicMs(), signal)
+      if (this.#closing === null) await this.#locks.renewIfNearExpiry(locks)
+      // `close` releases these jobs, so the caller must not start them.
       if (this.#closing !== null) return []
       const jobs = locks.flatMap(lock => {
-        if (this.#locks.isCertain(lock)) return this.#open(lock, report) ?? []
-        this.#locks.giveBack(lock).catch(report)
+        if (this.#locks.isSurelyHeld(lock)) return this.#toJob(lock, report) ?? []
+        this.#locks.releaseUncounted(lock).catch(report)
         return []
       })
       if (jobs.length > 0 || locks.length === 0 || clock.monotonicMs() >= untilMs) return jobs
@@ -453,7 +460,7 @@ class OpenedQueue<T> implements Queue<T> {
    * Turns a locked record into a job. A record that cannot be decoded is released as a failed attempt, so that it
    * eventually runs out of attempts.
    */
-  #open(lock: JobLock, report: (error: unknown, job?: Job<T>) => void): LockedJob<T> | null {
+  #toJob(lock: JobLock, report: (error: unknown, job?: Job<T>) => void): LockedJob<T> | null {
     const { delivery } = lock
     try {
       return new LockedJob(this.topic, decodeValue(this.#codec, this.topic, delivery), lock, this.#locks, report)
@@ -465,7 +472,7 @@ class OpenedQueue<T> implements Queue<T> {
   }
 }
 
-function pageIn({ max = 100, after }: Omit<JobsOptions, 'state'>) {
+function parsePage({ max = 100, after }: Omit<JobsOptions, 'state'>) {
   return { limit: wholeNumber('max', max, 1, 1_000), ...(after != null && { after }) }
 }
 
@@ -476,8 +483,8 @@ function checkJob(job: unknown, names: readonly string[], owner: string): void {
   checkOptions(job, names, owner)
 }
 
-/** The fields that a node of an earlier release leaves out. */
-const olderInfo: Partial<QueueInfo> = {
+/** Defaults for the fields that a node of an earlier release leaves out. */
+const infoDefaults: Partial<QueueInfo> = {
   lastError: null,
   isPaused: false,
   holdsLog: false,
@@ -485,4 +492,4 @@ const olderInfo: Partial<QueueInfo> = {
   completed: null,
 }
 
-const closed = () => new TidelogError('CLOSED', 'The queue is closed.')
+const closedError = () => new TidelogError('CLOSED', 'The queue is closed.')

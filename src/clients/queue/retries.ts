@@ -19,7 +19,7 @@ const backoffMsMin = 20
 const backoffMsMax = 1_000
 
 export class RetryBackoff {
-  /** The time by which calls time out. It runs while its owner has calls that wait. */
+  /** Measures the time for the calls' timeouts. It runs only while the owner of this object has pending calls. */
   readonly stopwatch: Stopwatch
   readonly #deps: Pick<QueueDeps, 'clock' | 'timeoutMs'>
   #failures = 0
@@ -87,8 +87,8 @@ export function retrying<T>(deps: QueueDeps, call: () => Promise<T>): Promise<T>
       try {
         return await call()
       } catch (error) {
-        const final = retries.finalError(error, 0)
-        if (final !== null) throw final
+        const finalError = retries.finalError(error, 0)
+        if (finalError !== null) throw finalError
         await retries.backOff()
       }
     }
@@ -100,20 +100,23 @@ export function retrying<T>(deps: QueueDeps, call: () => Promise<T>): Promise<T>
   }).finally(() => retries.stopwatch.stop())
 }
 
-const turnsMax = 16
+const concurrentCallsMax = 16
 
-/** Lets thousands of calls take turns, so that they share a connection. A call's timeout begins with its turn. */
+/**
+ * Limits how many calls run at once, so that thousands of calls can share a connection. A call's timeout begins only
+ * when it starts to run.
+ */
 export class CallLimiter {
   readonly #waiting = new Set<PromiseWithResolvers<void>>()
   #running = 0
   #successes = 0
 
   async run<T>(call: () => Promise<T>): Promise<T> {
-    if (this.#running < turnsMax) this.#running++
+    if (this.#running < concurrentCallsMax) this.#running++
     else {
-      const turn = Promise.withResolvers<void>()
-      this.#waiting.add(turn)
-      await turn.promise
+      const slot = Promise.withResolvers<void>()
+      this.#waiting.add(slot)
+      await slot.promise
     }
     const successes = this.#successes
     try {
@@ -121,9 +124,10 @@ export class CallLimiter {
       this.#successes++
       return result
     } catch (error) {
-      // If no call has succeeded for a whole timeout, fail the waiting calls too, so that they do not time out in turn.
+      // If no call has succeeded for a whole timeout, fail the waiting calls too, so that they do not time out one
+      // after another.
       if ((error as TidelogError).code === 'TIMED_OUT' && successes === this.#successes) {
-        for (const turn of this.#waiting) turn.reject(error)
+        for (const slot of this.#waiting) slot.reject(error)
         this.#waiting.clear()
       }
       throw error

@@ -21,13 +21,13 @@ export interface Transport {
    * Appends records. Returns an error in the outcome instead of rejecting, because some of the records may have been
    * written.
    */
-  add(queue: QueueName, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome>
+  add(queue: QueueName, records: readonly OutgoingRecord[], once: AddRequestId): Promise<AddOutcome>
   /**
    * Fetches and locks up to `max` records. Aborting `signal` ends the wait, but records that are already locked are
    * still returned.
    */
   take(queue: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<readonly Delivery[]>
-  /** A transport that has another node to try waits no longer than `failOverMs`. */
+  /** Sends acknowledgements. If the transport has another node to try, it waits no longer than `failOverMs`. */
   acknowledge(
     queue: QueueName,
     acknowledgements: readonly Acknowledgement[],
@@ -35,12 +35,13 @@ export interface Transport {
     mayWait?: boolean,
   ): Promise<readonly AcknowledgeResult[]>
   /**
-   * Whether acknowledgements may wait at the broker now. They must reach it before a later `take` does, and it must
-   * outlive this process, so that a job which crashes its worker takes none of them along.
+   * Whether acknowledgements may currently wait at the broker to share a sync. That requires that they reach the broker
+   * before a later `take` does, and that the broker outlives this process. Then a job that crashes its worker loses
+   * none of them.
    */
   canShareSyncs?(): boolean
-  /** Frees jobs at no cost of an attempt. A node that cannot do that leaves them locked. */
-  giveBack(queue: QueueName, receipts: readonly string[]): Promise<void>
+  /** Releases jobs without using up an attempt. A node that does not support this leaves them locked. */
+  releaseUncounted(queue: QueueName, receipts: readonly string[]): Promise<void>
   schedule(topic: string, name: string, timing: SentTiming, job: ScheduledRecord): Promise<Scheduled>
   schedules(topic: string): Promise<Schedule[]>
   unschedule(topic: string, name: string): Promise<boolean>
@@ -68,8 +69,8 @@ export interface QueueSettings {
   /** With `key`, jobs with the same key run one after the other. */
   readonly order?: 'none' | 'key'
   /**
-   * The most jobs of one key that run at once, over all workers: up to 10,000. The keys then take turns. With 0, there
-   * is no limit and keys do not take turns. Cannot be combined with `order: 'key'`.
+   * The most jobs of one key that run at once, over all workers: up to 10,000. The keys are then served round-robin.
+   * With 0, there is no limit and no round-robin. Cannot be combined with `order: 'key'`.
    */
   readonly keyConcurrency?: number
   /**
@@ -89,7 +90,7 @@ export interface QueueSettings {
   readonly rateMax?: number
   /** The window of `rateMax`. A second by default. */
   readonly ratePerMs?: number
-  /** How long the end and the result of each job with an id are kept. 0, the default, keeps none. */
+  /** How long the final state and the result of each job with an id are kept. 0, the default, keeps none. */
   readonly keepResultsMs?: number
   /** Keeps the outcome of every job, even one without an id, for `keepResultsMs`. `history()` lists them. */
   readonly keepHistory?: boolean
@@ -123,11 +124,14 @@ export interface OutgoingRecord extends ScheduledRecord {
   readonly index?: number | undefined
 }
 
-/** Names a request, so that the broker stores its records once however often it comes (docs/http.md). */
-export type Once = NonNullable<BodyOf<'records'>['once']>
+/**
+ * Identifies an add request, so that the broker stores its records only once however often it is retried
+ * (docs/http.md).
+ */
+export type AddRequestId = NonNullable<BodyOf<'records'>['once']>
 
-/** What a client must know of the broker to name a request. */
-export type Basis = NonNullable<ResultOf<'records'>['basis']>
+/** The broker's time and the topic's partition count, from which a client builds an `AddRequestId`. */
+export type RequestIdBasis = NonNullable<ResultOf<'records'>['basis']>
 
 /** Where a job is stored. */
 export interface Added {
@@ -137,8 +141,9 @@ export interface Added {
 
 export interface AddedJob extends Added {
   /**
-   * False if the id was taken, and the place is that of the other job. Null if a node of release 0.4.0 did not say. It
-   * is not enumerable, so that the results of two calls with one id stay equal.
+   * False if another job already had the id; the partition and offset are then those of that job. Null if a node of
+   * release 0.4.0 did not report it. The property is not enumerable, so that the results of two calls with one id
+   * compare as equal.
    */
   readonly isStored: boolean | null
 }
@@ -148,12 +153,12 @@ export interface AddOutcome {
    * Each record's partition and offset, or null for a record that is not known to be written. The list may end
    * early, and the remaining records are then not known to be written either.
    */
-  readonly places: readonly (Added | null)[]
-  /** Whether each record was stored. Only a request with an id gets this. */
+  readonly positions: readonly (Added | null)[]
+  /** Whether each record was stored. Set only if a record of the request has an id. */
   readonly stored?: readonly (boolean | null)[] | undefined
   readonly error: TidelogError | null
-  readonly basis?: Basis | undefined
-  /** The request's basis was outdated. Records without a place are not written, and need a new request. */
+  readonly basis?: RequestIdBasis | undefined
+  /** True if the request's basis was outdated. Records without a position are not written, and need a new request. */
   readonly isStale?: boolean
 }
 
@@ -177,13 +182,13 @@ export interface Delivery extends Added, ReadContent {
 }
 
 export type UnfinishedState = 'ready' | 'delayed' | 'blocked' | 'locked'
-/** `finished` is an end that no worker has reported: the job was cancelled or has expired. */
+/** `finished` means that the job ended without a worker's report: it was cancelled or has expired. */
 export type JobState = UnfinishedState | 'completed' | 'dead' | 'finished'
 
 export type Acknowledgement = BodyOf<'acknowledge'>['acknowledgements'][number]
 
-/** The acknowledgement was applied, and the broker has more to say about it. */
-export interface Remarks {
+/** The result of an acknowledgement that was applied, if the broker returned more than the lock's duration. */
+export interface AcknowledgeDetails {
   readonly lockMs: number
   /** Why its result or progress was not stored. */
   readonly notStored?: string | undefined
@@ -192,7 +197,7 @@ export interface Remarks {
 }
 
 /** The lock's duration after a renewal, 0 after any other successful acknowledgement, or the error. */
-export type AcknowledgeResult = number | Remarks | TidelogError
+export type AcknowledgeResult = number | AcknowledgeDetails | TidelogError
 
 /** Counts of jobs, summed over the partitions of the topic. */
 export interface QueueInfo {
@@ -276,7 +281,7 @@ export interface Schedule {
  */
 export type CancelOutcome = ResultOf<'cancel'>['outcome']
 
-/** `promoted`: the job waits, and no longer for a time. The others are as for `cancel`. */
+/** `promoted`: the job is waiting, and no longer has a delay or backoff. The other values are as for `cancel`. */
 export type PromoteOutcome = ResultOf<'promote'>['outcome']
 
 export interface RetriedJobs {
@@ -288,7 +293,11 @@ export interface RetriedJobs {
   readonly skipped: number
 }
 
-export function confirmationOf({ lockMs = 0, notStored, isCancelled }: Partial<Remarks>): number | Remarks {
+export function confirmationOf({
+  lockMs = 0,
+  notStored,
+  isCancelled,
+}: Partial<AcknowledgeDetails>): number | AcknowledgeDetails {
   return (notStored ?? isCancelled) === undefined ? lockMs : { lockMs, notStored, isCancelled }
 }
 

@@ -172,7 +172,7 @@ it('the queue client rounds a fractional delay up, and treats a negative delay o
   await Promise.all([worker.stop({ timeoutMs: -0.5 }), pass(1_000)])
   void queue.add(delays.map(delayMs => ({ value: 0, delayMs })))
   const added = await next(adds)
-  added.resolve({ places: [place(0), place(1)], error: null })
+  added.resolve({ positions: [place(0), place(1)], error: null })
   assert.deepEqual(delaysOf(added.request), [1_501, 0])
   const taking = queue.take({ waitMs: -1.5 })
   ;(await next(takes)).resolve([])

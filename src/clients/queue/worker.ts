@@ -1,7 +1,7 @@
 /**
  * A worker runs a handler for each job of a queue. It has `concurrency` slots, and takes a job only for a free slot. A
  * slot is free as soon as its handler has ended, so the next job is taken while the previous job's acknowledgement is
- * written. A suspect, which may crash the process, has all slots to itself (decision 77).
+ * written. A suspect job, which may have crashed its earlier workers, runs with no other job beside it (decision 77).
  */
 import { isClosed, TidelogError } from '../../base/errors.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
@@ -25,11 +25,15 @@ export interface WorkOptions<T, J = Job<T>> {
   /** Aborts the `signal` of a job that runs longer than this, and counts a failed attempt. No limit by default. */
   readonly timeoutMs?: number
   /**
-   * True by default: the worker runs on while up to 16 finished jobs wait for one sync, so a broker's crash or a broken
-   * connection may repeat them. With false, at most twice `concurrency` are unconfirmed.
+   * Whether several acknowledgements may share one disk sync at the broker. With true, the default, the worker keeps
+   * running while up to 16 finished jobs wait for that sync, so a broker's crash or a broken connection may repeat
+   * them. With false, at most twice `concurrency` jobs are unconfirmed.
    */
   readonly sharedSyncs?: boolean
-  /** The wait in ms after a handler has thrown or timed out. Undefined leaves it to the backoff of the job or queue. */
+  /**
+   * Returns the wait in ms after a handler has thrown or timed out. If it returns undefined, the backoff of the job or
+   * queue applies.
+   */
   readonly backoff?: (job: J, error: unknown) => number | undefined
   /** Stops the worker, and aborts the `signal` of each running job. */
   readonly signal?: AbortSignal
@@ -37,15 +41,18 @@ export interface WorkOptions<T, J = Job<T>> {
   readonly onError?: ErrorListener<T, J>
   /** Runs when the broker has confirmed that a job of this worker is accepted. `onError` gets what a hook throws. */
   readonly onCompleted?: (job: J, result: unknown) => unknown
-  /** The same for a job that is rejected, or has failed its last attempt. A job whose last lock runs out has no hook. */
+  /**
+   * Like `onCompleted`, for a job that is rejected or has failed its last attempt. It does not run for a job whose last
+   * lock expires.
+   */
   readonly onDead?: (job: J, error: unknown) => unknown
 }
 
 export interface Worker extends AsyncDisposable {
-  /** Can be changed at any time. Running jobs above a lower value go on. */
+  /** Can be changed at any time. Lowering it does not interrupt running jobs. */
   concurrency: number
   readonly isPaused: boolean
-  /** This worker starts no job until `resume()`. Its running jobs and other workers go on. */
+  /** Stops this worker from starting jobs until `resume()`. Its running jobs and other workers continue. */
   pause(): void
   resume(): void
   /**
@@ -83,9 +90,9 @@ export interface JobSource<T> {
 const functionNames = ['onCompleted', 'onDead', 'backoff'] as const
 /** How long an aborted handler has to end before the worker releases its job. */
 const graceMs = 250
-/** How long a `stop` that has timed out then waits for the broker. */
+/** How long `stop` waits for the broker to confirm the last acknowledgements, after its timeout and `graceMs`. */
 const lastAcknowledgementsMsMax = 750
-const causesMax = 8
+const causeDepthMax = 8
 
 export class RunningWorker<T> implements Worker {
   readonly done: Promise<void>
@@ -101,16 +108,17 @@ export class RunningWorker<T> implements Worker {
   readonly #onCompleted: WorkOptions<T>['onCompleted']
   readonly #onDead: WorkOptions<T>['onDead']
   #isStopping = false
-  /** Ends the wait for jobs, at a pause or a stop. */
-  #taking = new AbortController()
+  /** Aborts the pending take when the worker pauses or stops. */
+  #takeController = new AbortController()
   #isPaused = false
-  readonly #cutOff = Promise.withResolvers<void>()
+  readonly #stopDeadline = Promise.withResolvers<void>()
   readonly #running = new Set<LockedJob<T>>()
   readonly #sharesSyncs: boolean
-  #unconfirmed = 0
-  /** Those of the unconfirmed acknowledgements that may wait at the broker. */
-  #sharing = 0
-  #stops = 0
+  /** The acknowledgements that the broker has not confirmed yet, or whose hook is still running. */
+  #unconfirmedCount = 0
+  /** How many of the unconfirmed acknowledgements may be waiting at the broker to share a sync. */
+  #sharedSyncCount = 0
+  #stopCalls = 0
   #abortReason: { readonly reason: unknown } | null = null
   #wake: (() => void) | null = null
   #idle: PromiseWithResolvers<void> | null = null
@@ -130,9 +138,10 @@ export class RunningWorker<T> implements Worker {
     this.onError = onError
     this.#onCompleted = options.onCompleted
     this.#onDead = options.onDead
-    // A crash of the worker would lose the hooks of all its unconfirmed jobs.
+    // A worker with `onCompleted` does not share syncs, because its crash would lose the hook calls of all its
+    // unconfirmed jobs.
     this.#sharesSyncs = flag('sharedSyncs', options.sharedSyncs ?? true) && options.onCompleted === undefined
-    const running = Promise.race([runInTrace(undefined, () => this.#run(signal)), this.#cutOff.promise]).finally(
+    const running = Promise.race([runInTrace(undefined, () => this.#run(signal)), this.#stopDeadline.promise]).finally(
       keepAlive(),
     )
     this.ended = running.catch(() => {})
@@ -160,14 +169,14 @@ export class RunningWorker<T> implements Worker {
 
   pause(): void {
     this.#isPaused = true
-    this.#taking.abort()
+    this.#takeController.abort()
     this.#wake?.()
   }
 
   resume(): void {
     if (!this.#isPaused) return
     this.#isPaused = false
-    this.#taking = new AbortController()
+    this.#takeController = new AbortController()
     this.#wake?.()
   }
 
@@ -179,24 +188,28 @@ export class RunningWorker<T> implements Worker {
 
   async stop(options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkOptions(options, ['timeoutMs'], 'stop()')
-    this.#stops++
+    this.#stopCalls++
     const { timeoutMs } = options
-    const timer = timeoutMs === undefined ? null : this.#limitStop(durationMs('timeoutMs', timeoutMs))
+    const timer = timeoutMs === undefined ? null : this.#startStopTimeout(durationMs('timeoutMs', timeoutMs))
     this.#isStopping = true
-    this.#taking.abort()
+    this.#takeController.abort()
     this.#wake?.()
     await this.ended
     timer?.cancel()
   }
 
-  /** Each step starts the next one's timer, so that a handler which blocks the event loop takes no time from them. */
-  #limitStop(timeoutMs: number): Timer {
+  /**
+   * Enforces the timeout of `stop` in three steps: abort the handlers, abandon their jobs, and stop waiting for the
+   * broker. Each step starts the next one's timer, so a handler that blocks the event loop does not shorten later
+   * steps.
+   */
+  #startStopTimeout(timeoutMs: number): Timer {
     const { clock } = this.#source
     let timer = clock.setTimer(timeoutMs, () => {
       this.#abort(new TidelogError('TIMED_OUT', `The worker had ${timeoutMs} ms to stop.`))
       timer = clock.setTimer(graceMs, () => {
         for (const job of this.#running) this.#abandon(job, this.#isInterrupted(job), 0)
-        timer = clock.setTimer(lastAcknowledgementsMsMax, this.#cutOff.resolve)
+        timer = clock.setTimer(lastAcknowledgementsMsMax, this.#stopDeadline.resolve)
       })
     })
     return { cancel: () => timer.cancel() }
@@ -211,14 +224,15 @@ export class RunningWorker<T> implements Worker {
     if (signal?.aborted === true) return
     signal?.addEventListener('abort', onAbort)
     try {
-      while (!this.#isStopping) await (!this.#isPaused && this.#freeSlots() > 0 ? this.#takeSome() : this.#change())
+      while (!this.#isStopping)
+        await (!this.#isPaused && this.#freeSlots() > 0 ? this.#takeAndStartJobs() : this.#waitForChange())
     } catch (error) {
       // The program has closed its broker or connection, so stop without an error.
       if (isClosed(error)) return this.#abort(error)
       if (this.onError !== undefined) this.#report(error)
       throw error
     } finally {
-      while (this.#isBusy()) await this.#change()
+      while (this.#isBusy()) await this.#waitForChange()
       signal?.removeEventListener('abort', onAbort)
     }
   }
@@ -226,73 +240,81 @@ export class RunningWorker<T> implements Worker {
   /**
    * How many more jobs may start. If more than `concurrency` acknowledgements await the broker's confirmation, the
    * excess occupies slots. So while acknowledgements stall, the worker does not keep running jobs that would be
-   * delivered again. Those that share a sync have more room, because the broker has them if this process crashes.
+   * delivered again. Acknowledgements that wait to share a sync have a higher limit, because the broker already has
+   * them if this process crashes.
    */
   #freeSlots(): number {
-    const usual = 2 * this.#concurrency
-    const atBroker = this.#source.locks.isRetrying ? 0 : this.#sharing
-    const jobsMax = Math.max(usual, Math.min(usual + atBroker, sharingJobsMax))
-    return Math.min(this.#concurrency, jobsMax - this.#unconfirmed) - this.#running.size
+    const baseLimit = 2 * this.#concurrency
+    const heldAtBroker = this.#source.locks.isRetrying ? 0 : this.#sharedSyncCount
+    const jobsMax = Math.max(baseLimit, Math.min(baseLimit + heldAtBroker, sharingJobsMax))
+    return Math.min(this.#concurrency, jobsMax - this.#unconfirmedCount) - this.#running.size
   }
 
-  /** Only while the worker can run further jobs meanwhile. With many slots, its jobs share syncs anyway. */
+  /**
+   * Whether the next acknowledgement may wait at the broker to share a sync. That helps only while the worker can run
+   * further jobs meanwhile. A worker with many slots never asks for it, because its jobs share syncs anyway.
+   */
   #mayShareSync(): boolean {
-    const hasRoom =
-      2 * this.#concurrency < sharingJobsMax && this.#unconfirmed + this.#running.size + 1 < sharingJobsMax
-    return this.#sharesSyncs && hasRoom && !this.#isStopping
+    const hasCapacity =
+      2 * this.#concurrency < sharingJobsMax && this.#unconfirmedCount + this.#running.size + 1 < sharingJobsMax
+    return this.#sharesSyncs && hasCapacity && !this.#isStopping
   }
 
   #isBusy(): boolean {
-    return this.#running.size + this.#unconfirmed > 0
+    return this.#running.size + this.#unconfirmedCount > 0
   }
 
-  #change(): Promise<void> {
+  #waitForChange(): Promise<void> {
     return new Promise(resolve => {
       this.#wake = resolve
     })
   }
 
-  async #takeSome(): Promise<void> {
+  async #takeAndStartJobs(): Promise<void> {
     let locks: readonly JobLock[] = []
     try {
       // Request at least one job. The slot that was free before this call still runs no job, even if unconfirmed
       // acknowledgements have piled up since.
-      locks = await this.#source.take(() => Math.max(this.#freeSlots(), 1), this.#taking.signal)
+      locks = await this.#source.take(() => Math.max(this.#freeSlots(), 1), this.#takeController.signal)
     } catch (error) {
       if (!isRetriable(error)) throw error
       this.#report(error)
     }
     const suspect = locks.find(({ delivery }) => delivery.isSuspect)
     if (suspect === undefined) return this.#startAll(locks)
-    for (const lock of locks) if (lock !== suspect) this.#giveBack(lock)
+    for (const lock of locks) if (lock !== suspect) this.#releaseUncounted(lock)
     await this.#runAlone(suspect)
   }
 
-  /** While the suspect runs, this worker holds no other lock that a crash could leave to run out. */
+  /**
+   * Runs a suspect job alone, so that the worker holds no other lock that would expire if the job crashes the process.
+   */
   async #runAlone(suspect: JobLock): Promise<void> {
-    while (this.#isBusy() && !this.#isStopping && !this.#isPaused) await this.#change()
-    if (this.#isStopping) return this.#giveBack(suspect)
+    while (this.#isBusy() && !this.#isStopping && !this.#isPaused) await this.#waitForChange()
+    if (this.#isStopping) return this.#releaseUncounted(suspect)
     await this.#startAll([suspect])
-    while (this.#isBusy()) await this.#change()
+    while (this.#isBusy()) await this.#waitForChange()
   }
 
   /**
-   * Starts the jobs in order, in one iteration of the event loop if their handlers do not block it. Once they have
-   * blocked it for a tenth of the lock, acknowledgements and renewals go first. Each start is a task of its own, so that
-   * a handler which blocks after its first `await` of a settled promise is measured too.
+   * Starts the jobs in order, in one iteration of the event loop if their handlers do not block it. Once the handlers
+   * have blocked it for a tenth of the lock duration, pending acknowledgements and renewals are sent before more jobs
+   * start. Each start is a separate task, so that a handler which blocks after its first `await` of a settled promise
+   * is measured too.
    */
   async #startAll(locks: readonly JobLock[]): Promise<void> {
     const { clock } = this.#source
-    await this.#source.locks.verify(locks)
+    await this.#source.locks.renewIfNearExpiry(locks)
     for (let started = 0, rounds = 0; started < locks.length; rounds++) {
       const { lockMs } = locks[started] as JobLock
       if (rounds > 0) await this.#source.locks.catchUp(Math.min(lockMs / 4, 1_000))
       const [beganMs, first] = [clock.monotonicMs(), started]
       const startNext = () => {
-        // The first job after a pause waits less readily, or other code that blocks could keep it from ever starting.
+        // The first job after `catchUp` tolerates more blocking, or other code that blocks could keep it from ever
+        // starting.
         const blockedMsMax = rounds > 0 && started === first ? lockMs / 2 : lockMs / 10
         const lock = locks[started] as JobLock
-        if (clock.monotonicMs() - beganMs >= blockedMsMax && this.#isWanted(lock)) return
+        if (clock.monotonicMs() - beganMs >= blockedMsMax && this.#canStart(lock)) return
         started++
         this.#start(lock)
       }
@@ -301,27 +323,30 @@ export class RunningWorker<T> implements Worker {
     }
   }
 
-  /** The concurrency may have been lowered since the job was asked for. */
-  #isWanted(lock: JobLock): boolean {
+  /**
+   * Whether the job may still start. Since the take, the worker may have been aborted or paused, or its concurrency
+   * lowered.
+   */
+  #canStart(lock: JobLock): boolean {
     return this.#abortReason === null && !this.#isPaused && !lock.isAborted && this.#running.size < this.#concurrency
   }
 
   #start(lock: JobLock): void {
-    if (!this.#isWanted(lock) || !this.#source.locks.isCertain(lock)) {
-      this.#giveBack(lock)
+    if (!this.#canStart(lock) || !this.#source.locks.isSurelyHeld(lock)) {
+      this.#releaseUncounted(lock)
       return
     }
     const handler = this.#handlerOf(lock.delivery)
     if (handler === undefined) {
-      void this.#confirm(passOn(this.#source.topic, lock, this.#source.locks, this.#handlers))
+      void this.#awaitConfirmation(passOn(this.#source.topic, lock, this.#source.locks, this.#handlers))
       return
     }
     const job = this.#source.open(lock, (error, job) => this.#report(error, job))
     if (job !== null) void this.#handle(job, handler)
   }
 
-  #giveBack(lock: JobLock): void {
-    void this.#confirm(this.#source.locks.giveBack(lock))
+  #releaseUncounted(lock: JobLock): void {
+    void this.#awaitConfirmation(this.#source.locks.releaseUncounted(lock))
   }
 
   async #handle(job: LockedJob<T>, handler: Handler<T>): Promise<void> {
@@ -329,17 +354,17 @@ export class RunningWorker<T> implements Worker {
     let failure = null as Failure | null
     let isInterrupted = false
     const fail = (error: unknown) => {
-      isInterrupted = failure === null && this.#isInterrupted(job) && stemsFrom(error, job.abortReason)
-      const isKnown = failure === null ? isInterrupted && isCancelled(job) : stemsFrom(error, failure.error)
-      if (!isKnown) this.#report(error, job)
+      isInterrupted = failure === null && this.#isInterrupted(job) && isCausedBy(error, job.abortReason)
+      const isAlreadyKnown = failure === null ? isInterrupted && isCancelled(job) : isCausedBy(error, failure.error)
+      if (!isAlreadyKnown) this.#report(error, job)
       failure ??= { error }
     }
-    const overrun = () => {
+    const onTimeout = () => {
       fail(new TidelogError('TIMED_OUT', `The handler ran for more than ${this.#timeoutMs} ms.`))
       job.abort(failure?.error)
       timer = clock.setTimer(graceMs, () => this.#abandon(job, false, this.#backoffMs(job, failure)))
     }
-    let timer = this.#timeoutMs === null ? null : clock.setTimer(this.#timeoutMs, overrun)
+    let timer = this.#timeoutMs === null ? null : clock.setTimer(this.#timeoutMs, onTimeout)
     this.#running.add(job)
     try {
       job.setResult(await runInTrace(job, () => handler(job)))
@@ -348,11 +373,12 @@ export class RunningWorker<T> implements Worker {
     }
     timer?.cancel()
     if (!this.#running.delete(job)) return
-    if (failure !== null && isInterrupted) return this.#confirm(job.giveBack(failure), job, failure.error)
+    if (failure !== null && isInterrupted)
+      return this.#awaitConfirmation(job.releaseUncounted(failure), job, failure.error)
     const shared = failure === null && this.#mayShareSync() ? job.acceptWithOthers() : null
-    if (shared !== null) this.#sharing++
-    await this.#confirm(
-      shared?.finally(() => this.#sharing--) ?? job.settle(failure, this.#backoffMs(job, failure)),
+    if (shared !== null) this.#sharedSyncCount++
+    await this.#awaitConfirmation(
+      shared?.finally(() => this.#sharedSyncCount--) ?? job.settle(failure, this.#backoffMs(job, failure)),
       job,
       failure?.error,
     )
@@ -376,14 +402,16 @@ export class RunningWorker<T> implements Worker {
     }
   }
 
-  /** Frees the job and its slot. Nothing can end the handler itself, which may still be running. */
+  /**
+   * Releases a job whose handler has not ended, and frees its slot. The handler cannot be killed and may keep running.
+   */
   #abandon(job: LockedJob<T>, isInterrupted: boolean, delayMs?: number): void {
-    if (this.#running.delete(job)) void this.#confirm(job.abandon(isInterrupted, delayMs), job)
+    if (this.#running.delete(job)) void this.#awaitConfirmation(job.abandon(isInterrupted, delayMs), job)
   }
 
   /** Waits for an acknowledgement, and reports its failure unless the handler has `thrown` that already. */
-  async #confirm(acknowledged: Promise<unknown>, job?: LockedJob<T>, thrown?: unknown): Promise<void> {
-    this.#unconfirmed++
+  async #awaitConfirmation(acknowledged: Promise<unknown>, job?: LockedJob<T>, thrown?: unknown): Promise<void> {
+    this.#unconfirmedCount++
     const hook = (this.#onCompleted ?? this.#onDead) && Promise.withResolvers<void>()
     if (hook) noteHook(hook.promise)
     this.#wake?.()
@@ -394,13 +422,13 @@ export class RunningWorker<T> implements Worker {
     }
     // A hook counts as unconfirmed, so `stop` waits for it, and slow hooks cannot pile up.
     if (hook && job?.end) {
-      const stops = this.#stops
+      const stopCallsBefore = this.#stopCalls
       const running = this.#runHook(job, job.end)
-      // A hook that has called `stop` would wait for itself.
-      if (stops === this.#stops) await running
+      // Do not wait for a hook that has called `stop`: `stop` waits for the hook, which would deadlock.
+      if (stopCallsBefore === this.#stopCalls) await running
     }
     hook?.resolve()
-    this.#unconfirmed--
+    this.#unconfirmedCount--
     this.#wake?.()
     if (this.#isBusy()) return
     this.#idle?.resolve()
@@ -419,7 +447,7 @@ export class RunningWorker<T> implements Worker {
   #abort(reason: unknown): void {
     this.#abortReason ??= { reason }
     this.#isStopping = true
-    this.#taking.abort()
+    this.#takeController.abort()
     for (const job of this.#running) job.abort(reason)
     this.#wake?.()
   }
@@ -441,8 +469,8 @@ export function reportError<T>(listener: ErrorListener<T> | undefined, error: un
 }
 
 /** Whether the error is a signal's `reason` or has it among its causes, as when a handler ends because of an abort. */
-function stemsFrom(error: unknown, reason: unknown, depth = causesMax): boolean {
-  return error === reason || (depth > 0 && error != null && stemsFrom((error as Error).cause, reason, depth - 1))
+function isCausedBy(error: unknown, reason: unknown, depth = causeDepthMax): boolean {
+  return error === reason || (depth > 0 && error != null && isCausedBy((error as Error).cause, reason, depth - 1))
 }
 
 const isLockLost = (error: unknown) => error instanceof TidelogError && error.code === 'LOCK_LOST'

@@ -11,8 +11,8 @@ import type {
   Acknowledgement,
   AcknowledgeResult,
   AddOutcome,
+  AddRequestId,
   Delivery,
-  Once,
   OutgoingRecord,
   Transport,
 } from '../transport.ts'
@@ -47,7 +47,7 @@ export async function scripted(options: QueueOptions<unknown> = {}, canShareSync
     suspendedMs += ms
   }
   const adds: Asked<readonly OutgoingRecord[], AddOutcome>[] = []
-  const names: Once[] = []
+  const names: AddRequestId[] = []
   const takes: Asked<{ max: number; waitMs: number; signal: AbortSignal }, readonly Delivery[]>[] = []
   const acknowledgements: Asked<readonly Acknowledgement[], readonly AcknowledgeResult[]>[] = []
   /** The requests that may wait at the broker. */
@@ -67,7 +67,7 @@ export async function scripted(options: QueueOptions<unknown> = {}, canShareSync
     take: (_queue, max, waitMs, signal) => ask(takes, { max, waitMs, signal }),
     acknowledge: (_queue, sent, _failOverMs, mayWait) => ask(mayWait ? sharing : acknowledgements, sent),
     canShareSyncs,
-    giveBack: async (queue, receipts) =>
+    releaseUncounted: async (queue, receipts) =>
       void (await transport.acknowledge(
         queue,
         receipts.map(receipt => ({ receipt, type: 'giveBack' })),
