@@ -5,17 +5,22 @@
  */
 import { lowerBound, none, pageOf, pageSize } from './offset-set.ts'
 import { type Timed, TimeHeap } from './time-heap.ts'
-import type { Assignment, Details, Range } from './types.ts'
+import type { DeliveryState, DeliveryStateRange, Range } from './types.ts'
 
-export const plain: Details = { deliveryCount: 0, dueMs: 0, dead: null }
+export const defaultDeliveryState: DeliveryState = { deliveryCount: 0, dueMs: 0, dead: null }
 
-export const isPlain = (details: Details): boolean => details.dueMs === 0 && flagsOf(details) === 0
+export const isDefaultState = (details: DeliveryState): boolean => details.dueMs === 0 && flagsOf(details) === 0
 
 /** The latest due time, in the year 10889. Later times are clamped to it. */
 export const dueMsMax = 2 ** 48
-/** In place of a delivery count: a newer job has superseded the locked record, which is finished when its lock ends. */
+/**
+ * A marker stored instead of a delivery count: a newer job has superseded the locked record, which is finished when its
+ * lock ends.
+ */
 export const supersededCount = 0x3fff
-/** The same for a locked record that was cancelled. Its worker is told, and its id still names it. */
+/**
+ * The same marker for a locked record that was cancelled. Its worker is notified, and its job id still refers to it.
+ */
 export const cancelledCount = supersededCount - 1
 export const deliveryCountMax = cancelledCount - 1
 
@@ -23,9 +28,9 @@ const causes = [null, 'rejected', 'deliveryLimit'] as const
 export const flagsMax = supersededCount * 4 + causes.length - 1
 
 /** Packs the delivery count and the dead-letter mark into 16 bits. */
-export const flagsOf = (details: Details): number => details.deliveryCount * 4 + causes.indexOf(details.dead)
+export const flagsOf = (details: DeliveryState): number => details.deliveryCount * 4 + causes.indexOf(details.dead)
 
-export function assignmentOf(from: number, to: number, flags: number, dueMs: number): Assignment {
+export function assignmentOf(from: number, to: number, flags: number, dueMs: number): DeliveryStateRange {
   return { from, to, deliveryCount: flags >>> 2, dueMs, dead: causes[flags & 3] ?? null }
 }
 
@@ -63,7 +68,7 @@ export class DeliveryStateTable {
    * Returns the longest offset range with the same delivery state that starts at `from` and ends no later than `to`.
    * The range never crosses a page boundary.
    */
-  runAt(from: number, to: number): Assignment {
+  runAt(from: number, to: number): DeliveryStateRange {
     const number = pageOf(from)
     const base = number * pageSize
     const end = Math.min(to - base, pageSize)
@@ -74,7 +79,7 @@ export class DeliveryStateTable {
    * Splits an offset range into subranges with the same delivery state. The caller may change the table during the
    * iteration.
    */
-  *runs(from: number, to: number): Generator<Assignment> {
+  *runs(from: number, to: number): Generator<DeliveryStateRange> {
     for (let at = from; at < to; ) {
       const run = this.runAt(at, to)
       yield run
@@ -112,8 +117,8 @@ export class DeliveryStateTable {
       if (deadCount > 0) for (const run of this.runs(base, base + pageSize)) if (run.dead !== null) yield run
   }
 
-  set(from: number, to: number, details: Details): void {
-    if (isPlain(details)) {
+  set(from: number, to: number, details: DeliveryState): void {
+    if (isDefaultState(details)) {
       this.clear(from, to)
       return
     }
@@ -206,7 +211,7 @@ class DeliveryStatePage implements Timed {
     return this.#indexes.length
   }
 
-  runAt(from: number, to: number): Assignment {
+  runAt(from: number, to: number): DeliveryStateRange {
     let row = this.#rowOf(from)
     const flags = this.#flags[row] as number
     const dueMs = this.#dueMs[row] as number

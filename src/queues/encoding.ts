@@ -14,17 +14,17 @@ import { assignmentOf, dueMsMax, flagsMax, flagsOf, type RunVisitor } from './de
 import { pageSize } from './offset-set.ts'
 import { countOf, QueueState, uncovered } from './state.ts'
 import type {
-  Assignment,
-  Granted,
+  DeliveryStateRange,
+  GrantedPermits,
   Handover,
+  HandoverLock,
   JobError,
-  PassedLock,
+  QueueRestart,
   QueueStateChange,
+  QueueTotals,
   Range,
-  Requeued,
-  Restart,
-  Revived,
-  Totals,
+  RequeuedRange,
+  RevivedRecord,
 } from './types.ts'
 
 const version = 1
@@ -62,7 +62,7 @@ export function decodeChange(bytes: Buffer): QueueStateChange {
     const finished: Range[] = []
     for (let left = readNumber(reader); left > 0; left--)
       finished.push(readRange(reader, finished.at(-1)?.to ?? 0, frontier))
-    const assigned: Assignment[] = []
+    const assigned: DeliveryStateRange[] = []
     readAssignments(reader, readNumber(reader), { from: 0, to: frontier }, (from, to, flags, dueMs) => {
       assigned.push(assignmentOf(from, to, flags, dueMs))
     })
@@ -99,7 +99,7 @@ export function decodeHandover(bytes: Buffer): Handover {
   return open('handover', bytes, reader => {
     const next = () => readNumber(reader)
     const atMs = next()
-    const locks: PassedLock[] = []
+    const locks: HandoverLock[] = []
     for (let left = next(); left > 0; left--) {
       const range = readRange(reader, locks.at(-1)?.to ?? 0, Number.MAX_SAFE_INTEGER)
       const lock = { ...range, ownerEpoch: next(), lockId: next(), deliveryCount: next(), leftMs: next() }
@@ -113,7 +113,7 @@ export function decodeHandover(bytes: Buffer): Handover {
       const [index, deliveryLimit, backoffMs] = [next(), reader.varlong(), reader.varlong()]
       check(index < locks.length, 'retry rules have no lock')
       const rules = { ...(deliveryLimit > 0 && { deliveryLimit }), ...(backoffMs >= 0 && { backoffMs }) }
-      locks[index] = { ...(locks[index] as PassedLock), rules }
+      locks[index] = { ...(locks[index] as HandoverLock), rules }
     }
     return { atMs, locks, errors }
   })
@@ -135,7 +135,7 @@ export function decodeJobError(bytes: Buffer): JobError {
   }))
 }
 
-export function encodeRevived(records: readonly Revived[]): Buffer {
+export function encodeRevived(records: readonly RevivedRecord[]): Buffer {
   return seal('revived', writer => {
     writer.varlong(records.length)
     for (const { offset, key, letterTopicId, letterPartition, letterOffset } of records) {
@@ -145,9 +145,9 @@ export function encodeRevived(records: readonly Revived[]): Buffer {
   })
 }
 
-export function decodeRevived(bytes: Buffer): Revived[] {
+export function decodeRevived(bytes: Buffer): RevivedRecord[] {
   return open('revived', bytes, reader => {
-    const records: Revived[] = []
+    const records: RevivedRecord[] = []
     for (let left = readNumber(reader); left > 0; left--) {
       const [offset, key] = [readNumber(reader), reader.varlong()]
       const letter = {
@@ -161,7 +161,7 @@ export function decodeRevived(bytes: Buffer): Revived[] {
   })
 }
 
-export function encodeRetried(ranges: readonly Requeued[]): Buffer {
+export function encodeRetried(ranges: readonly RequeuedRange[]): Buffer {
   return seal('retried', writer => {
     const byOwner = Map.groupBy(ranges, ({ ownerEpoch }) => ownerEpoch)
     writer.varlong(byOwner.size)
@@ -174,9 +174,9 @@ export function encodeRetried(ranges: readonly Requeued[]): Buffer {
   })
 }
 
-export function decodeRetried(bytes: Buffer): Requeued[] {
+export function decodeRetried(bytes: Buffer): RequeuedRange[] {
   return open('retried', bytes, reader => {
-    const ranges: Requeued[] = []
+    const ranges: RequeuedRange[] = []
     for (let owners = readNumber(reader); owners > 0; owners--) {
       const ownerEpoch = readNumber(reader)
       for (let left = readNumber(reader), end = 0; left > 0; left--) {
@@ -193,16 +193,16 @@ export const encodeSkipped = (count: number): Buffer => seal('skipped', writer =
 
 export const decodeSkipped = (bytes: Buffer): number => open('skipped', bytes, readNumber)
 
-export function encodePermits(permits: readonly Granted[]): Buffer {
+export function encodePermits(permits: readonly GrantedPermits[]): Buffer {
   return seal('permits', writer => {
     writer.varlong(permits.length)
     for (const { atMs, count } of permits) for (const number of [Math.ceil(atMs), count]) writer.varlong(number)
   })
 }
 
-export function decodePermits(bytes: Buffer): Granted[] {
+export function decodePermits(bytes: Buffer): GrantedPermits[] {
   return open('permits', bytes, reader => {
-    const permits: Granted[] = []
+    const permits: GrantedPermits[] = []
     for (let left = readNumber(reader); left > 0; left--)
       permits.push({ atMs: readNumber(reader), count: readNumber(reader) })
     return permits
@@ -237,7 +237,7 @@ export function* decodeStateInSteps(parts: readonly Buffer[]): Generator<number,
     const state = new QueueState(readNumber(reader))
     state.totals = readTotals(reader)
     const pageCount = readNumber(reader)
-    const restarts: Restart[] = []
+    const restarts: QueueRestart[] = []
     while (reader.remaining > 0) restarts.push({ ownerEpoch: readNumber(reader), start: readNumber(reader) })
     state.restarts = restarts
     return { state, pageCount }
@@ -388,12 +388,12 @@ function readRange(reader: WireReader, previousEnd: number, limit: number): Rang
   return { from, to }
 }
 
-function writeTotals(writer: WireWriter, { dead, expired }: Totals): void {
+function writeTotals(writer: WireWriter, { dead, expired }: QueueTotals): void {
   writer.varlong(dead)
   writer.varlong(expired)
 }
 
-function readTotals(reader: WireReader): Totals {
+function readTotals(reader: WireReader): QueueTotals {
   return { dead: readNumber(reader), expired: readNumber(reader) }
 }
 

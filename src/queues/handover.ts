@@ -6,7 +6,7 @@
 import { deliveryCountMax } from './details.ts'
 import type { UnfinishedRecords } from './records.ts'
 import type { QueueState } from './state.ts'
-import type { Handover, PassedLock } from './types.ts'
+import type { Handover, HandoverLock } from './types.ts'
 
 /** How far the wall clocks of two owners may differ without shortening a lock. */
 const skewMsMax = 5_000
@@ -15,8 +15,8 @@ const skewMsMax = 5_000
 export const receiptHolder = ''
 
 /** The locks that receipts identify. A share consumer's locks end with its session, which does not survive a move. */
-export function passedLocks(records: UnfinishedRecords, ownEpoch: number, monotonicMs: number): PassedLock[] {
-  const passed: PassedLock[] = []
+export function handoverLocks(records: UnfinishedRecords, ownEpoch: number, monotonicMs: number): HandoverLock[] {
+  const passed: HandoverLock[] = []
   for (const { from, to, grant, deliveryCount, timeMs } of records.locks.ascending()) {
     const leftMs = Math.ceil(timeMs - monotonicMs)
     if (grant.member !== receiptHolder || leftMs <= 0) continue
@@ -29,7 +29,7 @@ export function passedLocks(records: UnfinishedRecords, ownEpoch: number, monoto
 }
 
 /** The parts of the passed locks whose time has not run out, and whose delivery has no outcome in `state`. */
-export function* inheritedLocks({ atMs, locks }: Handover, state: QueueState, nowMs: number): Generator<PassedLock> {
+export function* inheritedLocks({ atMs, locks }: Handover, state: QueueState, nowMs: number): Generator<HandoverLock> {
   for (const lock of locks) {
     const leftMs = Math.min(lock.leftMs, atMs + lock.leftMs + skewMsMax - nowMs)
     if (leftMs <= 0) continue

@@ -5,7 +5,7 @@ import type { Lock } from './locks.ts'
 import { none, pageOf, pageSize } from './offset-set.ts'
 import type { UnfinishedRecords } from './records.ts'
 import { type QueueState, uncovered } from './state.ts'
-import type { DeadCause, DeadLetter, Held, JobStatus, ListedState, Summary } from './types.ts'
+import type { DeadCause, DeadLetter, JobStatus, ListedRange, ListedState, QueueSummary } from './types.ts'
 
 export function statusOf(records: UnfinishedRecords, offset: number, deliveryLimit: number, clock: Clock): JobStatus {
   const { frontier, unfinished, details } = records.state
@@ -25,7 +25,12 @@ export function statusOf(records: UnfinishedRecords, offset: number, deliveryLim
 const endOf = ({ timeMs }: Lock, clock: Clock) => Math.round(clock.nowMs() + Math.max(timeMs - clock.monotonicMs(), 0))
 
 /** The records in one state from the offset `start` on, in offset order. */
-export function* listed(records: UnfinishedRecords, state: ListedState, start: number, clock: Clock): Generator<Held> {
+export function* listed(
+  records: UnfinishedRecords,
+  state: ListedState,
+  start: number,
+  clock: Clock,
+): Generator<ListedRange> {
   if (state === 'delayed') return yield* delayedFrom(records.state, start)
   if (state === 'locked') {
     for (const lock of records.locks.ascending(start)) {
@@ -46,10 +51,10 @@ export function* listed(records: UnfinishedRecords, state: ListedState, start: n
   }
 }
 
-function* delayedFrom(state: QueueState, start: number): Generator<Held> {
+function* delayedFrom(state: QueueState, start: number): Generator<ListedRange> {
   for (const number of state.pageNumbers()) {
     if (number < pageOf(start)) continue
-    const delayed: Held[] = []
+    const delayed: ListedRange[] = []
     state.details.eachRun(number, (from, to, flags, dueMs) => {
       if (dueMs === 0 || to <= start) return
       const { deliveryCount } = assignmentOf(from, to, flags, dueMs)
@@ -68,7 +73,7 @@ export function lettersOf({ letters, state }: UnfinishedRecords, countMax: numbe
   return found
 }
 
-export function summaryOf(records: UnfinishedRecords, endOffset: number): Summary {
+export function summaryOf(records: UnfinishedRecords, endOffset: number): QueueSummary {
   const { frontier, unfinished, details, totals } = records.state
   const unseen = Math.max(endOffset - frontier, 0)
   const locked = records.locks.offsets.size

@@ -4,7 +4,7 @@
  */
 import { none, OffsetSet } from './offset-set.ts'
 import { type Timed, TimeHeap } from './time-heap.ts'
-import type { Holder, Range, RetryRules } from './types.ts'
+import type { LockHolder, Range, RetryRules } from './types.ts'
 
 /** The fields shared by all locks that a member acquires in one `take` call. */
 export interface Grant {
@@ -15,7 +15,7 @@ export interface Grant {
   readonly atMs?: number
   /** The owner epoch under which an inherited lock was granted. */
   readonly formerOwner?: number
-  /** A record with rules of its own has its own copy of the grant. */
+  /** The record's own retry rules. A record that has any gets its own copy of the grant. */
   readonly rules?: RetryRules | undefined
   /** Whether the stored delivery count includes this delivery. */
   readonly isCounted?: boolean
@@ -33,7 +33,7 @@ export interface Lock extends Timed {
 /** The expiry time given to a lock whose member has left. Such a lock has no holder, and only waits to be released. */
 export const abandonedMs = Number.NEGATIVE_INFINITY
 
-/** The holder of a lost record's lock, while the driver stores its end. No receipt has this id. */
+/** The grant that keeps a lost record locked while the driver stores its final state. No receipt has this lock id. */
 export const lostGrant = {
   lockId: -1,
   member: 'the holder of lost records',
@@ -93,7 +93,7 @@ export class AcquisitionLocks {
    * Whether the holder has locked every offset of the range. Stops at the first offset without such a lock, so a huge
    * range costs nothing extra.
    */
-  areHeld(holder: Holder, { from, to }: Range): boolean {
+  areHeld(holder: LockHolder, { from, to }: Range): boolean {
     for (let at = from; at < to; ) {
       const lock = this.at(at)
       if (lock === undefined || lock.timeMs === abandonedMs) return false

@@ -3,9 +3,9 @@ import { describe, it } from 'node:test'
 import { Prng } from '../base/prng.ts'
 import { backoffMs } from './retries.ts'
 import { defaults, Harness } from './testing/harness.ts'
-import type { Acknowledgement, AcquiredRecord } from './types.ts'
+import type { Acknowledgement, Acquisition } from './types.ts'
 
-const rangesOf = (taken: AcquiredRecord | null) => taken?.acquired.map(({ from, to }) => [from, to]) ?? []
+const rangesOf = (taken: Acquisition | null) => taken?.acquired.map(({ from, to }) => [from, to]) ?? []
 
 describe('acquiring records from a queue', () => {
   const batches = [0, 10, 20].map(from => ({ from, to: from + 10 }))
@@ -47,7 +47,7 @@ describe('acquiring records from a queue', () => {
   it('does not count as a delivery attempt if it is undone', () => {
     const h = new Harness()
     h.read(0, 4)
-    const taken = h.take(4) as AcquiredRecord
+    const taken = h.take(4) as Acquisition
     h.acknowledge('release', 1)
     h.take(1)
     h.queue.undoTake(taken)
@@ -165,7 +165,7 @@ describe("a queue's time handling", () => {
 
 describe('a concurrency limit per key', () => {
   it("holds back a key's next job after a lock expires for the last time, until that failure can be recorded", () => {
-    const h = new Harness({ keyConcurrency: 1, deliveryLimit: 1, keepsEnds: true })
+    const h = new Harness({ keyConcurrency: 1, deliveryLimit: 1, storesFinalStates: true })
     h.read(0, 3, () => ({ key: 7 }))
     h.take(3)
     h.pass(defaults.lockMs)

@@ -14,7 +14,7 @@ import { unreachable } from '../base/invariant.ts'
 import type { Prng } from '../base/prng.ts'
 import { type Clock, machineClock } from '../io/clock.ts'
 import { cancelledCount, dueMsMax, supersededCount } from './details.ts'
-import { inheritedLocks, passedLocks, receiptHolder } from './handover.ts'
+import { handoverLocks, inheritedLocks, receiptHolder } from './handover.ts'
 import { lettersOf, listed, statusOf, summaryOf } from './listing.ts'
 import { abandonedMs, type Grant, type Lock, lostGrant } from './locks.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
@@ -24,40 +24,40 @@ import { backoffMs, withRules } from './retries.ts'
 import type { RevivedRecords } from './revived.ts'
 import { type QueueState, uncovered } from './state.ts'
 import type {
-  Acknowledged,
   Acknowledgement,
-  Acquired,
-  AcquiredRecord,
+  AcknowledgeOutcome,
+  AcquiredRange,
+  AcquireRequest,
+  Acquisition,
   DeadCause,
   DeadLetter,
-  Details,
-  Found,
+  DeliveryState,
+  FoundRecords,
   Handover,
-  Held,
-  Holder,
+  HandoverLock,
   JobState,
   JobStatus,
+  ListedRange,
   ListedState,
-  Lost,
+  LockHolder,
+  LostRecords,
   MemoryState,
-  PassedLock,
+  PartitionRead,
   QueueConfig,
   QueueStateChange,
+  QueueSummary,
   Range,
-  Read,
-  Revived,
-  Summary,
-  Take,
+  RevivedRecord,
 } from './types.ts'
 
-/** The most pages of due times in one `tick`. */
-const stepPages = 2
+/** The most pages of due times that one `tick` processes. */
+const duePagesPerTickMax = 2
 /**
  * The most offsets by which one read advances the frontier (the first unread offset). A batch header may claim two
  * billion offsets.
  */
 const admittedMax = 64 * pageSize
-/** A queue may keep this many keys of records however short memory is, so that it can deliver, and so free memory. */
+/** A queue may hold this many record keys even when memory is short, so that it can deliver and so free memory. */
 const keysKeptMin = 4096
 /** The longest timer for a delayed record's due time. The wall clock may jump, so a longer wait is split up. */
 const dueWaitMsMax = 10_000
@@ -65,7 +65,7 @@ const dueWaitMsMax = 10_000
 export class SharePartitionQueue {
   readonly revived: RevivedRecords
   /** The driver empties this list. */
-  readonly lost: Lost[] = []
+  readonly lost: LostRecords[] = []
   readonly #records: UnfinishedRecords
   readonly #clock: Clock
   readonly #prng: Prng
@@ -84,7 +84,7 @@ export class SharePartitionQueue {
    * Unfinished offsets not yet checked for whether they are deliverable, because they were just loaded or their keys
    * no longer matter.
    */
-  readonly #unsorted = new OffsetSet()
+  readonly #unclassified = new OffsetSet()
 
   /** `state` is the queue's state as loaded from the group coordinator. This object owns it from now on. */
   constructor(
@@ -93,7 +93,7 @@ export class SharePartitionQueue {
     clock: Clock,
     prng: Prng,
     handover: Handover | null = null,
-    revived: readonly Revived[] = [],
+    revived: readonly RevivedRecord[] = [],
   ) {
     this.#records = new UnfinishedRecords(state, revived)
     this.revived = this.#records.revived
@@ -101,7 +101,7 @@ export class SharePartitionQueue {
     this.#clock = clock
     this.#prng = prng
     this.#lastLockId = Math.floor(machineClock(clock).nowMs()) % 1e9
-    this.#unsorted.addAll(state.unfinished)
+    this.#unclassified.addAll(state.unfinished)
     this.#useIndexes()
     for (const lock of handover === null ? [] : [...inheritedLocks(handover, state, clock.nowMs())]) this.#inherit(lock)
     const { superseded, locks } = this.#records
@@ -111,25 +111,25 @@ export class SharePartitionQueue {
     this.tick()
   }
 
-  #inherit({ from, to, ownerEpoch, lockId, deliveryCount, leftMs, key, rules }: PassedLock): void {
+  #inherit({ from, to, ownerEpoch, lockId, deliveryCount, leftMs, key, rules }: HandoverLock): void {
     const grant = { lockId, member: receiptHolder, lockMs: undefined, formerOwner: ownerEpoch, rules }
     this.#records.locks.add({ from, to }, grant, deliveryCount, this.#clock.monotonicMs() + leftMs)
-    // The stored due time has passed for the former owner, whatever this node's clock says.
+    // Clear the stored due time: it has passed for the former owner, whatever this node's clock says.
     if (!this.isSuperseded(from))
       this.#records.state.details.set(from, to, { deliveryCount: deliveryCount - 1, dueMs: 0, dead: null })
     if (key === null) return
-    this.#records.turns?.learn(from, key, 0, true)
+    this.#records.roundRobin?.learn(from, key, 0, true)
     // The record stays the first of its key, even if a retried record has a lower offset or retention has deleted it.
     this.#records.keys?.unread.delete(from, to)
     this.#records.keys?.append(from, key)
   }
 
   /** The locks to pass to the next owner. */
-  passedLocks(ownerEpoch: number): PassedLock[] {
-    return passedLocks(this.#records, ownerEpoch, this.#clock.monotonicMs())
+  handoverLocks(ownerEpoch: number): HandoverLock[] {
+    return handoverLocks(this.#records, ownerEpoch, this.#clock.monotonicMs())
   }
 
-  /** Causes a write even if nothing has changed. It stores the frontier, beyond which no lock can be inherited. */
+  /** Forces a write even if nothing has changed. It stores the frontier, beyond which no lock can be inherited. */
   touch(): void {
     this.#records.passEmpty(this.#records.state.frontier)
   }
@@ -150,14 +150,14 @@ export class SharePartitionQueue {
     if (this.stateOf(offset) === 'waiting') this.#records.finish({ from: offset, to: offset + 1 }, 'skipped')
   }
 
-  /** Makes the present delivery of a locked record its last. Unless that is accepted, the record counts as cancelled. */
+  /** Makes a locked record's current delivery its last. Unless that is accepted, the record counts as cancelled. */
   supersede(offset: number, mark = supersededCount): void {
     if (this.stateOf(offset) !== 'locked' || this.isCancelled(offset)) return
     this.#records.superseded.add(offset, offset + 1)
     this.#records.assign(this.#records.locks.cut(offset, offset + 1), { deliveryCount: mark, dueMs: 0, dead: null })
   }
 
-  /** Supersedes a locked record although no newer one takes its place. */
+  /** Cancels a locked record: like `supersede`, but no newer record replaces it. */
   cancelLocked(offset: number): void {
     this.supersede(offset, cancelledCount)
   }
@@ -175,7 +175,7 @@ export class SharePartitionQueue {
     return this.#records.locks.at(offset)?.grant.atMs ?? null
   }
 
-  /** Cancels waiting records from the start of a range, up to the frontier at most. `next` is where to go on. */
+  /** Cancels waiting records from the start of a range, at most up to the frontier. Resume at the offset `next`. */
   cancelWaiting(range: Range, keepsDelayed: boolean): { readonly next: number; readonly count: number } {
     const before = this.skipped
     return { next: this.#records.cancelWaiting(range, keepsDelayed), count: this.skipped - before }
@@ -199,7 +199,7 @@ export class SharePartitionQueue {
     return Math.min(unfinished.next(from), Math.max(frontier, from))
   }
 
-  held(state: ListedState, from: number): Iterable<Held> {
+  held(state: ListedState, from: number): Iterable<ListedRange> {
     return listed(this.#records, state, from, this.#clock)
   }
 
@@ -208,14 +208,14 @@ export class SharePartitionQueue {
     this.#config = config
     if (!this.#useIndexes()) return
     if (this.hasKeys) this.#records.listRevived()
-    else this.#sort()
+    else this.#classify()
   }
 
   /** Returns whether the index of keys was replaced or removed. */
   #useIndexes(): boolean {
     if (!this.#records.useIndexes(this.#config)) return false
-    if (this.hasKeys) this.#unsorted.delete(0, none)
-    else this.#unsorted.addAll(this.#records.state.unfinished)
+    if (this.hasKeys) this.#unclassified.delete(0, none)
+    else this.#unclassified.addAll(this.#records.state.unfinished)
     // Wait until earlier changes are durable. Key ordering does not track a record whose completion is not durable yet,
     // so later records with its key could overtake it.
     if (this.#records.keys !== null) this.#requiredVersion = this.version
@@ -229,19 +229,19 @@ export class SharePartitionQueue {
 
   /** Whether short memory keeps the queue from reading records or keys below `end`. */
   lacksMemory(end: number): boolean {
-    if (this.#memory !== 'full' && this.#hasKeyRoom) return false
+    if (this.#memory !== 'full' && this.#hasMemoryForKeys) return false
     return Math.min(this.#records.nextUnknown(), this.#records.state.frontier) < end
   }
 
-  get #hasKeyRoom(): boolean {
+  get #hasMemoryForKeys(): boolean {
     return this.#memory === 'free' || (this.#records.keyed?.size ?? 0) < keysKeptMin
   }
 
   get memoryBytes(): number {
-    return this.#records.memoryBytes + this.#unsorted.memoryBytes
+    return this.#records.memoryBytes + this.#unclassified.memoryBytes
   }
 
-  get opensBatches(): boolean {
+  get decodesRecords(): boolean {
     return this.#config.delays || this.hasKeys || this.hasPriorities
   }
 
@@ -251,7 +251,7 @@ export class SharePartitionQueue {
 
   /** Whether any record may be the next to deliver, so that the driver should read to the end before a `take`. */
   get reorders(): boolean {
-    return this.hasPriorities || this.#records.turns !== null
+    return this.hasPriorities || this.#records.roundRobin !== null
   }
 
   get hasPriorities(): boolean {
@@ -263,7 +263,7 @@ export class SharePartitionQueue {
    * partition holds.
    */
   nextRead(): number | null {
-    return this.#lockRoom() > 0 ? (this.firstReady() ?? this.scanFrom()) : null
+    return this.#freeLockCount() > 0 ? (this.firstReady() ?? this.scanFrom()) : null
   }
 
   /**
@@ -271,16 +271,16 @@ export class SharePartitionQueue {
    * first unread offset. Null while reading is paused.
    */
   scanFrom(): number | null {
-    if (this.durableVersion < this.#requiredVersion || this.#unsorted.size > 0) return null
+    if (this.durableVersion < this.#requiredVersion || this.#unclassified.size > 0) return null
     const frontier = this.#memory === 'full' ? null : this.#records.state.frontier
-    if (!this.#hasKeyRoom) return (frontier ?? none) < this.#neededTo ? frontier : null
+    if (!this.#hasMemoryForKeys) return (frontier ?? none) < this.#neededTo ? frontier : null
     // Read unknown keys even when memory is full. Otherwise the records that fill the memory could never be delivered
     // and finished.
     const unknown = this.#records.nextUnknown()
     return unknown === none ? frontier : unknown
   }
 
-  /** Lets the frontier pass `offset` even without memory for keys. They are then read later, as after a load. */
+  /** Lets the frontier pass `offset` even without memory for keys. The keys are then read later, as after a load. */
   need(offset: number): void {
     this.#neededTo = Math.max(this.#neededTo, offset + 1)
   }
@@ -292,7 +292,7 @@ export class SharePartitionQueue {
 
   /** The next `countMax` offsets in the order of delivery, so that the driver can choose which batches to read. */
   readyRanges(countMax: number): Range[] {
-    return (this.#records.turns ?? this.#records.ready).first(countMax)
+    return (this.#records.roundRobin ?? this.#records.ready).first(countMax)
   }
 
   get readyCount(): number {
@@ -303,19 +303,19 @@ export class SharePartitionQueue {
    * Processes the result of any read of the partition, even a stale one. Marks offsets without a record as finished,
    * and adds new records to the queue.
    */
-  read(read: Read): void {
+  read(read: PartitionRead): void {
     for (const gap of uncovered({ from: read.from, to: Math.min(read.to, this.#records.state.frontier) }, read.found))
       for (const part of this.revived.outside(gap)) this.#records.finishEmpty(part)
-    if (this.opensBatches && !read.opened) return
+    if (this.decodesRecords && !read.opened) return
     const frontierBefore = this.#records.state.frontier
-    // Use smaller steps when keys take turns, because that costs work for each offset.
-    const stepMax = this.#records.turns === null ? admittedMax : Math.min(admittedMax, pageSize)
+    // Use smaller steps with key round-robin, because that costs work for each offset.
+    const stepMax = this.#records.roundRobin === null ? admittedMax : Math.min(admittedMax, pageSize)
     let admitted = 0
     let at = this.scanFrom()
     for (const found of read.found) {
       const to = Math.min(found.to, read.to)
       while (at !== null && at >= read.from && at < to && admitted < stepMax) {
-        if (at < this.#records.state.frontier) this.#learn(at, found)
+        if (at < this.#records.state.frontier) this.#learnKeyAndPriority(at, found)
         else if (at < found.from) this.#records.passEmpty(Math.min(found.from, to))
         else this.#admit({ from: at, to: Math.min(to, at + stepMax) }, found)
         if (at >= frontierBefore && at >= found.from) admitted += this.#records.state.frontier - at
@@ -326,43 +326,43 @@ export class SharePartitionQueue {
       this.#records.passEmpty(read.to)
   }
 
-  #admit({ from, to }: Range, found: Found): void {
+  #admit({ from, to }: Range, found: FoundRecords): void {
     const dueMs = this.#config.delays ? Math.min(Math.ceil(found.dueMs ?? 0), dueMsMax) : 0
     const isDelayed = dueMs > Math.max(this.#dueNowMs(), 0)
     this.#records.state.frontier = to
     this.#records.state.unfinished.add(from, to)
     this.#records.ready.enter(from, to, found.priority ?? 0)
-    if (!this.#hasKeyRoom) this.#records.keyed?.unread.add(from, to)
+    if (!this.#hasMemoryForKeys) this.#records.keyed?.unread.add(from, to)
     else if (this.hasKeys) this.#records.learnKey({ from, to }, found)
     if (isDelayed) this.#records.assign({ from, to }, { deliveryCount: 0, dueMs, dead: null })
     else this.#records.offer(from, to)
   }
 
-  #learn(offset: number, found: Found): void {
+  #learnKeyAndPriority(offset: number, found: FoundRecords): void {
     const { keyed, ready } = this.#records
     ready.rank(offset, found.priority ?? 0)
     if (keyed?.unread.has(offset) !== true) return
     keyed.unread.delete(offset, offset + 1)
     this.#records.learnKey({ from: offset, to: offset + 1 }, found)
-    this.#suspect(this.#records.state.details.runAt(offset, offset + 1))
+    this.#noteEarlierFailures(this.#records.state.details.runAt(offset, offset + 1))
     this.#records.offerIfFree({ from: offset, to: offset + 1 })
   }
 
-  /** Acquires and locks ready records within the given batches. Only `countsAhead` needs a durable write. */
-  take(take: Take): AcquiredRecord | null {
+  /** Acquires and locks ready records within the given batches. Only `storesCountFirst` needs a durable write. */
+  take(take: AcquireRequest): Acquisition | null {
     const grant = {
       lockId: this.#lastLockId + 1,
       member: take.member,
       lockMs: take.lockMs,
       atMs: Math.floor(this.#clock.nowMs()),
-      isCounted: take.countsAhead === true,
+      isCounted: take.storesCountFirst === true,
     }
     const { acquired, count, alone } = this.choose(take)
     if (count === 0) return null
     const endMs = this.#clock.monotonicMs() + (take.lockMs ?? this.#config.lockMs)
     for (const range of acquired) {
       this.#records.ready.delete(range.from, range.to)
-      this.#records.turns?.lock(range)
+      this.#records.roundRobin?.lock(range)
       const { rules, deliveryCount } = range
       this.#records.locks.add(range, rules === undefined ? grant : { ...grant, rules }, deliveryCount, endMs)
       if (grant.isCounted) this.#records.assign(range, { deliveryCount, dueMs: 0, dead: null })
@@ -370,29 +370,29 @@ export class SharePartitionQueue {
     return { lockId: ++this.#lastLockId, acquired, count, alone }
   }
 
-  /** What `take` would lock. */
-  choose(take: Take): Omit<AcquiredRecord, 'lockId'> {
+  /** Returns the records that `take` would lock, without locking them. */
+  choose(take: AcquireRequest): Omit<Acquisition, 'lockId'> {
     const { deliveryLimit } = this.#config
     const { ready, state } = this.#records
     return choose(take, {
       ready,
       details: state.details,
-      room: this.#lockRoom(),
+      freeLockCount: this.#freeLockCount(),
       deliveryLimit,
       reorders: this.reorders,
     })
   }
 
-  /** Gives up on a record from `choose` if deliveries that were counted ahead have used all its attempts. */
-  giveUpIfSpent({ from, to, deliveryCount, rules }: Acquired): boolean {
+  /** Gives up on a record from `choose` if its stored delivery count (see `storesCountFirst`) has used all attempts. */
+  giveUpIfOutOfAttempts({ from, to, deliveryCount, rules }: AcquiredRange): boolean {
     if (deliveryCount <= (rules?.deliveryLimit ?? this.#config.deliveryLimit)) return false
-    this.#records.turns?.withdraw({ from, to }, false)
+    this.#records.roundRobin?.withdraw({ from, to }, false)
     this.#records.ready.delete(from, to)
-    this.#lose({ from, to, deliveryCount: deliveryCount - 1 }, { ...lostGrant, rules }, 'crash')
+    this.#markLost({ from, to, deliveryCount: deliveryCount - 1 }, { ...lostGrant, rules }, 'crash')
     return true
   }
 
-  /** Takes back the counts that were stored ahead, because this owner ends without a crash. */
+  /** Reverts the delivery counts that `storesCountFirst` stored, because this owner is stopping without a crash. */
   uncountLocks(): void {
     for (const lock of this.#records.locks.ascending()) this.#uncount(lock)
   }
@@ -409,19 +409,19 @@ export class SharePartitionQueue {
 
   /** Whether this delivery is of a record that may have crashed its earlier consumers, and so should run alone. */
   isSuspect(offset: number, deliveryCount: number, limit = this.#config.deliveryLimit): boolean {
-    const { unanswered, failedBefore, locks } = this.#records
+    const { endedWithoutAcknowledgement, failedBefore, locks } = this.#records
     if (deliveryCount >= limit && (failedBefore.has(offset) || locks.at(offset)?.grant.isCounted)) return true
-    return deliveryCount > Math.min(2, limit - 1) && unanswered.has(offset)
+    return deliveryCount > Math.min(2, limit - 1) && endedWithoutAcknowledgement.has(offset)
   }
 
-  #suspect({ from, to, deliveryCount }: Range & Details): void {
+  #noteEarlierFailures({ from, to, deliveryCount }: Range & DeliveryState): void {
     if (deliveryCount > 0) this.#records.failedBefore.add(from, to)
   }
 
-  #lockRoom(): number {
+  #freeLockCount(): number {
     if (this.#config.isPaused === true || this.durableVersion < this.#requiredVersion) return 0
-    // Until deleted records have expired, one of them may get the turn of its key.
-    if (this.#records.turns !== null && this.#records.isExpiring) return 0
+    // Lock nothing until deleted records have expired, because the round-robin could pick one of them for its key.
+    if (this.#records.roundRobin !== null && this.#records.isExpiring) return 0
     return this.#config.locksMax - this.#records.locks.offsets.size
   }
 
@@ -429,7 +429,7 @@ export class SharePartitionQueue {
    * Undoes a `take` whose response was never sent. Its records that are still locked become deliverable again, and the
    * delivery does not count.
    */
-  undoTake({ lockId, acquired }: Pick<AcquiredRecord, 'lockId' | 'acquired'>): void {
+  undoTake({ lockId, acquired }: Pick<Acquisition, 'lockId' | 'acquired'>): void {
     for (const { from, to } of acquired)
       for (let at = this.#records.locks.offsets.next(from); at < to; at = this.#records.locks.offsets.next(at)) {
         const end = Math.min((this.#records.locks.at(at) as Lock).to, to)
@@ -439,7 +439,7 @@ export class SharePartitionQueue {
   }
 
   /** Applies all acknowledgements or none. They must ascend without overlap. */
-  acknowledge(holder: Holder, acknowledgements: readonly Acknowledgement[]): Acknowledged {
+  acknowledge(holder: LockHolder, acknowledgements: readonly Acknowledgement[]): AcknowledgeOutcome {
     if (!areValid(acknowledgements)) return { outcome: 'invalid' }
     if (!acknowledgements.every(range => this.#records.locks.areHeld(holder, range))) return { outcome: 'notLocked' }
     let mustWait = false
@@ -464,13 +464,13 @@ export class SharePartitionQueue {
     else if (type === 'gap' || this.isSuperseded(lock.from)) this.#records.finish(lock, 'skipped')
     else if (type === 'release') this.#release(lock, delayMs)
     else if (type === 'reject') this.#giveUp(lock, 'rejected')
-    else if (type === 'giveBack') this.#giveBack(lock)
+    else if (type === 'giveBack') this.#releaseUncounted(lock)
     else if (type === 'postpone') this.#requeue(lock, lock.deliveryCount - 1, delayMs ?? 0)
     else unreachable(type)
   }
 
   #release(lock: Lock, delayMs: number | undefined): void {
-    this.#records.unanswered.delete(lock.from, lock.to)
+    this.#records.endedWithoutAcknowledgement.delete(lock.from, lock.to)
     this.#records.failedBefore.delete(lock.from, lock.to)
     this.#fail(lock, delayMs ?? this.#backoffMs(lock))
   }
@@ -479,7 +479,7 @@ export class SharePartitionQueue {
     return backoffMs(deliveryCount, withRules(this.#config, grant.rules), this.#prng)
   }
 
-  #giveBack(lock: Lock): void {
+  #releaseUncounted(lock: Lock): void {
     this.#uncount(lock)
     this.#records.offer(lock.from, lock.to)
     this.#records.expirePart(lock)
@@ -491,7 +491,7 @@ export class SharePartitionQueue {
    */
   releaseMember(member: string): void {
     this.#records.locks.abandon(member)
-    this.#endLocks()
+    this.#expireLocks()
   }
 
   #fail(lock: Lock, waitMs: number): void {
@@ -507,7 +507,7 @@ export class SharePartitionQueue {
     this.#records.expirePart(lock)
   }
 
-  #giveUp(lock: Acquired, dead: DeadCause): void {
+  #giveUp(lock: AcquiredRange, dead: DeadCause): void {
     if (this.#config.deadLetters) this.#records.assign(lock, { deliveryCount: lock.deliveryCount, dueMs: 0, dead })
     else this.#records.finish(lock, 'dead')
   }
@@ -526,11 +526,11 @@ export class SharePartitionQueue {
    * Requeues finished offsets with a delivery count of 0, and returns how many. With key ordering, each waits behind
    * the queued records with the same key. A deleted record is requeued only if `copies` has it.
    */
-  retry(offsets: Iterable<number>, copies: readonly Revived[] = []): number {
+  retry(offsets: Iterable<number>, copies: readonly RevivedRecord[] = []): number {
     return this.#records.retry(offsets, copies)
   }
 
-  /** Counts dead records as cancelled, and returns their offsets. The next change has them again, for `retried.ts`. */
+  /** Counts dead records as cancelled, and returns their offsets. The next change includes them, for `retried.ts`. */
   discard(offsets: Iterable<number>): number[] {
     const { state, unwritten } = this.#records
     const { assigned: finished } = state.retryChange(offsets)
@@ -555,7 +555,7 @@ export class SharePartitionQueue {
   }
 
   /** Saves retried records from expiry. Call it before `expireBelow` passes them. */
-  revive(copies: readonly Revived[]): void {
+  revive(copies: readonly RevivedRecord[]): void {
     const saved = copies.filter(({ offset }) => offset >= this.#records.logStart && this.isUnfinished(offset))
     for (const copy of saved) this.revived.add(copy)
     this.#records.listRevived(saved)
@@ -563,22 +563,22 @@ export class SharePartitionQueue {
   }
 
   /** Expires a waiting revived record, because its dead letter is deleted too. */
-  letterLost(offset: number): void {
+  deadLetterDeleted(offset: number): void {
     if (this.revived.offsets.has(offset) && this.stateOf(offset) === 'waiting')
       this.#records.finish({ from: offset, to: offset + 1 }, 'expired')
   }
 
   /** Does a bounded amount of the background work that is due. */
   tick(): void {
-    this.#sort()
+    this.#classify()
     this.#records.expire()
-    this.#endLocks()
+    this.#expireLocks()
     this.#records.freeKeys()
     const { details } = this.#records.state
     const nowMs = this.#dueNowMs()
     // Make delayed records deliverable once due. This needs no write: their stored due times are in the past, and delay
     // nothing after a reload.
-    for (let pages = 0; pages < stepPages && details.earliestDueMs <= nowMs; pages++)
+    for (let pages = 0; pages < duePagesPerTickMax && details.earliestDueMs <= nowMs; pages++)
       for (const { from, to } of details.takeDue(nowMs)) this.#records.offer(from, to)
   }
 
@@ -587,7 +587,7 @@ export class SharePartitionQueue {
    * work run first.
    */
   nextTickInMs(): number | null {
-    if (this.#unsorted.size > 0 || this.#records.isBehind) return 0
+    if (this.#unclassified.size > 0 || this.#records.isBehind) return 0
     const lockEndMs = this.#records.locks.first?.timeMs ?? none
     const dueMs = this.#records.state.details.earliestDueMs
     const waitMs = Math.min(
@@ -602,18 +602,18 @@ export class SharePartitionQueue {
     return this.#clock.trust?.() === 'none' ? Number.NEGATIVE_INFINITY : this.#clock.nowMs()
   }
 
-  #sort(): void {
-    for (let left = stepRanges; left > 0 && this.#unsorted.size > 0; left--) {
-      const from = this.#unsorted.next(0)
-      const run = this.#records.state.details.runAt(from, this.#unsorted.nextAbsent(from, from + pageSize))
-      this.#unsorted.delete(from, run.to)
-      this.#suspect(run)
+  #classify(): void {
+    for (let left = stepRanges; left > 0 && this.#unclassified.size > 0; left--) {
+      const from = this.#unclassified.next(0)
+      const run = this.#records.state.details.runAt(from, this.#unclassified.nextAbsent(from, from + pageSize))
+      this.#unclassified.delete(from, run.to)
+      this.#noteEarlierFailures(run)
       this.#records.offerIfFree(run)
       left -= (run.to - from) >>> 6
     }
   }
 
-  #endLocks(): void {
+  #expireLocks(): void {
     const nowMs = this.#clock.monotonicMs()
     for (let left = stepRanges; left > 0; left--) {
       const lock = this.#records.locks.first
@@ -621,26 +621,26 @@ export class SharePartitionQueue {
       this.#records.unlock(lock)
       if (this.isSuperseded(lock.from)) this.#records.finish(lock, 'skipped')
       // The change of owner may have kept an inherited lock from reaching its worker, so that delivery does not count.
-      else if (lock.grant.formerOwner !== undefined) this.#giveBack(lock)
-      else this.#failUnanswered(lock)
+      else if (lock.grant.formerOwner !== undefined) this.#releaseUncounted(lock)
+      else this.#failExpiredLock(lock)
       left -= (lock.to - lock.from) >>> 4
     }
   }
 
-  #failUnanswered(lock: Lock): void {
-    this.#records.unanswered.add(lock.from, lock.to)
+  #failExpiredLock(lock: Lock): void {
+    this.#records.endedWithoutAcknowledgement.add(lock.from, lock.to)
     const { deliveryCount, grant } = lock
     const waitMs = lock.timeMs === abandonedMs ? 0 : this.#backoffMs(lock)
     const isLast = deliveryCount >= withRules(this.#config, grant.rules).deliveryLimit
-    if (isLast && grant.lockId !== lostGrant.lockId) this.#lose(lock, { ...grant, ...lostGrant }, 'lock')
+    if (isLast && grant.lockId !== lostGrant.lockId) this.#markLost(lock, { ...grant, ...lostGrant }, 'lock')
     else this.#fail(lock, waitMs)
   }
 
-  #lose({ from, to, deliveryCount }: Acquired, grant: Grant, cause: Lost['cause']): void {
+  #markLost({ from, to, deliveryCount }: AcquiredRange, grant: Grant, cause: LostRecords['cause']): void {
     this.lost.push({ from, to, cause })
-    if (this.#config.keepsEnds === true) {
+    if (this.#config.storesFinalStates === true) {
       this.#records.locks.add({ from, to }, grant, deliveryCount, this.#clock.monotonicMs() + this.#config.lockMs)
-      this.#records.turns?.countLocks({ from, to }, 1)
+      this.#records.roundRobin?.countLocks({ from, to }, 1)
     } else this.#giveUp({ from, to, deliveryCount }, 'deliveryLimit')
   }
 
@@ -674,7 +674,7 @@ export class SharePartitionQueue {
     this.#records.unwritten.failed()
   }
 
-  summary(endOffset: number): Summary {
+  summary(endOffset: number): QueueSummary {
     return summaryOf(this.#records, endOffset)
   }
 
@@ -684,8 +684,8 @@ export class SharePartitionQueue {
   }
 
   /**
-   * The records accepted since the queue was created or reset, given the offsets that former owners have skipped. They
-   * are what no other count has, so accepting a record stores no counter.
+   * The number of records accepted since the queue was created or reset, given how many offsets former owners skipped.
+   * It is the finished records minus all other outcomes, so that accepting a record needs no stored counter.
    */
   completed(skippedBefore: number): number {
     const { frontier, restarts, unfinished, totals } = this.#records.state

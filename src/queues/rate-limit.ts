@@ -2,7 +2,7 @@
  * The rate limit of one group on one topic (decision 80): a sliding window of permits, for which the partitions'
  * leaders ask. Refused partitions form a line, or the nearest leader would get every permit.
  */
-import type { Granted } from './types.ts'
+import type { GrantedPermits } from './types.ts'
 
 export interface Rate {
   readonly max: number
@@ -33,13 +33,13 @@ export class RateLimit {
   /** When the window that caused the last refusal has room again. */
   opensAtMs = 0
 
-  constructor(stored: readonly Granted[] = []) {
+  constructor(stored: readonly GrantedPermits[] = []) {
     this.#granted = stored.map(one => ({ ...one, firstMs: one.atMs }))
     // Each restart can add an entry. Beyond the bound, the oldest permits last as long as the next ones.
     for (const { count } of this.#granted.splice(0, stored.length - 2 * steps)) this.#granted[0]!.count += count
   }
 
-  get granted(): readonly Granted[] {
+  get granted(): readonly GrantedPermits[] {
     return this.#granted
   }
 

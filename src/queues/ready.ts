@@ -1,25 +1,28 @@
 /**
  * The deliverable offsets of a queue, in the order of delivery: by priority, and then by offset. Priorities are not in
- * the stored state. A new leader reads those of the unfinished records again.
+ * the stored state, so a new leader reads the priorities of the unfinished records from the log again.
  */
 import { none, OffsetSet } from './offset-set.ts'
 import type { Range } from './types.ts'
 
-interface Level {
+interface PriorityLevel {
   readonly priority: number
   readonly unfinished: OffsetSet
   readonly ready: OffsetSet
 }
 
 export class ReadyOffsets {
-  /** Only this class changes it. */
+  /** The ready offsets of all priorities. Only this class may change the set. */
   readonly all = new OffsetSet()
   /** Unfinished offsets whose priority has not been read from the log yet. They have priority 0 meanwhile. */
   readonly unranked = new OffsetSet()
-  /** Highest first, and empty while priorities are off. Otherwise each unfinished offset is in exactly one. */
-  #levels: Level[] = []
-  /** Tried first, because successive calls are mostly about the same record or level. */
-  #lastUsed: Level | undefined
+  /**
+   * The priority levels, highest first. Empty while priorities are off; otherwise each unfinished offset is in exactly
+   * one.
+   */
+  #levels: PriorityLevel[] = []
+  /** The level that is tried first, because successive calls are mostly about the same record or level. */
+  #lastUsed: PriorityLevel | undefined
 
   get hasPriorities(): boolean {
     return this.#levels.length > 0
@@ -96,14 +99,14 @@ export class ReadyOffsets {
   }
 
   /** The levels that may have offsets of the range. */
-  #levelsOf(from: number, to: number): readonly Level[] {
+  #levelsOf(from: number, to: number): readonly PriorityLevel[] {
     if (to !== from + 1 || this.#levels.length <= 1) return this.#levels
     if (this.#lastUsed?.unfinished.has(from) !== true)
       this.#lastUsed = this.#levels.find(({ unfinished }) => unfinished.has(from))
     return this.#lastUsed === undefined ? [] : [this.#lastUsed]
   }
 
-  #level(priority: number): Level {
+  #level(priority: number): PriorityLevel {
     for (const level of this.#levels) if (level.priority === priority) return level
     const level = { priority, unfinished: new OffsetSet(), ready: new OffsetSet() }
     this.#levels = [...this.#levels, level].sort((a, b) => b.priority - a.priority)

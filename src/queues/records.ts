@@ -2,15 +2,15 @@
  * The unfinished records of a queue: their stored state, the indexes on it that the leader keeps in memory, and the
  * transitions that keep all of them in step. `queue.ts` decides which transition a record takes.
  */
-import { deliveryCountMax, plain } from './details.ts'
+import { defaultDeliveryState, deliveryCountMax } from './details.ts'
 import { PerKeyOrdering } from './key-order.ts'
-import { KeyTurns } from './key-turns.ts'
+import { KeyRoundRobin } from './key-round-robin.ts'
 import { AcquisitionLocks, type Lock } from './locks.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
 import { ReadyOffsets } from './ready.ts'
 import { RevivedRecords } from './revived.ts'
 import { type QueueState, uncovered } from './state.ts'
-import type { Details, Found, QueueConfig, Range, Revived } from './types.ts'
+import type { DeliveryState, FoundRecords, QueueConfig, Range, RevivedRecord } from './types.ts'
 import { UnwrittenQueueChanges } from './unwritten.ts'
 
 /** The most offset ranges for each kind of background work in one step. */
@@ -32,12 +32,12 @@ export class UnfinishedRecords {
   /** Offsets that are ready to be written to the dead-letter topic, because their dead-letter mark is durable. */
   readonly letters = new OffsetSet()
   /** Offsets whose last failed delivery may have ended without an acknowledgement. */
-  readonly unanswered = new OffsetSet()
+  readonly endedWithoutAcknowledgement = new OffsetSet()
   /** Locked offsets that get no further delivery and no dead letter. */
   readonly superseded = new OffsetSet()
   keys: PerKeyOrdering | null = null
   /** Null while `keys` is set. */
-  turns: KeyTurns | null = null
+  roundRobin: KeyRoundRobin | null = null
   logStart = 0
   /**
    * Below this offset, the unfinished records that retention deleted have been processed. It catches up with
@@ -49,7 +49,7 @@ export class UnfinishedRecords {
   /** How many offsets this owner has cancelled, or found without a record. */
   skipped = 0
 
-  constructor(state: QueueState, revived: readonly Revived[]) {
+  constructor(state: QueueState, revived: readonly RevivedRecord[]) {
     this.revived = new RevivedRecords(revived.filter(({ offset }) => state.unfinished.has(offset)))
     this.state = state
     this.unwritten = new UnwrittenQueueChanges(state)
@@ -61,29 +61,33 @@ export class UnfinishedRecords {
   }
 
   get memoryBytes(): number {
-    const sets = this.letters.memoryBytes + this.unanswered.memoryBytes + this.failedBefore.memoryBytes
+    const sets = this.letters.memoryBytes + this.endedWithoutAcknowledgement.memoryBytes + this.failedBefore.memoryBytes
     const parts = this.state.memoryBytes + this.locks.memoryBytes + this.unwritten.memoryBytes
     return sets + parts + this.ready.memoryBytes + this.revived.memoryBytes + (this.keyed?.memoryBytes ?? 0)
   }
 
   /** The index of keys, if the queue needs one. */
-  get keyed(): PerKeyOrdering | KeyTurns | null {
-    return this.keys ?? this.turns
+  get keyed(): PerKeyOrdering | KeyRoundRobin | null {
+    return this.keys ?? this.roundRobin
   }
 
   /** Sets up the indexes that a config needs. Returns whether the index of keys was replaced or removed. */
   useIndexes({ order, keyConcurrency = 0, priorities = false }: QueueConfig): boolean {
     const limit = order === 'key' ? 0 : keyConcurrency
-    const hasTurns = limit === this.turns?.limit && priorities === this.ready.hasPriorities
+    const isRoundRobinCurrent = limit === this.roundRobin?.limit && priorities === this.ready.hasPriorities
     this.ready.usePriorities(priorities, this.state.unfinished)
-    if (order === 'key' ? this.keys !== null : limit > 0 ? hasTurns : this.keyed === null) return false
-    const turns = limit > 0 ? new KeyTurns(limit, this.ready) : null
+    if (order === 'key' ? this.keys !== null : limit > 0 ? isRoundRobinCurrent : this.keyed === null) return false
+    const roundRobin = limit > 0 ? new KeyRoundRobin(limit, this.ready) : null
     // The keys of locked records are kept, because retention may have deleted those records.
-    for (let at = this.locks.offsets.next(0); turns !== null && at !== none; at = this.locks.offsets.next(at + 1)) {
+    for (
+      let at = this.locks.offsets.next(0);
+      roundRobin !== null && at !== none;
+      at = this.locks.offsets.next(at + 1)
+    ) {
       const key = this.heldKey(at)
-      if (key !== null) turns.learn(at, key, 0, true)
+      if (key !== null) roundRobin.learn(at, key, 0, true)
     }
-    this.turns = turns
+    this.roundRobin = roundRobin
     this.keys = order === 'key' ? new PerKeyOrdering() : null
     this.keyed?.unread.addAll(this.state.unfinished)
     if (this.keyed !== null) this.ready.delete(0, none)
@@ -95,16 +99,17 @@ export class UnfinishedRecords {
     return Math.min(this.keyed?.unread.next(this.logStart) ?? none, this.ready.unranked.next(this.logStart))
   }
 
-  learnKey({ from, to }: Range, { key = null, priority = 0 }: Found): void {
-    const { keys, turns, ready, locks } = this
+  learnKey({ from, to }: Range, { key = null, priority = 0 }: FoundRecords): void {
+    const { keys, roundRobin, ready, locks } = this
     if (keys !== null && key !== null) for (let at = from; at < to; at++) keys.append(at, key)
-    if (turns === null) return
-    for (let at = from; at < to; at++) turns.learn(at, key, ready.hasPriorities ? priority : 0, locks.offsets.has(at))
+    if (roundRobin === null) return
+    for (let at = from; at < to; at++)
+      roundRobin.learn(at, key, ready.hasPriorities ? priority : 0, locks.offsets.has(at))
   }
 
   /** The key whose other records a locked record keeps waiting. */
   heldKey(offset: number): number | null {
-    return this.keys?.keyOfFirst(offset) ?? this.turns?.keyOf(offset) ?? null
+    return this.keys?.keyOfFirst(offset) ?? this.roundRobin?.keyOf(offset) ?? null
   }
 
   /** Whether `expire` has work left. */
@@ -131,13 +136,13 @@ export class UnfinishedRecords {
   }
 
   #offer(from: number, to: number): void {
-    if (this.turns === null) this.ready.add(from, to)
-    else this.turns.offer(from, to)
+    if (this.roundRobin === null) this.ready.add(from, to)
+    else this.roundRobin.offer(from, to)
   }
 
   unlock(lock: Lock): void {
     this.locks.delete(lock)
-    this.turns?.countLocks(lock, -1)
+    this.roundRobin?.countLocks(lock, -1)
   }
 
   offerIfFree({ from, to }: Range): void {
@@ -145,7 +150,7 @@ export class UnfinishedRecords {
       for (const run of this.unlockedRuns(range)) if (run.dueMs === 0 && run.dead === null) this.offer(run.from, run.to)
   }
 
-  *unlockedRuns(range: Range): Generator<Range & Details> {
+  *unlockedRuns(range: Range): Generator<Range & DeliveryState> {
     for (const { from, to } of uncovered(range, [...this.locks.offsets.ranges(range.from, range.to)]))
       yield* this.state.details.runs(from, to)
   }
@@ -156,7 +161,7 @@ export class UnfinishedRecords {
     for (const part of this.revived.outside({ from, to: Math.min(to, this.logStart) })) this.finish(part, 'expired')
   }
 
-  assign({ from, to }: Range, details: Details): void {
+  assign({ from, to }: Range, details: DeliveryState): void {
     this.state.details.set(from, to, details)
     this.unwritten.note(from, to)
   }
@@ -166,13 +171,13 @@ export class UnfinishedRecords {
    * still be read if unknown.
    */
   finish({ from, to }: Range, total?: Total): void {
-    this.turns?.withdraw({ from, to }, true)
+    this.roundRobin?.withdraw({ from, to }, true)
     this.state.finish(from, to)
     this.ready.finish(from, to)
     this.failedBefore.delete(from, to)
     this.letters.delete(from, to)
     if (this.superseded.size > 0) this.superseded.delete(from, to)
-    this.unanswered.delete(from, to)
+    this.endedWithoutAcknowledgement.delete(from, to)
     this.revived.delete(from, to)
     this.unwritten.note(from, to)
     if (total !== undefined) this.count(total, to - from)
@@ -204,7 +209,7 @@ export class UnfinishedRecords {
   /** The keys of revived records cannot be read from the partition. */
   listRevived(records = this.revived.all()): void {
     for (const { offset, key } of records) {
-      if (this.turns?.unread.has(offset)) this.turns.learn(offset, key, 0, this.locks.offsets.has(offset))
+      if (this.roundRobin?.unread.has(offset)) this.roundRobin.learn(offset, key, 0, this.locks.offsets.has(offset))
       this.keyed?.unread.delete(offset, offset + 1)
       if (key !== null && this.keys?.listed.has(offset) === false) this.keys.append(offset, key)
       this.offerIfFree({ from: offset, to: offset + 1 })
@@ -222,7 +227,7 @@ export class UnfinishedRecords {
       const run = details.runAt(from, unfinished.nextAbsent(from, Math.min(from + pageSize, this.logStart)))
       if (run.dead === null) for (const part of this.unlockedRuns(run)) this.expirePart(part)
       this.#expiredTo = run.to
-      left -= (run.to - from) >>> (this.turns === null ? 6 : 3)
+      left -= (run.to - from) >>> (this.roundRobin === null ? 6 : 3)
     }
   }
 
@@ -234,14 +239,14 @@ export class UnfinishedRecords {
     }
   }
 
-  retry(offsets: Iterable<number>, copies: readonly Revived[] = []): number {
+  retry(offsets: Iterable<number>, copies: readonly RevivedRecord[] = []): number {
     const deleted = new Map(copies.filter(({ offset }) => offset < this.logStart).map(copy => [copy.offset, copy]))
     const { assigned: wanted } = this.state.retryChange(offsets)
     const assigned = wanted.filter(({ from }) => from >= this.logStart || deleted.has(from))
     for (const { from, to } of assigned) {
       this.state.unfinished.add(from, to)
       this.ready.enter(from, to, null)
-      this.assign({ from, to }, plain)
+      this.assign({ from, to }, defaultDeliveryState)
       if (this.keys?.listed.has(from)) this.keys.ended.delete(from, to)
       else this.keyed?.unread.add(from, to)
       const copy = deleted.get(from)

@@ -3,25 +3,25 @@ import { type DeliveryStateTable, deliveryCountMax } from './details.ts'
 import { none } from './offset-set.ts'
 import type { ReadyOffsets } from './ready.ts'
 import { takeLimit } from './retries.ts'
-import type { Acknowledgement, Acquired, AcquiredRecord, Take } from './types.ts'
+import type { Acknowledgement, AcquiredRange, AcquireRequest, Acquisition } from './types.ts'
 
 interface Supply {
   readonly ready: ReadyOffsets
   readonly details: DeliveryStateTable
   /** How many more records may be locked. */
-  readonly room: number
+  readonly freeLockCount: number
   readonly deliveryLimit: number
   /** Whether the take's batches may be out of offset order. */
   readonly reorders: boolean
 }
 
-export function choose(take: Take, supply: Supply): Omit<AcquiredRecord, 'lockId'> {
+export function choose(take: AcquireRequest, supply: Supply): Omit<Acquisition, 'lockId'> {
   const { batches, countMax, wholeBatches, rulesOf } = take
-  const { details, room, reorders } = supply
+  const { details, freeLockCount, reorders } = supply
   const ready = supply.ready.all
-  const acquired: Acquired[] = []
+  const acquired: AcquiredRange[] = []
   let count = 0
-  let limit = Math.min(room, take.permitted ?? none, wholeBatches ? none : countMax)
+  let limit = Math.min(freeLockCount, take.permitted ?? none, wholeBatches ? none : countMax)
   let at = 0
   for (const batch of batches) {
     if (count >= countMax) break
@@ -33,7 +33,7 @@ export function choose(take: Take, supply: Supply): Omit<AcquiredRecord, 'lockId
       const deliveryLimit = rules?.deliveryLimit ?? supply.deliveryLimit
       // Counted ahead, an only attempt would be lost to another record's crash.
       const allowed =
-        take.countsAhead && deliveryLimit === 1 ? 0 : takeLimit(run.deliveryCount, deliveryLimit, countMax)
+        take.storesCountFirst && deliveryLimit === 1 ? 0 : takeLimit(run.deliveryCount, deliveryLimit, countMax)
       // This record has failed often, so it may only be delivered with few others. Leave it to start a later, smaller
       // `take`.
       if (allowed !== none && count >= Math.max(allowed, 1)) return { acquired, count, alone: false }

@@ -6,7 +6,7 @@
  * owner removes its entry in the write that marks the record as dead, which precedes the letter.
  */
 import { none, OffsetSet } from './offset-set.ts'
-import type { QueueStateChange, Requeued } from './types.ts'
+import type { QueueStateChange, RequeuedRange } from './types.ts'
 
 /** Beyond this many ranges the oldest owner's lowest are forgotten, which may repeat a job, but never loses one. */
 export const retriedRangesMax = 4096
@@ -18,7 +18,7 @@ export class RetriedRecords {
   /** Requeued records that no change has described yet. An entry that was stored before its record would lose it. */
   readonly #unwritten = new OffsetSet()
 
-  constructor(stored: readonly Requeued[], ownerEpoch: number) {
+  constructor(stored: readonly RequeuedRange[], ownerEpoch: number) {
     for (const { ownerEpoch: epoch, from, to } of stored) {
       const offsets = this.#byOwner.get(epoch) ?? new OffsetSet()
       this.#byOwner.set(epoch, offsets)
@@ -47,7 +47,7 @@ export class RetriedRecords {
   }
 
   /** Follows each new change. Returns the list to store after that change, or null if the stored one still holds. */
-  after({ finished, assigned }: QueueStateChange): Requeued[] | null {
+  after({ finished, assigned }: QueueStateChange): RequeuedRange[] | null {
     const [own, unwritten] = [this.#own, this.#unwritten]
     if (own.size + unwritten.size === 0) return null
     let hasChanged = false
@@ -66,7 +66,7 @@ export class RetriedRecords {
     return hasChanged ? this.#trimmed() : null
   }
 
-  #trimmed(): Requeued[] {
+  #trimmed(): RequeuedRange[] {
     const all = [...this.#byOwner].flatMap(([ownerEpoch, offsets]) =>
       Array.from(offsets.ranges(0, none), ({ from, to }) => ({ ownerEpoch, from, to })),
     )

@@ -1,7 +1,7 @@
 /** The unfinished records of a queue that are delivered from their dead letters, and so do not expire (decision 81). */
 import { OffsetSet } from './offset-set.ts'
 import { uncovered } from './state.ts'
-import type { Range, Revived } from './types.ts'
+import type { Range, RevivedRecord } from './types.ts'
 
 /** The most in one queue. They are stored as one list, which is written whenever it has grown. */
 export const revivedMax = 10_000
@@ -9,10 +9,10 @@ const entryBytes = 200
 
 export class RevivedRecords {
   readonly offsets = new OffsetSet()
-  readonly #byOffset = new Map<number, Revived>()
+  readonly #byOffset = new Map<number, RevivedRecord>()
   #hasGrown = false
 
-  constructor(stored: readonly Revived[]) {
+  constructor(stored: readonly RevivedRecord[]) {
     for (const record of stored) this.add(record)
     this.#hasGrown = false
   }
@@ -21,15 +21,15 @@ export class RevivedRecords {
     return this.#byOffset.size * entryBytes
   }
 
-  at(offset: number): Revived | undefined {
+  at(offset: number): RevivedRecord | undefined {
     return this.#byOffset.get(offset)
   }
 
-  all(): Revived[] {
+  all(): RevivedRecord[] {
     return [...this.#byOffset.values()].sort((a, b) => a.offset - b.offset)
   }
 
-  add(record: Revived): void {
+  add(record: RevivedRecord): void {
     this.#byOffset.set(record.offset, record)
     this.offsets.add(record.offset, record.offset + 1)
     this.#hasGrown = true
@@ -50,7 +50,7 @@ export class RevivedRecords {
    * Returns the list once after it has grown. It must be stored no later than the next change, or a new owner would
    * count those records as expired.
    */
-  unwritten(): Revived[] | null {
+  unwritten(): RevivedRecord[] | null {
     const list = this.#hasGrown ? this.all() : null
     this.#hasGrown = false
     return list

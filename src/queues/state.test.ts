@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { crc32c } from '../base/crc32c.ts'
 import { Prng } from '../base/prng.ts'
-import { plain } from './details.ts'
+import { defaultDeliveryState } from './details.ts'
 import { decodeChange, decodeRetried, decodeState, encodeChange, encodeRetried, encodeState } from './encoding.ts'
 import { OffsetSet, pageSize } from './offset-set.ts'
 import { RetriedRecords, retriedRangesMax } from './retried.ts'
@@ -87,9 +87,10 @@ describe("the binary format of a queue's state", () => {
 
   it('stores each page of offsets in the smallest of three encodings', () => {
     const state = new QueueState(3 * pageSize)
-    state.assign(5, 900, plain)
-    for (let at = 0; at < 30; at += 3) state.assign(pageSize + at, pageSize + at + 1, { ...plain, dueMs: 99 - at })
-    for (let at = 2 * pageSize + 1; at < 3 * pageSize; at += 2) state.assign(at, at + 1, plain)
+    state.assign(5, 900, defaultDeliveryState)
+    for (let at = 0; at < 30; at += 3)
+      state.assign(pageSize + at, pageSize + at + 1, { ...defaultDeliveryState, dueMs: 99 - at })
+    for (let at = 2 * pageSize + 1; at < 3 * pageSize; at += 2) state.assign(at, at + 1, defaultDeliveryState)
     const parts = encodeState(state)
     assert.deepEqual(
       parts.slice(1).map(page => page[3]),

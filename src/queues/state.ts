@@ -5,18 +5,18 @@
  * written.
  */
 import { TidelogError } from '../base/errors.ts'
-import { DeliveryStateTable, plain } from './details.ts'
+import { DeliveryStateTable, defaultDeliveryState } from './details.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
-import type { Details, QueueStateChange, Range, Restart, Summary, Totals } from './types.ts'
+import type { DeliveryState, QueueRestart, QueueStateChange, QueueSummary, QueueTotals, Range } from './types.ts'
 
 /** A change that adds more unfinished offsets than this does not fit the stored state, and is rejected as corrupt. */
 const addedMax = 2 ** 32
 
 export class QueueState {
   frontier: number
-  totals: Totals = { dead: 0, expired: 0 }
-  /** The queue's creation and offset resets, oldest first. Applying a `Change` never alters this list. */
-  restarts: readonly Restart[] = []
+  totals: QueueTotals = { dead: 0, expired: 0 }
+  /** The queue's creation and offset resets, oldest first. `apply` never alters this list. */
+  restarts: readonly QueueRestart[] = []
   readonly unfinished = new OffsetSet()
   /** Delivery counts, due times and dead-letter marks. Only unfinished offsets have them. */
   readonly details = new DeliveryStateTable()
@@ -51,7 +51,7 @@ export class QueueState {
     this.details.clear(from, to)
   }
 
-  assign(from: number, to: number, details: Details): void {
+  assign(from: number, to: number, details: DeliveryState): void {
     this.unfinished.add(from, to)
     this.details.set(from, to, details)
   }
@@ -86,12 +86,12 @@ export class QueueState {
     const assigned = [...new Set(offsets)]
       .filter(at => Number.isSafeInteger(at) && at >= 0 && at < this.frontier && !this.unfinished.has(at))
       .sort((a, b) => a - b)
-      .map(at => ({ from: at, to: at + 1, ...plain }))
+      .map(at => ({ from: at, to: at + 1, ...defaultDeliveryState }))
     return { frontier: this.frontier, finished: [], assigned, totals: this.totals }
   }
 
   /** A summary from the stored state alone, without the partition leader. Locked and blocked records count as ready. */
-  summary(endOffset: number, nowMs: number, logStartOffset = 0): Summary {
+  summary(endOffset: number, nowMs: number, logStartOffset = 0): QueueSummary {
     const frontier = Math.max(this.frontier, logStartOffset)
     let ready = Math.max(endOffset - frontier, 0)
     let delayed = 0
@@ -130,7 +130,7 @@ export class QueueState {
     return null
   }
 
-  *#runs(from: number, to: number): Generator<Range & Details> {
+  *#runs(from: number, to: number): Generator<Range & DeliveryState> {
     for (const range of this.unfinished.ranges(from, to)) yield* this.details.runs(range.from, range.to)
   }
 }
@@ -139,7 +139,7 @@ export class QueueState {
  * Merges two versions of a queue's counters. `dead` takes the later value instead of the maximum, because retrying a
  * dead letter lowers it.
  */
-export function latest(earlier: Totals, later: Totals): Totals {
+export function latest(earlier: QueueTotals, later: QueueTotals): QueueTotals {
   return { dead: later.dead, expired: Math.max(earlier.expired, later.expired) }
 }
 

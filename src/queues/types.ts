@@ -10,7 +10,7 @@ export interface Range {
 export type DeadCause = 'rejected' | 'deliveryLimit'
 
 /** The stored delivery state of an unfinished record. */
-export interface Details {
+export interface DeliveryState {
   /** The number of deliveries that have failed. */
   readonly deliveryCount: number
   /** The record is not delivered before this time, in whole ms since 1970. 0 if it has no such time. */
@@ -19,13 +19,13 @@ export interface Details {
   readonly dead: DeadCause | null
 }
 
-export type Assignment = Range & Details
+export type DeliveryStateRange = Range & DeliveryState
 
 /**
  * The creation or an offset reset of the queue, with the owner epoch at that time. From then on, the queue delivers
  * every record from `start` again.
  */
-export interface Restart {
+export interface QueueRestart {
   readonly ownerEpoch: number
   readonly start: number
 }
@@ -33,7 +33,7 @@ export interface Restart {
 /**
  * Counters since the queue was created or reset. They never decrease, except that retrying a dead letter lowers `dead`.
  */
-export interface Totals {
+export interface QueueTotals {
   /** Records that the queue gave up on, with or without a dead letter, and that were not retried since. */
   readonly dead: number
   /** Records that retention deleted before they were finished. */
@@ -51,8 +51,8 @@ export interface QueueStateChange {
   readonly frontier: number
   readonly finished: readonly Range[]
   /** Offset ranges that are unfinished, each with its new delivery state. */
-  readonly assigned: readonly Assignment[]
-  readonly totals: Totals
+  readonly assigned: readonly DeliveryStateRange[]
+  readonly totals: QueueTotals
 }
 
 export interface QueueConfig {
@@ -65,7 +65,10 @@ export interface QueueConfig {
   readonly backoffMs: number
   readonly backoffMsMax: number
   readonly order: 'none' | 'key'
-  /** How many records of one key may be locked at once. Keys take turns unless it is 0. `order` overrides it. */
+  /**
+   * How many records of one key may be locked at once. Unless it is 0, keys are served round-robin. `order` overrides
+   * it.
+   */
   readonly keyConcurrency?: number
   /** Whether the topic's records may have a delay header. */
   readonly delays: boolean
@@ -75,27 +78,32 @@ export interface QueueConfig {
   readonly isPaused?: boolean
   /** Whether records with a higher priority are delivered first. */
   readonly priorities?: boolean
-  /** Whether the driver stores the ends of records. A lost record then stays locked until the driver releases it. */
-  readonly keepsEnds?: boolean
+  /**
+   * Whether the driver stores each record's final state. A lost record then stays locked until the driver releases it.
+   */
+  readonly storesFinalStates?: boolean
 }
 
 /** Records whose last attempt has ended without an acknowledgement. */
-export interface Lost extends Range {
-  /** `crash` is the end of the queue's own process. */
+export interface LostRecords extends Range {
+  /** `lock`: the lock expired or its member left. `crash`: the queue's own process ended. */
   readonly cause: 'lock' | 'crash'
 }
 
-/** The memory of a node's queues. While it is `short`, no queue reads more keys. While it is `full`, none admits records. */
+/**
+ * The state of a node's memory for queues. While it is `short`, no queue reads more keys. While it is `full`, no queue
+ * reads new records.
+ */
 export type MemoryState = 'free' | 'short' | 'full'
 
-/** What a record's headers set in place of the queue's config. */
+/** The retry settings from a record's headers, which override the queue's config. */
 export interface RetryRules {
   readonly deliveryLimit?: number | undefined
   readonly backoffMs?: number | undefined
 }
 
 /** Records that a read found: a whole batch if its records were not decoded, or else a single record. */
-export interface Found extends Range {
+export interface FoundRecords extends Range {
   /** The record's due time from its delay header, in ms since 1970. */
   readonly dueMs?: number
   /** The hash of the record's key (`keyHash`). Absent or null for a record without a key. */
@@ -107,17 +115,17 @@ export interface Found extends Range {
  * The offset range that a read of the partition covered. Offsets in it that are not in `found` have no deliverable
  * record (transaction markers, aborted or compacted records).
  */
-export interface Read extends Range {
+export interface PartitionRead extends Range {
   /** The batches or records found, in ascending order. They may extend beyond the read's range at both ends. */
-  readonly found: readonly Found[]
+  readonly found: readonly FoundRecords[]
   /**
-   * Whether the batches were decoded, so that `found` has each record's due time and key. Must be true while
-   * `Queue.opensBatches` is.
+   * Whether the batches were decoded, so that `found` has each record's due time and key. Must be true while the
+   * queue's `decodesRecords` is.
    */
   readonly opened: boolean
 }
 
-export interface Take {
+export interface AcquireRequest {
   /** A share group's member ID, or any name under which `releaseMember` can free the locks. */
   readonly member: string
   readonly countMax: number
@@ -135,26 +143,29 @@ export interface Take {
   readonly lockMs?: number
   /** How many records a rate limit allows. Unlike `countMax`, this also holds within a batch. */
   readonly permitted?: number
-  /** Gets an offset with its item of `batches`. Left out if no record has rules of its own. */
+  /** Returns a record's own retry rules, given its offset and its item of `batches`. Omitted if no record has any. */
   readonly rulesOf?: ((offset: number, batch: Range) => RetryRules | undefined) | undefined
-  /** Stores the deliveries as failed until they have an outcome, because they may crash the queue's own process. */
-  readonly countsAhead?: boolean
+  /**
+   * Stores each delivery as failed before it begins, until it has an outcome, because the job may crash the queue's own
+   * process.
+   */
+  readonly storesCountFirst?: boolean
 }
 
-export interface Acquired extends Range {
+export interface AcquiredRange extends Range {
   /** 1 for the first delivery. */
   readonly deliveryCount: number
   readonly rules?: RetryRules
 }
 
-export interface AcquiredRecord {
+export interface Acquisition {
   /**
    * Identifies this acquisition in a receipt, the token with which a client acknowledges a job. It is unique only
-   * within one `Queue` object, so a receipt also includes the owner epoch.
+   * within one `SharePartitionQueue` object, so a receipt also includes the owner epoch.
    */
   readonly lockId: number
   /** In the order of the take's batches, without overlap. */
-  readonly acquired: readonly Acquired[]
+  readonly acquired: readonly AcquiredRange[]
   readonly count: number
   /**
    * True if the one acquired record is on its last delivery attempt. The driver should then add no records of other
@@ -166,27 +177,30 @@ export interface AcquiredRecord {
 /**
  * The sender of an acknowledgement: a share group member, or a client that presents the lock id from a job's receipt.
  */
-export type Holder =
+export type LockHolder =
   | { readonly member: string }
   /** `formerOwner` is the owner epoch in the receipt, if an earlier owner of the queue granted the lock. */
   | { readonly lockId: number; readonly formerOwner?: number | undefined }
 
 /** A lock that an owner of the queue passes to the next one. */
-export interface PassedLock extends Acquired {
+export interface HandoverLock extends AcquiredRange {
   /** The owner epoch under which the lock was granted. */
   readonly ownerEpoch: number
   readonly lockId: number
   readonly leftMs: number
-  /** The hash of the record's key, if the queue limits its keys, or orders them and the record is the first of its key. */
+  /**
+   * The hash of the record's key. Set only with `keyConcurrency`, or with key order if the record is the first of its
+   * key.
+   */
   readonly key: number | null
 }
 
-/** What a queue's owner keeps only in memory, and passes on when it gives the queue up in a planned way. */
+/** The state that a queue's owner keeps only in memory, and passes to the next owner in a planned leader change. */
 export interface Handover {
   /** The time, in ms since 1970, from which the locks' `leftMs` count. */
   readonly atMs: number
   /** Ascending, without overlap. */
-  readonly locks: readonly PassedLock[]
+  readonly locks: readonly HandoverLock[]
   readonly errors: readonly Pick<JobError, 'offset' | 'text'>[]
 }
 
@@ -197,7 +211,9 @@ export interface JobError {
   readonly text: string
 }
 
-/** `giveBack` is for a record that never reached its consumer: there is no backoff, and the delivery does not count. */
+/**
+ * `giveBack` releases a record that never reached its consumer: there is no backoff, and the delivery does not count.
+ */
 export type AcknowledgeType = 'accept' | 'release' | 'reject' | 'renew' | 'gap' | 'giveBack' | 'postpone'
 
 export interface Acknowledgement extends Range {
@@ -207,15 +223,15 @@ export interface Acknowledgement extends Range {
 }
 
 /** `invalid` is Kafka's INVALID_REQUEST and `notLocked` its INVALID_RECORD_STATE. Neither changes anything. */
-export type Acknowledged =
+export type AcknowledgeOutcome =
   /**
-   * The driver responds once `Queue.durableVersion` has reached `version`, which is 0 if nothing must be written, as
-   * for renewals.
+   * The driver responds once the queue's `durableVersion` has reached `version`, which is 0 if nothing must be written,
+   * as for renewals.
    */
   { readonly outcome: 'ok'; readonly version: number } | { readonly outcome: 'invalid' | 'notLocked' }
 
 /** A retried record that retention has deleted. Its content is in its dead letter. */
-export interface Revived {
+export interface RevivedRecord {
   readonly offset: number
   /** The hash of the record's key, or null if it has none. */
   readonly key: number | null
@@ -225,7 +241,7 @@ export interface Revived {
 }
 
 /** Records that a retry of dead letters has requeued under this owner epoch. */
-export interface Requeued extends Range {
+export interface RequeuedRange extends Range {
   readonly ownerEpoch: number
 }
 
@@ -238,20 +254,20 @@ export interface JobStatus {
   /** A record is `dead` only while its dead letter is pending. */
   readonly state: ListedState | 'unread' | 'dead' | 'finished'
   readonly deliveries: number
-  /** As in `Held`. */
+  /** As in `ListedRange`. */
   readonly untilMs: number
   /** The record is locked, and the queue gives up on it if this delivery fails. */
   readonly isLastAttempt: boolean
 }
 
 /** Deliveries that a rate limit has allowed, none of them after `atMs`. */
-export interface Granted {
+export interface GrantedPermits {
   readonly atMs: number
   readonly count: number
 }
 
-/** Records in a list. */
-export interface Held extends Range {
+/** A range of records in a listing of jobs. */
+export interface ListedRange extends Range {
   /** The deliveries so far, including the one that holds the lock. */
   readonly deliveryCount: number
   /** The end of the lock or the due time, in ms since 1970. 0 if there is neither. */
@@ -265,7 +281,7 @@ export interface DeadLetter {
 }
 
 /** Record counts. Each unfinished record is counted in exactly one of the first five fields. */
-export interface Summary extends Totals {
+export interface QueueSummary extends QueueTotals {
   /** Deliverable records, including those up to the partition's end that the queue has not read yet. */
   readonly ready: number
   readonly locked: number

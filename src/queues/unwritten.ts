@@ -1,6 +1,6 @@
 /**
  * Tracks the queue state that the partition leader has not yet written to the group coordinator, and builds the
- * `Change`s to write.
+ * `QueueStateChange`s to write.
  *
  * Updates are grouped into numbered *versions*. A version covers all updates made before its write begins, and is
  * written as one or more changes of bounded size, in offset order. Each change reads the current state, so an offset
@@ -8,10 +8,10 @@
  * offset without including that offset's delivery state.
  */
 import { invariant } from '../base/invariant.ts'
-import { isPlain } from './details.ts'
+import { isDefaultState } from './details.ts'
 import { OffsetSet, pageSize } from './offset-set.ts'
 import type { QueueState } from './state.ts'
-import type { Assignment, QueueStateChange, Range } from './types.ts'
+import type { DeliveryStateRange, QueueStateChange, Range } from './types.ts'
 
 /**
  * The most offset ranges, and offsets with delivery state, in one change. This bounds its size and the work to build
@@ -73,7 +73,7 @@ export class UnwrittenQueueChanges {
     if (!this.hasChange) return null
     this.#isInFlight = true
     // A failed write may still have been applied. Resending the same change is correct either way.
-    this.#unconfirmed ??= this.#make()
+    this.#unconfirmed ??= this.#buildChange()
     return this.#unconfirmed
   }
 
@@ -91,17 +91,18 @@ export class UnwrittenQueueChanges {
     this.#isInFlight = false
   }
 
-  #make(): QueueStateChange {
+  #buildChange(): QueueStateChange {
     if (this.#begunVersion === this.#durableVersion) this.#beginVersion()
-    const deps: Deps = { finished: [], assigned: [], rows: 0 }
+    const draft: ChangeDraft = { finished: [], assigned: [], rows: 0 }
     let reached = 0
     for (const { from, to } of this.#remaining.ranges(0, this.#sentFrontier)) {
-      reached = this.#describe(deps, from, to, true)
+      reached = this.#addRange(draft, from, to, true)
       if (reached < to) break
     }
     this.#remaining.delete(0, reached)
-    if (this.#remaining.size === 0) this.#sentFrontier = this.#describe(deps, this.#sentFrontier, this.#frontier, false)
-    const { finished, assigned } = deps
+    if (this.#remaining.size === 0)
+      this.#sentFrontier = this.#addRange(draft, this.#sentFrontier, this.#frontier, false)
+    const { finished, assigned } = draft
     return { frontier: this.#sentFrontier, finished, assigned, totals: this.#state.totals }
   }
 
@@ -118,20 +119,20 @@ export class UnwrittenQueueChanges {
    * Adds the state of an offset range to the change being built, up to the change's size limits. Returns the first
    * offset not added.
    */
-  #describe(deps: Deps, from: number, to: number, withPlain: boolean): number {
+  #addRange(draft: ChangeDraft, from: number, to: number, includesDefaults: boolean): number {
     const { unfinished, details } = this.#state
     let at = from
-    while (at < to && deps.finished.length + deps.assigned.length < rangesMax && deps.rows < rowsMax) {
+    while (at < to && draft.finished.length + draft.assigned.length < rangesMax && draft.rows < rowsMax) {
       const next = Math.min(unfinished.next(at), to)
       if (next > at) {
-        deps.finished.push({ from: at, to: next })
+        draft.finished.push({ from: at, to: next })
         at = next
         continue
       }
       const run = details.runAt(at, unfinished.nextAbsent(at, Math.min(to, at + pageSize)))
-      if (withPlain || !isPlain(run)) {
-        deps.assigned.push(run)
-        deps.rows += run.to - run.from
+      if (includesDefaults || !isDefaultState(run)) {
+        draft.assigned.push(run)
+        draft.rows += run.to - run.from
       }
       at = run.to
     }
@@ -139,8 +140,8 @@ export class UnwrittenQueueChanges {
   }
 }
 
-interface Deps {
+interface ChangeDraft {
   readonly finished: Range[]
-  readonly assigned: Assignment[]
+  readonly assigned: DeliveryStateRange[]
   rows: number
 }

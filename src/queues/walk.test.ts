@@ -33,7 +33,7 @@ const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
   ],
   'the read position is stored without the due times of earlier records': [
     /early/,
-    ['unwritten.ts', 'withPlain || !isPlain(run)', 'withPlain || run.deliveryCount > 0'],
+    ['unwritten.ts', 'includesDefaults || !isDefaultState(run)', 'includesDefaults || run.deliveryCount > 0'],
   ],
   'a key is unblocked before the completion of its record is durable': [
     /not durable/,
@@ -45,7 +45,7 @@ const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
   ],
   'a new leader does not read the keys again': [
     /two locks|not durable/,
-    ['queue.ts', 'this.#records.learnKey({ from: offset, to: offset + 1 }, found)', 'if (this.#records.turns) $&'],
+    ['queue.ts', 'this.#records.learnKey({ from: offset, to: offset + 1 }, found)', 'if (this.#records.roundRobin) $&'],
   ],
   'a dead letter is written before the job’s dead state is durable': [
     /before its mark/,
@@ -98,15 +98,15 @@ const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
   'a paused queue delivers': [/paused/, ['queue.ts', 'this.#config.isPaused === true || ', '']],
   "a lock from the previous leader does not count toward its key's concurrency limit": [
     /passes its limit/,
-    ['queue.ts', 'this.#records.turns?.learn(from, key, 0, true)', ''],
+    ['queue.ts', 'this.#records.roundRobin?.learn(from, key, 0, true)', ''],
   ],
   "an ended lock still counts toward its key's concurrency limit": [
     /ready records of a key/,
-    ['records.ts', 'this.turns?.countLocks(lock, -1)', ''],
+    ['records.ts', 'this.roundRobin?.countLocks(lock, -1)', ''],
   ],
   'one key is served repeatedly while other keys wait': [
     /misses its turn/,
-    ['key-turns.ts', 'isPresent && !hasStarted &&', 'isPresent &&'],
+    ['key-round-robin.ts', 'isInCurrentRound && !hasStarted &&', 'isInCurrentRound &&'],
   ],
   'a lock from the previous leader does not block its key': [
     /two locks|not durable/,

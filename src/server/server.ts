@@ -6,7 +6,7 @@
 import type { AssembledBroker } from '../assembly/broker.ts'
 import { TidelogError } from '../base/errors.ts'
 import { ResourceStack } from '../base/resource-stack.ts'
-import { troubleNotes } from '../broker/queues/trouble.ts'
+import { queueHealthNotes } from '../broker/queues/queue-health.ts'
 import { isInternalTopic } from '../config/topic-names.ts'
 import type { Engine } from '../engine/engine.ts'
 import { waitToStop } from '../engine/stop-wait.ts'
@@ -162,7 +162,7 @@ export class Server implements AsyncDisposable {
     health.watchStore(() => backend.engine.tiering)
     health.watchQueues(() => {
       const { engine: storage, broker } = backend
-      return troubleNotes(new Map([[storage.nodeId, broker.queues.loaded.trouble()]]), () => false)
+      return queueHealthNotes(new Map([[storage.nodeId, broker.queues.loaded.health()]]), () => false)
     })
     backend.broker.audit.start()
     health.ready()

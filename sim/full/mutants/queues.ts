@@ -98,13 +98,13 @@ export const queueMutants = [
     'a new owner does not count the inherited locks of a key',
     'queues-turns',
     ['key over its limit'],
-    ['src/queues/key-turns.ts', 'if (isLocked && known === null) this.#change(key ?? noKey, 1, null)', ''],
+    ['src/queues/key-round-robin.ts', 'if (isLocked && known === null) this.#updateKey(key ?? noKey, 1, null)', ''],
   ),
   planted(
     'keys do not take turns',
     'queues-turns',
     ['key missed its turn'],
-    ['src/queues/queue.ts', '(this.#records.turns ?? this.#records.ready).first', 'this.#records.ready.first'],
+    ['src/queues/queue.ts', '(this.#records.roundRobin ?? this.#records.ready).first', 'this.#records.ready.first'],
   ),
   planted(
     'a failure ignores the job’s own attempt limit',

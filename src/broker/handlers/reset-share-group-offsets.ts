@@ -6,7 +6,7 @@
 import { noTopicId, type Offset, type TopicId } from '../../base/ids.ts'
 import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
 import type { ShareGroup } from '../../coordinator/groups/share/share-group.ts'
-import type { Reset } from '../../coordinator/groups/share/stored-queues.ts'
+import type { QueueReset } from '../../coordinator/groups/share/stored-queues.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -31,7 +31,7 @@ export const alterShareGroupOffsets = handler({
   async handle({ groupId, topics }, context): Promise<AlterShareGroupOffsetsResponse> {
     const rule = accessRules.alterShareGroupOffsets
     if (!context.deps.access.check(context.principal, rule, groupId)) return refused(refusal(rule.refusal))
-    const resets: Reset[] = []
+    const resets: QueueReset[] = []
     const responses = topics.map(({ topicName, partitions }) => {
       const topic = readableTopic(context, topicName)
       const outcomes = partitions.map(({ partitionIndex, startOffset }) => {
@@ -86,7 +86,7 @@ async function reset(
   { deps: { queueStore } }: RequestContext,
   groupId: string,
   creates: boolean,
-  resetsOf: (group: ShareGroup) => readonly Reset[],
+  resetsOf: (group: ShareGroup) => readonly QueueReset[],
 ): Promise<number | Refused> {
   const outcome = await queueStore.local.reset(groupId, creates, resetsOf)
   if (isRefused(outcome)) return outcome

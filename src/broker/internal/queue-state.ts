@@ -10,7 +10,7 @@ import {
   writeQueuesApi,
 } from '../../coordinator/groups/share/routing/queue-messages.ts'
 import type { RoutedQueueStore } from '../../coordinator/groups/share/routing/routed-queue-store.ts'
-import type { Portion } from '../../coordinator/groups/share/stored-queues.ts'
+import type { QueueStateChunk } from '../../coordinator/groups/share/stored-queues.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type Handler, internalHandler } from '../request/handler.ts'
 
@@ -55,7 +55,7 @@ export function queueStateHandlers(store: RoutedQueueStore): Handler[] {
   ]
 }
 
-function portionResponse(outcome: Portion | Refused) {
+function portionResponse(outcome: QueueStateChunk | Refused) {
   if (!isRefused(outcome))
     return { errorCode: kafkaErrors.NONE, errorMessage: null, ...outcome, starter: starters.indexOf(outcome.starter) }
   const { error, message } = outcome

@@ -5,19 +5,19 @@ import type { BodyOf, listedStates } from '../../wire/queue-operations.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import type { Excerpt } from './excerpts.ts'
 
-export interface JobPlace {
+export interface JobPosition {
   readonly partition: number
   readonly offset: number
 }
 
-export interface JobAddress extends JobPlace {
+export interface JobAddress extends JobPosition {
   readonly topic: string
 }
 
 export interface JobPage {
   readonly state: (typeof listedStates)[number]
   readonly limit: number
-  readonly resumeAt: JobPlace | null
+  readonly resumeAt: JobPosition | null
 }
 
 export interface JobList {
@@ -28,12 +28,12 @@ export interface JobList {
 }
 
 /** Parses the `next` of a list of jobs. Null if it is malformed. */
-export function placeIn(next: string): JobPlace | null {
+export function parsePageCursor(next: string): JobPosition | null {
   const match = /^(\d{1,9})-(\d{1,15})$/.exec(next)
   return match && { partition: Number(match[1]), offset: Number(match[2]) }
 }
 
-export interface ListedJob extends JobPlace {
+export interface ListedJob extends JobPosition {
   readonly deliveries: number
   /** The end of the lock, or the due time. 0 if the job has neither. */
   readonly untilMs: number
@@ -75,7 +75,7 @@ export interface TakenRecords {
    * Releases the locks if the caller could not deliver the records to its client. There is no backoff, and it does not
    * count as a failed delivery.
    */
-  readonly giveBack: () => void
+  readonly releaseUndelivered: () => void
   /** Set if the topic keeps the results of jobs with ids. */
   readonly keepsResults?: true
   /** Set if the topic also keeps the results of jobs without ids. */

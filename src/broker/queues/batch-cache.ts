@@ -3,8 +3,8 @@
  * should not each read and decompress the whole batch. All groups share the cache. Committed batches change only if the
  * end of a partition's log is lost, so entries from an earlier leader epoch are not used.
  *
- * Keys that take turns, priorities and delays deliver a few records from each of many batches, which may not all fit.
- * So a batch that must leave the cache leaves slices behind: copies of the records that follow those delivered last.
+ * Key round-robin, priorities and delays deliver a few records from each of many batches, which may not all fit in the
+ * cache. So slices of an evicted batch are retained: copies of the records that follow those delivered last.
  */
 import type { Offset } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -35,9 +35,9 @@ export interface BatchRange {
  */
 export type ReadMiss = Exclude<KafkaErrorName, 'NONE'> | 'late' | 'empty'
 
-interface Entry extends BatchRange {
+interface CacheEntry extends BatchRange {
   /** All cache entries of the same partition and isolation level, ascending and disjoint. */
-  readonly siblings: Entry[]
+  readonly siblings: CacheEntry[]
   readonly readAtMs: number
   /** The offsets inside batches at which deliveries have stopped. Null for a slice. */
   readonly stops: Set<number> | null
@@ -46,28 +46,35 @@ interface Entry extends BatchRange {
 
 interface EpochEntries {
   readonly leaderEpoch: number
-  readonly entries: Entry[]
+  readonly entries: CacheEntry[]
 }
 
-/** The entries that are whole reads, or those that are slices. */
-interface Pool {
+/** One of the cache's two parts, each with its own size limit: whole reads, or slices. */
+interface CachePool {
   /** Oldest first. */
-  readonly entries: Set<Entry>
+  readonly entries: Set<CacheEntry>
   bytes: number
   readonly bytesMax: () => number
 }
 
 const readBytesMax = () => withinBudget('gateway', 32 << 20)
-/** Only a queue that reorders more batches than fit the cache has slices, so they count as a ceiling. */
+/**
+ * The limit for slices. It counts as a `ceiling` in the memory budget, because only a queue that reorders more batches
+ * than fit the cache has slices.
+ */
 const sliceBytesMax = () => withinBudget('ceiling', 16 << 20)
 const keepMs = 5_000
 /** Estimated memory overhead, in addition to the stored bytes. */
 const entryBytes = 1024
 const batchBytes = 400
 const recordBytes = 16
-/** Slices are sized so that this many fill three quarters of their limit, or as many as the cache has entries. */
+/**
+ * A slice's size is three quarters of the limit for slices, divided by the number of cache entries or by this minimum.
+ */
 const slicesMin = 128
-/** Deliveries that stop in more places of one read use it well enough as a whole. */
+/**
+ * A read in which deliveries have stopped at more offsets than this gets no slices, because it is well used as a whole.
+ */
 const stopsMax = 32
 
 export class BatchCache {
@@ -75,8 +82,8 @@ export class BatchCache {
   readonly #compute: Compute
   readonly #uncommitted = new WeakMap<PartitionStore, EpochEntries>()
   readonly #committed = new WeakMap<PartitionStore, EpochEntries>()
-  readonly #reads: Pool = { entries: new Set(), bytes: 0, bytesMax: readBytesMax }
-  readonly #slices: Pool = { entries: new Set(), bytes: 0, bytesMax: sliceBytesMax }
+  readonly #reads: CachePool = { entries: new Set(), bytes: 0, bytesMax: readBytesMax }
+  readonly #slices: CachePool = { entries: new Set(), bytes: 0, bytesMax: sliceBytesMax }
 
   constructor(clock: Clock, compute: Compute) {
     this.#clock = clock
@@ -112,7 +119,7 @@ export class BatchCache {
   /** Decompresses a batch of the range, and counts the result towards the cache's size. */
   async decompress(range: BatchRange, batch: IndexedRecordBatch): Promise<void> {
     const bytes = await batch.decompress(this.#compute)
-    const entry = range as Entry
+    const entry = range as CacheEntry
     entry.bytes += bytes
     if (!this.#reads.entries.has(entry)) return
     this.#reads.bytes += bytes
@@ -122,15 +129,15 @@ export class BatchCache {
 
   /** Notes that the records in `[from, to)` of one of the range's batches are about to be delivered. */
   noteDelivery(range: BatchRange, batch: IndexedRecordBatch, from: number, to: number): void {
-    const { stops } = range as Partial<Entry>
+    const { stops } = range as Partial<CacheEntry>
     if (stops == null || stops.size > stopsMax) return
     stops.delete(from)
     if (to < batch.end) stops.add(to)
   }
 
   /**
-   * Evicts expired entries, and the oldest ones of a pool that is over its limit. Such a read leaves its slices. `kept`
-   * is never evicted, so that even a batch larger than the limit is read only once.
+   * Evicts expired entries, and the oldest ones of a pool that is over its limit. Slices are retained of a read that is
+   * evicted before it expires. `kept` is never evicted, so that even a batch larger than the limit is read only once.
    */
   trim(kept?: BatchRange): void {
     const oldMs = this.#clock.monotonicMs() - keepMs
@@ -139,13 +146,13 @@ export class BatchCache {
         if (pool.bytes <= pool.bytesMax() && entry.readAtMs > oldMs) break
         if (entry === kept) continue
         this.evict(entry)
-        if (entry.readAtMs > oldMs) this.#leaveSlices(entry)
+        if (entry.readAtMs > oldMs) this.#retainSlices(entry)
       }
     }
   }
 
   evict(range: BatchRange): void {
-    const entry = range as Entry
+    const entry = range as CacheEntry
     const pool = this.#poolOf(entry)
     if (!pool.entries.delete(entry)) return
     pool.bytes -= entry.bytes
@@ -160,11 +167,11 @@ export class BatchCache {
     return this.#reads.entries.size + this.#slices.entries.size
   }
 
-  #poolOf({ stops }: Entry): Pool {
+  #poolOf({ stops }: CacheEntry): CachePool {
     return stops === null ? this.#slices : this.#reads
   }
 
-  #leaveSlices(read: Entry): void {
+  #retainSlices(read: CacheEntry): void {
     const { stops, siblings } = read
     if (stops === null || stops.size === 0 || stops.size > stopsMax) return
     const share = (0.75 * sliceBytesMax()) / Math.max(this.#size, slicesMin)
@@ -174,7 +181,7 @@ export class BatchCache {
       // The record before the stop is included, because the take may not have locked it.
       const from = Math.max(stop - 1, covered)
       const batch = batchFrom(read, stop - 1) as IndexedRecordBatch
-      const to = from < batch.end && batch.isAtHand ? Math.min(batch.endWithin(from, sliceBytes), read.to) : from
+      const to = from < batch.end && batch.isDecompressed ? Math.min(batch.endWithin(from, sliceBytes), read.to) : from
       const slice = to > Math.max(stop, from) && batch.bytesIn(from, to) <= sliceBytes ? batch.slice(from, to) : null
       if (slice === null) continue
       covered = to
@@ -183,20 +190,20 @@ export class BatchCache {
     }
   }
 
-  #insert(entry: Entry): void {
-    const place = firstWhere(entry.siblings, ({ to }) => to > entry.from)
-    entry.siblings.splice(place, 0, entry)
+  #insert(entry: CacheEntry): void {
+    const index = firstWhere(entry.siblings, ({ to }) => to > entry.from)
+    entry.siblings.splice(index, 0, entry)
     const pool = this.#poolOf(entry)
     pool.entries.add(entry)
     pool.bytes += entry.bytes
   }
 
-  #add(siblings: Entry[], offset: number, { records, aborted = [] }: ReadResult): BatchRange | ReadMiss {
+  #add(siblings: CacheEntry[], offset: number, { records, aborted = [] }: ReadResult): BatchRange | ReadMiss {
     // Copy the bytes, because the log reuses its memory.
     const bytes = Buffer.concat(records.chunks, records.length)
     if (bytes.length >= batchHeaderBytes) this.#evictSlices(siblings, readBatchHeader(bytes))
-    const place = firstWhere(siblings, ({ to }) => to > offset)
-    const limit = siblings[place]?.from ?? Number.POSITIVE_INFINITY
+    const index = firstWhere(siblings, ({ to }) => to > offset)
+    const limit = siblings[index]?.from ?? Number.POSITIVE_INFINITY
     const isAborted = hiddenBy(aborted)
     const batches: IndexedRecordBatch[] = []
     let from = offset
@@ -215,7 +222,7 @@ export class BatchCache {
       size += overheadOf(header)
     }
     if (to === offset) return 'empty'
-    from = Math.max(from, siblings[place - 1]?.to ?? 0)
+    from = Math.max(from, siblings[index - 1]?.to ?? 0)
     to = Math.min(to, limit)
     const readAtMs = this.#clock.monotonicMs()
     const entry = { from, to, batches, siblings, readAtMs, stops: new Set<number>(), bytes: size }
@@ -225,17 +232,17 @@ export class BatchCache {
   }
 
   /** Evicts the slices of a batch that has been read again. */
-  #evictSlices(siblings: Entry[], { baseOffset, lastOffsetDelta }: BatchHeader): void {
+  #evictSlices(siblings: CacheEntry[], { baseOffset, lastOffsetDelta }: BatchHeader): void {
     const end = baseOffset + lastOffsetDelta + 1
-    const place = firstWhere(siblings, ({ to }) => to > baseOffset)
-    for (let one = siblings[place]; one?.stops === null && one.from < end; one = siblings[place]) this.evict(one)
+    const index = firstWhere(siblings, ({ to }) => to > baseOffset)
+    for (let one = siblings[index]; one?.stops === null && one.from < end; one = siblings[index]) this.evict(one)
   }
 
-  #entriesOf(partition: PartitionStore, isCommitted: boolean): Entry[] {
+  #entriesOf(partition: PartitionStore, isCommitted: boolean): CacheEntry[] {
     const all = isCommitted ? this.#committed : this.#uncommitted
     const known = all.get(partition)
     if (known?.leaderEpoch === partition.leaderEpoch) return known.entries
-    const entries: Entry[] = []
+    const entries: CacheEntry[] = []
     all.set(partition, { leaderEpoch: partition.leaderEpoch, entries })
     return entries
   }

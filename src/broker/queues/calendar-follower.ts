@@ -87,7 +87,7 @@ export class QueueCalendarFollower implements CalendarFollower {
     const progress = progressOf(queue)
     const seen = this.#seen.get(queue) ?? { ...unseen, progress }
     this.#seen.set(queue, seen)
-    seen.hasWorker ||= progress !== seen.progress || queue.takes.isAsked
+    seen.hasWorker ||= progress !== seen.progress || queue.takes.hasConsumers
     if (progress !== seen.progress) Object.assign(seen, { progress, rounds: 0, isEndless: seen.isEndless || isLate })
     if (core.nextTickInMs() === 0) return true
     if (seen.isEndless) return false

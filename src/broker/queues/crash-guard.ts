@@ -6,7 +6,7 @@
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
-import type { Take } from '../../queues/types.ts'
+import type { AcquireRequest } from '../../queues/types.ts'
 
 interface GuardedQueue {
   readonly core: SharePartitionQueue
@@ -37,14 +37,14 @@ export class CrashGuard {
   }
 
   /** Decides how a take goes on. `dead` means that its first job had no attempt left, and is now given up. */
-  check(queue: GuardedQueue, take: Take): 'plain' | 'count' | 'wait' | 'dead' {
+  check(queue: GuardedQueue, take: AcquireRequest): 'plain' | 'count' | 'wait' | 'dead' {
     const { core, partition } = queue
     const end = this.#ends.get(partition) ?? 0
     if ((core.firstReady() ?? end) >= end) return 'plain'
-    const { acquired, alone } = core.choose({ ...take, countsAhead: true })
+    const { acquired, alone } = core.choose({ ...take, storesCountFirst: true })
     const old = acquired.filter(({ from }) => from < end)
     if (old[0] === undefined) return 'plain'
-    if (core.giveUpIfSpent(old[0])) return 'dead'
+    if (core.giveUpIfOutOfAttempts(old[0])) return 'dead'
     const { count, takeMax } = this.#deliveries.get(queue) ?? { count: 0, takeMax: take.countMax }
     // Jobs with one attempt run one by one, so only as many as a worker can have had running or unconfirmed.
     const isEarly = count < (alone ? 2 * takeMax : firstAttemptsMax)
@@ -52,7 +52,7 @@ export class CrashGuard {
     return this.#mustWait(queue, alone) ? 'wait' : 'count'
   }
 
-  counted(queue: GuardedQueue, take: Take, taken: { readonly count: number; readonly alone: boolean }): void {
+  counted(queue: GuardedQueue, take: AcquireRequest, taken: { readonly count: number; readonly alone: boolean }): void {
     const { count = 0, takeMax = 0 } = this.#deliveries.get(queue) ?? {}
     this.#deliveries.set(queue, { count: count + taken.count, takeMax: Math.max(takeMax, take.countMax) })
     this.#running.add(queue)

@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import { withAction } from './messages.ts'
+import { lettersRemedy } from './queue-health.ts'
 import { groupId, numbered, ok, QueueWorld, topic, valuesOf, type WorldOptions } from './testing/queue-world.ts'
-import { lettersRemedy } from './trouble.ts'
 
 const dlq = 'dlq.jobs'
 const allowsLetters = { 'errors.deadletterqueue.group.enable': 'true' }

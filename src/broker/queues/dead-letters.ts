@@ -21,8 +21,8 @@ import type { RecordDraft } from '../../wire/build-batch.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { errorHeader, errorText, type JobErrors } from './job-errors.ts'
+import { lettersRemedy } from './queue-health.ts'
 import type { QueueReader } from './queue-reader.ts'
-import { lettersRemedy } from './trouble.ts'
 
 export interface DeadLetterDeps {
   readonly storage: Storage

@@ -111,7 +111,7 @@ for (const settings of [{ order: 'key' }, { keyConcurrency: 1 }]) {
     const dueMs = world.clock.nowMs() + 30_000
     await addBacklog(world, 25, key => ({ key, headers: [[delayHeader, String(dueMs)]] }))
     assert.deepEqual(await world.take({ waitMs: 1500 }), [])
-    assert.deepEqual([(await info(world)).isMemoryFull, loaded.trouble().isMemoryFull], [true, true])
+    assert.deepEqual([(await info(world)).isMemoryFull, loaded.health().isMemoryFull], [true, true])
     assert.match(world.reports.join(), /for queues .* full on this node.*group workers on jobs-0/)
     assert.ok(loaded.memoryBytes <= queueBytesMax)
     await world.createTopic('mail')
@@ -136,7 +136,7 @@ for (const settings of [{ order: 'key' }, { keyConcurrency: 1 }]) {
       left -= taken.length
     }
     assert.partialDeepStrictEqual(await info(world), { ready: 0, blocked: 0, delayed: 0, isMemoryFull: false })
-    assert.equal(world.broker().queues.loaded.trouble().isMemoryFull, false)
+    assert.equal(world.broker().queues.loaded.health().isMemoryFull, false)
   })
 }
 

@@ -6,7 +6,7 @@ import { ManualClock } from '../../io/testing/clock.ts'
 import { MemoryDisk } from '../../io/testing/disk.ts'
 import { queuesOf } from '../../services/queues/service.ts'
 import { startNode } from '../testing/engine-broker.ts'
-import { type Acknowledgement, type JobPlace, placeIn, type TakenRecord } from './api.ts'
+import { type Acknowledgement, type JobPosition, parsePageCursor, type TakenRecord } from './api.ts'
 import { groupId, numbered, ok, QueueWorld, topic, valuesOf, watched } from './testing/queue-world.ts'
 
 const letters = 'dlq.jobs'
@@ -174,7 +174,7 @@ test('retrying a single dead job redelivers it once, and removes it from the lis
   await world.add(numbered(4))
   await world.acknowledge(await world.take(), 'reject')
   const listed = await dead(world)
-  const retry = async (offset: number, letter?: JobPlace) =>
+  const retry = async (offset: number, letter?: JobPosition) =>
     ok(await queuesOf(gatewayOf(world)).retry(groupId, { job: at(offset), letter: letter })).retried
   const twice = await world.until(Promise.all([retry(1, listed[1]?.letter), retry(1, listed[1]?.letter)]))
   assert.deepEqual(twice.sort(), [0, 1])
@@ -205,7 +205,11 @@ test('locked and delayed jobs are listed in pages, with their deadlines and last
     { type: 'release', delayMs: 9000, error: 'busy' },
   )
   const list = async (state: 'locked' | 'delayed', after: string | null) =>
-    ok(await world.until(world.queues().list(groupId, topic, { state, limit: 2, resumeAt: placeIn(after ?? '') })))
+    ok(
+      await world.until(
+        world.queues().list(groupId, topic, { state, limit: 2, resumeAt: parsePageCursor(after ?? '') }),
+      ),
+    )
   const pages = [await list('locked', null)]
   while (pages.at(-1)?.next) pages.push(await list('locked', pages.at(-1)!.next))
   assert.deepEqual(

@@ -34,15 +34,20 @@ type PartitionRequest<A extends Api> = Request<A> & { readonly topicId: TopicId;
 
 /** Time allowed for the leader's response, in addition to the request's own maximum wait. */
 const responseMs = 10_000
-/** How long acknowledgements wait for a partition's next leader, which may first wait for the former one's lease. */
-const moveMsMax = 3_000
-const moveAgainMs = 50
-/** A permit that arrives later would count for the wrong part of the rate limit's window. */
+/**
+ * How long acknowledgements wait for a partition's new leader, which may first have to wait for the former leader's
+ * lease to expire.
+ */
+const leaderChangeMsMax = 3_000
+const leaderChangeRetryMs = 50
+/**
+ * The timeout of a request for rate-limit permits. A later permit would count for the wrong part of the limit's window.
+ */
 const permitMsMax = 500
 const direct = 'when leading'
-const ofChange = { direct, waitMs: durableMsMax + responseMs } as const
-const moving = kafkaErrors.NOT_LEADER_OR_FOLLOWER
-const none = -1 as NodeId
+const durableChangeOptions = { direct, waitMs: durableMsMax + responseMs } as const
+const notLeaderCode = kafkaErrors.NOT_LEADER_OR_FOLLOWER
+const noLeader = -1 as NodeId
 
 /**
  * Each method calls the leader of the first partition in its request, and resolves to null if that leader does not
@@ -59,15 +64,20 @@ export class QueueLeaderRouter {
     return this.#ask(request.topicId, request.partition, api, request, waitMs)
   }
 
-  /** For a request that the leader confirms when its change is durable. */
+  /** Sends a request to which the leader responds only when its change is durable. */
   change<A extends Api>(api: A, request: PartitionRequest<A>) {
-    return this.#deps.forwarder.route(this.#whileUp(request.topicId, request.partition), api, request, ofChange)
+    return this.#deps.forwarder.route(
+      this.#stickyLeader(request.topicId, request.partition),
+      api,
+      request,
+      durableChangeOptions,
+    )
   }
 
   async lock(request: LockRequest): Promise<LockResult | null> {
     const { forwarder, local } = this.#deps
-    const leader = this.#whileUp(request.topicId, request.partitions[0])
-    // The handler would pack the records' headers.
+    const leader = this.#stickyLeader(request.topicId, request.partitions[0])
+    // Call a local leader directly, to skip the handler's packing of the records' headers.
     if (forwarder.isDirect(direct, leader())) return local.lock(request)
     const response = await forwarder.route(
       leader,
@@ -78,36 +88,42 @@ export class QueueLeaderRouter {
     return response === null ? null : unpackLock(response)
   }
 
-  lockAtHand(groupId: string, id: QueueId, bytesMax: number) {
-    return this.#deps.local.lockAtHand(groupId, id, bytesMax)
+  tryLockCached(groupId: string, id: QueueId, bytesMax: number) {
+    return this.#deps.local.tryLockCached(groupId, id, bytesMax)
   }
 
   watch(request: Request<typeof watchApi>) {
     return this.#ask(request.topicId, request.partitions[0], watchApi, request, request.waitMs + responseMs)
   }
 
-  /** Follows the partitions that are moving, because their locks move with them. */
+  /**
+   * Sends acknowledgements. Those for a partition whose leader is changing are retried at the new leader, which
+   * inherits the locks.
+   */
   acknowledge(request: Request<typeof acknowledgeApi>): Answer<typeof acknowledgeApi> {
-    const untilMs = this.#deps.clock.monotonicMs() + moveMsMax
+    const untilMs = this.#deps.clock.monotonicMs() + leaderChangeMsMax
     return this.#acknowledge(request).then(response =>
-      response?.errorCodes.includes(moving) === true ? this.#follow(request, response, untilMs) : response,
+      response?.errorCodes.includes(notLeaderCode) === true
+        ? this.#retryAtNewLeaders(request, response, untilMs)
+        : response,
     )
   }
 
-  async #follow(
+  async #retryAtNewLeaders(
     request: Request<typeof acknowledgeApi>,
     response: Body<typeof acknowledgeApi.response>,
     untilMs: number,
   ) {
     const { clock, isClosed } = this.#deps
     const errorCodes = [...response.errorCodes]
-    const placed = request.receipts.map((receipt, place) => ({ ...receipt, place }))
-    while (errorCodes.includes(moving) && clock.monotonicMs() < untilMs && !isClosed()) {
-      await sleep(clock, moveAgainMs)
-      const left = placed.filter(({ place }) => errorCodes[place] === moving)
-      const sending = Array.from(Map.groupBy(left, ({ partition }) => partition).values(), async receipts => {
-        const again = await this.#acknowledge({ ...request, receipts })
-        for (const [i, { place }] of receipts.entries()) errorCodes[place] = again?.errorCodes[i] ?? moving
+    const indexed = request.receipts.map((receipt, index) => ({ ...receipt, index }))
+    while (errorCodes.includes(notLeaderCode) && clock.monotonicMs() < untilMs && !isClosed()) {
+      await sleep(clock, leaderChangeRetryMs)
+      const remaining = indexed.filter(({ index }) => errorCodes[index] === notLeaderCode)
+      const sending = Array.from(Map.groupBy(remaining, ({ partition }) => partition).values(), async receipts => {
+        const retryResponse = await this.#acknowledge({ ...request, receipts })
+        for (const [i, { index }] of receipts.entries())
+          errorCodes[index] = retryResponse?.errorCodes[i] ?? notLeaderCode
       })
       await Promise.all(sending)
     }
@@ -115,12 +131,12 @@ export class QueueLeaderRouter {
   }
 
   #acknowledge(request: Request<typeof acknowledgeApi>) {
-    const leader = this.#whileUp(request.topicId, request.receipts[0]?.partition)
-    return this.#deps.forwarder.route(leader, acknowledgeApi, request, ofChange)
+    const leader = this.#stickyLeader(request.topicId, request.receipts[0]?.partition)
+    return this.#deps.forwarder.route(leader, acknowledgeApi, request, durableChangeOptions)
   }
 
-  describe(asked: Omit<Request<typeof describeApi>, 'isScrape' | 'creates'>, scrape?: Scrape, creates = false) {
-    const request = { ...asked, creates, isScrape: scrape !== undefined }
+  describe(body: Omit<Request<typeof describeApi>, 'isScrape' | 'creates'>, scrape?: Scrape, creates = false) {
+    const request = { ...body, creates, isScrape: scrape !== undefined }
     return this.#ask(
       request.topicId,
       request.partitions[0]?.partition,
@@ -131,19 +147,20 @@ export class QueueLeaderRouter {
   }
 
   retry(request: Request<typeof retryApi>) {
-    return this.ask(retryApi, request, ofChange.waitMs)
+    return this.ask(retryApi, request, durableChangeOptions.waitMs)
   }
 
-  /** Goes to the leader of partition 0, whichever partition asks. */
+  /** Requests rate-limit permits. The leader of partition 0 grants them for all partitions. */
   permit(request: Request<typeof permitApi>) {
     return this.#ask(request.topicId, 0, permitApi, request, permitMsMax)
   }
 
   /**
-   * Keeps a request at the present leader while that node is up. After a planned move its response still counts: it has
-   * handed over the locks that it granted, and stored the acknowledgements that it applied.
+   * Returns a function that selects the request's target: the current leader for as long as that node is up, even if
+   * the leadership moves. After a planned move its response is still valid, because it has handed over the locks that
+   * it granted, and stored the acknowledgements that it applied.
    */
-  #whileUp(topicId: TopicId, partition = 0): () => NodeId {
+  #stickyLeader(topicId: TopicId, partition = 0): () => NodeId {
     const leader = () => this.#deps.forwarder.leaderOf(topicId, partition)
     const first = leader()
     const isUp = () => this.#deps.storage.nodes().some(({ nodeId, isUp }) => nodeId === first && isUp)
@@ -165,7 +182,7 @@ export function byLeader<T>(
   const lists: T[][] = []
   const open = new Map<NodeId, T[]>()
   for (const item of items) {
-    const leader = topic.partitions[partitionOf(item)]?.leader ?? none
+    const leader = topic.partitions[partitionOf(item)]?.leader ?? noLeader
     const list = open.get(leader)
     if (list !== undefined && list.length < countMax) list.push(item)
     else open.set(leader, lists[lists.push([item]) - 1] as T[])

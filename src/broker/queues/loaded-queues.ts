@@ -31,10 +31,10 @@ import { CrashGuard } from './crash-guard.ts'
 import type { DeadLetterDeps } from './dead-letters.ts'
 import { handOverApi, jobControls } from './messages.ts'
 import { QueueCounters, QueueDriver, type QueueHost } from './queue-driver.ts'
+import { listedQueuesMax, memoryFullText, type QueueHealth } from './queue-health.ts'
 import { memoryStateOf, searchMsMax } from './queue-takes.ts'
 import { ExpiredJobs } from './retention.ts'
-import { QueueStateBatcher } from './rounds.ts'
-import { memoryFullText, namedMax, type QueueTrouble } from './trouble.ts'
+import { QueueStateBatcher } from './state-batcher.ts'
 
 export interface LoadedQueuesDeps extends DeadLetterDeps, Pick<QueueHost, 'permit' | 'readLetter'> {
   readonly configs: BrokerConfigs
@@ -44,9 +44,9 @@ export interface LoadedQueuesDeps extends DeadLetterDeps, Pick<QueueHost, 'permi
   readonly forwarder: RequestForwarder
   /** Overrides the memory limit, for tests. Above the limit, queues do not read new records. */
   readonly memoryBytesMax?: number | undefined
-  /** Workers run in this process, and its last stop was not clean. */
+  /** True if workers run in this process and its last stop was not clean, so a job may have crashed it. */
   readonly mayJobHaveCrashed?: boolean | undefined
-  /** For the health notes, which this node's queues report. */
+  /** Whether this node has recently refused jobs with new ids. It is reported with the health of the queues. */
   readonly hasRefusedIds?: () => boolean
 }
 
@@ -55,9 +55,9 @@ export interface LoadedQueuesDeps extends DeadLetterDeps, Pick<QueueHost, 'permi
  * started. Kafka's share consumers use `latest`, and tidelog's own interfaces use `earliest`. `unused` is `earliest`
  * for a caller that is not a worker.
  */
-export type Beginning = 'earliest' | 'latest' | 'unused' | null
+export type DefaultStart = 'earliest' | 'latest' | 'unused' | null
 
-interface Group {
+interface LoadedGroup {
   readonly queues: Map<PartitionStore, QueueDriver>
   readonly activity: QueueCounters
   /** When to next ask the coordinator whether it has reset or fenced any of the group's queues. */
@@ -66,39 +66,42 @@ interface Group {
 
 const memoryBytesMaxDefault = 256 << 20
 const queuesMax = 50_000
-const upkeepMs = 1_000
-const checkMs = 5_000
+const maintenanceIntervalMs = 1_000
+const ownershipCheckMs = 5_000
 const idleMs = 300_000
-/** How often idle queues are looked for while the node is not full. */
+/** The interval of the check for idle queues while the node is below its limits for queues. */
 const unloadMs = 10_000
 const idleWhenFullMs = 10_000
 const reportFullMs = 300_000
 const flushMsMax = 2_000
 const never = Number.POSITIVE_INFINITY
 
-const starterOf = (beginning: Beginning) =>
-  beginning === 'earliest' ? 'tidelog' : beginning === 'latest' ? 'kafka' : 'nobody'
+const starterOf = (defaultStart: DefaultStart) =>
+  defaultStart === 'earliest' ? 'tidelog' : defaultStart === 'latest' ? 'kafka' : 'nobody'
 
 const notLeader = failure('NOT_LEADER_OR_FOLLOWER', 'The partition has no leader at the moment; try again.')
-const crowded = failure('KAFKA_STORAGE_ERROR', `The leader has ${queuesMax} queues in use already; try again later.`)
-const noRoom = failure('KAFKA_STORAGE_ERROR', 'The leader keeps its memory for queues that are in use.')
+const tooManyQueues = failure(
+  'KAFKA_STORAGE_ERROR',
+  `The leader has ${queuesMax} queues in use already; try again later.`,
+)
+const memoryReserved = failure('KAFKA_STORAGE_ERROR', 'The leader keeps its memory for queues that are in use.')
 
 export class LoadedQueues {
-  readonly lostJobListeners: QueueHost['endLost'][] = []
+  readonly lostJobListeners: QueueHost['reportLostJobs'][] = []
   readonly #lifetime: ServiceLifetime
   readonly #deps: LoadedQueuesDeps
   readonly #host: QueueHost
-  readonly #groups = new Map<string, Group>()
+  readonly #groups = new Map<string, LoadedGroup>()
   readonly #led: LedPartitions<QueueDriver>
   readonly #loading = new Map<string, Promise<QueueDriver | Refused>>()
-  /** The last writes of retired queues that are not over yet. */
+  /** The final writes of retired queues that are still in flight. */
   readonly #lastWrites = new WeakMap<PartitionStore, Set<Promise<unknown>>>()
-  /** For each partition, this node's request that the former leader hand its queues over. */
+  /** For each partition, this node's request to the former leader to hand over its queues. */
   readonly #takeovers = new WeakMap<PartitionStore, { readonly leaderEpoch: number; readonly done: Promise<unknown> }>()
   #count = 0
   #prng: Prng | null = null
   #isTicking = false
-  #upkeepAtMs = 0
+  #maintenanceAtMs = 0
   #unloadAtMs = 0
   #reportFullAtMs = 0
   #isStopping = false
@@ -112,17 +115,17 @@ export class LoadedQueues {
       // Seeded on first use, so that a node without queues draws no random numbers for them.
       prng: () => (this.#prng ??= new Prng(deps.random.bytes(4).readUInt32BE())),
       cache: new BatchCache(clock, compute),
-      rounds: new QueueStateBatcher({ store, clock, fail }),
+      stateBatcher: new QueueStateBatcher({ store, clock, fail }),
       memory: { bytes: 0, bytesMax: deps.memoryBytesMax ?? withinBudget('ceiling', memoryBytesMaxDefault) },
       crashGuard: deps.mayJobHaveCrashed === true ? new CrashGuard(storage, clock) : null,
       awake: new Set(),
       errorMemory: { bytes: 0 },
       expired: new ExpiredJobs(),
       configOf: groupId => this.configOf(groupId),
-      endLost: (queue, lost) => {
+      reportLostJobs: (queue, lost) => {
         for (const listener of this.lostJobListeners) listener(queue, lost)
       },
-      tickBy: atMs => this.#arm(atMs),
+      tickBy: atMs => this.#scheduleTimer(atMs),
       forget: (queue, lastWrite) => this.#forget(queue, lastWrite),
     }
     this.#led = new LedPartitions(storage, this.#lifetime)
@@ -159,7 +162,7 @@ export class LoadedQueues {
     return all.filter(([groupId]) => !groupId.startsWith(retryGroupPrefix))
   }
 
-  trouble(): QueueTrouble {
+  health(): QueueHealth {
     const stuck = this.all().filter(({ letters }) => letters.problem !== null)
     return {
       isMemoryFull: this.#isMemoryFull,
@@ -168,7 +171,7 @@ export class LoadedQueues {
       expiring: this.#host.expired
         .recent(this.#deps.clock.monotonicMs())
         .filter(({ topic }) => this.#deps.storage.topicByName(topic) !== undefined),
-      stuck: stuck.slice(0, namedMax).map(({ groupId, partition, letters }) => ({
+      stuck: stuck.slice(0, listedQueuesMax).map(({ groupId, partition, letters }) => ({
         groupId,
         topic: this.#deps.storage.topicById(partition.topicId)?.name ?? '',
         partition: partition.index,
@@ -235,31 +238,35 @@ export class LoadedQueues {
 
   /**
    * Returns a queue that may deliver records, synchronously if it is already loaded. Fails with OFFSET_NOT_AVAILABLE if
-   * the queue has no stored state and `beginning`, its default start position, is null.
+   * the queue has no stored state and `defaultStart`, its default start position, is null.
    */
-  open(groupId: string, id: QueueId, beginning: Beginning): QueueDriver | Refused | Promise<QueueDriver | Refused> {
-    const partition = this.#served(id)
+  open(
+    groupId: string,
+    id: QueueId,
+    defaultStart: DefaultStart,
+  ): QueueDriver | Refused | Promise<QueueDriver | Refused> {
+    const partition = this.#servablePartition(id)
     if ('error' in partition) return partition
     const queue = this.find(groupId, partition)
-    if (queue === undefined) return this.#loadOnce(groupId, partition, beginning)
-    if (queue.starter === 'nobody' && starterOf(beginning) !== 'nobody') {
+    if (queue === undefined) return this.#loadOnce(groupId, partition, defaultStart)
+    if (queue.starter === 'nobody' && starterOf(defaultStart) !== 'nobody') {
       // The queue was loaded only to count its jobs, so it has no locks. Reload it, so that the coordinator stores
       // whether a Kafka client or a tidelog client started the group.
       queue.retire()
-      return this.#loadOnce(groupId, partition, beginning)
+      return this.#loadOnce(groupId, partition, defaultStart)
     }
     queue.use()
     return queue
   }
 
-  /** Like `open` for a worker, but loads nothing. */
+  /** Returns the queue if it is loaded and can serve a worker. Unlike `open`, it never loads one. */
   opened(groupId: string, id: QueueId): QueueDriver | undefined {
-    const partition = this.#served(id)
+    const partition = this.#servablePartition(id)
     const queue = 'error' in partition ? undefined : this.find(groupId, partition)
     return queue?.starter === 'nobody' ? undefined : queue
   }
 
-  #served(id: QueueId): PartitionStore | Refused {
+  #servablePartition(id: QueueId): PartitionStore | Refused {
     const partition = this.led(id)
     if ('error' in partition) return partition
     // Without a lease, another node may already lead and deliver the same records.
@@ -272,15 +279,15 @@ export class LoadedQueues {
    * loads a queue nor keeps an idle one loaded.
    */
   observe(groupId: string, id: QueueId): ReturnType<LoadedQueues['open']> {
-    const hasRoom = this.memoryBytes <= this.memoryBytesMax / 2 && this.#count + this.#loading.size < queuesMax / 2
-    if (hasRoom) return this.open(groupId, id, null)
+    const hasCapacity = this.memoryBytes <= this.memoryBytesMax / 2 && this.#count + this.#loading.size < queuesMax / 2
+    if (hasCapacity) return this.open(groupId, id, null)
     const partition = this.led(id)
-    return 'error' in partition ? partition : (this.find(groupId, partition) ?? noRoom)
+    return 'error' in partition ? partition : (this.find(groupId, partition) ?? memoryReserved)
   }
 
   /** The offset at which a queue without state would begin now. */
-  async startOf(groupId: string, partition: PartitionStore, beginning: NonNullable<Beginning>): Promise<Offset> {
-    const reset = this.#resetOf(groupId, beginning)
+  async startOf(groupId: string, partition: PartitionStore, defaultStart: NonNullable<DefaultStart>): Promise<Offset> {
+    const reset = this.#resetOf(groupId, defaultStart)
     if (reset.to !== 'duration') return reset.to === 'earliest' ? partition.logStartOffset : partition.highWatermark
     // Read the end offset before the search, so that records which arrive during the search are not skipped.
     const end = partition.highWatermark
@@ -292,10 +299,10 @@ export class LoadedQueues {
     // Store the locks now too, because no coordinator may be left when the partitions move.
     if (!this.#isStopping) for (const queue of this.all()) queue.writes.handOver()
     this.#isStopping = true
-    if (this.#host.rounds.isBusy) await within(this.#deps.clock, flushMsMax, this.#host.rounds.flushed())
+    if (this.#host.stateBatcher.isBusy) await within(this.#deps.clock, flushMsMax, this.#host.stateBatcher.flushed())
   }
 
-  /** Resolves when this node has stored what it holds of a partition's queues from before `leaderEpoch`. */
+  /** Resolves when this node has written out its queues of the partition from before `leaderEpoch`. */
   async handOverPartition({
     topicId,
     partition: index,
@@ -306,26 +313,27 @@ export class LoadedQueues {
     if (partition === undefined) return
     if (partition.leader === storage.nodeId && partition.leaderEpoch < leaderEpoch) await storage.catchUp()
     for (const groupId of [...this.#groups.keys()]) this.find(groupId, partition)
-    await this.#lastWritesOver(partition)
+    await this.#waitForLastWrites(partition)
   }
 
-  async #lastWritesOver(partition: PartitionStore): Promise<void> {
+  async #waitForLastWrites(partition: PartitionStore): Promise<void> {
     const writes = [...(this.#lastWrites.get(partition) ?? [])]
     if (writes.length > 0) await within(this.#deps.clock, flushMsMax, Promise.all(writes))
   }
 
   /**
-   * Waits for the handover of a partition's former leader, because a claim would fence it. All nodes are asked, once
-   * for each leader epoch: the metadata does not keep a leader that appended nothing.
+   * Waits until the partition's former leader has handed over its queues, because loading a queue would fence that
+   * leader's last write. The request goes to all nodes, once for each leader epoch, because the metadata does not
+   * record a leader that appended nothing.
    */
-  #takeOver(partition: PartitionStore): Promise<unknown> {
+  #waitForHandover(partition: PartitionStore): Promise<unknown> {
     const { storage, forwarder } = this.#deps
     const { topicId, index, leaderEpoch } = partition
     const known = this.#takeovers.get(partition)
     if (known?.leaderEpoch === leaderEpoch) return known.done
-    const mayHaveFormer = leaderEpoch > 0 && storage.features.isSupported(jobControls)
+    const mayHaveFormerLeader = leaderEpoch > 0 && storage.features.isSupported(jobControls)
     const request = { topicId, partition: index, leaderEpoch }
-    const done = mayHaveFormer ? forwarder.askOthers(handOverApi, request, flushMsMax) : Promise.resolve()
+    const done = mayHaveFormerLeader ? forwarder.askOthers(handOverApi, request, flushMsMax) : Promise.resolve()
     this.#takeovers.set(partition, { leaderEpoch, done })
     return done
   }
@@ -334,28 +342,34 @@ export class LoadedQueues {
     if (this.#lifetime.isOver) return
     this.#lifetime.end()
     await this.handOver()
-    this.#host.rounds.close()
+    this.#host.stateBatcher.close()
   }
 
-  async #loadOnce(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<QueueDriver | Refused> {
+  async #loadOnce(
+    groupId: string,
+    partition: PartitionStore,
+    defaultStart: DefaultStart,
+  ): Promise<QueueDriver | Refused> {
     const { topicId, index } = partition
     const key = `${topicId} ${index} ${groupId}`
     const other = this.#loading.get(key)
     if (other !== undefined) {
       const outcome = await other
       const didNotBegin = 'error' in outcome ? outcome.error === 'OFFSET_NOT_AVAILABLE' : outcome.starter === 'nobody'
-      return didNotBegin && beginning !== null ? this.open(groupId, { topicId, partition: index }, beginning) : outcome
+      return didNotBegin && defaultStart !== null
+        ? this.open(groupId, { topicId, partition: index }, defaultStart)
+        : outcome
     }
-    if (this.#count + this.#loading.size >= queuesMax) return crowded
-    const loading = this.#load(groupId, partition, beginning).finally(() => this.#loading.delete(key))
+    if (this.#count + this.#loading.size >= queuesMax) return tooManyQueues
+    const loading = this.#load(groupId, partition, defaultStart).finally(() => this.#loading.delete(key))
     this.#loading.set(key, loading)
     return loading
   }
 
-  async #load(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<QueueDriver | Refused> {
+  async #load(groupId: string, partition: PartitionStore, defaultStart: DefaultStart): Promise<QueueDriver | Refused> {
     const { store, storage, clock } = this.#deps
     const { topicId, index, leaderEpoch } = partition
-    const starter = starterOf(beginning)
+    const starter = starterOf(defaultStart)
     const load = (start: Offset | null) =>
       store.load(groupId, { topicId, partition: index, leaderEpoch, start, starter })
     // Wait until the former leader's lease has expired. Locking a record writes nothing and so cannot be fenced: until
@@ -364,12 +378,12 @@ export class LoadedQueues {
     // Catch up with the metadata: the group's configs decide where a new queue begins, and may just have been set
     // through another node.
     if (!(await storage.catchUp())) return notLeader
-    await Promise.all([this.#takeOver(partition), this.#lastWritesOver(partition)])
+    await Promise.all([this.#waitForHandover(partition), this.#waitForLastWrites(partition)])
     // Finding a start offset by time may need the object store, so first check whether the queue has stored state.
-    const mayBeStored = beginning === null || this.#resetOf(groupId, beginning).to === 'duration'
+    const mayBeStored = defaultStart === null || this.#resetOf(groupId, defaultStart).to === 'duration'
     let loaded = mayBeStored ? await load(null) : null
-    if (beginning !== null && (loaded === null || loaded.error === 'OFFSET_NOT_AVAILABLE')) {
-      const start = await this.startOf(groupId, partition, beginning).catch(error => {
+    if (defaultStart !== null && (loaded === null || loaded.error === 'OFFSET_NOT_AVAILABLE')) {
+      const start = await this.startOf(groupId, partition, defaultStart).catch(error => {
         if (canWait(error)) return null
         throw error
       })
@@ -377,21 +391,22 @@ export class LoadedQueues {
       loaded = await load(start)
     }
     const topic = storage.topicById(topicId)
-    const isOurs = isLed(storage, { partition, leaderEpoch }) && !this.#lifetime.isOver
-    if (loaded === null || topic === undefined || !isOurs || loaded.error === 'FENCED_LEADER_EPOCH') return notLeader
+    const isStillLeader = isLed(storage, { partition, leaderEpoch }) && !this.#lifetime.isOver
+    if (loaded === null || topic === undefined || !isStillLeader || loaded.error === 'FENCED_LEADER_EPOCH')
+      return notLeader
     if (loaded.error !== 'NONE')
       return failure(loaded.error, loaded.message ?? `The state of group ${groupId} was not loaded: ${loaded.error}.`)
     const group = this.#groups.get(groupId) ?? {
       queues: new Map(),
       activity: new QueueCounters(),
-      checkAtMs: clock.monotonicMs() + checkMs,
+      checkAtMs: clock.monotonicMs() + ownershipCheckMs,
     }
     const queue = new QueueDriver(this.#host, groupId, topic, partition, loaded, group.activity)
     this.#groups.set(groupId, group)
     group.queues.set(partition, queue)
     this.#led.add(queue)
-    if (this.#count++ === 0) this.#upkeepAtMs = clock.monotonicMs() + upkeepMs
-    this.#arm(this.#upkeepAtMs)
+    if (this.#count++ === 0) this.#maintenanceAtMs = clock.monotonicMs() + maintenanceIntervalMs
+    this.#scheduleTimer(this.#maintenanceAtMs)
     queue.settle()
     // The queue's state machine indexes a large stored state over several steps, and does not know which records are
     // ready until it is done. Wait for that.
@@ -400,9 +415,9 @@ export class LoadedQueues {
     return queue
   }
 
-  #resetOf(groupId: string, beginning: NonNullable<Beginning>): ShareOffsetReset {
+  #resetOf(groupId: string, defaultStart: NonNullable<DefaultStart>): ShareOffsetReset {
     const isSet = this.#deps.storage.groupConfigs.overrides(groupId).has('share.auto.offset.reset')
-    return isSet ? this.configOf(groupId).offsetReset : { to: beginning === 'latest' ? 'latest' : 'earliest' }
+    return isSet ? this.configOf(groupId).offsetReset : { to: defaultStart === 'latest' ? 'latest' : 'earliest' }
   }
 
   #fence(groupId: string, fenced: readonly FencedQueue[]): void {
@@ -419,14 +434,14 @@ export class LoadedQueues {
    * Unloads the group's queues that the coordinator has reset or fenced, as shown by a higher owner epoch. The
    * coordinator's notification can be lost, and a queue that writes nothing would otherwise never notice.
    */
-  async #checkOwnership(groupId: string, group: Group): Promise<void> {
-    const asked = [...group.queues.values()]
+  async #checkOwnership(groupId: string, group: LoadedGroup): Promise<void> {
+    const checkedQueues = [...group.queues.values()]
     group.checkAtMs = never
     const { error, queues } = await this.#deps.store.summaries(groupId)
-    group.checkAtMs = this.#deps.clock.monotonicMs() + checkMs
+    group.checkAtMs = this.#deps.clock.monotonicMs() + ownershipCheckMs
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return
     const epochs = new Map(queues.map(one => [`${one.topicId} ${one.partition}`, one.ownerEpoch]))
-    for (const queue of asked) {
+    for (const queue of checkedQueues) {
       const epoch = epochs.get(`${queue.partition.topicId} ${queue.partition.index}`) ?? never
       if (epoch > queue.ownerEpoch) queue.writes.refused()
     }
@@ -447,38 +462,38 @@ export class LoadedQueues {
     return [...this.#groups.values()].flatMap(({ queues }) => [...queues.values()])
   }
 
-  #arm(atMs: number): void {
+  #scheduleTimer(atMs: number): void {
     if (this.#isTicking) return
     this.#lifetime.scheduleBy(atMs, () => {
       try {
-        this.#ring()
+        this.#onTimer()
       } catch (error) {
         this.#deps.fail(error)
       }
     })
   }
 
-  #ring(): void {
+  #onTimer(): void {
     const nowMs = this.#deps.clock.monotonicMs()
-    const isUpkeep = nowMs >= this.#upkeepAtMs
+    const isMaintenanceDue = nowMs >= this.#maintenanceAtMs
     // Block re-arming of the timer until all queues have been ticked.
     this.#isTicking = true
-    if (isUpkeep) this.#upkeep(nowMs)
-    let nextMs = this.#count > 0 || !this.#host.cache.isEmpty ? this.#upkeepAtMs : never
+    if (isMaintenanceDue) this.#runMaintenance(nowMs)
+    let nextMs = this.#count > 0 || !this.#host.cache.isEmpty ? this.#maintenanceAtMs : never
     for (const queue of this.#host.awake) {
-      // The periodic upkeep ticks a queue whether or not it is due, to detect changed configs, retention, freed memory
-      // and jumps of the wall clock.
-      if (isUpkeep || queue.tickAtMs <= nowMs) queue.tick()
-      if (isUpkeep) queue.sleepIfEmpty()
+      // The periodic maintenance ticks a queue whether or not it is due, to detect changed configs, retention, freed
+      // memory and jumps of the wall clock.
+      if (isMaintenanceDue || queue.tickAtMs <= nowMs) queue.tick()
+      if (isMaintenanceDue) queue.sleepIfEmpty()
       nextMs = Math.min(nextMs, queue.tickAtMs)
     }
     this.#isTicking = false
-    this.#arm(nextMs)
+    this.#scheduleTimer(nextMs)
   }
 
-  #upkeep(nowMs: number): void {
+  #runMaintenance(nowMs: number): void {
     const { cache, memory } = this.#host
-    this.#upkeepAtMs = nowMs + upkeepMs
+    this.#maintenanceAtMs = nowMs + maintenanceIntervalMs
     cache.trim()
     if (nowMs >= this.#reportFullAtMs && this.#isMemoryFull) {
       this.#reportFullAtMs = nowMs + reportFullMs

@@ -21,14 +21,14 @@ import { JobControls } from './job-controls.ts'
 import { byLeader, QueueLeaderRouter } from './leader-router.ts'
 import { LoadedQueues, type LoadedQueuesDeps } from './loaded-queues.ts'
 import { handOverApi, itemsMax, leaderFailed, learnConfigsApi, readLetterApi, withAction } from './messages.ts'
+import { queueHealthApi } from './queue-health.ts'
 import { searchMsMax } from './queue-takes.ts'
 import { GatewayQueueDelivery } from './receipt-delivery.ts'
 import { holdForQueues } from './retention.ts'
 import type { LeaderQueues } from './share/share-delivery.ts'
 import { ShareSessions } from './share/share-sessions.ts'
 import { ShareFetchDelivery } from './share-fetch-delivery.ts'
-import { queueTroubleApi } from './trouble.ts'
-import { type PooledTake, QueueLongPolls, type QueueLongPollsDeps } from './waiting-takes.ts'
+import { type LongPollRequest, QueueLongPolls, type QueueLongPollsDeps } from './waiting-takes.ts'
 
 export interface QueueSubsystemDeps extends Omit<LoadedQueuesDeps, 'fail' | 'permit' | 'readLetter'>, FaultHooks {
   readonly store: RoutedQueueStore
@@ -42,20 +42,23 @@ export interface QueueServiceDeps {
   readonly leaders: QueueLeaderRouter
   configOf(groupId: string): ShareGroupConfig
   learnConfigs(groupId: string): Promise<void>
-  take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Refused>
-  takeAtHand(groupId: string, topicId: TopicId, bytesMax: number): Promise<readonly TakenRecord[]> | null
-  giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
+  take(groupId: string, topicId: TopicId, take: LongPollRequest): Promise<readonly TakenRecord[] | Refused>
+  tryTakeCached(groupId: string, topicId: TopicId, bytesMax: number): Promise<readonly TakenRecord[]> | null
+  releaseUndelivered(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
   /** Converts an exception to the failure to report. Rethrows fatal errors. */
   failed(error: unknown): Refused
 }
 
 const waitingTakesMax = 100_000
 /** Up to this many idle `QueueLongPolls` objects are kept, because each remembers which leaders it is watching. */
-const poolsKept = 1_000
-/** How long a shutdown waits to give records back. A new leader may take two seconds to load its queue. */
-const giveBackMsMax = 3_000
+const idlePoolsMax = 1_000
+/** How long a shutdown waits to release undelivered records. A new leader may take two seconds to load its queue. */
+const releaseOnCloseMsMax = 3_000
 
-const crowded = failure('THROTTLING_QUOTA_EXCEEDED', `${waitingTakesMax} takes wait at this node already; try again.`)
+const tooManyWaitingTakes = failure(
+  'THROTTLING_QUOTA_EXCEEDED',
+  `${waitingTakesMax} takes wait at this node already; try again.`,
+)
 
 export class QueueSubsystem implements Subsystem {
   readonly handlers: readonly Handler[]
@@ -74,11 +77,11 @@ export class QueueSubsystem implements Subsystem {
   readonly #deps: QueueSubsystemDeps
   readonly #pools = new Map<TopicId, Map<string, QueueLongPolls>>()
   #poolCount = 0
-  /** Requests that lock records for this node's takes, or give them back. */
+  /** The requests in flight that lock records for this node's takes, or release undelivered ones. */
   readonly #inFlight = new Set<Promise<unknown>>()
-  readonly #letterSweep: DeadLetterSweeper
-  #sweepAtSize = poolsKept
-  #waiting = 0
+  readonly #deadLetterSweeper: DeadLetterSweeper
+  #sweepAtSize = idlePoolsMax
+  #waitingTakeCount = 0
 
   constructor(deps: QueueSubsystemDeps) {
     const { storage, store, clock, forwarder } = deps
@@ -127,7 +130,7 @@ export class QueueSubsystem implements Subsystem {
     this.handlers = [
       ...this.receipts.handlers,
       ...this.controls.handlers,
-      internalHandler(queueTroubleApi, () => ({ ...ok, ...this.loaded.trouble() })),
+      internalHandler(queueHealthApi, () => ({ ...ok, ...this.loaded.health() })),
       internalHandler(handOverApi, request => this.loaded.handOverPartition(request).then(() => ok), leaderFailed),
       internalHandler(learnConfigsApi, ({ groupId }) => this.loaded.learnConfigs(groupId).then(() => ok), leaderFailed),
     ]
@@ -146,25 +149,25 @@ export class QueueSubsystem implements Subsystem {
       configOf: groupId => this.loaded.configOf(groupId),
       learnConfigs: groupId => this.loaded.learnConfigs(groupId),
       take: (...take) => this.#take(...take),
-      takeAtHand: (groupId, topicId, bytesMax) => this.#poolOf(groupId, topicId).takeAtHand(bytesMax),
-      giveBack: (...records) => this.#giveBack(...records),
+      tryTakeCached: (groupId, topicId, bytesMax) => this.#poolOf(groupId, topicId).tryTakeCached(bytesMax),
+      releaseUndelivered: (...records) => this.#releaseUndelivered(...records),
       failed,
     }
     const fail = (error: unknown) => this.#report(error)
     const deleted = new DeletedQueues({ ...deps, fail })
-    this.#letterSweep = new DeadLetterSweeper({ ...this.service, coordinated: store.local, deleted, fail })
+    this.#deadLetterSweeper = new DeadLetterSweeper({ ...this.service, coordinated: store.local, deleted, fail })
     const unfollow = clock.calendar?.follow(
       new QueueCalendarFollower({
         clock,
         queues: () => this.loaded.all(),
         isLoading: () => this.loaded.isLoading,
         rateStops: () => this.controls.rateStops(),
-        loadAll: () => this.#letterSweep.sweep(store.local.all()),
+        loadAll: () => this.#deadLetterSweeper.sweep(store.local.all()),
       }),
     )
     this.#lifetime.onEnd(unfollow)
     const unsubscribe = storage.onChange(changed => {
-      this.#letterSweep.arm()
+      this.#deadLetterSweeper.arm()
       for (const topicId of changed ?? this.#pools.keys())
         for (const pool of this.#pools.get(topicId)?.values() ?? []) pool.schedule()
     })
@@ -177,16 +180,16 @@ export class QueueSubsystem implements Subsystem {
   }
 
   /**
-   * Fails the `take` calls that are waiting for records, and flushes pending acknowledgements. Gives back the records
+   * Fails the `take` calls that are waiting for records, and flushes pending acknowledgements. Releases the records
    * that leaders still lock for those calls, which would otherwise lose an attempt without having run.
    */
   async close(): Promise<void> {
     this.#lifetime.end()
-    this.#letterSweep.close()
+    this.#deadLetterSweeper.close()
     for (const pools of this.#pools.values()) for (const pool of pools.values()) pool.endAll(stopping)
     await this.loaded.close()
     const { clock } = this.#deps
-    const untilMs = clock.monotonicMs() + giveBackMsMax
+    const untilMs = clock.monotonicMs() + releaseOnCloseMsMax
     while (this.#inFlight.size > 0) {
       const leftMs = Math.max(untilMs - clock.monotonicMs(), 0)
       if ((await within(clock, leftMs, Promise.allSettled(this.#inFlight))) === null) return
@@ -198,12 +201,12 @@ export class QueueSubsystem implements Subsystem {
     return request.finally(() => this.#inFlight.delete(request))
   }
 
-  async #take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Refused> {
+  async #take(groupId: string, topicId: TopicId, take: LongPollRequest): Promise<readonly TakenRecord[] | Refused> {
     if (this.#lifetime.isOver) return stopping
-    if (this.#waiting >= waitingTakesMax) return crowded
-    this.#waiting++
+    if (this.#waitingTakeCount >= waitingTakesMax) return tooManyWaitingTakes
+    this.#waitingTakeCount++
     const result = await this.#poolOf(groupId, topicId).take(take)
-    this.#waiting--
+    this.#waitingTakeCount--
     return result
   }
 
@@ -227,11 +230,11 @@ export class QueueSubsystem implements Subsystem {
       for (const [groupId, { size }] of pools) if (size === 0 && pools.delete(groupId)) this.#poolCount--
       if (pools.size === 0) this.#pools.delete(topicId)
     }
-    this.#sweepAtSize = Math.max(poolsKept, 2 * this.#poolCount)
+    this.#sweepAtSize = Math.max(idlePoolsMax, 2 * this.#poolCount)
   }
 
   /** Releases the locks of undelivered records. If this fails, the locks simply expire. */
-  #giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void {
+  #releaseUndelivered(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void {
     const topic = this.#deps.storage.topicById(topicId)
     if (topic === undefined) return
     const all = records.map(record => withAction(record, 'giveBack'))

@@ -19,7 +19,7 @@ import {
 import { type KafkaRecord, readRecords } from '../../wire/records.ts'
 import { mayHaveRetryRules } from './job-headers.ts'
 
-interface Opened {
+interface RecordIndex {
   /** The records, decompressed. */
   readonly body: Buffer
   /** The records' offset deltas, ascending. */
@@ -27,7 +27,7 @@ interface Opened {
   /** Where each record begins in `body`, and where the last one ends. */
   readonly starts: readonly number[]
   /** The batch header with a record count of 1, for decoding a single record. */
-  readonly ofOne: BatchHeader
+  readonly singleRecordHeader: BatchHeader
 }
 
 export class IndexedRecordBatch {
@@ -35,8 +35,8 @@ export class IndexedRecordBatch {
   readonly bytes: Buffer
   readonly first: Offset
   readonly end: Offset
-  #opened: Opened | 'corrupt' | null = null
-  #mayHaveRules: boolean | undefined
+  #recordIndex: RecordIndex | 'corrupt' | null = null
+  #mayHaveOwnRetryRules: boolean | undefined
 
   /** A slice begins at `first`, although its header keeps the base offset that its records count from. */
   constructor(header: BatchHeader, bytes: Buffer, first = header.baseOffset) {
@@ -55,9 +55,11 @@ export class IndexedRecordBatch {
     return this.header.recordCount < this.end - this.first
   }
 
-  /** Whether the batch's records can be used without waiting for a worker thread to decompress them. */
-  get isAtHand(): boolean {
-    return this.#opened !== null || !this.isCompressed
+  /**
+   * Whether the batch is uncompressed or already decompressed, so that its records can be used without a worker thread.
+   */
+  get isDecompressed(): boolean {
+    return this.#recordIndex !== null || !this.isCompressed
   }
 
   /**
@@ -69,21 +71,21 @@ export class IndexedRecordBatch {
     try {
       if (codec === null) throw new ProtocolError('the codec is unknown')
       const body = await compute.decompress(codec, ropeOf(this.bytes.subarray(batchHeaderBytes)), decompressedBytesMax)
-      if (this.#opened !== null) return 0
-      this.#opened = open(this.header, body)
+      if (this.#recordIndex !== null) return 0
+      this.#recordIndex = indexRecords(this.header, body)
       return body.length
     } catch (error) {
       if (!(error instanceof ProtocolError || isPermanentDecompressionError(error))) throw error
-      this.#opened = 'corrupt'
+      this.#recordIndex = 'corrupt'
       return 0
     }
   }
 
-  /** False if no record has its own attempts or backoff. The batch must be at hand. */
-  get mayHaveRules(): boolean {
-    const opened = this.#records()
-    if (opened !== null) this.#mayHaveRules ??= mayHaveRetryRules(opened.body)
-    return this.#mayHaveRules === true
+  /** False if no record has its own attempts or backoff. The batch must be decompressed. */
+  get mayHaveOwnRetryRules(): boolean {
+    const recordIndex = this.#records()
+    if (recordIndex !== null) this.#mayHaveOwnRetryRules ??= mayHaveRetryRules(recordIndex.body)
+    return this.#mayHaveOwnRetryRules === true
   }
 
   /** The offsets that have a record; null if the batch does not decode. */
@@ -96,26 +98,28 @@ export class IndexedRecordBatch {
    * does not decode.
    */
   record(offset: number, isView = false): KafkaRecord | null {
-    const opened = this.#records()
-    if (opened === null) return null
-    const place = this.#placeOf(opened, offset)
-    if (opened.offsetDeltas[place] !== offset - this.header.baseOffset) return null
-    const bytes = opened.body.subarray(opened.starts[place], opened.starts[place + 1])
+    const recordIndex = this.#records()
+    if (recordIndex === null) return null
+    const index = this.#indexOf(recordIndex, offset)
+    if (recordIndex.offsetDeltas[index] !== offset - this.header.baseOffset) return null
+    const bytes = recordIndex.body.subarray(recordIndex.starts[index], recordIndex.starts[index + 1])
     try {
-      return readRecords(opened.ofOne, ropeOf(isView ? bytes : Buffer.from(bytes)))[0] ?? null
+      return readRecords(recordIndex.singleRecordHeader, ropeOf(isView ? bytes : Buffer.from(bytes)))[0] ?? null
     } catch (error) {
       if (error instanceof ProtocolError) return null
       throw error
     }
   }
 
-  /** Gives the key and single headers of the record at `offset`, at a fraction of the cost of decoding it. */
+  /**
+   * Gives access to the key and individual headers of the record at `offset`, at a fraction of the cost of decoding it.
+   */
   peek(offset: number): RecordIterator | null {
-    const opened = this.#records()
-    if (opened === null) return null
-    const place = this.#placeOf(opened, offset)
-    if (opened.offsetDeltas[place] !== offset - this.header.baseOffset) return null
-    const record = new RecordIterator(opened.body, opened.starts[place])
+    const recordIndex = this.#records()
+    if (recordIndex === null) return null
+    const index = this.#indexOf(recordIndex, offset)
+    if (recordIndex.offsetDeltas[index] !== offset - this.header.baseOffset) return null
+    const record = new RecordIterator(recordIndex.body, recordIndex.starts[index])
     record.next()
     return record
   }
@@ -125,20 +129,23 @@ export class IndexedRecordBatch {
    * included.
    */
   endWithin(from: number, bytesMax: number): number {
-    const opened = this.#records()
-    if (opened === null) return this.end
-    const { starts, offsetDeltas } = opened
-    const place = this.#placeOf(opened, from)
-    const limit = (starts[place] as number) + bytesMax
-    const behind = Math.max(firstWhere(starts, start => start > limit) - 1, place + 1)
-    return behind >= offsetDeltas.length ? this.end : this.header.baseOffset + (offsetDeltas[behind] as number)
+    const recordIndex = this.#records()
+    if (recordIndex === null) return this.end
+    const { starts, offsetDeltas } = recordIndex
+    const index = this.#indexOf(recordIndex, from)
+    const limit = (starts[index] as number) + bytesMax
+    const endIndex = Math.max(firstWhere(starts, start => start > limit) - 1, index + 1)
+    return endIndex >= offsetDeltas.length ? this.end : this.header.baseOffset + (offsetDeltas[endIndex] as number)
   }
 
   /** Returns the uncompressed size of the records in `[from, to)`. */
   bytesIn(from: number, to: number): number {
-    const opened = this.#records()
-    if (opened === null) return 0
-    return (opened.starts[this.#placeOf(opened, to)] as number) - (opened.starts[this.#placeOf(opened, from)] as number)
+    const recordIndex = this.#records()
+    if (recordIndex === null) return 0
+    return (
+      (recordIndex.starts[this.#indexOf(recordIndex, to)] as number) -
+      (recordIndex.starts[this.#indexOf(recordIndex, from)] as number)
+    )
   }
 
   /**
@@ -152,7 +159,7 @@ export class IndexedRecordBatch {
 
   /**
    * Copies the records in `[from, to)` into an uncompressed batch that shares no memory with this one. Returns null if
-   * there are none, or if this batch is not at hand or does not decode.
+   * there are none, or if this batch is not decompressed yet or does not decode.
    */
   slice(from: number, to: number): IndexedRecordBatch | null {
     const bytes = this.#copy(from, to)
@@ -160,27 +167,27 @@ export class IndexedRecordBatch {
   }
 
   #copy(from: number, to: number): Buffer | null {
-    const opened = this.#records()
-    if (opened === null) return null
-    const place = this.#placeOf(opened, from)
-    const behind = this.#placeOf(opened, to)
-    if (behind <= place) return null
-    const records = opened.body.subarray(opened.starts[place], opened.starts[behind])
+    const recordIndex = this.#records()
+    if (recordIndex === null) return null
+    const index = this.#indexOf(recordIndex, from)
+    const endIndex = this.#indexOf(recordIndex, to)
+    if (endIndex <= index) return null
+    const records = recordIndex.body.subarray(recordIndex.starts[index], recordIndex.starts[endIndex])
     const batch = Buffer.concat([this.bytes.subarray(0, batchHeaderBytes), records])
     batch.writeInt32BE(batch.length - batchPrefixBytes, 8)
     batch.writeInt16BE(this.header.attributes & ~codecMask, 21)
-    batch.writeInt32BE(opened.offsetDeltas[behind - 1] as number, 23)
-    batch.writeInt32BE(behind - place, 57)
+    batch.writeInt32BE(recordIndex.offsetDeltas[endIndex - 1] as number, 23)
+    batch.writeInt32BE(endIndex - index, 57)
     return updateBatchCrc(batch)
   }
 
-  #records(): Opened | null {
-    if (!this.isCompressed) this.#opened ??= open(this.header, this.bytes.subarray(batchHeaderBytes))
-    return this.#opened === 'corrupt' ? null : this.#opened
+  #records(): RecordIndex | null {
+    if (!this.isCompressed) this.#recordIndex ??= indexRecords(this.header, this.bytes.subarray(batchHeaderBytes))
+    return this.#recordIndex === 'corrupt' ? null : this.#recordIndex
   }
 
   /** Returns the index of the first record at or after `offset`. */
-  #placeOf({ offsetDeltas }: Opened, offset: number): number {
+  #indexOf({ offsetDeltas }: RecordIndex, offset: number): number {
     const delta = offset - this.header.baseOffset
     return offsetDeltas[delta] === delta ? delta : firstWhere(offsetDeltas, one => one >= delta)
   }
@@ -190,31 +197,31 @@ export class IndexedRecordBatch {
  * Indexes and validates a batch's records. The broker stores batches without parsing their records, so the content may
  * be malformed.
  */
-function open(header: BatchHeader, body: Buffer): Opened | 'corrupt' {
+function indexRecords(header: BatchHeader, body: Buffer): RecordIndex | 'corrupt' {
   const offsetDeltas: number[] = []
   const starts = [0]
-  const walk = new RecordIterator(body)
+  const iterator = new RecordIterator(body)
   try {
-    for (let last = -1; !walk.isOver; last = walk.offsetDelta) {
-      walk.next()
-      if (!(walk.offsetDelta > last && walk.offsetDelta <= header.lastOffsetDelta)) return 'corrupt'
-      offsetDeltas.push(walk.offsetDelta)
-      starts.push(walk.end)
+    for (let last = -1; !iterator.isOver; last = iterator.offsetDelta) {
+      iterator.next()
+      if (!(iterator.offsetDelta > last && iterator.offsetDelta <= header.lastOffsetDelta)) return 'corrupt'
+      offsetDeltas.push(iterator.offsetDelta)
+      starts.push(iterator.end)
     }
   } catch (error) {
     if (error instanceof ProtocolError) return 'corrupt'
     throw error
   }
   if (offsetDeltas.length !== header.recordCount) return 'corrupt'
-  return { body, offsetDeltas, starts, ofOne: { ...header, recordCount: 1 } }
+  return { body, offsetDeltas, starts, singleRecordHeader: { ...header, recordCount: 1 } }
 }
 
-/** Binary search: returns the index of the first item that satisfies `holds`. All later items must satisfy it too. */
-export function firstWhere<T>(items: readonly T[], holds: (item: T) => boolean): number {
+/** Binary search: returns the index of the first item that satisfies `predicate`. All later items must satisfy it too. */
+export function firstWhere<T>(items: readonly T[], predicate: (item: T) => boolean): number {
   let low = 0
   for (let high = items.length; low < high; ) {
     const middle = (low + high) >>> 1
-    if (holds(items[middle] as T)) high = middle
+    if (predicate(items[middle] as T)) high = middle
     else low = middle + 1
   }
   return low

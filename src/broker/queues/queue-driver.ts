@@ -12,7 +12,7 @@ import type { LoadedQueue, Starter } from '../../coordinator/groups/share/queue-
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { SharePartitionQueue } from '../../queues/queue.ts'
 import { RetriedRecords } from '../../queues/retried.ts'
-import type { Acknowledgement, Holder, Lost, QueueConfig } from '../../queues/types.ts'
+import type { Acknowledgement, LockHolder, LostRecords, QueueConfig } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchCache } from './batch-cache.ts'
 import { type DeadLetterDeps, DeadLetterWriter } from './dead-letters.ts'
@@ -32,7 +32,7 @@ export interface QueueHost extends DeadLetterDeps, RevivedJobsDeps, QueueTakesHo
   /** The queues that the timer ticks. A queue without jobs leaves this set until it is used or its partition changes. */
   readonly awake: Set<QueueDriver>
   configOf(groupId: string): ShareGroupConfig
-  endLost(queue: QueueDriver, lost: readonly Lost[]): void
+  reportLostJobs(queue: QueueDriver, lost: readonly LostRecords[]): void
   /**
    * Removes a retired queue from the node's loaded queues. The next request loads it again from the coordinator,
    * once its last write is over.
@@ -48,7 +48,7 @@ export class QueueCounters {
 }
 
 /** Estimated memory of an empty queue. */
-const ownBytes = 4096
+const emptyQueueBytes = 4096
 const never = Number.POSITIVE_INFINITY
 
 export class QueueDriver {
@@ -65,7 +65,7 @@ export class QueueDriver {
   readonly retried: RetriedRecords
   readonly takes: QueueTakes
   readonly writes: QueueWrites
-  /** Used only for partition 0. */
+  /** The rate limit's stored window. Used only for partition 0. */
   readonly window: StoredWindow
   readonly activity: QueueCounters
   /** When the first delay or backoff ends. */
@@ -73,7 +73,7 @@ export class QueueDriver {
   /** Time of the last use, in monotonic time. */
   usedAtMs: number
   tickAtMs = never
-  /** For an index that is kept beside the queue. */
+  /** Callbacks for an index that is kept outside the queue and must follow its changes. */
   observer: { requeued(offsets: readonly number[]): void; written(): void; retired(): void } | null = null
   readonly #host: QueueHost
   readonly #unsubscribe: () => void
@@ -133,20 +133,23 @@ export class QueueDriver {
     return this.#isRetired
   }
 
-  /** Whether the memory for queues keeps this one from reading the jobs that its partition has. */
+  /** Whether a lack of memory for queues keeps this queue from reading more jobs from its partition. */
   get isMemoryFull(): boolean {
     return this.core.lacksMemory(this.reader.end)
   }
 
   /** Whether the queue can be unloaded without losing state or disturbing a consumer. */
   get isIdle(): boolean {
-    if (this.takes.isAsked || !this.writes.isIdle) return false
+    if (this.takes.hasConsumers || !this.writes.isIdle) return false
     const { locked, deadLettersPending } = this.core.summary(this.reader.end)
     return locked + deadLettersPending === 0
   }
 
-  /** The error for the release of a locked job with this delay, or null if the job's record is sure to outlast it. */
-  async refuseDelay(offset: number, delayMs: number): Promise<KafkaErrorName | null> {
+  /**
+   * Checks the delay with which a locked job is released. Returns null if retention is sure to keep the job's record
+   * until the delay ends, and otherwise the error.
+   */
+  async validateDelay(offset: number, delayMs: number): Promise<KafkaErrorName | null> {
     const { storage, clock } = this.#host
     const letterTopicId = this.core.revived.at(offset)?.letterTopicId as TopicId | undefined
     const settings = storage.topicById(letterTopicId ?? this.partition.topicId)?.settings
@@ -167,7 +170,7 @@ export class QueueDriver {
    * Applies the acknowledgements atomically. Call `durable` to wait until they are stored. With `mayWait`, their write
    * may wait a moment for more of them.
    */
-  acknowledge(holder: Holder, acknowledgements: readonly Acknowledgement[], mayWait = false): KafkaErrorName {
+  acknowledge(holder: LockHolder, acknowledgements: readonly Acknowledgement[], mayWait = false): KafkaErrorName {
     const { version } = this.core
     const { outcome } = this.core.acknowledge(holder, acknowledgements)
     // Delay the write only if more jobs are ready, and never with key order, where the next job waits for the write.
@@ -183,7 +186,7 @@ export class QueueDriver {
    */
   use(): void {
     this.usedAtMs = this.#host.clock.monotonicMs()
-    this.#awaken()
+    this.#resumeTicks()
     this.refresh()
     // The timer may be late. Tick now, so that an expired lock can neither be acknowledged nor keep its record from
     // being delivered.
@@ -202,10 +205,10 @@ export class QueueDriver {
   settle(): void {
     const { core } = this
     const { clock } = this.#host
-    if (core.lost.length > 0) this.#host.endLost(this, core.lost.splice(0))
+    if (core.lost.length > 0) this.#host.reportLostJobs(this, core.lost.splice(0))
     this.writes.start()
     if (this.#isRetired) return
-    this.#awaken()
+    this.#resumeTicks()
     this.#countMemory()
     this.tickAtMs = Math.min(clock.monotonicMs() + (core.nextTickInMs() ?? never), this.takes.pauseEndMs)
     this.#host.tickBy(this.tickAtMs)
@@ -213,21 +216,21 @@ export class QueueDriver {
     this.takes.wake()
   }
 
-  /** Stops the ticks of a queue without jobs: time, retention and configs have nothing to act on there. */
+  /** Stops the ticks of a queue without jobs, because timers, retention and config changes have no effect on it. */
   sleepIfEmpty(): void {
     if (this.tickAtMs !== never || !this.writes.isIdle) return
     if (this.core.nextUnfinished(0) < this.partition.highWatermark) return
     this.#host.awake.delete(this)
   }
 
-  #awaken(): void {
+  #resumeTicks(): void {
     if (!this.#isRetired) this.#host.awake.add(this)
   }
 
   #partitionChanged(): void {
     // The configs may have changed since the last tick, and they decide whether a new record is deliverable.
     if (!this.#host.awake.has(this)) this.refresh()
-    this.#awaken()
+    this.#resumeTicks()
     this.takes.wake()
   }
 
@@ -267,7 +270,7 @@ export class QueueDriver {
 
   #countMemory(): void {
     const { memory } = this.#host
-    const bytes = this.#isRetired ? 0 : this.core.memoryBytes + this.retried.memoryBytes + ownBytes
+    const bytes = this.#isRetired ? 0 : this.core.memoryBytes + this.retried.memoryBytes + emptyQueueBytes
     memory.bytes += bytes - this.#bytes
     this.#bytes = bytes
     this.core.setMemory(memoryStateOf(memory))
@@ -288,6 +291,6 @@ function coreConfig(config: ShareGroupConfig, settings: TopicSettings): QueueCon
     deadLetters: deadLetters !== null,
     isPaused: config.isPaused,
     priorities: settings.allowsPriorities,
-    keepsEnds: settings.keepResultsMs > 0,
+    storesFinalStates: settings.keepResultsMs > 0,
   }
 }

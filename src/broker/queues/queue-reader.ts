@@ -1,7 +1,7 @@
 /**
- * Reads a partition for one queue. It tells the queue's state machine (the core) which records exist, and finds the
- * batches of the records that are deliverable. A record is read when the frontier passes it and for each delivery, but
- * never while it merely waits in the queue.
+ * Reads a partition for one queue. It reports to the queue's state machine (the core) which records exist, and finds
+ * the batches of the records that are deliverable. A record is read when the frontier (the first unread offset) passes
+ * it and for each delivery, but never while it merely waits in the queue.
  */
 
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -12,7 +12,7 @@ import { nextTurn } from '../../io/turns.ts'
 import type { RecordIterator } from '../../log/compaction/record-iterator.ts'
 import { keyHash } from '../../queues/key-order.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
-import type { Found, Range } from '../../queues/types.ts'
+import type { FoundRecords, Range } from '../../queues/types.ts'
 import { delayHeader } from '../../wire/queue-frames.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { type BatchCache, type BatchRange, batchFrom, type ReadMiss } from './batch-cache.ts'
@@ -32,7 +32,7 @@ export interface TakeLimits {
 }
 
 /** A range of offsets within one batch that may be locked. */
-export interface Piece extends Range {
+export interface BatchPiece extends Range {
   readonly batch: IndexedRecordBatch
 }
 
@@ -93,9 +93,9 @@ export class QueueReader {
       const count = Math.min(Math.max(missing, work), recordsPerStep)
       const range = this.#cached(from) ?? (await this.#read(from, count))
       if (typeof range === 'string') return range
-      const told = await this.#tell(range, from, count)
-      if (typeof told === 'string') return told
-      work += told
+      const scanned = await this.#reportToCore(range, from, count)
+      if (typeof scanned === 'string') return scanned
+      work += scanned
     }
     return null
   }
@@ -106,27 +106,27 @@ export class QueueReader {
     if (from === null || from >= this.end) return 'empty'
     const count = Math.min(Math.max(offset + 1 - from, 1), recordsPerStep)
     const range = this.#cached(from) ?? (await this.#read(from, count))
-    const told = typeof range === 'string' ? range : await this.#tell(range, from, count)
-    // A long scan would otherwise replace the batches that workers are using.
+    const scanned = typeof range === 'string' ? range : await this.#reportToCore(range, from, count)
+    // Evict the range during a long scan, which would otherwise push out the batches that workers are using.
     if (typeof range !== 'string' && range.to <= Math.min(this.#deps.core.scanFrom() ?? 0, offset - recordsPerStep))
       this.#deps.cache.evict(range)
-    return typeof told === 'string' ? told : null
+    return typeof scanned === 'string' ? scanned : null
   }
 
   /**
    * Returns the first deliverable records as offset ranges within their batches, up to the given limits. Returns a read
    * error only if the read failed before any record was found.
    *
-   * A piece keeps its whole read alive. Beyond `heldBytesMax`, a piece therefore gets a copy of its records, and a take of
-   * batches ends. The first piece is exempt, so that a take always advances.
+   * A piece keeps the whole buffer of its read in memory. Beyond `heldBytesMax`, a piece therefore gets a copy of its
+   * records, and a take of whole batches stops. The first piece is exempt, so that a take always makes progress.
    */
-  async pieces({ recordsMax, bytesMax, minOne, as }: TakeLimits): Promise<readonly Piece[] | ReadMiss> {
-    const pieces: Piece[] = []
-    const or = (miss: ReadMiss) => (pieces.length > 0 ? pieces : miss)
+  async pieces({ recordsMax, bytesMax, minOne, as }: TakeLimits): Promise<readonly BatchPiece[] | ReadMiss> {
+    const pieces: BatchPiece[] = []
+    const piecesOr = (miss: ReadMiss) => (pieces.length > 0 ? pieces : miss)
     const { end } = this
     let bytesLeft = bytesMax
     let from = 0
-    // With priorities or turns, the pieces are in the order of delivery, and a batch may have several.
+    // With priorities or key round-robin, the pieces are in delivery order, and one batch may have several pieces.
     const { reorders } = this.#deps.core
     const sent = new Map<number, IndexedRecordBatch>()
     const held = new Map<BatchRange, number>()
@@ -135,24 +135,24 @@ export class QueueReader {
       const to = Math.min(ready.to, end)
       for (from = reorders ? ready.from : Math.max(from, ready.from); from < to; ) {
         const range = this.#deps.core.revived.offsets.has(from)
-          ? await this.#revived(from)
+          ? await this.#readRevived(from)
           : (this.#cached(from) ?? (await this.#read(from, to - from)))
-        if (typeof range === 'string') return or(range)
+        if (typeof range === 'string') return piecesOr(range)
         const batch = batchFrom(range, from)
         const isInGap = batch === undefined || batch.first > from
         if ((isInGap || batch.isSparse) && from >= this.#deps.partition.logStartOffset) {
           // Compaction may have removed the record since the queue first read it, so report this range to the queue
           // again.
-          const told = await this.#tell(range, from, 1)
-          if (typeof told === 'string') return or(told)
+          const scanned = await this.#reportToCore(range, from, 1)
+          if (typeof scanned === 'string') return piecesOr(scanned)
         }
         if (isInGap) {
           from = Math.min(batch?.first ?? range.to, range.to)
           continue
         }
         const miss =
-          (as === 'records' || this.hasDelays) && !batch.isAtHand ? await this.#decompress(range, batch) : null
-        if (miss !== null) return or(miss)
+          (as === 'records' || this.hasDelays) && !batch.isDecompressed ? await this.#decompress(range, batch) : null
+        if (miss !== null) return piecesOr(miss)
         const pieceEnd = as === 'records' ? batch.endWithin(from, bytesLeft) : batch.end
         const pieceTo = as === 'records' || reorders ? Math.min(to, pieceEnd) : pieceEnd
         const earlier = sent.get(batch.header.baseOffset)
@@ -162,12 +162,12 @@ export class QueueReader {
         if (as !== 'records') sent.set(batch.header.baseOffset, batch)
         bytesLeft -= bytes
         if (bytesLeft < 0 && (pieces.length > 0 || !minOne)) return pieces
-        const more = range.bytes - (held.get(range) ?? 0) - bytes
-        const isHeld = pieces.length === 0 || more <= Math.max(heldLeft, 0)
+        const extraBytes = range.bytes - (held.get(range) ?? 0) - bytes
+        const isHeld = pieces.length === 0 || extraBytes <= Math.max(heldLeft, 0)
         const kept = isHeld ? batch : as === 'records' ? batch.slice(from, pieceTo) : null
         if (kept === null) return pieces
         if (isHeld) {
-          heldLeft -= more
+          heldLeft -= extraBytes
           held.set(range, range.bytes)
         }
         this.#deps.cache.noteDelivery(range, batch, from, pieceTo)
@@ -191,7 +191,7 @@ export class QueueReader {
     return batch === null || typeof batch === 'string' ? batch : batch.record(offset)
   }
 
-  async #revived(offset: number): Promise<BatchRange | ReadMiss> {
+  async #readRevived(offset: number): Promise<BatchRange | ReadMiss> {
     const batch = await this.#deps.revivedBatch(offset)
     if (typeof batch === 'string') return batch
     return { from: offset, to: offset + 1, batches: batch === null ? [] : [batch], bytes: batch?.bytes.length ?? 0 }
@@ -201,10 +201,10 @@ export class QueueReader {
    * Reports the records from `from` onwards to the core, ending at a batch boundary. Returns the number of records
    * processed, as a measure of the work.
    */
-  async #tell(range: BatchRange, from: number, recordsWanted: number): Promise<number | ReadMiss> {
+  async #reportToCore(range: BatchRange, from: number, recordsWanted: number): Promise<number | ReadMiss> {
     const { core } = this.#deps
-    const { opensBatches: opened, hasPriorities } = core
-    const found: Found[] = []
+    const { decodesRecords: opened, hasPriorities } = core
+    const found: FoundRecords[] = []
     let to = from
     let count = 0
     while (to < range.to && count < recordsWanted) {
@@ -212,21 +212,23 @@ export class QueueReader {
       to = Math.min(batch?.end ?? range.to, range.to)
       if (batch === undefined) break
       const isOpened = opened || batch.isSparse
-      const miss = isOpened && !batch.isAtHand ? await this.#decompress(range, batch) : null
+      const miss = isOpened && !batch.isDecompressed ? await this.#decompress(range, batch) : null
       if (miss !== null) return miss
       const offsets = isOpened ? batch.offsets() : null
       count += offsets?.length ?? Math.min(batch.header.recordCount, recordsWanted)
       // A batch that does not decode is delivered like any other, and its delivery then fails.
       if (offsets === null) found.push({ from: batch.first, to: batch.end })
-      else for (const offset of offsets) if (offset >= from) found.push(this.#found(offset, opened ? batch : null))
+      else
+        for (const offset of offsets)
+          if (offset >= from) found.push(this.#describeRecord(offset, opened ? batch : null))
     }
     // If delays, key order or priorities were enabled during a decompression, the result lacks what they need. Discard
     // it; the caller reads again.
-    if ((opened || !core.opensBatches) && hasPriorities === core.hasPriorities) core.read({ from, to, found, opened })
+    if ((opened || !core.decodesRecords) && hasPriorities === core.hasPriorities) core.read({ from, to, found, opened })
     return Math.max(count, 1)
   }
 
-  #found(offset: number, batch: IndexedRecordBatch | null): Found {
+  #describeRecord(offset: number, batch: IndexedRecordBatch | null): FoundRecords {
     const record = batch?.peek(offset) ?? null
     if (record === null) return { from: offset, to: offset + 1 }
     const key = record.key()
@@ -278,7 +280,10 @@ export async function readRecord(
   if (typeof range === 'string') return range
   const batch = batchFrom(range, offset)
   if (batch === undefined || batch.first > offset) return null
-  return (batch.isAtHand ? null : await cache.decompress(range, batch).then(() => null, asMiss)) ?? batch.record(offset)
+  return (
+    (batch.isDecompressed ? null : await cache.decompress(range, batch).then(() => null, asMiss)) ??
+    batch.record(offset)
+  )
 }
 
 function asMiss(error: unknown): ReadMiss {

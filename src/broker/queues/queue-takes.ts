@@ -1,4 +1,4 @@
-/** Reads and locks the records of one queue for its consumers, one at a time, and wakes those that wait. */
+/** Reads and locks the records of one queue, for one consumer at a time, and wakes the consumers that are waiting. */
 import { nextBackoffMs } from '../../base/backoff.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
@@ -6,28 +6,30 @@ import type { Starter } from '../../coordinator/groups/share/queue-store.ts'
 import { sleep } from '../../io/clock.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Permit } from '../../queues/rate-limit.ts'
-import type { AcquiredRecord, MemoryState, Take } from '../../queues/types.ts'
+import type { AcquireRequest, Acquisition, MemoryState } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { ReadMiss } from './batch-cache.ts'
 import type { CrashGuard } from './crash-guard.ts'
 import type { DeadLetterDeps } from './dead-letters.ts'
 import { retryRulesOf } from './job-headers.ts'
 import { jobOptions } from './messages.ts'
-import type { Piece, QueueReader, TakeLimits } from './queue-reader.ts'
+import type { BatchPiece, QueueReader, TakeLimits } from './queue-reader.ts'
 import type { QueueWrites, WrittenQueue } from './queue-writes.ts'
 import { ScanAhead } from './scan-ahead.ts'
 
 export interface QueueTakesHost extends Pick<DeadLetterDeps, 'storage' | 'clock' | 'fail'> {
   readonly memory: { bytes: number; readonly bytesMax: number }
-  /** Null unless a job may have ended the previous process. */
+  /** Null unless a job may have crashed the previous process. */
   readonly crashGuard: CrashGuard | null
-  /** Asks the group's rate limit for deliveries. Null if its node does not respond. */
-  permit(queue: TakenQueue, wanted: number): Promise<Permit | null>
+  /**
+   * Requests permits for deliveries from the group's rate limit. Null if the node that grants them does not respond.
+   */
+  permit(queue: QueueForTakes, wanted: number): Promise<Permit | null>
   /** Schedules a call of `tick` no later than `atMs`, in monotonic time. */
   tickBy(atMs: number): void
 }
 
-interface TakenQueue extends WrittenQueue {
+interface QueueForTakes extends WrittenQueue {
   readonly starter: Starter
   readonly config: ShareGroupConfig
   readonly reader: QueueReader
@@ -37,18 +39,21 @@ interface TakenQueue extends WrittenQueue {
   refresh(): void
 }
 
-export interface Locked {
-  readonly taken: AcquiredRecord
+export interface LockedRecords {
+  readonly taken: Acquisition
   /** The batches that contain the locked records, each with its range of offsets. */
-  readonly pieces: readonly Piece[]
+  readonly pieces: readonly BatchPiece[]
 }
 
 /** Time limit of one call's search for a deliverable record, which may lie behind a million delayed ones. */
 export const searchMsMax = 2_000
 const readAheadRecords = 10_000
-const lateAgainMs = 5
-/** How long the other nodes' watches wait for the node whose turn it is, which may have no waiting take any more. */
-const turnMs = 25
+const lateReadRetryMs = 5
+/**
+ * How long after notifying one node's watch the other watches are notified too. The first node may no longer have a
+ * waiting take.
+ */
+const firstWatcherHeadStartMs = 25
 /** Reading ahead of deliveries stops at this share of the memory for queues, so that it never stalls other queues. */
 const aheadMemoryShare = 0.75
 const pauseMsMin = 20
@@ -62,12 +67,12 @@ export function memoryStateOf({ bytes, bytesMax }: QueueTakesHost['memory']): Me
 export class QueueTakes {
   readonly ahead: ScanAhead
   readonly #host: QueueTakesHost
-  readonly #queue: TakenQueue
+  readonly #queue: QueueForTakes
   readonly #core: SharePartitionQueue
   readonly #reader: QueueReader
   /**
-   * Callbacks of WatchQueues long polls, which lock no records. They are notified in turn, because otherwise the nearest
-   * node would get every record.
+   * Callbacks of WatchQueues long polls, which lock no records. They are notified round-robin, because otherwise the
+   * nearest node would get every record.
    */
   readonly watchers = new Set<() => void>()
   /**
@@ -76,8 +81,8 @@ export class QueueTakes {
    */
   readonly consumers = new Set<() => void>()
   /** Serializes reading and locking, so that two consumers never read the same records. */
-  #line: Promise<unknown> | null = null
-  #inLine = 0
+  #lastTask: Promise<unknown> | null = null
+  #taskCount = 0
   /** The wait after a failed read or a refusal by the rate limit, or null. */
   #pause: {
     untilMs: number
@@ -85,10 +90,10 @@ export class QueueTakes {
     readonly waitMs?: number
     readonly error: KafkaErrorName
   } | null = null
-  /** When the turn of the watch that was notified last ends, unless records are locked before. */
-  #turnEndMs = never
+  /** When the head start of the last notified watch ends. A call of `lock` ends it early. */
+  #headStartEndMs = never
 
-  constructor(host: QueueTakesHost, queue: TakenQueue) {
+  constructor(host: QueueTakesHost, queue: QueueForTakes) {
     this.#host = host
     this.#queue = queue
     this.#core = queue.core
@@ -112,13 +117,13 @@ export class QueueTakes {
   }
 
   /** Whether a consumer is asking for records, or waiting for some. */
-  get isAsked(): boolean {
-    return this.#inLine + this.watchers.size + this.consumers.size > 0
+  get hasConsumers(): boolean {
+    return this.#taskCount + this.watchers.size + this.consumers.size > 0
   }
 
   /** Whether a call of `lock` would overtake no consumer, and would probably wait for no read, permit or write. */
-  get hasRecordAtHand(): boolean {
-    if (this.isAsked || this.#queue.config.rate !== null || this.#host.crashGuard !== null || !this.hasRecords)
+  get canLockWithoutWait(): boolean {
+    if (this.hasConsumers || this.#queue.config.rate !== null || this.#host.crashGuard !== null || !this.hasRecords)
       return false
     if (this.#core.reorders && (this.#core.scanFrom() ?? never) < this.#reader.end) return false
     return this.#reader.isCached(this.#core.nextRead() ?? never)
@@ -128,14 +133,14 @@ export class QueueTakes {
   canReadAhead(end: number): boolean {
     const from = this.#queue.isRetired ? never : (this.#core.scanFrom() ?? never)
     // A queue with keys checks the memory itself.
-    const hasRoom = this.#core.hasKeys || memoryStateOf(this.#host.memory) === 'free'
-    return from < end && (hasRoom || this.#core.stateOf(from) !== 'unread')
+    const hasMemory = this.#core.hasKeys || memoryStateOf(this.#host.memory) === 'free'
+    return from < end && (hasMemory || this.#core.stateOf(from) !== 'unread')
   }
 
   /** Locks records for a member. Returns null if none are available now, or if a read failed (see `readError`). */
-  lock(member: string, wanted: TakeLimits): Promise<Locked | null> {
-    this.#turnEndMs = never
-    return this.#inTurn(() => this.#lock(member, wanted))
+  lock(member: string, wanted: TakeLimits): Promise<LockedRecords | null> {
+    this.#headStartEndMs = never
+    return this.#runExclusive(() => this.#lock(member, wanted))
   }
 
   /**
@@ -143,20 +148,22 @@ export class QueueTakes {
    */
   async readAhead(): Promise<void> {
     const untilMs = this.#host.clock.monotonicMs() + searchMsMax / 4
-    const isBehind = () => this.#core.opensBatches && (this.#core.scanFrom() ?? never) < this.#reader.end
+    const isBehind = () => this.#core.decodesRecords && (this.#core.scanFrom() ?? never) < this.#reader.end
     const isEnough = () => this.#core.summary(0).ready >= readAheadRecords
     while (!this.#queue.isRetired && isBehind() && !isEnough() && this.#host.clock.monotonicMs() < untilMs) {
-      if ((await this.#inTurn(() => this.#reader.scan(readAheadRecords))) !== null) return
+      if ((await this.#runExclusive(() => this.#reader.scan(readAheadRecords))) !== null) return
     }
   }
 
-  /** Reads for a short time until the frontier has passed `offset`. Returns whether it has. */
+  /**
+   * Reads for a short time until the frontier (the first unread offset) has passed `offset`. Returns whether it has.
+   */
   reach(offset: number): Promise<boolean> {
     this.#core.need(offset)
     return this.#readWhile(offset, () => this.#core.stateOf(offset) === 'unread')
   }
 
-  /** Like `reach`, until the keys up to `offset` are known, or as many as the queue can hold. */
+  /** Like `reach`, but reads until the keys up to `offset` are known, or until the queue can hold no more keys. */
   readKeys(offset: number): Promise<boolean> {
     return this.#readWhile(offset, () => this.canReadAhead(Math.min(offset + 1, this.#reader.end)))
   }
@@ -167,13 +174,16 @@ export class QueueTakes {
     while (isBehind()) {
       if (this.#queue.isRetired || clock.monotonicMs() >= untilMs) return false
       if (this.#core.scanFrom() === null && this.#core.lacksMemory(offset + 1)) return false
-      const miss = await this.#inTurn(() => this.#reader.scanTowards(offset))
+      const miss = await this.#runExclusive(() => this.#reader.scanTowards(offset))
       if (isBehind()) await sleep(clock, miss === null ? 0 : pauseMsMin)
     }
     return true
   }
 
-  /** The whole length of the rate limit's pause, 0 in a pause after a failure, and Infinity outside a pause. */
+  /**
+   * The full length of the current pause if the rate limit caused it, 0 for any other pause, and Infinity if there is
+   * none.
+   */
   get ratePauseMs(): number {
     return this.#isPaused ? (this.#pause?.waitMs ?? 0) : never
   }
@@ -184,35 +194,35 @@ export class QueueTakes {
   }
 
   wake(): void {
-    if (this.watchers.size + this.consumers.size === 0 || this.#inLine > 0 || !this.hasRecords) return
+    if (this.watchers.size + this.consumers.size === 0 || this.#taskCount > 0 || !this.hasRecords) return
     this.consumers.values().next().value?.()
     if (this.watchers.size === 0) return
     const nowMs = this.#host.clock.monotonicMs()
-    if (this.#turnEndMs === never) {
-      this.#turnEndMs = nowMs + turnMs
+    if (this.#headStartEndMs === never) {
+      this.#headStartEndMs = nowMs + firstWatcherHeadStartMs
       this.watchers.values().next().value?.()
-    } else if (this.#turnEndMs <= nowMs) {
-      this.#turnEndMs = never
+    } else if (this.#headStartEndMs <= nowMs) {
+      this.#headStartEndMs = never
       for (const watcher of this.watchers) watcher()
     }
     if (this.watchers.size === 0) return
-    this.#queue.tickAtMs = Math.min(this.#queue.tickAtMs, this.#turnEndMs)
+    this.#queue.tickAtMs = Math.min(this.#queue.tickAtMs, this.#headStartEndMs)
     this.#host.tickBy(this.#queue.tickAtMs)
   }
 
-  async #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    this.#inLine++
+  async #runExclusive<T>(work: () => Promise<T>): Promise<T> {
+    this.#taskCount++
     try {
-      const result = this.#line?.then(work, work) ?? work()
-      this.#line = result
+      const result = this.#lastTask?.then(work, work) ?? work()
+      this.#lastTask = result
       return await result
     } finally {
-      if (--this.#inLine === 0) this.#line = null
+      if (--this.#taskCount === 0) this.#lastTask = null
       this.#queue.settle()
     }
   }
 
-  async #lock(member: string, wanted: TakeLimits): Promise<Locked | null> {
+  async #lock(member: string, wanted: TakeLimits): Promise<LockedRecords | null> {
     const { clock } = this.#host
     const untilMs = clock.monotonicMs() + searchMsMax
     for (this.#queue.use(); this.hasRecords && clock.monotonicMs() < untilMs; this.#queue.refresh()) {
@@ -223,27 +233,27 @@ export class QueueTakes {
       if (this.#queue.isRetired) return null
       if (typeof pieces !== 'string' && pieces.length > 0) {
         const wholeBatches = wanted.as === 'batches'
-        const asked = {
+        const request = {
           member,
           countMax: wanted.recordsMax,
           batches: pieces,
           wholeBatches,
-          rulesOf: this.#rulesIn(pieces),
+          rulesOf: this.#retryRulesIn(pieces),
         }
-        const guarded = this.#guarded(asked)
+        const guarded = this.#applyCrashGuard(request)
         const take = guarded === null || this.#queue.config.rate === null ? guarded : await this.#withPermit(guarded)
         if (this.#queue.isRetired) return null
         if (take === null) continue
         const taken = this.#core.take(take)
         this.#pause = null
         if (taken !== null)
-          return !take.countsAhead || (await this.#storeCounts(take, taken)) ? { taken, pieces } : null
+          return !take.storesCountFirst || (await this.#storeCounts(take, taken)) ? { taken, pieces } : null
       }
       const miss = typeof pieces === 'string' ? pieces : scanMiss
       // Wait for a pending object store read only for gateway callers, which would mistake an empty result for an empty
       // queue. Kafka's share consumers simply fetch again.
       const mustWait = miss === 'late' && wanted.as === 'records'
-      if (mustWait && clock.monotonicMs() + 2 * lateAgainMs < untilMs) await sleep(clock, lateAgainMs)
+      if (mustWait && clock.monotonicMs() + 2 * lateReadRetryMs < untilMs) await sleep(clock, lateReadRetryMs)
       else if (miss !== null) this.#pauseAfter(mustWait ? 'KAFKA_STORAGE_ERROR' : miss)
       // The first ready record is larger than the space left in the response.
       else if (hadReady && !wanted.minOne) return null
@@ -251,27 +261,28 @@ export class QueueTakes {
     return null
   }
 
-  #rulesIn(pieces: readonly Piece[]): Take['rulesOf'] {
-    if (!this.#reader.hasDelays || !pieces.some(({ batch }) => batch.mayHaveRules)) return undefined
-    // A dead letter has its job's headers, which do not limit the retries of letters.
+  #retryRulesIn(pieces: readonly BatchPiece[]): AcquireRequest['rulesOf'] {
+    if (!this.#reader.hasDelays || !pieces.some(({ batch }) => batch.mayHaveOwnRetryRules)) return undefined
+    // Ignore the retry rules of a dead letter: its headers are those of its job, and do not limit how often the dead
+    // letter is retried.
     if (this.#queue.groupId.startsWith(retryGroupPrefix) || !this.#host.storage.features.isSupported(jobOptions))
       return undefined
-    return (offset, piece) => retryRulesOf((piece as Piece).batch.peek(offset))
+    return (offset, piece) => retryRulesOf((piece as BatchPiece).batch.peek(offset))
   }
 
   /** Returns null if the crash guard has paused the queue, or has given up on the take's first record. */
-  #guarded(take: Take): Take | null {
+  #applyCrashGuard(take: AcquireRequest): AcquireRequest | null {
     const { crashGuard, clock } = this.#host
     const verdict =
       crashGuard === null || this.#queue.groupId.startsWith(retryGroupPrefix)
         ? 'plain'
         : crashGuard.check(this.#queue, take)
     if (verdict === 'wait') this.#pause = { untilMs: clock.monotonicMs() + pauseMsMin, lengthMs: 0, error: 'NONE' }
-    return verdict === 'plain' ? take : verdict === 'count' ? { ...take, countsAhead: true } : null
+    return verdict === 'plain' ? take : verdict === 'count' ? { ...take, storesCountFirst: true } : null
   }
 
   /** Waits until the take's delivery counts are durable, and restarts its locks. Undoes the take if that fails. */
-  async #storeCounts(take: Take, taken: AcquiredRecord): Promise<boolean> {
+  async #storeCounts(take: AcquireRequest, taken: Acquisition): Promise<boolean> {
     this.#host.crashGuard?.counted(this.#queue, take, taken)
     const renewals = taken.acquired.map(({ from, to }) => ({ from, to, type: 'renew' as const }))
     const isStored = (await this.#queue.writes.durable()) === 'NONE' && !this.#queue.isRetired
@@ -281,7 +292,7 @@ export class QueueTakes {
   }
 
   /** Returns null, and pauses the queue, if the rate limit allows no delivery now. */
-  async #withPermit(take: Take): Promise<Take | null> {
+  async #withPermit(take: AcquireRequest): Promise<AcquireRequest | null> {
     const { count: wanted } = this.#core.choose(take)
     if (wanted === 0) return { ...take, permitted: 0 }
     const permit = await this.#host.permit(this.#queue, wanted)

@@ -1,4 +1,6 @@
-/** Turns the changes of one queue into writes to its coordinator, and tells callers when theirs are durable. */
+/**
+ * Turns the changes of one queue into writes to its coordinator, and notifies callers when their changes are durable.
+ */
 
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
@@ -15,17 +17,17 @@ import {
 } from '../../queues/encoding.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import type { RetriedRecords } from '../../queues/retried.ts'
-import type { Granted, Handover } from '../../queues/types.ts'
+import type { GrantedPermits, Handover } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { JobErrors } from './job-errors.ts'
 import { jobControls } from './messages.ts'
 import type { ExpiredJobs } from './retention.ts'
-import type { ChangeSource, QueueStateBatcher } from './rounds.ts'
+import type { ChangeSource, QueueStateBatcher } from './state-batcher.ts'
 
 export interface QueueWritesHost {
   readonly storage: Storage
   readonly clock: Clock
-  readonly rounds: QueueStateBatcher
+  readonly stateBatcher: QueueStateBatcher
   readonly expired: ExpiredJobs
 }
 
@@ -42,7 +44,7 @@ export interface WrittenQueue {
   retire(): void
 }
 
-interface Durability {
+interface DurabilityWaiter {
   readonly version: number
   readonly untilMs: number
   readonly done: PromiseWithResolvers<KafkaErrorName>
@@ -60,7 +62,7 @@ export class QueueWrites implements ChangeSource {
   readonly #queue: WrittenQueue
   readonly #core: SharePartitionQueue
   /** Callers that wait for a version of the queue's state to become durable, in version order. */
-  #waiting: Durability[] = []
+  #waiting: DurabilityWaiter[] = []
   #isHandingOver = false
   /** The version whose write is being delayed. Every caller that waits for it has allowed the delay. */
   #heldVersion = never
@@ -69,7 +71,7 @@ export class QueueWrites implements ChangeSource {
   readonly #skippedBefore: number
   #skippedWritten = 0
   #unwrittenPermits: Buffer | null = null
-  #isRefused = false
+  #isFenced = false
 
   constructor(host: QueueWritesHost, queue: WrittenQueue, before: { expired: number; skipped: number }) {
     this.#host = host
@@ -85,10 +87,10 @@ export class QueueWrites implements ChangeSource {
 
   start(): void {
     const isHeld = this.#heldVersion === this.#core.durableVersion + 1
-    if (this.#core.hasChange && !isHeld && !this.#isRefused) this.#host.rounds.add(this.#queue.groupId, this)
+    if (this.#core.hasChange && !isHeld && !this.#isFenced) this.#host.stateBatcher.add(this.#queue.groupId, this)
   }
 
-  async storePermits(permits: readonly Granted[]): Promise<boolean> {
+  async storePermits(permits: readonly GrantedPermits[]): Promise<boolean> {
     this.#unwrittenPermits = encodePermits(permits)
     this.#core.touch()
     return (await this.durable()) === 'NONE'
@@ -98,13 +100,13 @@ export class QueueWrites implements ChangeSource {
     return Math.max(this.#core.completed(this.#skippedBefore), 0)
   }
 
-  /** Lets the changes since `version` wait a moment for further ones, if those can be expected. */
+  /** Delays the write of the changes since `version` for a moment, if more changes are expected that could share it. */
   hold(version: number, expectsMore: boolean): void {
     // Do not delay a version that already has other changes, because their callers may not allow a delay.
     if (version === this.#core.version && version !== this.#heldVersion) return
     const isUseful = expectsMore && !this.#isHandingOver
     this.#heldVersion = isUseful ? this.#core.version : never
-    if (isUseful) this.#host.rounds.hold(this.#queue.groupId, this)
+    if (isUseful) this.#host.stateBatcher.hold(this.#queue.groupId, this)
   }
 
   endHold(): void {
@@ -121,7 +123,7 @@ export class QueueWrites implements ChangeSource {
     if (!mayWait) this.#heldVersion = never
     this.#queue.settle()
     if (durableVersion >= version) return Promise.resolve('NONE')
-    if (this.#isRefused) return Promise.resolve('NOT_LEADER_OR_FOLLOWER')
+    if (this.#isFenced) return Promise.resolve('NOT_LEADER_OR_FOLLOWER')
     const last = this.#waiting.at(-1)
     if (last?.version === version) return last.done.promise
     const done = Promise.withResolvers<KafkaErrorName>()
@@ -131,7 +133,7 @@ export class QueueWrites implements ChangeSource {
 
   /** Stores the locks and errors for the next owner, now and with every later change. */
   handOver(): void {
-    this.#isHandingOver = !this.#isRefused && this.#host.storage.features.isSupported(jobControls)
+    this.#isHandingOver = !this.#isFenced && this.#host.storage.features.isSupported(jobControls)
     this.#core.uncountLocks()
     if (this.#handover() !== null) this.#core.touch()
     this.endHold()
@@ -139,16 +141,16 @@ export class QueueWrites implements ChangeSource {
 
   #handover(): Handover | null {
     if (!this.#isHandingOver) return null
-    const locks = this.#core.passedLocks(this.#queue.ownerEpoch)
+    const locks = this.#core.handoverLocks(this.#queue.ownerEpoch)
     const errors = this.#queue.errors.passed(offset => this.#core.isUnfinished(offset))
     return locks.length + errors.length === 0 ? null : { atMs: Math.ceil(this.#host.clock.nowMs()), locks, errors }
   }
 
   nextWrite(): QueueWrite | null {
-    const change = this.#isRefused ? null : this.#core.nextChange()
+    const change = this.#isFenced ? null : this.#core.nextChange()
     if (change === null) return null
     const { topicId, index: partition } = this.#queue.partition
-    this.#noteExpired(change.totals.expired)
+    this.#reportExpired(change.totals.expired)
     const [handover, lastError, revived] = [
       this.#handover(),
       this.#queue.errors.unwritten(),
@@ -169,7 +171,7 @@ export class QueueWrites implements ChangeSource {
     return { topicId, partition, ownerEpoch: this.#queue.ownerEpoch, change: encodeChange(change), ...notes }
   }
 
-  #noteExpired(total: number): void {
+  #reportExpired(total: number): void {
     const { storage, expired, clock } = this.#host
     const topic = total > this.#expired ? storage.topicById(this.#queue.partition.topicId) : undefined
     if (topic !== undefined && !this.#queue.groupId.startsWith(retryGroupPrefix))
@@ -188,18 +190,18 @@ export class QueueWrites implements ChangeSource {
   delayed(): boolean {
     const nowMs = this.#host.clock.monotonicMs()
     this.#respond('REQUEST_TIMED_OUT', ({ untilMs }) => untilMs <= nowMs)
-    return !this.#isRefused && (!this.#queue.isRetired || this.#waiting.length > 0)
+    return !this.#isFenced && (!this.#queue.isRetired || this.#waiting.length > 0)
   }
 
   /** Retires the queue and stops its writes, because the coordinator has fenced it. */
   refused(): void {
-    this.#isRefused = true
+    this.#isFenced = true
     this.#queue.retire()
     this.#respond('NOT_LEADER_OR_FOLLOWER', () => true)
   }
 
-  #respond(error: KafkaErrorName, isOver: (waiting: Durability) => boolean): void {
-    const count = this.#waiting.findIndex(one => !isOver(one))
+  #respond(error: KafkaErrorName, isSettled: (waiting: DurabilityWaiter) => boolean): void {
+    const count = this.#waiting.findIndex(one => !isSettled(one))
     for (const { done } of this.#waiting.splice(0, count < 0 ? this.#waiting.length : count)) done.resolve(error)
   }
 }

@@ -35,28 +35,28 @@ import {
   watchApi,
 } from './messages.ts'
 import { QueueDriver } from './queue-driver.ts'
-import { type Locked, searchMsMax } from './queue-takes.ts'
+import { type LockedRecords, searchMsMax } from './queue-takes.ts'
 import { expiresByTime } from './retention.ts'
 import { untilCalled } from './waits.ts'
 
 type Request<A extends { readonly request: unknown }> = Body<A['request']>
 type Response<A extends { readonly response: unknown }> = Body<A['response']>
 export type LockRequest = Omit<Request<typeof lockApi>, 'only'> & { readonly only?: number }
-type Take = Request<typeof lockApi>['takes'][number]
-type Acknowledging = Request<typeof acknowledgeApi>['receipts'][number]
-type Described = Response<typeof describeApi>['partitions'][number]
+type TakeEntry = Request<typeof lockApi>['takes'][number]
+type ReceiptAcknowledgement = Request<typeof acknowledgeApi>['receipts'][number]
+type PartitionDescription = Response<typeof describeApi>['partitions'][number]
 
 /** A partition of an AcknowledgeReceipts request. */
-interface Target {
+interface AcknowledgeTarget {
   queue: QueueDriver | undefined
-  /** Why there is no queue, or how its write has ended. */
+  /** The error if the queue is not loaded, or else the result of its write. */
   error: KafkaErrorName
   isChanged: boolean
   storing: Promise<KafkaErrorName> | undefined
 }
 
-/** The reasons for which a queue does not load that prove that it has no locks. */
-const withoutLocks: ReadonlySet<KafkaErrorName> = new Set([
+/** The errors from loading a queue which prove that the queue has no locks. */
+const errorsImplyingNoLocks: ReadonlySet<KafkaErrorName> = new Set([
   'OFFSET_NOT_AVAILABLE',
   'GROUP_ID_NOT_FOUND',
   'INVALID_GROUP_ID',
@@ -65,7 +65,7 @@ const withoutLocks: ReadonlySet<KafkaErrorName> = new Set([
 ])
 /** Size limit of a response. The entry of `takes` that exceeds the limit is the last one served. */
 const responseBytesMax = 8 << 20
-const failedAgainMs = 250
+const failedPartitionRetryMs = 250
 const undecodedPerStep = 50
 /**
  * Maximum number of record timestamp lookups per metrics scrape, since each may read from disk. Later scrapes look up
@@ -86,24 +86,28 @@ export class GatewayQueueDelivery {
   ]
   readonly #queues: LoadedQueues
   readonly #clock: Clock
-  readonly #times = new RecordTimestampCache()
+  readonly #timestamps = new RecordTimestampCache()
 
   constructor(queues: LoadedQueues, clock: Clock) {
     this.#queues = queues
     this.#clock = clock
   }
 
-  async lock({ takes, only = -1, ...asked }: LockRequest): Promise<LockResult> {
-    const { queues, failed } = await this.#open(asked)
+  async lock({ takes, only = -1, ...request }: LockRequest): Promise<LockResult> {
+    const { queues, failed } = await this.#open(request)
     if (only >= 0 && queues[0] !== undefined) return lockOne(queues[0], only)
     const untilMs = this.#clock.monotonicMs() + searchMsMax
     const served: TakenRecord[][] = []
-    const filled = { records: 0, bytes: 0 }
+    const responseSize = { records: 0, bytes: 0 }
     // Round-robin: each entry of `takes` starts at a different partition, and fills up from the following ones.
-    const turn = queues.filter(queue => queue.takes.hasRecords)
+    const rotation = queues.filter(queue => queue.takes.hasRecords)
     for (const take of takes) {
-      if (filled.bytes >= responseBytesMax || (served.length > 0 && filled.records + take.recordsMax > itemsMax)) break
-      const records = await this.#fill(turn, take, filled, untilMs)
+      if (
+        responseSize.bytes >= responseBytesMax ||
+        (served.length > 0 && responseSize.records + take.recordsMax > itemsMax)
+      )
+        break
+      const records = await this.#fill(rotation, take, responseSize, untilMs)
       if (records.length === 0) break
       served.push(records)
     }
@@ -115,20 +119,20 @@ export class GatewayQueueDelivery {
   }
 
   /** Like `lock` for one record, if that needs no wait and overtakes no consumer. Otherwise returns null. */
-  lockAtHand(groupId: string, id: QueueId, bytesMax: number): Promise<TakenRecord[]> | null {
+  tryLockCached(groupId: string, id: QueueId, bytesMax: number): Promise<TakenRecord[]> | null {
     const queue = this.#queues.opened(groupId, id)
-    if (queue?.takes.hasRecordAtHand !== true) return null
+    if (queue?.takes.canLockWithoutWait !== true) return null
     const untilMs = this.#clock.monotonicMs() + searchMsMax
     return this.#fill([queue], { recordsMax: 1, bytesMax }, { records: 0, bytes: 0 }, untilMs)
   }
 
-  async watch({ waitMs, ...asked }: Request<typeof watchApi>): Promise<Response<typeof watchApi>> {
-    const { queues, failed } = await this.#open(asked)
+  async watch({ waitMs, ...request }: Request<typeof watchApi>): Promise<Response<typeof watchApi>> {
+    const { queues, failed } = await this.#open(request)
     if (queues.some(queue => queue.takes.hasRecords || queue.isRetired)) return ok
     // No event signals that a failed partition is usable again, so end the long poll early and let the requesting node
     // retry.
     const lists = queues.map(({ takes }) => takes.watchers)
-    await untilCalled(lists, this.#clock, failed === null ? waitMs : Math.min(waitMs, failedAgainMs))
+    await untilCalled(lists, this.#clock, failed === null ? waitMs : Math.min(waitMs, failedPartitionRetryMs))
     return ok
   }
 
@@ -136,17 +140,17 @@ export class GatewayQueueDelivery {
     const { groupId, receipts, mayWait } = request
     const { allowsRenewal, lockDurationMs } = this.#queues.configOf(groupId)
     const targets = this.#targetsOf(request)
-    let unkept: ReadonlyMap<Acknowledging, KafkaErrorName> | undefined
+    let delayErrors: ReadonlyMap<ReceiptAcknowledgement, KafkaErrorName> | undefined
     if (receipts.some(receipt => targets.get(receipt.partition)?.queue === undefined || isDelayed(receipt))) {
       await this.#load(request, targets)
-      unkept = await refusedDelays(receipts, targets)
+      delayErrors = await validateDelays(receipts, targets)
       // A queue may have been retired meanwhile.
       for (const [partition, target] of targets) target.queue = this.#loaded(request, partition)
     }
     for (const { queue } of targets.values()) queue?.use()
     const cancelled: number[] = []
     const outcomes = receipts.map((receipt, at) => {
-      const target = targets.get(receipt.partition) as Target
+      const target = targets.get(receipt.partition) as AcknowledgeTarget
       const type = receiptActions[receipt.action]
       if (type === undefined || (type === 'renew' && !allowsRenewal)) return 'INVALID_REQUEST'
       if (target.queue === undefined) return target.error
@@ -154,7 +158,7 @@ export class GatewayQueueDelivery {
       if (isCancelled) cancelled.push(at)
       const error = isCancelled
         ? this.#apply(target.queue, type, { ...receipt, error: null }, mayWait)
-        : (unkept?.get(receipt) ?? this.#apply(target.queue, type, receipt, mayWait))
+        : (delayErrors?.get(receipt) ?? this.#apply(target.queue, type, receipt, mayWait))
       if (error !== 'NONE' || type === 'renew' || type === 'giveBack') return error
       target.isChanged = true
       return target
@@ -168,8 +172,8 @@ export class GatewayQueueDelivery {
     return { errorCode: ok.errorCode, message: ok.message, lockMs: lockDurationMs, errorCodes, cancelled }
   }
 
-  #targetsOf(request: Request<typeof acknowledgeApi>): Map<number, Target> {
-    const targets = new Map<number, Target>()
+  #targetsOf(request: Request<typeof acknowledgeApi>): Map<number, AcknowledgeTarget> {
+    const targets = new Map<number, AcknowledgeTarget>()
     for (const { partition } of request.receipts) {
       if (targets.has(partition)) continue
       const queue = this.#loaded(request, partition)
@@ -183,12 +187,15 @@ export class GatewayQueueDelivery {
     return 'error' in partition ? undefined : this.#queues.find(groupId, partition)
   }
 
-  /** A queue that is not loaded may inherit locks from its former owner. */
-  async #load({ groupId, topicId }: Request<typeof acknowledgeApi>, targets: Map<number, Target>): Promise<void> {
+  /** Loads the targets' queues, because a queue that is not loaded yet may inherit locks from its former owner. */
+  async #load(
+    { groupId, topicId }: Request<typeof acknowledgeApi>,
+    targets: Map<number, AcknowledgeTarget>,
+  ): Promise<void> {
     const loading = Array.from(targets, async ([partition, target]) => {
       const opened = target.queue ?? (await this.#queues.open(groupId, { topicId, partition }, null))
       if (opened instanceof QueueDriver) target.queue = opened
-      else if (withoutLocks.has(opened.error)) target.error = 'INVALID_RECORD_STATE'
+      else if (errorsImplyingNoLocks.has(opened.error)) target.error = 'INVALID_RECORD_STATE'
     })
     await Promise.all(loading)
   }
@@ -196,7 +203,7 @@ export class GatewayQueueDelivery {
   #apply(
     queue: QueueDriver,
     type: (typeof receiptActions)[number],
-    receipt: Acknowledging,
+    receipt: ReceiptAcknowledgement,
     mayWait: boolean,
   ): KafkaErrorName {
     const { offset, ownerEpoch, lockId, delayMs, error: text } = receipt
@@ -217,7 +224,7 @@ export class GatewayQueueDelivery {
     partitions,
   }: Request<typeof describeApi>): Promise<Response<typeof describeApi>> {
     const lookups = { left: isScrape ? scrapeLookupsMax : partitions.length }
-    const describing = partitions.map(async ({ partition: index, isStored }): Promise<Described> => {
+    const describing = partitions.map(async ({ partition: index, isStored }): Promise<PartitionDescription> => {
       const id = { topicId, partition: index }
       const queue =
         !isStored && !creates
@@ -244,14 +251,19 @@ export class GatewayQueueDelivery {
   }
 
   /**
-   * Locks records for one client's `take` call from the queues in the round-robin list `turn`. Rotates the list, and
+   * Locks records for one client's `take` call from the queues in the round-robin list `rotation`. Rotates the list, and
    * removes the queues that have no records left.
    */
-  async #fill(turn: QueueDriver[], take: Take, filled: { records: number; bytes: number }, untilMs: number) {
+  async #fill(
+    rotation: QueueDriver[],
+    take: TakeEntry,
+    responseSize: { records: number; bytes: number },
+    untilMs: number,
+  ) {
     const records: TakenRecord[] = []
     let bytesMax = take.bytesMax
-    for (let left = turn.length; left > 0 && records.length < take.recordsMax && bytesMax > 0; left--) {
-      const queue = turn.shift() as QueueDriver
+    for (let left = rotation.length; left > 0 && records.length < take.recordsMax && bytesMax > 0; left--) {
+      const queue = rotation.shift() as QueueDriver
       const minOne = records.length === 0
       const wanted = { recordsMax: take.recordsMax - records.length, bytesMax, minOne, as: 'records' } as const
       let isAlone = false
@@ -269,19 +281,20 @@ export class GatewayQueueDelivery {
         queue.activity.deliveries += locked.taken.count
         const bytes = decode(queue, locked, records)
         bytesMax -= bytes
-        filled.bytes += bytes
+        responseSize.bytes += bytes
         if (records.length === before && attempt % undecodedPerStep === 0) await nextTurn(this.#clock)
       }
-      if (queue.takes.hasRecords) turn.push(queue)
+      if (queue.takes.hasRecords) rotation.push(queue)
       if (isAlone && records.length > 0) break
     }
-    filled.records += records.length
+    responseSize.records += records.length
     return records
   }
 
-  async #describe(queue: QueueDriver, lookups: LookupBudget): Promise<Described> {
+  async #describe(queue: QueueDriver, lookups: LookupBudget): Promise<PartitionDescription> {
     await queue.takes.readAhead()
-    // A finished job blocks its key until that is durable. Meanwhile the counts would look like those of an idle queue.
+    // A finished job blocks its key until its completion is durable. Wait for that, because meanwhile the counts would
+    // look like those of an idle queue.
     const { ready, locked, blocked } = queue.core.summary(0)
     if (blocked > 0 && ready + locked === 0) await within(this.#clock, searchMsMax / 8, queue.writes.durable())
     queue.tick()
@@ -305,7 +318,7 @@ export class GatewayQueueDelivery {
     }
   }
 
-  async #describeNew(groupId: string, partition: PartitionStore, lookups: LookupBudget): Promise<Described> {
+  async #describeNew(groupId: string, partition: PartitionStore, lookups: LookupBudget): Promise<PartitionDescription> {
     const unknown = failure('OFFSET_NOT_AVAILABLE', "The leader does not know the partition's offsets at the moment.")
     if (!partition.isReady) return { ...noCounts, ...coded(unknown) }
     try {
@@ -334,7 +347,7 @@ export class GatewayQueueDelivery {
     withoutRecord = 0,
   ): Promise<number> {
     if (offset === null) return 0
-    const timeMs = await this.#times.of(partition, offset as Offset, partition, lookups)
+    const timeMs = await this.#timestamps.of(partition, offset as Offset, partition, lookups)
     if (timeMs === noNextRecord) return withoutRecord
     if (timeMs === null || Number.isNaN(timeMs)) return -1
     return Math.max(Math.floor(this.#clock.nowMs() - (this.#clock.calendar?.arrivalMs(partition, offset) ?? timeMs)), 0)
@@ -346,7 +359,7 @@ const readingAhead = failure(
   'The queue is still reading the priorities or keys of its jobs; try again.',
 )
 
-const noCounts: Described = {
+const noCounts: PartitionDescription = {
   ...ok,
   startOffset: 0,
   endOffset: 0,
@@ -367,24 +380,31 @@ const noCounts: Described = {
   isMemoryFull: false,
 }
 
-const isDelayed = ({ delayMs, action }: Acknowledging) =>
+const isDelayed = ({ delayMs, action }: ReceiptAcknowledgement) =>
   delayMs > 0 && (receiptActions[action] === 'release' || receiptActions[action] === 'postpone')
 
-async function refusedDelays(receipts: readonly Acknowledging[], targets: ReadonlyMap<number, Target>) {
-  const refused = new Map<Acknowledging, KafkaErrorName>()
+async function validateDelays(
+  receipts: readonly ReceiptAcknowledgement[],
+  targets: ReadonlyMap<number, AcknowledgeTarget>,
+) {
+  const refused = new Map<ReceiptAcknowledgement, KafkaErrorName>()
   for (const receipt of receipts.filter(isDelayed)) {
-    const refusal = await targets.get(receipt.partition)?.queue?.refuseDelay(receipt.offset, receipt.delayMs)
+    const refusal = await targets.get(receipt.partition)?.queue?.validateDelay(receipt.offset, receipt.delayMs)
     if (refusal != null) refused.set(receipt, refusal)
   }
   return refused
 }
 
 async function lockOne(queue: QueueDriver, offset: number): Promise<LockResult> {
-  const without = (why: Refused | null) => ({ ...(why ? coded(why) : ok), isDrained: why === null, takes: [] })
-  if (offset >= queue.partition.highWatermark) return without(null)
+  const emptyResult = (refusal: Refused | null) => ({
+    ...(refusal ? coded(refusal) : ok),
+    isDrained: refusal === null,
+    takes: [],
+  })
+  if (offset >= queue.partition.highWatermark) return emptyResult(null)
   const record = (await queue.takes.reach(offset)) ? await queue.reader.record(offset) : 'late'
-  if (typeof record === 'string' || queue.isRetired) return without(notReached(queue))
-  if (record === null || queue.core.stateOf(offset) === 'finished') return without(null)
+  if (typeof record === 'string' || queue.isRetired) return emptyResult(notReached(queue))
+  if (record === null || queue.core.stateOf(offset) === 'finished') return emptyResult(null)
   const batches = [{ from: offset, to: offset + 1 }]
   const taken = queue.core.take({ member: receiptHolder, countMax: 1, batches, wholeBatches: false })
   queue.settle()
@@ -406,21 +426,21 @@ async function lockOne(queue: QueueDriver, offset: number): Promise<LockResult> 
  * Appends the locked records to `records`, and returns their size. A record that does not decode counts as a failed
  * delivery.
  */
-function decode(queue: QueueDriver, { taken, pieces }: Locked, records: TakenRecord[]): number {
+function decode(queue: QueueDriver, { taken, pieces }: LockedRecords, records: TakenRecord[]): number {
   const { ownerEpoch, config } = queue
   const { lockId } = taken
   const partition = queue.partition.index
   const lockMs = config.lockDurationMs
   const failed: { from: number; to: number; type: 'release' }[] = []
   let bytes = 0
-  let place = 0
+  let pieceIndex = 0
   for (const { from, to, deliveryCount, rules } of taken.acquired) {
     const limit = rules?.deliveryLimit ?? config.deliveryCountLimit
-    // The group that retries dead letters has a limit beyond what a message can hold.
+    // Clamp the limit to an int32, because the group that retries dead letters has a larger one.
     const attempts = Math.min(limit, 2 ** 31 - 1)
     for (let at = from; at < to; at++) {
-      while (pieces[place]!.to <= at || pieces[place]!.from > at) place++
-      const { batch } = pieces[place]!
+      while (pieces[pieceIndex]!.to <= at || pieces[pieceIndex]!.from > at) pieceIndex++
+      const { batch } = pieces[pieceIndex]!
       const record = batch.record(at)
       if (record === null) {
         failed.push({ from: at, to: at + 1, type: 'release' })

@@ -2,7 +2,7 @@
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import type { Hold } from '../../engine/api/holds.ts'
-import { namedMax, type QueueTrouble } from './trouble.ts'
+import { listedQueuesMax, type QueueHealth } from './queue-health.ts'
 
 export const keptDelayMsMax = 366 * 86_400_000
 /** How long expired jobs stay in the health notes. */
@@ -35,13 +35,13 @@ export function holdForQueues(store: QueueStore): Hold {
 
 /** The queues at this node that lost unfinished jobs to retention in the last hour. The newest are kept. */
 export class ExpiredJobs {
-  readonly #queues = new Map<string, QueueTrouble['expiring'][number] & { readonly atMs: number }>()
+  readonly #queues = new Map<string, QueueHealth['expiring'][number] & { readonly atMs: number }>()
 
   note(groupId: string, topic: string, atMs: number): void {
     const key = `${topic} ${groupId}`
     this.#queues.delete(key)
     this.#queues.set(key, { groupId, topic, atMs })
-    if (this.#queues.size > namedMax) this.#queues.delete(this.#queues.keys().next().value as string)
+    if (this.#queues.size > listedQueuesMax) this.#queues.delete(this.#queues.keys().next().value as string)
   }
 
   /** For a queue that was deleted or reset, which also ends its count of expired jobs. */
@@ -49,7 +49,7 @@ export class ExpiredJobs {
     this.#queues.delete(`${topic} ${groupId}`)
   }
 
-  recent(nowMs: number): QueueTrouble['expiring'] {
+  recent(nowMs: number): QueueHealth['expiring'] {
     return [...this.#queues.values()].filter(({ atMs }) => nowMs - atMs < notedMs)
   }
 }

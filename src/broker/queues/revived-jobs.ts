@@ -8,7 +8,7 @@ import { failure } from '../../engine/api/refusals.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import { revivedMax } from '../../queues/revived.ts'
-import type { Revived } from '../../queues/types.ts'
+import type { RevivedRecord } from '../../queues/types.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
@@ -20,12 +20,12 @@ import { IndexedRecordBatch } from './queue-batch.ts'
 
 export type NamedLetter = Body<typeof retryApi.request>['letters'][number]
 
-const revivedOf = ({ key, ...rest }: NamedLetter): Revived => ({ ...rest, key: key < 0 ? null : key })
+const revivedOf = ({ key, ...rest }: NamedLetter): RevivedRecord => ({ ...rest, key: key < 0 ? null : key })
 
 export interface RevivedJobsDeps {
   readonly storage: Storage
   /** Null if the letter's leader does not respond. */
-  readLetter(groupId: string, job: Revived): Promise<Body<typeof readLetterApi.response> | null>
+  readLetter(groupId: string, job: RevivedRecord): Promise<Body<typeof readLetterApi.response> | null>
 }
 
 const justExpired = failure('REQUEST_TIMED_OUT', 'Retention has just deleted some of the jobs; try again.')
@@ -40,7 +40,7 @@ export class RevivedJobs {
   readonly #partition: PartitionStore
   readonly #core: SharePartitionQueue
   /** The letters of the newest retried jobs whose originals still exist, by offset. Retention may be about to delete them. */
-  readonly #spare = new Map<number, Revived>()
+  readonly #spare = new Map<number, RevivedRecord>()
   #logStart = 0
 
   constructor(deps: RevivedJobsDeps, groupId: string, partition: PartitionStore, core: SharePartitionQueue) {
@@ -88,7 +88,7 @@ export class RevivedJobs {
     if (response?.errorCode !== 0) return 'KAFKA_STORAGE_ERROR'
     if (response.batch !== null)
       return new IndexedRecordBatch(readBatchHeader(response.batch), Buffer.from(response.batch))
-    if (this.#core.revived.at(offset) === job) this.#core.letterLost(offset)
+    if (this.#core.revived.at(offset) === job) this.#core.deadLetterDeleted(offset)
     return null
   }
 }

@@ -1,4 +1,4 @@
-/** Reads a queue with priorities or turns to the end of its partition, because the next record to deliver may be the last one. */
+/** Reads a queue with priorities or key round-robin to the end of its partition, because the next record to deliver may be the last one. */
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import type { QueueReader } from './queue-reader.ts'

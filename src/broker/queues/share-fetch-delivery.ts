@@ -6,12 +6,12 @@ import type { Offset } from '../../base/ids.ts'
 import { emptyRope, ropeFrom } from '../../base/rope.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import type { Clock } from '../../io/clock.ts'
-import type { Acknowledgement, AcknowledgeType, AcquiredRecord } from '../../queues/types.ts'
+import type { Acknowledgement, AcknowledgeType, Acquisition } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { coordinatorMoved } from '../../wire/kafka-errors.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import { QueueDriver } from './queue-driver.ts'
-import type { Locked } from './queue-takes.ts'
+import type { LockedRecords } from './queue-takes.ts'
 import type {
   AcknowledgedRange,
   Acquired,
@@ -102,7 +102,7 @@ export class ShareFetchDelivery implements LeaderQueues {
     let { recordsMax } = limits
     let bytesMax = Math.min(limits.bytesMax, memory?.roomBytes ?? limits.bytesMax)
     const acquired: Acquired[] = []
-    const locks: [QueueDriver, AcquiredRecord][] = []
+    const locks: [QueueDriver, Acquisition][] = []
     for (const queue of opened) {
       if (!(queue instanceof QueueDriver)) {
         acquired.push(nothing(coordinatorMoved.has(queue.error) ? 'NOT_LEADER_OR_FOLLOWER' : queue.error))
@@ -132,14 +132,14 @@ export class ShareFetchDelivery implements LeaderQueues {
 
 const nothing = (error: KafkaErrorName): Acquired => ({ error, records: emptyRope, ranges: [] })
 
-function undo(queue: QueueDriver, taken: AcquiredRecord): void {
+function undo(queue: QueueDriver, taken: Acquisition): void {
   queue.core.undoTake(taken)
   queue.settle()
 }
 
 /** Builds the result, trimming each batch to the span of its acquired offsets. */
-function acquiredOf({ taken, pieces }: Locked): Acquired {
-  // The protocol needs offset order, and each batch once, whatever the priorities and turns are.
+function acquiredOf({ taken, pieces }: LockedRecords): Acquired {
+  // The protocol needs offset order, and each batch once, whatever the priorities and the key round-robin are.
   const acquired = taken.acquired.toSorted((a, b) => a.from - b.from)
   const distinct = new Map(pieces.map(({ batch }) => [batch.first, batch]))
   const batches: Buffer[] = []

@@ -6,7 +6,7 @@
 import { within } from '../../engine/api/deadline.ts'
 import type { Clock } from '../../io/clock.ts'
 import { type Permit, type Rate, RateLimit } from '../../queues/rate-limit.ts'
-import type { Granted } from '../../queues/types.ts'
+import type { GrantedPermits } from '../../queues/types.ts'
 
 /** Shorter windows are only in memory. They are over about as soon as a restart is. */
 export const storedWindowMsMin = 10_000
@@ -19,11 +19,15 @@ const again: Permit = { count: 0, waitMs: 10 }
 export class StoredWindow {
   readonly limit: RateLimit
   readonly #clock: Clock
-  readonly #store: (permits: readonly Granted[]) => Promise<boolean>
+  readonly #store: (permits: readonly GrantedPermits[]) => Promise<boolean>
   #reserve = { atMs: 0, count: 0 }
   #writing: Promise<'over'> | null = null
 
-  constructor(stored: readonly Granted[], clock: Clock, store: (permits: readonly Granted[]) => Promise<boolean>) {
+  constructor(
+    stored: readonly GrantedPermits[],
+    clock: Clock,
+    store: (permits: readonly GrantedPermits[]) => Promise<boolean>,
+  ) {
     this.limit = new RateLimit(stored)
     this.#clock = clock
     this.#store = store

@@ -17,32 +17,32 @@ export interface QueueLongPollsDeps {
   readonly clock: Clock
   readonly leaders: QueueLeaderRouter
   /** Releases the locks of records that arrived after the client's `take` call had ended. */
-  giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
-  /** Makes a shutdown wait for a lock request, so that its records can be given back. */
+  releaseUndelivered(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
+  /** Makes a shutdown wait for a lock request, so that the records it locks can be released. */
   track(request: Promise<void>): Promise<void>
   /** Converts an exception to the failure to report. */
   failed(error: unknown): Refused
 }
 
-export interface PooledTake {
+export interface LongPollRequest {
   readonly recordsMax: number
   readonly bytesMax: number
   readonly waitMs: number
   readonly signal: AbortSignal | undefined
 }
 
-interface Waiter extends Pick<PooledTake, 'recordsMax' | 'bytesMax'> {
+interface Waiter extends Pick<LongPollRequest, 'recordsMax' | 'bytesMax'> {
   /** Sequence number, in order of arrival. */
   number: number
   /** Until this monotonic time, the `take` call keeps waiting for a leaderless partition even after its own timeout. */
   readonly graceUntilMs: number
   timer: Timer | null
-  isAtLeader: boolean
+  isInLockRequest: boolean
   end(result: readonly TakenRecord[] | Refused): void
 }
 
 /** One leader: its partitions of the topic, and the state of this node's requests to it. */
-interface Source {
+interface LeaderState {
   readonly partitions: number[]
   mayHaveRecords: boolean
   /** The leader had no records for the waiting `take` calls up to this sequence number. */
@@ -50,19 +50,26 @@ interface Source {
   failure: Refused | null
   isLocking: boolean
   isWatched: boolean
-  /** The WatchQueues requests in a row that got no response. */
-  silences: number
+  /** The number of consecutive WatchQueues requests that got no response. */
+  missedResponses: number
 }
 
 const takesPerRequestMax = 1_000
 const watchMs = 30_000
-const watchAgainMs = 100
+const watchRetryMs = 100
 const leaderlessMsMax = 1_900
-/** A take fails after this many unanswered requests: about ten seconds, normally enough to replace a dead leader. */
-const silencesMax = 5
+/**
+ * A take fails after this many requests without a response: about ten seconds, normally enough to replace a dead
+ * leader.
+ */
+const missedResponsesMax = 5
 /** Permanent errors, which fail all waiting `take` calls immediately. After other errors the calls keep waiting. */
-const lasting: ReadonlySet<KafkaErrorName> = new Set(['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID', 'UNSUPPORTED_VERSION'])
-const topicGone = failure('UNKNOWN_TOPIC_OR_PARTITION', 'The topic was deleted.')
+const permanentErrors: ReadonlySet<KafkaErrorName> = new Set([
+  'GROUP_ID_NOT_FOUND',
+  'INVALID_GROUP_ID',
+  'UNSUPPORTED_VERSION',
+])
+const topicDeleted = failure('UNKNOWN_TOPIC_OR_PARTITION', 'The topic was deleted.')
 
 export class QueueLongPolls {
   readonly #deps: QueueLongPollsDeps
@@ -74,13 +81,13 @@ export class QueueLongPolls {
    * `take` calls that have timed out. Each ends empty once every leader has reported no records since the call arrived.
    */
   readonly #overdue = new Set<Waiter>()
-  /** Each partition's leader when `#sources` was last built. `#sourceOf` maps each partition to its leader's entry. */
+  /** Each partition's leader when `#leaderStates` was last built. `#leaderStateOf` maps each partition to its leader's entry. */
   #leaders: readonly NodeId[] = []
-  #sourceOf: readonly Source[] = []
-  #sources: readonly Source[] = []
+  #leaderStateOf: readonly LeaderState[] = []
+  #leaderStates: readonly LeaderState[] = []
   #arrivals = 0
   /** Round-robin position: the partition at which the next lock request begins. */
-  #turn = 0
+  #nextPartition = 0
   #isScheduled = false
 
   constructor(deps: QueueLongPollsDeps, groupId: string, topicId: TopicId) {
@@ -94,24 +101,24 @@ export class QueueLongPolls {
   }
 
   /**
-   * Locks one record without joining the waiting takes, if there are none, and if this node has the next record of the
-   * partition whose turn it is at hand. Otherwise returns null.
+   * The fast path for a take of one record. It applies if no other take is waiting, and this node leads the next
+   * partition in round-robin order and can lock its next record without a wait. Otherwise returns null.
    */
-  takeAtHand(bytesMax: number): Promise<readonly TakenRecord[]> | null {
+  tryTakeCached(bytesMax: number): Promise<readonly TakenRecord[]> | null {
     const topicId = this.#topicId
-    const partition = this.#turn % (this.#deps.storage.topicById(topicId)?.partitions.length ?? 1)
+    const partition = this.#nextPartition % (this.#deps.storage.topicById(topicId)?.partitions.length ?? 1)
     if (this.#waiters.size > 0) return null
-    const taking = this.#deps.leaders.lockAtHand(this.#groupId, { topicId, partition }, bytesMax)
-    if (taking !== null) this.#turn = partition + 1
+    const taking = this.#deps.leaders.tryLockCached(this.#groupId, { topicId, partition }, bytesMax)
+    if (taking !== null) this.#nextPartition = partition + 1
     return taking
   }
 
-  take(take: PooledTake): Promise<readonly TakenRecord[] | Refused> {
+  take(take: LongPollRequest): Promise<readonly TakenRecord[] | Refused> {
     // Fail the take if a leader does not respond, so that the client tries another node, which may reach that leader.
     // Without an error the client would stay here while other partitions have records.
-    const silent = this.#sources.find(source => source.silences >= silencesMax)
-    if (silent !== undefined) {
-      silent.silences = 0
+    const unresponsive = this.#leaderStates.find(leaderState => leaderState.missedResponses >= missedResponsesMax)
+    if (unresponsive !== undefined) {
+      unresponsive.missedResponses = 0
       return Promise.resolve(leaderSilent)
     }
     const { recordsMax, bytesMax, waitMs, signal } = take
@@ -130,15 +137,16 @@ export class QueueLongPolls {
         number: ++this.#arrivals,
         graceUntilMs: this.#deps.clock.monotonicMs() + leaderlessMsMax,
         timer: null,
-        isAtLeader: false,
+        isInLockRequest: false,
         end,
       }
       // A leader that was not watched while no client was waiting may have received new records.
       if (this.#waiters.size === 0)
-        for (const source of this.#sources) source.mayHaveRecords ||= !source.isWatched && source.failure === null
+        for (const leaderState of this.#leaderStates)
+          leaderState.mayHaveRecords ||= !leaderState.isWatched && leaderState.failure === null
       this.#waiters.add(waiter)
       signal?.addEventListener('abort', abort)
-      if (waitMs > 0) this.#postpone(waiter, waitMs)
+      if (waitMs > 0) this.#setWaitTimer(waiter, waitMs)
       else this.#overdue.add(waiter)
       this.schedule()
     })
@@ -155,55 +163,57 @@ export class QueueLongPolls {
   schedule(): void {
     if (this.#isScheduled || this.#waiters.size === 0) return
     this.#isScheduled = true
-    this.#guard(
+    this.#failAllOnError(
       Promise.resolve().then(() => {
         this.#isScheduled = false
-        this.#step()
+        this.#dispatch()
       }),
     )
   }
 
-  #step(): void {
+  #dispatch(): void {
     if (!this.#followLeaders()) {
-      this.endAll(topicGone)
+      this.endAll(topicDeleted)
       return
     }
-    const drainedThrough = Math.min(...this.#sources.map(source => source.drainedThrough))
+    const drainedThrough = Math.min(...this.#leaderStates.map(leaderState => leaderState.drainedThrough))
     let newestOverdue = 0
     for (const waiter of this.#overdue) {
-      if (waiter.isAtLeader) continue
+      if (waiter.isInLockRequest) continue
       if (waiter.number <= drainedThrough) this.#endEmpty(waiter)
       else newestOverdue = Math.max(newestOverdue, waiter.number)
     }
     const first =
-      this.#next(source => source.mayHaveRecords) ?? this.#next(source => source.drainedThrough < newestOverdue)
-    const free = first === null ? [] : this.#free()
-    if (first !== null && free.length > 0) {
-      this.#turn = first + 1
-      this.#guard(this.#deps.track(this.#lock(this.#sourceOf[first] as Source, first, free)))
+      this.#nextPartitionToAsk(leaderState => leaderState.mayHaveRecords) ??
+      this.#nextPartitionToAsk(leaderState => leaderState.drainedThrough < newestOverdue)
+    const unsent = first === null ? [] : this.#unsentWaiters()
+    if (first !== null && unsent.length > 0) {
+      this.#nextPartition = first + 1
+      this.#failAllOnError(this.#deps.track(this.#lock(this.#leaderStateOf[first] as LeaderState, first, unsent)))
     }
     if (this.#waiters.size === 0) return
-    for (const source of this.#sources)
-      if (!source.mayHaveRecords && !source.isWatched && !source.isLocking) this.#guard(this.#watch(source))
+    for (const leaderState of this.#leaderStates)
+      if (!leaderState.mayHaveRecords && !leaderState.isWatched && !leaderState.isLocking)
+        this.#failAllOnError(this.#watch(leaderState))
   }
 
   /** Returns the oldest waiting `take` calls that are not part of a lock request in flight. */
-  #free(): Waiter[] {
-    const free: Waiter[] = []
-    for (const waiter of this.#waiters) if (!waiter.isAtLeader && free.push(waiter) === takesPerRequestMax) break
-    return free
+  #unsentWaiters(): Waiter[] {
+    const unsent: Waiter[] = []
+    for (const waiter of this.#waiters) if (!waiter.isInLockRequest && unsent.push(waiter) === takesPerRequestMax) break
+    return unsent
   }
 
   /**
    * Returns the next partition, in round-robin order, whose leader has no lock request in flight and passes
    * `isWorthAsking`.
    */
-  #next(isWorthAsking: (source: Source) => boolean): number | null {
-    const count = this.#sourceOf.length
+  #nextPartitionToAsk(isWorthAsking: (leaderState: LeaderState) => boolean): number | null {
+    const count = this.#leaderStateOf.length
     for (let i = 0; i < count; i++) {
-      const index = (this.#turn + i) % count
-      const source = this.#sourceOf[index] as Source
-      if (!source.isLocking && isWorthAsking(source)) return index
+      const index = (this.#nextPartition + i) % count
+      const leaderState = this.#leaderStateOf[index] as LeaderState
+      if (!leaderState.isLocking && isWorthAsking(leaderState)) return index
     }
     return null
   }
@@ -212,30 +222,31 @@ export class QueueLongPolls {
    * Ends a `take` call that got no records. The result is empty only if no leader failed; otherwise it is that failure.
    */
   #endEmpty(waiter: Waiter): void {
-    const failure = this.#sources.find(source => source.failure !== null)?.failure ?? null
-    const mayPass = failure?.error === 'NOT_LEADER_OR_FOLLOWER' && this.#deps.clock.monotonicMs() < waiter.graceUntilMs
-    if (mayPass) this.#postpone(waiter, watchAgainMs)
+    const failure = this.#leaderStates.find(leaderState => leaderState.failure !== null)?.failure ?? null
+    const mayRecover =
+      failure?.error === 'NOT_LEADER_OR_FOLLOWER' && this.#deps.clock.monotonicMs() < waiter.graceUntilMs
+    if (mayRecover) this.#setWaitTimer(waiter, watchRetryMs)
     else waiter.end(failure ?? [])
   }
 
-  #postpone(waiter: Waiter, waitMs: number): void {
+  #setWaitTimer(waiter: Waiter, waitMs: number): void {
     this.#overdue.delete(waiter)
     waiter.timer = this.#deps.clock.setTimer(waitMs, () => {
       this.#overdue.add(waiter)
       // A leader's recorded failure may be outdated. A new sequence number makes this call query every leader again.
-      if (this.#sources.some(source => source.failure !== null)) waiter.number = ++this.#arrivals
+      if (this.#leaderStates.some(leaderState => leaderState.failure !== null)) waiter.number = ++this.#arrivals
       this.schedule()
     })
   }
 
-  async #lock(source: Source, first: number, waiters: readonly Waiter[]): Promise<void> {
-    const at = source.partitions.indexOf(first)
-    const partitions = [...source.partitions.slice(at), ...source.partitions.slice(0, at)]
+  async #lock(leaderState: LeaderState, first: number, waiters: readonly Waiter[]): Promise<void> {
+    const at = leaderState.partitions.indexOf(first)
+    const partitions = [...leaderState.partitions.slice(at), ...leaderState.partitions.slice(0, at)]
     const arrivals = this.#arrivals
-    source.isLocking = true
+    leaderState.isLocking = true
     // A WatchQueues long poll that completes during the lock request sets this to true again.
-    source.mayHaveRecords = false
-    for (const waiter of waiters) waiter.isAtLeader = true
+    leaderState.mayHaveRecords = false
+    for (const waiter of waiters) waiter.isInLockRequest = true
     if (waiters.length === takesPerRequestMax) this.schedule()
     try {
       const request = { groupId: this.#groupId, topicId: this.#topicId, partitions, takes: waiters }
@@ -244,25 +255,26 @@ export class QueueLongPolls {
       for (const [i, records] of takes.entries()) {
         const waiter = waiters[i] as Waiter
         if (this.#waiters.has(waiter)) waiter.end(records)
-        else this.#deps.giveBack(this.#groupId, this.#topicId, records)
+        else this.#deps.releaseUndelivered(this.#groupId, this.#topicId, records)
       }
-      source.failure = failureIn(result)
-      source.mayHaveRecords ||= result?.isDrained === false
+      leaderState.failure = failureIn(result)
+      leaderState.mayHaveRecords ||= result?.isDrained === false
       // Also treat the leader as empty if it searched without finding a record, for example among records that do not
       // decode. Otherwise the leader could keep a `take` call waiting beyond its timeout.
-      if (result?.isDrained !== false || takes.length === 0) source.drainedThrough = arrivals
-      if (source.failure !== null && lasting.has(source.failure.error)) this.endAll(source.failure)
+      if (result?.isDrained !== false || takes.length === 0) leaderState.drainedThrough = arrivals
+      if (leaderState.failure !== null && permanentErrors.has(leaderState.failure.error))
+        this.endAll(leaderState.failure)
     } finally {
-      source.isLocking = false
-      for (const waiter of waiters) waiter.isAtLeader = false
+      leaderState.isLocking = false
+      for (const waiter of waiters) waiter.isInLockRequest = false
       this.schedule()
     }
   }
 
-  async #watch(source: Source): Promise<void> {
+  async #watch(leaderState: LeaderState): Promise<void> {
     const { leaders, clock } = this.#deps
-    const { partitions } = source
-    source.isWatched = true
+    const { partitions } = leaderState
+    leaderState.isWatched = true
     try {
       const response = await leaders.watch({
         groupId: this.#groupId,
@@ -270,13 +282,13 @@ export class QueueLongPolls {
         partitions,
         waitMs: watchMs,
       })
-      source.silences = response === null ? source.silences + 1 : 0
+      leaderState.missedResponses = response === null ? leaderState.missedResponses + 1 : 0
       // Send no lock requests to an unresponsive leader, because clients would wait for it while other leaders have
       // records.
-      if (failureIn(response) === null) source.mayHaveRecords = true
-      else await sleep(clock, watchAgainMs)
+      if (failureIn(response) === null) leaderState.mayHaveRecords = true
+      else await sleep(clock, watchRetryMs)
     } finally {
-      source.isWatched = false
+      leaderState.isWatched = false
       this.schedule()
     }
   }
@@ -290,24 +302,24 @@ export class QueueLongPolls {
     if (partitions === undefined) return false
     const known = this.#leaders
     if (partitions.length === known.length && partitions.every(({ leader }, i) => leader === known[i])) return true
-    const sources = new Map<NodeId, Source>()
+    const statesByLeader = new Map<NodeId, LeaderState>()
     this.#leaders = partitions.map(({ leader }) => leader)
-    this.#sourceOf = this.#leaders.map((leader, index) => {
-      const source = sources.get(leader) ?? newSource()
-      sources.set(leader, source)
-      source.partitions.push(index)
-      return source
+    this.#leaderStateOf = this.#leaders.map((leader, index) => {
+      const leaderState = statesByLeader.get(leader) ?? newLeaderState()
+      statesByLeader.set(leader, leaderState)
+      leaderState.partitions.push(index)
+      return leaderState
     })
-    this.#sources = [...sources.values()]
+    this.#leaderStates = [...statesByLeader.values()]
     return true
   }
 
-  #guard(work: Promise<void>): void {
+  #failAllOnError(work: Promise<void>): void {
     work.catch(error => this.endAll(this.#deps.failed(error)))
   }
 }
 
-function newSource(): Source {
+function newLeaderState(): LeaderState {
   return {
     partitions: [],
     mayHaveRecords: true,
@@ -315,6 +327,6 @@ function newSource(): Source {
     failure: null,
     isLocking: false,
     isWatched: false,
-    silences: 0,
+    missedResponses: 0,
   }
 }

@@ -4,7 +4,7 @@ import type { Clock, ClockTrust } from '../../io/clock.ts'
 import { decodeChange, decodeState, encodeChange, encodeState } from '../encoding.ts'
 import { SharePartitionQueue } from '../queue.ts'
 import { QueueState } from '../state.ts'
-import type { AcknowledgeType, AcquiredRecord, Found, QueueConfig, Take } from '../types.ts'
+import type { AcknowledgeType, AcquireRequest, Acquisition, FoundRecords, QueueConfig } from '../types.ts'
 
 export const defaults: QueueConfig = {
   deliveryLimit: 5,
@@ -53,7 +53,7 @@ export class Harness {
   }
 
   /** Reads a range in which every offset has a record. */
-  read(from: number, to: number, record?: (offset: number) => Pick<Found, 'key' | 'dueMs'>): void {
+  read(from: number, to: number, record?: (offset: number) => Pick<FoundRecords, 'key' | 'dueMs'>): void {
     const found =
       record === undefined
         ? [{ from, to }]
@@ -61,7 +61,7 @@ export class Harness {
     this.queue.read({ from, to, found, opened: record !== undefined })
   }
 
-  take(countMax: number, rest: Partial<Take> = {}): AcquiredRecord | null {
+  take(countMax: number, rest: Partial<AcquireRequest> = {}): Acquisition | null {
     return this.queue.take({ member: 'a', countMax, batches: [{ from: 0, to: 2 ** 53 }], wholeBatches: false, ...rest })
   }
 

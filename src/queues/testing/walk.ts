@@ -20,16 +20,16 @@ import { SharePartitionQueue } from '../queue.ts'
 import { QueueState } from '../state.ts'
 import type {
   Acknowledgement,
-  Found,
+  AcquireRequest,
+  FoundRecords,
   Handover,
-  Holder,
+  LockHolder,
+  PartitionRead,
   QueueConfig,
   QueueStateChange,
   Range,
-  Read,
   RetryRules,
-  Revived,
-  Take,
+  RevivedRecord,
 } from '../types.ts'
 import { TestClock } from './harness.ts'
 import { mergeChanges } from './merge-changes.ts'
@@ -104,9 +104,9 @@ class Walk {
   #lastSent: QueueStateChange | null = null
   /** All changes that were applied, merged. */
   #merged: QueueStateChange
-  #staleRead: Read | null = null
-  #storedRevived: readonly Revived[] = []
-  #revivedInFlight: readonly Revived[] | null = null
+  #staleRead: PartitionRead | null = null
+  #storedRevived: readonly RevivedRecord[] = []
+  #revivedInFlight: readonly RevivedRecord[] | null = null
   #onDurable: { version: number; run: () => void }[] = []
 
   constructor(seed: number, QueueClass: typeof SharePartitionQueue) {
@@ -248,11 +248,11 @@ class Walk {
     assert.ok(at >= this.#logStart || queue.revived.offsets.has(at), 'the queue wants a deleted record')
     const batches = this.#batches.filter(({ to }) => to > at).slice(0, prng.between(1, 4))
     const range = { from: batches[0]?.from ?? 0, to: batches.at(-1)?.to ?? 0 }
-    const opened = queue.opensBatches
-    const found: Found[] = []
+    const opened = queue.decodesRecords
+    const found: FoundRecords[] = []
     for (const { offset, key, headerDueMs, priority, exists } of this.#entriesOf(range)) {
       if (!exists) continue
-      const from = !opened && found.at(-1)?.to === offset ? (found.pop() as Found).from : offset
+      const from = !opened && found.at(-1)?.to === offset ? (found.pop() as FoundRecords).from : offset
       found.push({ from, to: offset + 1, ...(opened ? { key, priority, dueMs: headerDueMs } : {}) })
     }
     const read = { ...range, found, opened }
@@ -338,12 +338,12 @@ class Walk {
     return rules?.deliveryLimit ?? this.#config.deliveryLimit
   }
 
-  #giveUpIfSpent(take: Take): boolean {
+  #giveUpIfOutOfAttempts(take: AcquireRequest): boolean {
     const [first] = this.#queue.choose(take).acquired
     if (first === undefined) return false
     const entry = this.#entries[first.from - this.#start] as Entry
     const isSpent = entry.failures >= this.#limitOf(entry)
-    assert.equal(this.#queue.giveUpIfSpent(first), isSpent, 'the attempts that are left are wrong')
+    assert.equal(this.#queue.giveUpIfOutOfAttempts(first), isSpent, 'the attempts that are left are wrong')
     if (!isSpent) return false
     entry.failures--
     this.#giveUp(entry, this.#queue.version)
@@ -362,9 +362,16 @@ class Walk {
     const rulesOf = offered.some(({ rules }) => rules)
       ? (offset: number) => this.#entries[offset - this.#start]?.rules
       : undefined
-    const [permitted, countsAhead] = [prng.pick([1, 3, 1000, 1000]), prng.chance(0.3)]
-    const take = { member: prng.pick(members), countMax, batches, wholeBatches: prng.chance(0.5), rulesOf, countsAhead }
-    if (countsAhead && this.#giveUpIfSpent(take)) return
+    const [permitted, storesCountFirst] = [prng.pick([1, 3, 1000, 1000]), prng.chance(0.3)]
+    const take = {
+      member: prng.pick(members),
+      countMax,
+      batches,
+      wholeBatches: prng.chance(0.5),
+      rulesOf,
+      storesCountFirst,
+    }
+    if (storesCountFirst && this.#giveUpIfOutOfAttempts(take)) return
     const taken = queue.take({ ...take, permitted })
     if (taken === null) return
     let count = 0
@@ -376,13 +383,13 @@ class Walk {
         reached = offered.indexOf(entry)
         this.#checkDelivery(entry)
         assert.equal(acquired.deliveryCount, entry.failures + 1, 'the delivery count is wrong')
-        if ((entry.failures > 0 || countsAhead) && entry.failures + 1 >= this.#limitOf(entry))
+        if ((entry.failures > 0 || storesCountFirst) && entry.failures + 1 >= this.#limitOf(entry))
           assert.ok(taken.alone && taken.count === 1, 'a last attempt is not alone')
         entry.lock = {
           member: take.member,
           lockId: taken.lockId,
           endMs: this.#clock.elapsedMs + lockMs,
-          isCounted: countsAhead,
+          isCounted: storesCountFirst,
         }
         count++
       }
@@ -442,7 +449,7 @@ class Walk {
     this.#apply(holder, acknowledgements)
   }
 
-  #apply(holder: Holder, acknowledgements: readonly Acknowledgement[]): void {
+  #apply(holder: LockHolder, acknowledgements: readonly Acknowledgement[]): void {
     const holds = ({ lock }: Entry) =>
       'member' in holder
         ? lock?.member === holder.member
@@ -678,7 +685,7 @@ class Walk {
     for (const { lock } of this.#entries) if (lock) lock.isCounted = false
     this.#queue.touch()
     while (this.#queue.hasChange || this.#inFlight !== null) this.#write()
-    const locks = this.#queue.passedLocks(this.#ownerEpoch)
+    const locks = this.#queue.handoverLocks(this.#ownerEpoch)
     const kept = this.#entries.flatMap(entry =>
       entry.lock?.member === receiptHolder ? { entry, lock: entry.lock } : [],
     )

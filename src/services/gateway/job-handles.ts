@@ -1,6 +1,6 @@
 /** What the queue service needs of `services/queues/handles/`. The caller has checked the ACLs. */
 import type { TopicId } from '../../base/ids.ts'
-import type { Acknowledgement, JobPlace } from '../../broker/queues/api.ts'
+import type { Acknowledgement, JobPosition } from '../../broker/queues/api.ts'
 import type { Receipt } from '../../broker/queues/messages.ts'
 import type { Done } from '../../engine/api/refusals.ts'
 import type { JobState } from '../../queues/types.ts'
@@ -20,7 +20,12 @@ export interface JobHandles {
     running: boolean,
   ): Promise<Done<{ readonly states: ReadonlySet<JobState> }>>
   /** Resolves when the job's end is durable, or after `waitMs`. */
-  watch(groupId: string, topicId: TopicId, job: JobPlace, waitMs: number): Promise<Done<{ readonly isOver: boolean }>>
+  watch(
+    groupId: string,
+    topicId: TopicId,
+    job: JobPosition,
+    waitMs: number,
+  ): Promise<Done<{ readonly isOver: boolean }>>
   /**
    * Must precede the acknowledgements of one leader's jobs, if one `needsReport`. Returns for each why its result or
    * progress was not kept, which is no reason to hold the acknowledgement back.

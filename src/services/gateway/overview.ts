@@ -8,7 +8,7 @@ import { accessRules, clusterResource, topicRules } from '../../broker/access/ap
 import { type ConfigSource, describeTopicConfigs } from '../../broker/admin/described-configs.ts'
 import { metadataTopic } from '../../broker/handlers/describe-quorum.ts'
 import type { QueueSubsystem } from '../../broker/queues/node-queues.ts'
-import { queueTroubleApi, troubleNotes } from '../../broker/queues/trouble.ts'
+import { queueHealthApi, queueHealthNotes } from '../../broker/queues/queue-health.ts'
 import type { LookupBudget, RecordTimestampCache } from '../../broker/records/record-timestamp-cache.ts'
 import type { BrokerDeps } from '../../broker/request/context.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
@@ -155,10 +155,10 @@ export class BrokerOverview {
     const { forwarder, storage, nodeQueues } = this.#deps
     if (!storage.features.has(newGroups)) return []
     const byNode = new Map([
-      [storage.nodeId, nodeQueues.loaded.trouble()],
-      ...(await forwarder.askOthers(queueTroubleApi, {}, waitMs)),
+      [storage.nodeId, nodeQueues.loaded.health()],
+      ...(await forwarder.askOthers(queueHealthApi, {}, waitMs)),
     ])
-    return troubleNotes(byNode, ({ groupId, topic }) => this.#maySeeGroup(groupId) && this.#mayDescribe(topic))
+    return queueHealthNotes(byNode, ({ groupId, topic }) => this.#maySeeGroup(groupId) && this.#mayDescribe(topic))
   }
 
   /** Names the tenants at their limit on bytes. A tenant's user learns only of its own. */

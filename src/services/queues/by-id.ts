@@ -1,7 +1,7 @@
 /** The queue service's calls that name a job by its id. */
 
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
-import type { JobAddress, JobPlace } from '../../broker/queues/api.ts'
+import type { JobAddress, JobPosition } from '../../broker/queues/api.ts'
 import { endWaitMsMax, isUnfinished, type JobHandle } from '../../broker/queues/found-job.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { jobHistory, runningCancellations } from '../../broker/queues/messages.ts'
@@ -71,7 +71,7 @@ export async function changeJob<Outcome extends string>(
   gateway: Gateway,
   groupId: string,
   given: BodyOf<'promote'>,
-  change: (place: JobPlace) => Promise<Done<{ readonly outcome: Outcome }>>,
+  change: (place: JobPosition) => Promise<Done<{ readonly outcome: Outcome }>>,
 ): Promise<Done<{ readonly outcome: Outcome | 'finished' | 'unknown' }>> {
   const job = namedJob(given)
   if ('error' in job) return job

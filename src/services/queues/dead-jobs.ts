@@ -6,7 +6,13 @@
 import type { Offset } from '../../base/ids.ts'
 import { accessRules, permits, topicRules } from '../../broker/access/api-permissions.ts'
 import type { AuditEvent } from '../../broker/audit/events.ts'
-import { type DescribedQueue, type JobAddress, type JobPlace, placeIn, type Retried } from '../../broker/queues/api.ts'
+import {
+  type DescribedQueue,
+  type JobAddress,
+  type JobPosition,
+  parsePageCursor,
+  type Retried,
+} from '../../broker/queues/api.ts'
 import { addressOf, causeOf, type LetterAddress, outdatedAmong } from '../../broker/queues/dead-letters.ts'
 import { excerptOf, namesIn } from '../../broker/queues/excerpts.ts'
 import { isUnfinished, type JobHandle } from '../../broker/queues/found-job.ts'
@@ -258,7 +264,7 @@ async function forEachPage(
 ): Promise<Refused | null> {
   const unretried = await unretriedRanges(context, groupId)
   if (unretried.error !== 'NONE') return unretried
-  for (let resumeAt: JobPlace | null = { partition: 0, offset: 0 }; resumeAt !== null; ) {
+  for (let resumeAt: JobPosition | null = { partition: 0, offset: 0 }; resumeAt !== null; ) {
     const letters: Letter[] = []
     const onListed = ({ letter: { partition } }: DeadJob, { offset, headers }: KafkaRecord) =>
       letters.push({ partition, offset, headers, key: null, value: null }) > 0
@@ -266,7 +272,7 @@ async function forEachPage(
     const page = await pageOf(context, caller, groupId, unretried, wanted)
     const failed = page.error === 'NONE' ? await visit(letters) : page
     if (failed !== null || page.error !== 'NONE') return failed
-    resumeAt = page.next === null ? null : placeIn(page.next)
+    resumeAt = page.next === null ? null : parsePageCursor(page.next)
   }
   return null
 }
@@ -316,7 +322,7 @@ async function findLetter(
   caller: Caller,
   groupId: string,
   job: JobAddress | JobHandle,
-  known: JobPlace | undefined,
+  known: JobPosition | undefined,
 ): Promise<OneLetter | Done<Retried>> {
   if (known !== undefined && !('id' in job)) return { job, letter: known }
   if (!context.deps.storage.features.isSupported(jobHistory)) return searchLetter(context, caller, groupId, job)
@@ -346,14 +352,14 @@ async function searchLetter(
   const only = lettersOf(job)
   const limit = 'id' in job ? recordsPerRead : 1
   let found: DeadJob | undefined
-  let resumeAt: JobPlace | null = null
+  let resumeAt: JobPosition | null = null
   for (const untilMs = clock.monotonicMs() + searchMsMax; clock.monotonicMs() < untilMs; ) {
     const page: Done<DeadJobs> = await deadJobs(context, caller, groupId, { limit, resumeAt, only })
     if (page.error !== 'NONE') return page
     for (const one of page.jobs) if (found === undefined || one.diedAtMs >= found.diedAtMs) found = one
     if (found !== undefined && (limit === 1 || page.next === null)) return { job: found, letter: found.letter }
     if (page.next === null) return nothing
-    resumeAt = placeIn(page.next)
+    resumeAt = parsePageCursor(page.next)
   }
   const message = "There are too many dead letters to search. Name the job's letter, as the list of dead jobs shows it."
   return { error: 'POLICY_VIOLATION', message }

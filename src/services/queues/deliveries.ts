@@ -16,14 +16,14 @@ import type { Gateway } from '../gateway/gateway.ts'
 import { needsReport } from './handles/node-handles.ts'
 
 const bytesMaxDefault = 1 << 20
-const bytesMaxMax = 16 << 20
+const bytesMaxLimit = 16 << 20
 const waitMsMax = 2 ** 31 - 1
 
 const lockLost = failure(
   'INVALID_RECORD_STATE',
   'The lock is lost: it has ended, or the record was acknowledged already.',
 )
-const noReceipt = failure('INVALID_REQUEST', 'This is not a receipt of the topic.')
+const invalidReceipt = failure('INVALID_REQUEST', 'This is not a receipt of the topic.')
 export const done = { error: 'NONE', lockMs: 0 } as const
 
 export async function takeJobs(gateway: Gateway, request: TakeRequest): Promise<Done<TakenRecords>> {
@@ -32,16 +32,16 @@ export async function takeJobs(gateway: Gateway, request: TakeRequest): Promise<
   const { features } = deps.storage
   if (!(recordsMax >= 1 && bytesMax >= 1 && waitMs >= 0))
     return failure('INVALID_REQUEST', 'A take needs limits of at least 1, and a wait of at least 0.')
-  const finding = readable(gateway, groupId, request.topic)
-  const found = finding instanceof Promise ? await finding : finding
+  const authorization = readable(gateway, groupId, request.topic)
+  const found = authorization instanceof Promise ? await authorization : authorization
   if (found.error !== 'NONE') return found
   const refusal = features.has(newGroups) ? null : await features.requireLevel(newGroups)
   if (refusal !== null) return refusal
   const { id, name } = found.topic
-  const bytes = Math.min(Math.floor(bytesMax), bytesMaxMax)
+  const bytes = Math.min(Math.floor(bytesMax), bytesMaxLimit)
   let { signal } = request
-  const atHand = recordsMax === 1 && signal?.aborted !== true ? deps.takeAtHand(groupId, id, bytes) : null
-  let records: readonly TakenRecord[] = atHand === null ? [] : await atHand
+  const cached = recordsMax === 1 && signal?.aborted !== true ? deps.tryTakeCached(groupId, id, bytes) : null
+  let records: readonly TakenRecord[] = cached === null ? [] : await cached
   if (records.length === 0) {
     signal ??= request.beginWait?.()
     const take = {
@@ -54,12 +54,12 @@ export async function takeJobs(gateway: Gateway, request: TakeRequest): Promise<
     if ('error' in taken) return taken
     records = taken
   }
-  const giveBack = () => deps.giveBack(groupId, id, records)
+  const releaseUndelivered = () => deps.releaseUndelivered(groupId, id, records)
   // An ACL may have been removed during the wait.
   const revoked = refuseQueueGroup(gateway, accessRules.offsetCommit, groupId) ?? gateway.refusal(topicRules.read, name)
   if (revoked !== null || signal?.aborted === true) {
-    giveBack()
-    return revoked ?? { error: 'NONE', records: [], giveBack: () => {} }
+    releaseUndelivered()
+    return revoked ?? { error: 'NONE', records: [], releaseUndelivered: () => {} }
   }
   gateway.charge(
     'consumer_byte_rate',
@@ -70,11 +70,11 @@ export async function takeJobs(gateway: Gateway, request: TakeRequest): Promise<
     return {
       error: 'NONE',
       records,
-      giveBack,
+      releaseUndelivered,
       keepsResults: true,
       ...(settings.keepsHistory && { keepsHistory: true }),
     }
-  return { error: 'NONE', records, giveBack }
+  return { error: 'NONE', records, releaseUndelivered }
 }
 
 export async function acknowledgeJobs(
@@ -85,46 +85,55 @@ export async function acknowledgeJobs(
   mayWait: boolean,
 ) {
   const deps = gateway.queueDeps
-  const finding = readable(gateway, groupId, name)
-  const found = finding instanceof Promise ? await finding : finding
+  const authorization = readable(gateway, groupId, name)
+  const found = authorization instanceof Promise ? await authorization : authorization
   if (found.error !== 'NONE') return found
   const { topic } = found
-  const mayHaveLocks = deps.storage.features.has(newGroups) || (await hasLevelByNow(deps))
+  const mayHaveLocks = deps.storage.features.has(newGroups) || (await supportsQueuesAfterCatchUp(deps))
   const results: Done<Acknowledged>[] = []
   const keepsErrors = acknowledgements.some(({ error }) => error) && deps.storage.features.isSupported(jobControls)
-  const asked = []
-  for (const [place, { receipt: text, type, delayMs, error: given }] of acknowledgements.entries()) {
+  const validReceipts = []
+  for (const [index, { receipt: text, type, delayMs, error: given }] of acknowledgements.entries()) {
     const receipt = parseReceipt(text)
     const action = receiptActions.indexOf(type)
     const outdated = type === 'postpone' ? deps.storage.features.whyOutdated(jobHistory) : null
-    if (receipt === null || receipt.partition >= topic.partitions.length) results[place] = noReceipt
-    else if (action < 0) results[place] = failure('INVALID_REQUEST', 'The type of the acknowledgement is unknown.')
+    if (receipt === null || receipt.partition >= topic.partitions.length) results[index] = invalidReceipt
+    else if (action < 0) results[index] = failure('INVALID_REQUEST', 'The type of the acknowledgement is unknown.')
     else if (delayMs !== undefined && !(delayMs >= 0 && delayMs <= Number.MAX_SAFE_INTEGER / 2))
-      results[place] = failure('INVALID_REQUEST', 'The delay must be a number of at least 0.')
-    else if (outdated !== null) results[place] = outdated
-    else if (!mayHaveLocks) results[place] = lockLost
+      results[index] = failure('INVALID_REQUEST', 'The delay must be a number of at least 0.')
+    else if (outdated !== null) results[index] = outdated
+    else if (!mayHaveLocks) results[index] = lockLost
     else {
       const { partition, offset, ownerEpoch, lockId } = receipt
       const error = keepsErrors && given && ['release', 'reject', 'postpone'].includes(type) ? errorText(given) : null
-      asked.push({ partition, offset, ownerEpoch, lockId, action, delayMs: Math.ceil(delayMs ?? -1), error, place })
+      validReceipts.push({
+        partition,
+        offset,
+        ownerEpoch,
+        lockId,
+        action,
+        delayMs: Math.ceil(delayMs ?? -1),
+        error,
+        index,
+      })
     }
   }
-  const sending = byLeader(topic, asked, ({ partition }) => partition, itemsMax).map(async receipts => {
-    const givenAt = ({ place }: { readonly place: number }) => acknowledgements[place] as Acknowledgement
-    const reported = receipts.some(receipt => needsReport(topic, givenAt(receipt)))
-      ? await gateway.handles.report(groupId, topic.id, receipts, receipts.map(givenAt))
+  const sending = byLeader(topic, validReceipts, ({ partition }) => partition, itemsMax).map(async receipts => {
+    const acknowledgementOf = ({ index }: { readonly index: number }) => acknowledgements[index] as Acknowledgement
+    const reported = receipts.some(receipt => needsReport(topic, acknowledgementOf(receipt)))
+      ? await gateway.handles.report(groupId, topic.id, receipts, receipts.map(acknowledgementOf))
       : null
     if (reported !== null && reported.error !== 'NONE') {
-      for (const { place } of receipts) results[place] = reported
+      for (const { index } of receipts) results[index] = reported
       return
     }
     const response = await deps.leaders.acknowledge({ groupId, topicId: topic.id, receipts, mayWait })
     const cancelled = response?.cancelled.length ? new Set(response.cancelled) : null
-    for (const [i, { place, action }] of receipts.entries()) {
+    for (const [i, { index, action }] of receipts.entries()) {
       const error = kafkaErrorName(response?.errorCodes[i] ?? -1)
       const lockMs = receiptActions[action] === 'renew' ? (response?.lockMs ?? 0) : 0
       const result = failureIn(response) ?? resultOf(error, lockMs, reported?.notStored[i] ?? null)
-      results[place] = result.error === 'NONE' && cancelled?.has(i) ? { ...result, isCancelled: true } : result
+      results[index] = result.error === 'NONE' && cancelled?.has(i) ? { ...result, isCancelled: true } : result
     }
   })
   await (sending.length === 1 ? sending[0] : Promise.all(sending))
@@ -144,7 +153,7 @@ export function readable(
  * Catches up with the metadata, and returns whether the cluster's feature level supports queues. Below that level no
  * queues exist, and other nodes may not support queue requests.
  */
-async function hasLevelByNow(deps: QueueServiceDeps): Promise<boolean> {
+async function supportsQueuesAfterCatchUp(deps: QueueServiceDeps): Promise<boolean> {
   await deps.storage.catchUp()
   return deps.storage.features.has(newGroups)
 }

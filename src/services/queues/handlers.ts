@@ -1,5 +1,5 @@
 /** Handles the requests of `tidelog queue`. Any node serves them, under the client's ACLs. */
-import { placeIn } from '../../broker/queues/api.ts'
+import { parsePageCursor } from '../../broker/queues/api.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
 import { failureOf } from '../../engine/api/peer-api.ts'
@@ -55,10 +55,13 @@ export function queueToolHandlers(gatewayOf: (connection: ConnectionContext) => 
     ),
     serve(retryDeadLettersApi, (queues, { groupId }) => queues.retry(groupId)),
     serve(retryDeadJobApi, (queues, { groupId, ...job }) => queues.retry(groupId, { job })),
-    serve(discardDeadJobsApi, (queues, { groupId, topic, id, olderThanMs, ...place }) =>
-      queues.discard(groupId, topic === null ? { olderThanMs } : { job: { topic, ...(id === null ? place : { id }) } }),
+    serve(discardDeadJobsApi, (queues, { groupId, topic, id, olderThanMs, ...position }) =>
+      queues.discard(
+        groupId,
+        topic === null ? { olderThanMs } : { job: { topic, ...(id === null ? position : { id }) } },
+      ),
     ),
-    serve(cancelJobApi, (queues, { groupId, topic, ...place }) => queues.cancelJob(groupId, topic, place)),
+    serve(cancelJobApi, (queues, { groupId, topic, ...position }) => queues.cancelJob(groupId, topic, position)),
     serve(pauseQueueApi, (queues, { groupId, isPaused }) =>
       isPaused ? queues.pause(groupId) : queues.resume(groupId),
     ),
@@ -79,7 +82,7 @@ async function countQueues(queues: QueueService, groupIds: readonly string[]) {
 
 async function listJobs(queues: QueueService, request: Body<typeof listQueueJobsApi.request>) {
   const { groupId, topic, limit, after } = request
-  const page = { limit: Math.min(Math.max(limit, 1), jobsPerPageMax), resumeAt: placeIn(after ?? '') }
+  const page = { limit: Math.min(Math.max(limit, 1), jobsPerPageMax), resumeAt: parsePageCursor(after ?? '') }
   const state = listedStates.find(known => known === request.state)
   const only = (dead: { readonly topic: string }) => dead.topic === topic
   const listed = await (state === undefined

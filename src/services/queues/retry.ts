@@ -9,7 +9,7 @@
  */
 
 import { jobs } from '../../base/feature-levels.ts'
-import type { JobAddress, JobPlace, Retried, TakenRecord } from '../../broker/queues/api.ts'
+import type { JobAddress, JobPosition, Retried, TakenRecord } from '../../broker/queues/api.ts'
 import { addressOf, outdatedAmong } from '../../broker/queues/dead-letters.ts'
 import type { QueueLeaderRouter } from '../../broker/queues/leader-router.ts'
 import { cancelApi, withAction } from '../../broker/queues/messages.ts'
@@ -37,7 +37,7 @@ export interface DeadLetterRetryDeps {
   refuseSource(topic: string): Refused | null
 }
 
-export type OneLetter = { readonly job: JobAddress; readonly letter: JobPlace }
+export type OneLetter = { readonly job: JobAddress; readonly letter: JobPosition }
 
 export type Letter = Pick<TakenRecord, 'partition' | 'offset' | 'key' | 'value' | 'headers'>
 
@@ -122,7 +122,7 @@ export class DeadLetterRetry {
   }
 
   /** Locks the one letter, so that concurrent retries requeue its job once. */
-  async runOne(job: JobAddress, { partition, offset }: JobPlace): Promise<Refused | null> {
+  async runOne(job: JobAddress, { partition, offset }: JobPosition): Promise<Refused | null> {
     const { leaders, clock } = this.#deps
     if (partition >= this.#letterTopic.partitions.length) return null
     for (const untilMs = clock.monotonicMs() + lockedMsMax; ; await sleep(clock, lockedAgainMs)) {

@@ -92,7 +92,7 @@ test("`take` waits until a record arrives, another worker's lock expires, or `wa
 test('a record that was acquired but never reached a worker is released without counting as a delivery', async () => {
   await using world = await QueueWorld.start()
   await world.add(['a'])
-  ok(await world.until(world.queues().take({ groupId, topic }))).giveBack()
+  ok(await world.until(world.queues().take({ groupId, topic }))).releaseUndelivered()
   assert.deepEqual(await world.acknowledge(await world.take(), 'giveBack'), ['NONE'])
   // The signal aborts at every point of a take.
   for (let steps = 0; steps < 60; steps++) {
@@ -100,7 +100,7 @@ test('a record that was acquired but never reached a worker is released without 
     const taking = world.queues().take({ groupId, topic, waitMs: 1000, signal: aborter.signal })
     for (let i = 0; i < steps; i++) await null
     aborter.abort()
-    ok(await taking).giveBack()
+    ok(await taking).releaseUndelivered()
     await world.clock.run(0)
   }
   assert.equal((await world.take())[0]?.deliveryCount, 1)

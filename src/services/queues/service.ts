@@ -10,9 +10,9 @@ import {
   type Acknowledged,
   type Acknowledgement,
   type JobPage,
-  type JobPlace,
+  type JobPosition,
   lastErrorOf,
-  placeIn,
+  parsePageCursor,
   type QueueDescription,
   type Scrape,
   type TakenRecords,
@@ -66,11 +66,11 @@ const partitionsPerRequestMax = 1_000
 
 /** How long the creation of a queue waits for the leaders of a new topic. */
 const createMsMax = 2_000
-const learnMsMax = 2_000
-const createAgainMs = 20
+const configSyncMsMax = 2_000
+const createRetryMs = 20
 const alterGroupConfigs: AccessRule = { ...accessRules.offsetCommit, operation: 'ALTER_CONFIGS' }
 
-const noPlace = failure('INVALID_REQUEST', 'A partition and an offset must be whole numbers of at least 0.')
+const invalidPosition = failure('INVALID_REQUEST', 'A partition and an offset must be whole numbers of at least 0.')
 
 export const queuesOf = (gateway: Gateway): QueueService => new QueueService(gateway)
 
@@ -113,14 +113,17 @@ export class QueueService {
     const checked = hasBegun ? null : await checkQueueGroup(this.#gateway, groupId)
     if (checked !== null && checked.error !== 'NONE') return checked
     if (described.error !== 'NONE') return countRecords(this.#gateway, topic)
-    const silent = described.partitions.find(({ counts }) => counts === null)
-    if (silent !== undefined)
-      return failure('LEADER_NOT_AVAILABLE', `${topic}-${silent.partition} has no counts: ${silent.problem}`)
+    const withoutCounts = described.partitions.find(({ counts }) => counts === null)
+    if (withoutCounts !== undefined)
+      return failure(
+        'LEADER_NOT_AVAILABLE',
+        `${topic}-${withoutCounts.partition} has no counts: ${withoutCounts.problem}`,
+      )
     const totals = totalsOf(described.partitions.flatMap(({ counts }) => counts ?? []))
     return { error: 'NONE', ...totals, hasBegun, lastError: lastErrorOf(described.partitions) }
   }
 
-  /** Like `cancelJob`, for a client that may have left out the group, and so names the wrong one. */
+  /** Like `cancelJob`, but first checks the group: a client that has left out the group may name the wrong one. */
   cancel(groupId: string, job: BodyOf<'cancel'>): Result<'cancel'> {
     return this.#gateway.withContext(
       'cancelJob',
@@ -128,33 +131,36 @@ export class QueueService {
         (await refuseWrongGroup(this.#gateway, deps, groupId, job.topic)) ??
         (job.all
           ? cancelAllWithId(this.#gateway, groupId, job)
-          : changeJob(this.#gateway, groupId, job, place =>
-              this.#change('cancelled', groupId, job.topic, place, job.running),
+          : changeJob(this.#gateway, groupId, job, position =>
+              this.#cancelOrPromote('cancelled', groupId, job.topic, position, job.running),
             )),
     )
   }
 
   /** Ends a waiting job's delay or backoff. Resolves when that is durable. Needs READ on the group and on the topic. */
   promote(groupId: string, job: BodyOf<'promote'>): Result<'promote'> {
-    const promote = (place: JobPlace) => this.#change('promoted', groupId, job.topic, place)
+    const promote = (position: JobPosition) => this.#cancelOrPromote('promoted', groupId, job.topic, position)
     return changeJob(this.#gateway, groupId, job, promote).catch(this.#deps.failed)
   }
 
-  /** Finds a job by its id, after waiting up to `waitMs` for its end. Needs DESCRIBE on the group and READ on the topic. */
-  async job(groupId: string, asked: BodyOf<'job'>, signal?: AbortSignal): Promise<Found> {
-    const found = await findWholeJob(this.#gateway, groupId, asked, signal).catch(this.#deps.failed)
+  /**
+   * Finds a job by its id, after waiting up to `waitMs` for it to finish. Needs DESCRIBE on the group and READ on the
+   * topic.
+   */
+  async job(groupId: string, request: BodyOf<'job'>, signal?: AbortSignal): Promise<Found> {
+    const found = await findWholeJob(this.#gateway, groupId, request, signal).catch(this.#deps.failed)
     this.#gateway.charge('consumer_byte_rate', JSON.stringify(found).length)
     return found
   }
 
-  /** Needs the ACLs of `job`. */
-  history(groupId: string, asked: BodyOf<'history'>): Result<'history'> {
+  /** Lists a page of the jobs that have ended. Needs the same ACLs as `job`. */
+  history(groupId: string, request: BodyOf<'history'>): Result<'history'> {
     return this.#gateway.withContext('history', async (): Result<'history'> => {
-      const found = refuseLimit(asked.limit) ?? (await this.#listable(groupId, asked.topic))
+      const found = refuseLimit(request.limit) ?? (await this.#authorizeListing(groupId, request.topic))
       if (found.error !== 'NONE') return found
       const page =
-        (await this.#refuseMissing(groupId, found.topic)) ??
-        (await pageOfHistory(this.#gateway, groupId, found.topic, asked))
+        (await this.#refuseIfNoQueue(groupId, found.topic)) ??
+        (await pageOfHistory(this.#gateway, groupId, found.topic, request))
       this.#gateway.charge('consumer_byte_rate', JSON.stringify(page).length)
       return page
     })
@@ -220,25 +226,25 @@ export class QueueService {
    * retried once. Needs READ on the group, on its dead-letter topic and on the records' topics. With `job`, it
    * retries only that one.
    */
-  retry(groupId: string, asked: BodyOf<'retry'> = {}): Result<'retry'> {
+  retry(groupId: string, request: BodyOf<'retry'> = {}): Result<'retry'> {
     const gateway = this.#gateway
     return gateway.withContext('retryDeadJobs', context =>
-      handleDeadJobs(context, { gateway, queues: this }, groupId, asked),
+      handleDeadJobs(context, { gateway, queues: this }, groupId, request),
     )
   }
 
   /** Like `retry`, with its ACLs, but the jobs stay finished and no longer count as dead. */
-  async discard(groupId: string, asked: BodyOf<'discard'>): Result<'discard'> {
-    if (asked.job !== undefined && (asked.olderThanMs ?? asked.topic) !== undefined)
+  async discard(groupId: string, request: BodyOf<'discard'>): Result<'discard'> {
+    if (request.job !== undefined && (request.olderThanMs ?? request.topic) !== undefined)
       return failure('INVALID_REQUEST', 'Give either a job or olderThanMs and topic.')
     const gateway = this.#gateway
     const done = await gateway.withContext('discardDeadJobs', context =>
-      handleDeadJobs(context, { gateway, queues: this }, groupId, { ...asked, discards: true }),
+      handleDeadJobs(context, { gateway, queues: this }, groupId, { ...request, discards: true }),
     )
     return done.error === 'NONE' ? { error: 'NONE', discarded: done.retried } : done
   }
 
-  /** Returns those offsets in a partition of the group's dead-letter topic that are retried. Needs DESCRIBE on the group. */
+  /** Returns which of these offsets of the group's dead-letter topic have been retried. Needs DESCRIBE on the group. */
   retriedAmong(
     groupId: string,
     letterTopic: string,
@@ -249,8 +255,8 @@ export class QueueService {
   }
 
   /** Finishes a job that no worker has locked. Resolves when that is durable. Needs READ on the group and on the topic. */
-  cancelJob(groupId: string, topic: string, job: JobPlace): Result<'cancel'> {
-    return this.#change('cancelled', groupId, topic, job).catch(this.#deps.failed)
+  cancelJob(groupId: string, topic: string, job: JobPosition): Result<'cancel'> {
+    return this.#cancelOrPromote('cancelled', groupId, topic, job).catch(this.#deps.failed)
   }
 
   /** Lists jobs by partition and offset. Needs DESCRIBE on the group and READ on the topic. */
@@ -267,11 +273,11 @@ export class QueueService {
 
   /** Like `list` and `deadJobs`, with whole records. Charges `consumer_byte_rate`. */
   async jobs(groupId: string, { topic, state, limit = 100, after }: BodyOf<'jobs'>): Result<'jobs'> {
-    const resumeAt = placeIn(after ?? '0-0')
+    const resumeAt = parsePageCursor(after ?? '0-0')
     if (resumeAt === null) return failure('INVALID_REQUEST', 'after must be the `next` of the previous page.')
     const refusal = refuseLimit(limit)
     if (refusal !== null) return refusal
-    if (state === 'dead') return this.#wholeDead(groupId, topic, { limit, resumeAt })
+    if (state === 'dead') return this.#listWholeDeadJobs(groupId, topic, { limit, resumeAt })
     const listed = await this.#list(groupId, topic, { state, limit, resumeAt }, true).catch(this.#deps.failed)
     if (listed.error !== 'NONE') return listed
     const jobs = listed.jobs.map(({ whole, name: _name, id: _id, ...job }) => {
@@ -283,7 +289,7 @@ export class QueueService {
     return { error: 'NONE', jobs, next: listed.next }
   }
 
-  async #wholeDead(groupId: string, topic: string, page: DeadPage): Result<'jobs'> {
+  async #listWholeDeadJobs(groupId: string, topic: string, page: DeadPage): Result<'jobs'> {
     const jobs: ResultOf<'jobs'>['jobs'][number][] = []
     let bytes = 0
     const onListed: DeadPage['onListed'] = ({ partition, offset, deliveries, error }, letter) => {
@@ -304,18 +310,18 @@ export class QueueService {
   }
 
   /** Cancels all jobs that no worker has locked, under the ACLs of `cancel`. Resolves when that is durable. */
-  clear(groupId: string, asked: BodyOf<'clear'>) {
+  clear(groupId: string, request: BodyOf<'clear'>) {
     return this.#gateway.withContext<Done<{ readonly cancelled: number }>>('clearQueue', async context => {
       const { deps } = context
-      const found = await readable(this.#gateway, groupId, asked.topic)
+      const found = await readable(this.#gateway, groupId, request.topic)
       if (found.error !== 'NONE') return found
       const { topic } = found
       const refusal =
         (await refuseWrongGroup(this.#gateway, deps, groupId, topic.name)) ??
         (await deps.storage.features.requireSupport(jobOptions)) ??
-        (await this.#refuseMissing(groupId, topic))
+        (await this.#refuseIfNoQueue(groupId, topic))
       if (refusal !== null) return refusal
-      const cleared = await clearQueue({ leaders: this.#deps.leaders, groupId, topic }, asked.keepDelayed === true)
+      const cleared = await clearQueue({ leaders: this.#deps.leaders, groupId, topic }, request.keepDelayed === true)
       const jobs = cleared.error === 'NONE' ? cleared.cancelled : null
       // A failure may come after some of the jobs were cancelled.
       audit(
@@ -327,7 +333,10 @@ export class QueueService {
     })
   }
 
-  /** When this resolves, the running leaders have applied the change. It waits two seconds at most for a node. */
+  /**
+   * Pauses or resumes the group. When this resolves, the running leaders have applied the change. It waits at most two
+   * seconds for another node.
+   */
   async #pause(groupId: string, isPaused: boolean): Promise<Done> {
     const { learnConfigs, forwarder, failed } = this.#deps
     const stored = await this.#gateway.withContext('pauseQueue', context =>
@@ -336,15 +345,15 @@ export class QueueService {
     if (stored.error !== 'NONE') return stored
     await Promise.all([
       learnConfigs(groupId),
-      this.#isUpgraded && forwarder.askOthers(learnConfigsApi, { groupId }, learnMsMax),
+      this.#isUpgraded && forwarder.askOthers(learnConfigsApi, { groupId }, configSyncMsMax),
     ]).catch(failed)
     return stored
   }
 
   async #retriedAmong(groupId: string, name: string, partition: number, offsets: readonly number[]) {
-    const found = await this.#listable(groupId, name)
+    const found = await this.#authorizeListing(groupId, name)
     if (found.error !== 'NONE') return found
-    // Only this release retries single letters.
+    // Earlier releases cannot retry a single dead letter, so none counts as retried until all nodes are upgraded.
     if (!this.#isUpgraded) return { error: 'NONE', offsets: new Set<number>() } as const
     const request = {
       groupId: retryGroupPrefix + groupId,
@@ -360,21 +369,21 @@ export class QueueService {
     return failureIn(response) ?? ({ error: 'NONE', offsets: new Set(retried) } as const)
   }
 
-  async #change<To extends 'cancelled' | 'promoted'>(
+  async #cancelOrPromote<To extends 'cancelled' | 'promoted'>(
     to: To,
     groupId: string,
     name: string,
-    job: JobPlace,
+    job: JobPosition,
     running = false,
   ): Promise<Done<{ readonly outcome: To | 'locked' | 'finished' | 'unknown' }>> {
     const { leaders, storage } = this.#deps
-    const found = isPlace(job) ? await readable(this.#gateway, groupId, name) : noPlace
+    const found = isValidPosition(job) ? await readable(this.#gateway, groupId, name) : invalidPosition
     if (found.error !== 'NONE') return found
     const { partition, offset } = job
     const outdated = await storage.features.requireSupport(to === 'promoted' ? handles : jobControls)
     const refusal =
       outdated ??
-      (await this.#refuseMissing(groupId, found.topic)) ??
+      (await this.#refuseIfNoQueue(groupId, found.topic)) ??
       (running ? await storage.features.requireLevel(runningCancellations) : null)
     if (refusal !== null) return refusal
     if (partition >= found.topic.partitions.length) return { error: 'NONE', outcome: 'unknown' }
@@ -393,7 +402,7 @@ export class QueueService {
     )
   }
 
-  async #refuseMissing(groupId: string, { id, name }: Topic): Promise<Refused | null> {
+  async #refuseIfNoQueue(groupId: string, { id, name }: Topic): Promise<Refused | null> {
     const { error, queues } = await this.#deps.store.summaries(groupId)
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return noCoordinator(groupId, error)
     if (queues.some(({ topicId }) => topicId === id)) return null
@@ -401,49 +410,53 @@ export class QueueService {
   }
 
   async #list(groupId: string, name: string, page: JobPage, isWhole: boolean) {
-    const found = await this.#listable(groupId, name)
+    const found = await this.#authorizeListing(groupId, name)
     if (found.error !== 'NONE') return found
     const { topic } = found
     const { leaders, storage } = this.#deps
     const refusal = isOlderList(page, isWhole)
-      ? await this.#refuseOutdated()
-      : ((await storage.features.requireSupport(jobOptions)) ?? (await this.#refuseMissing(groupId, topic)))
+      ? await this.#refuseIfNotUpgraded()
+      : ((await storage.features.requireSupport(jobOptions)) ?? (await this.#refuseIfNoQueue(groupId, topic)))
     const described = refusal ?? (await this.#describe(groupId, name))
     if (described.error !== 'NONE') return described
     const listed = await pageOfJobs({ leaders, groupId, topic }, described.partitions, page, isWhole)
     return listed.error === 'NONE' ? { ...listed, lastError: lastErrorOf(described.partitions) } : listed
   }
 
-  /** For requests that earlier releases do not know, but that store nothing new and so need no higher level. */
-  #refuseOutdated(): Promise<Refused | null> {
+  /**
+   * Refuses a request while a node runs a release that does not support it. Only for requests that store nothing new,
+   * and so need no higher feature level.
+   */
+  #refuseIfNotUpgraded(): Promise<Refused | null> {
     return this.#deps.storage.features.requireSupport(jobControls)
   }
 
   async #create(groupId: string, name: string): Promise<Done> {
     const { storage, store, leaders, clock } = this.#deps
     // A refusal is not audited as a denial, because every producer's setup tries this and continues if it fails.
-    const asked = {
+    const caller = {
       refusal: (rule: AccessRule) => (this.#gateway.permits(rule, groupId) ? null : denied(rule, groupId)),
     }
     const refusal =
-      refuseQueueGroup(asked, accessRules.offsetCommit, groupId) && refuseQueueGroup(asked, alterGroupConfigs, groupId)
+      refuseQueueGroup(caller, accessRules.offsetCommit, groupId) &&
+      refuseQueueGroup(caller, alterGroupConfigs, groupId)
     const found = refusal ?? (await this.#gateway.authorized(topicRules.describe, name))
     if (found.error !== 'NONE') return found
     const { topic } = found
-    const withoutLevel = await storage.features.requireLevel(newGroups)
-    if (withoutLevel !== null) return withoutLevel
+    const levelRefusal = await storage.features.requireLevel(newGroups)
+    if (levelRefusal !== null) return levelRefusal
     const { queues } = await store.summaries(groupId)
     if (queues.some(({ topicId }) => topicId === topic.id)) return done
     const all = topic.partitions.map(({ index }) => ({ partition: index, isStored: false }))
-    for (const untilMs = clock.monotonicMs() + createMsMax; ; await sleep(clock, createAgainMs)) {
-      const asking = byLeader(topic, all, ({ partition }) => partition, partitionsPerRequestMax).map(
+    for (const untilMs = clock.monotonicMs() + createMsMax; ; await sleep(clock, createRetryMs)) {
+      const requests = byLeader(topic, all, ({ partition }) => partition, partitionsPerRequestMax).map(
         async partitions => {
           const response = await leaders.describe({ groupId, topicId: topic.id, partitions }, undefined, true)
           return partitions.map((_, i) => failureIn(response) ?? failureIn(response?.partitions[i] ?? null))
         },
       )
       // One stored partition makes the queue known. The others are counted without state until a worker uses them.
-      const failures = (await Promise.all(asking)).flat()
+      const failures = (await Promise.all(requests)).flat()
       if (failures.includes(null)) {
         this.#gateway.audit({ event: 'queue created', group: groupId, topic: name })
         return done
@@ -482,25 +495,25 @@ export class QueueService {
     stored: ReadonlySet<string>,
     scrape?: Scrape,
   ): Promise<QueueDescription[]> {
-    const asked = topic.partitions.map(({ index }) => ({
+    const allPartitions = topic.partitions.map(({ index }) => ({
       partition: index,
       isStored: stored.has(`${topic.id} ${index}`),
     }))
     const descriptions: QueueDescription[] = []
-    // An error may quote the record.
+    // A job's last error may quote its record, so only a caller with READ on the topic sees it.
     const mayRead = () => this.#gateway.permits(topicRules.read, topic.name)
-    const asking = byLeader(topic, asked, ({ partition }) => partition, partitionsPerRequestMax).map(
+    const requests = byLeader(topic, allPartitions, ({ partition }) => partition, partitionsPerRequestMax).map(
       async partitions => {
         const response = await this.#deps.leaders.describe({ groupId, topicId: topic.id, partitions }, scrape)
         for (const [i, { partition }] of partitions.entries()) {
-          const told = response?.partitions[i] ?? null
-          const problem = (failureIn(response) ?? failureIn(told))?.message ?? null
-          const counts = told === null || problem !== null ? null : countsOf(told, mayRead)
+          const reported = response?.partitions[i] ?? null
+          const problem = (failureIn(response) ?? failureIn(reported))?.message ?? null
+          const counts = reported === null || problem !== null ? null : countsOf(reported, mayRead)
           descriptions[partition] = { topic: topic.name, partition, counts, problem }
         }
       },
     )
-    await Promise.all(asking)
+    await Promise.all(requests)
     return descriptions
   }
 
@@ -508,7 +521,7 @@ export class QueueService {
     return this.#deps.storage.features.isSupported(jobControls)
   }
 
-  #listable(groupId: string, topic: string): Refused | ReturnType<Gateway['authorized']> {
+  #authorizeListing(groupId: string, topic: string): Refused | ReturnType<Gateway['authorized']> {
     return this.#refuseGroup(accessRules.describeGroups, groupId) ?? this.#gateway.authorized(topicRules.read, topic)
   }
 
@@ -522,7 +535,8 @@ function refuseLimit(limit = 1): Refused | null {
   return failure('INVALID_REQUEST', `limit must be a whole number from 1 to ${jobsPerPageMax}.`)
 }
 
-const isPlace = ({ partition, offset }: JobPlace) => [partition, offset].every(n => Number.isSafeInteger(n) && n >= 0)
+const isValidPosition = ({ partition, offset }: JobPosition) =>
+  [partition, offset].every(n => Number.isSafeInteger(n) && n >= 0)
 
 function noCoordinator(groupId: string, error: KafkaErrorName): Refused {
   return failure(error, `The coordinator of group ${groupId} does not respond; try again.`)

@@ -28,7 +28,7 @@ export async function take(gateway: Gateway, command: CommandOf<'take'>, signal:
   if (record === undefined) return { text: 'EMPTY' }
   const { receipt, deliveryCount, value } = record
   if (value !== null && isUtf8(value)) {
-    return { text: `OK ${receipt} ${deliveryCount} ${value}`, settled: isSent => isSent || taken.giveBack() }
+    return { text: `OK ${receipt} ${deliveryCount} ${value}`, settled: isSent => isSent || taken.releaseUndelivered() }
   }
   // The value is not text, so release the record as a failed delivery. Another client may be able to read it; otherwise
   // it eventually becomes a dead letter.

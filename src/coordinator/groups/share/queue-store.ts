@@ -1,12 +1,20 @@
 /**
- * The stored state of queues, as a partition leader sees it from any node. A queue is one partition as one share group consumes it.
- * The group's coordinator stores its state; an implementation finds that node, and retries for a short time while it moves.
+ * The stored state of queues, as a partition leader sees it from any node. A queue is one partition as one share group
+ * consumes it. The group's coordinator stores its state. An implementation finds that node, and retries for a short
+ * time while the coordinator moves.
  *
- * Every call resolves. An error in `coordinatorMoved` leaves the outcome open: repeat the call.
+ * No call rejects. After an error in `coordinatorMoved` the outcome is unknown, and the caller must repeat the call.
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import type { QueueState } from '../../../queues/state.ts'
-import type { Granted, Handover, JobError, Requeued, Restart, Revived } from '../../../queues/types.ts'
+import type {
+  GrantedPermits,
+  Handover,
+  JobError,
+  QueueRestart,
+  RequeuedRange,
+  RevivedRecord,
+} from '../../../queues/types.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 
 export interface QueueStore {
@@ -74,10 +82,10 @@ export interface LoadedQueue {
   readonly state: QueueState
   readonly handover: Handover | null
   readonly lastError: JobError | null
-  readonly revived: readonly Revived[]
-  readonly retried: readonly Requeued[]
+  readonly revived: readonly RevivedRecord[]
+  readonly retried: readonly RequeuedRange[]
   readonly skipped: number
-  readonly permits: readonly Granted[]
+  readonly permits: readonly GrantedPermits[]
 }
 
 /**
@@ -92,17 +100,26 @@ export interface RefusedLoad {
   readonly message: string | null
 }
 
-/** What is stored beside a queue's state. A release that does not know a note skips it. */
+/** Extra data ("notes") that is stored beside a queue's state. A release skips the notes that it does not know. */
 export interface QueueNotes {
-  /** From `encodeHandover`. The next change removes it. */
+  /** From `encodeHandover`. The queue's next change removes it. */
   readonly handover: Buffer | null
-  /** From `encodeJobError`. It stays until the next one, or until a reset. */
+  /** From `encodeJobError`. It stays until it is replaced, or the queue is reset. */
   readonly lastError: Buffer | null
-  /** From `encodeRevived`. It stays until the next one, or until a reset. Jobs depend on it, so it needs level 13. */
+  /**
+   * From `encodeRevived`. It stays until it is replaced, or the queue is reset. Jobs depend on it, so it needs feature
+   * level 13.
+   */
   readonly revived: Buffer | null
-  /** From `encodeRetried`. It stays until the next one, or until a reset. Without it a job may repeat, but none is lost. */
+  /**
+   * From `encodeRetried`. It stays until it is replaced, or the queue is reset. Without it a job may repeat, but none
+   * is lost.
+   */
   readonly retried: Buffer | null
-  /** From `encodeSkipped` and `encodePermits`. Each stays until the next one, or until a reset. No job depends on them. */
+  /**
+   * From `encodeSkipped` and `encodePermits`. Each stays until it is replaced, or the queue is reset. No job depends on
+   * them.
+   */
   readonly skipped: Buffer | null
   readonly permits: Buffer | null
 }
@@ -138,7 +155,7 @@ export interface StoredSummary extends QueueId {
   readonly frontier: Offset
   /** The number of unfinished offsets below `frontier`, the offset up to which the queue has read the partition. */
   readonly unfinished: number
-  readonly restarts: readonly Restart[]
+  readonly restarts: readonly QueueRestart[]
 }
 
 /** Owners with an epoch below `ownerEpoch` are fenced. */

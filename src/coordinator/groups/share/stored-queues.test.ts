@@ -14,7 +14,7 @@ import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { isRefused, type Pending, type Refused, type Step } from '../model/membership.ts'
 import type { QueueRecord } from './queue-records.ts'
-import { type Fenced, type Outcomes, type Portion, ShareQueueStates } from './stored-queues.ts'
+import { type FencedQueues, type QueueStateChunk, type QueueWriteErrors, ShareQueueStates } from './stored-queues.ts'
 
 const topicId = 'ab'.repeat(16) as TopicId
 const partitions = [0, 1]
@@ -174,7 +174,7 @@ class Walk {
     const start = offset(this.#below(5))
     const fresh = { frontier: start, unfinished: new Map() }
     this.#possible[partition]!.add(textOf(this.#confirmed[partition] ?? fresh))
-    const request = this.#request<Portion>(response => {
+    const request = this.#request<QueueStateChunk>(response => {
       if (isRefused(response)) return
       const { ownerEpoch, parts } = response
       const model = modelOf(decodeState(parts))
@@ -190,7 +190,7 @@ class Walk {
     const start = this.#below(3) === 0 ? null : (this.#below(20) as Offset)
     const model = start === null ? null : { frontier: start, unfinished: new Map() }
     this.#possible[partition]!.add(textOf(model))
-    const request = this.#request<Fenced>(response => {
+    const request = this.#request<FencedQueues>(response => {
       if (isRefused(response)) return
       this.#confirm(partition, model)
       for (const { ownerEpoch } of response.fenced) this.#fence(partition, ownerEpoch)
@@ -228,7 +228,7 @@ class Walk {
     const send = (then: (error: KafkaErrorName) => void) => {
       const writesBefore = this.#writes.length
       let isWritten = false
-      const request = this.#request<Outcomes>(response => {
+      const request = this.#request<QueueWriteErrors>(response => {
         const error = isRefused(response) ? response.error : response.errors[0]!
         if (error === 'NONE') assert.ok(ownerEpoch >= this.#fencedBelow[partition]!, 'a fenced owner writes')
         if (error === 'NONE' && isWritten) this.#confirm(partition, model)

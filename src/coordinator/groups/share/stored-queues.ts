@@ -66,7 +66,7 @@ export interface ShareQueueStatesDeps {
  * One chunk of a queue's encoded state, as sent to the partition leader. `parts` holds pages, each for a range of
  * offsets. The first chunk begins with the state's header, and has the notes.
  */
-export interface Portion extends QueueNotes {
+export interface QueueStateChunk extends QueueNotes {
   readonly ownerEpoch: number
   readonly starter: Starter
   readonly parts: readonly Buffer[]
@@ -75,19 +75,19 @@ export interface Portion extends QueueNotes {
 }
 
 /** Resets a queue to the offset `start`, or deletes the queue if `start` is null. */
-export interface Reset extends QueueId {
+export interface QueueReset extends QueueId {
   readonly start: Offset | null
 }
 
-export interface Outcomes {
+export interface QueueWriteErrors {
   readonly errors: readonly KafkaErrorName[]
 }
 
-export interface Fenced {
+export interface FencedQueues {
   readonly fenced: readonly FencedQueue[]
 }
 
-interface Durable {
+interface DurableQueue {
   readonly content: EncodedQueueState
   readonly ownerEpoch: number
   readonly leaderEpoch: number
@@ -95,20 +95,23 @@ interface Durable {
   notes?: QueueNotes
 }
 
-/** A topic of which the group has queues. */
-interface ReadTopic {
-  /** How many partitions it had at the group's first join or fetch. As in Kafka 4.4, later ones start at offset 0. */
+/** A topic for which the group has queues. */
+interface ConsumedTopic {
+  /**
+   * How many partitions the topic had at the group's first join or fetch. As in Kafka 4.4, partitions that are added
+   * later start at offset 0.
+   */
   partitions: number
   queues: number
   /** Whether one of the queues has become durable. */
   isStored: boolean
 }
 
-interface Slot extends QueueId {
+interface QueueSlot extends QueueId {
   readonly key: Buffer
-  readonly topic: ReadTopic
+  readonly topic: ConsumedTopic
   /** Null while the queue's first snapshot is not known to be durable. */
-  durable: Durable | null
+  durable: DurableQueue | null
   /** The records read so far of an entry that is split over several records. */
   readonly pieces: Piece[]
   isChanging: boolean
@@ -121,7 +124,7 @@ interface Slot extends QueueId {
    * True if the log may differ from memory after a failed write, so that the next write must begin with a snapshot. A
    * number means that only the owner's write with that round number failed, and retrying it needs no snapshot.
    */
-  doubt: boolean | number
+  logMayDiffer: boolean | number
   /**
    * Set while the coordinator replays its log, if this queue's state predates a cluster restore: the partition's end
    * offset after that restore.
@@ -130,17 +133,17 @@ interface Slot extends QueueId {
 }
 
 const noOwner = 0
-/** The most queues and unfinished records, together, of a group that is packed. */
+/** A group is packable only up to this many queues and unfinished records in total. */
 const packedItemsMax = 200
-const portionBytes = 1 << 20
+const chunkBytes = 1 << 20
 /** The error for a queue that is temporarily busy. Kafka's clients retry it without looking for another coordinator. */
 const busy = 'COORDINATOR_LOAD_IN_PROGRESS'
 
 export class ShareQueueStates {
   readonly #groupId: string
   readonly #deps: ShareQueueStatesDeps
-  readonly #slots = new Map<string, Slot>()
-  readonly #topics = new Map<TopicId, ReadTopic>()
+  readonly #slots = new Map<string, QueueSlot>()
+  readonly #topics = new Map<TopicId, ConsumedTopic>()
   readonly #waiting = new Set<Pending<unknown>>()
   #writes = 0
   /**
@@ -166,11 +169,13 @@ export class ShareQueueStates {
     return this.#topics.get(topicId)?.isStored === true
   }
 
-  /** Whether `records` has all that is known, and is quick to encode and to load. */
+  /**
+   * Whether `records()` captures the group's whole state, and that state is small enough to encode and load quickly.
+   */
   get isPackable(): boolean {
     let items = this.#slots.size
-    for (const { durable, doubt, pieces, restoredEnd } of this.#slots.values()) {
-      if (durable === null || doubt !== false || pieces.length > 0 || restoredEnd !== null) return false
+    for (const { durable, logMayDiffer, pieces, restoredEnd } of this.#slots.values()) {
+      if (durable === null || logMayDiffer !== false || pieces.length > 0 || restoredEnd !== null) return false
       items += durable.content.state.unfinishedCount
       if (items > packedItemsMax) return false
     }
@@ -184,37 +189,37 @@ export class ShareQueueStates {
   /**
    * Makes the requesting partition leader the queue's owner, and responds with the first chunk of the queue's state.
    */
-  claim(step: Step, request: Pending<Portion>, asked: LoadRequest): void {
-    const known = this.#slots.get(nameOf(asked))
-    const refused = claimRefusal(known, asked)
+  claim(step: Step, request: Pending<QueueStateChunk>, load: LoadRequest): void {
+    const known = this.#slots.get(nameOf(load))
+    const refused = claimRefusal(known, load)
     if (refused !== null) {
       step.respond(request, refused)
       return
     }
-    const slot = known ?? this.#add(asked)
-    if (this.#starter === 'nobody') this.#starter = asked.starter ?? 'nobody'
-    const owner = { ownerEpoch: this.#nextEpoch(slot), leaderEpoch: asked.leaderEpoch, round: 0 }
-    const isSnapshot = slot.durable === null || slot.doubt !== false
+    const slot = known ?? this.#add(load)
+    if (this.#starter === 'nobody') this.#starter = load.starter ?? 'nobody'
+    const owner = { ownerEpoch: this.#nextEpoch(slot), leaderEpoch: load.leaderEpoch, round: 0 }
+    const isSnapshot = slot.durable === null || slot.logMayDiffer !== false
     const former = slot.durable
-    const start = asked.partition < slot.topic.partitions ? (asked.start ?? 0) : 0
+    const start = load.partition < slot.topic.partitions ? (load.start ?? 0) : 0
     const records = isSnapshot
-      ? this.#snapshot(slot, former ?? { ...owner, content: restarted(slot, owner.ownerEpoch, start) })
+      ? this.#snapshot(slot, former ?? { ...owner, content: newStateAt(slot, owner.ownerEpoch, start) })
       : this.#partitionCount(slot, owner)
     if (former !== null) {
       // The former leader may have delivered records that the partition has since lost. The `owner` entry truncates the
       // queue's state to drop their offsets, even from a change that is still being written ahead of it.
-      const end = former.leaderEpoch < asked.leaderEpoch ? this.#deps.endOfEpoch(slot, former.leaderEpoch) : null
+      const end = former.leaderEpoch < load.leaderEpoch ? this.#deps.endOfEpoch(slot, former.leaderEpoch) : null
       append(records, this.#records(slot, { ...owner, type: 'owner', start: 0, payload: encodeCut(end) }))
     }
     slot.isFencing = true
     this.#write(step, request, records, error => {
       slot.isFencing = false
-      if (error !== 'NONE') slot.doubt = true
-      else if (isSnapshot) slot.doubt = false
+      if (error !== 'NONE') slot.logMayDiffer = true
+      else if (isSnapshot) slot.logMayDiffer = false
       if (error !== 'NONE') return refusal(error)
       // The former owner's last change was written just before this takeover and failed, so the log may differ from
       // memory. The leader's retry writes a snapshot.
-      if (slot.doubt !== false) return refusal(busy)
+      if (slot.logMayDiffer !== false) return refusal(busy)
       return this.portion(slot, owner.ownerEpoch, null)
     })
   }
@@ -223,7 +228,7 @@ export class ShareQueueStates {
    * Returns a chunk of the queue's encoded state, from page `fromPage`, or from the header if that is null. The chunks
    * are consistent, because the state does not change until its owner writes.
    */
-  portion(id: QueueId, ownerEpoch: number, fromPage: number | null): Portion | Refused {
+  portion(id: QueueId, ownerEpoch: number, fromPage: number | null): QueueStateChunk | Refused {
     const durable = this.#slots.get(nameOf(id))?.durable
     if (durable?.ownerEpoch !== ownerEpoch) return refusal(busy, 'The queue was loaded again, reset or deleted.')
     const parts = fromPage === null ? [encodeHead(durable.content.state)] : []
@@ -231,7 +236,7 @@ export class ShareQueueStates {
     let bytes = 0
     for (const page of durable.content.state.pageNumbers()) {
       if (page < (fromPage ?? 0)) continue
-      if (bytes >= portionBytes) return { ...head, parts, nextPage: page }
+      if (bytes >= chunkBytes) return { ...head, parts, nextPage: page }
       const part = durable.content.page(page)
       parts.push(part)
       bytes += part.length
@@ -243,9 +248,9 @@ export class ShareQueueStates {
    * Stores a partition leader's changes to several queues in one write. `round` is that leader's sequence number for
    * the write.
    */
-  change(step: Step, request: Pending<Outcomes>, round: number, writes: readonly QueueWrite[]): void {
+  change(step: Step, request: Pending<QueueWriteErrors>, round: number, writes: readonly QueueWrite[]): void {
     const records: KindRecord[] = []
-    const written: { readonly slot: Slot; readonly at: number }[] = []
+    const written: { readonly slot: QueueSlot; readonly at: number }[] = []
     const errors = writes.map((write, at): KafkaErrorName => {
       const { ownerEpoch, change } = write
       const slot = this.#slots.get(nameOf(write))
@@ -253,10 +258,12 @@ export class ShareQueueStates {
       if (round <= slot.durable.round) return 'NONE'
       if (slot.isChanging || slot.isFencing) return busy
       if (decoded(() => decodeChange(change)) === null) return 'INVALID_REQUEST'
-      if (slot.doubt !== false && slot.doubt !== round) append(records, this.#snapshot(slot, slot.durable))
-      // Before the change, so that no prefix of the log has a revived job without the place of its letter.
+      if (slot.logMayDiffer !== false && slot.logMayDiffer !== round)
+        append(records, this.#snapshot(slot, slot.durable))
+      // Write the revived jobs before the change, so that no prefix of the log has a revived job without the position
+      // of its dead letter.
       append(records, this.#notes(slot, { ownerEpoch, round }, { revived: write.revived ?? null }))
-      append(records, this.#records(slot, { type: 'change', ownerEpoch, round, ...notStored, payload: change }))
+      append(records, this.#records(slot, { type: 'change', ownerEpoch, round, ...unusedEntryFields, payload: change }))
       append(records, this.#notes(slot, { ownerEpoch, round }, { ...write, revived: null }))
       slot.isChanging = true
       written.push({ slot, at })
@@ -266,21 +273,21 @@ export class ShareQueueStates {
       for (const { slot, at } of written) {
         slot.isChanging = false
         errors[at] = error
-        if (error === 'NONE') slot.doubt = false
-        else slot.doubt = slot.doubt === false || slot.doubt === round ? round : true
+        if (error === 'NONE') slot.logMayDiffer = false
+        else slot.logMayDiffer = slot.logMayDiffer === false || slot.logMayDiffer === round ? round : true
       }
       return { errors }
     })
   }
 
   /** Replaces or deletes queues, and fences their owners. */
-  reset(step: Step, request: Pending<Fenced>, resets: readonly Reset[]): void {
+  reset(step: Step, request: Pending<FencedQueues>, resets: readonly QueueReset[]): void {
     if (resets.some(reset => this.#slots.get(nameOf(reset))?.isFencing)) {
       step.respond(request, refusal(busy))
       return
     }
     const records: KindRecord[] = []
-    const affected = new Map<Slot, FencedQueue>()
+    const affected = new Map<QueueSlot, FencedQueue>()
     for (const reset of new Map(resets.map(each => [nameOf(each), each])).values()) {
       const { topicId, partition, start } = reset
       const slot = this.#slots.get(nameOf(reset)) ?? (start === null ? null : this.#add(reset))
@@ -291,14 +298,14 @@ export class ShareQueueStates {
       const leaderEpoch = Math.max(slot.durable?.leaderEpoch ?? -1, this.#deps.leaderEpochOf(slot))
       const owner = { ownerEpoch, leaderEpoch, round: 0 }
       if (start === null) records.push(this.#record(slot, null))
-      else append(records, this.#snapshot(slot, { ...owner, content: restarted(slot, ownerEpoch, start) }))
+      else append(records, this.#snapshot(slot, { ...owner, content: newStateAt(slot, ownerEpoch, start) }))
       slot.isFencing = true
       affected.set(slot, { topicId, partition, ownerEpoch })
     }
     this.#write(step, request, records, error => {
       for (const slot of affected.keys()) {
         slot.isFencing = false
-        slot.doubt = error !== 'NONE'
+        slot.logMayDiffer = error !== 'NONE'
       }
       if (affected.size > 0 && !this.exists) this.#deps.onEmptied?.()
       return error === 'NONE' ? { fenced: [...affected.values()] } : refusal(error)
@@ -361,7 +368,7 @@ export class ShareQueueStates {
       slot.pieces.length = 0
       // Truncate the queue's state to the partition's end after a cluster restore. Force a snapshot before the next
       // change, because a second restore would hide the end offset of the first.
-      if (slot.restoredEnd !== null && slot.durable?.content.cutBack(slot.restoredEnd)) slot.doubt = true
+      if (slot.restoredEnd !== null && slot.durable?.content.cutBack(slot.restoredEnd)) slot.logMayDiffer = true
       slot.restoredEnd = null
     }
     this.dropDeletedTopics(step)
@@ -369,10 +376,10 @@ export class ShareQueueStates {
 
   /** Deletes the queues of deleted topics. If the write fails, the next coordinator deletes them again. */
   dropDeletedTopics(step: Step): void {
-    const gone = [...this.#slots.values()].filter(({ topicId }) => this.#deps.partitionCount(topicId) === 0)
-    if (gone.length === 0) return
-    for (const slot of gone) this.#remove(slot)
-    const tombstones = gone.map(slot => this.#record(slot, null))
+    const ofDeletedTopics = [...this.#slots.values()].filter(({ topicId }) => this.#deps.partitionCount(topicId) === 0)
+    if (ofDeletedTopics.length === 0) return
+    for (const slot of ofDeletedTopics) this.#remove(slot)
+    const tombstones = ofDeletedTopics.map(slot => this.#record(slot, null))
     step.write(tombstones, () => {
       if (!this.exists) this.#deps.onEmptied?.()
     })
@@ -387,7 +394,7 @@ export class ShareQueueStates {
    * tombstones may be in the log, so each queue's next write begins with a snapshot.
    */
   tombstones(): KindRecord[] {
-    for (const slot of this.#slots.values()) slot.doubt = true
+    for (const slot of this.#slots.values()) slot.logMayDiffer = true
     return Array.from(this.#slots.values(), slot => this.#record(slot, null))
   }
 
@@ -415,11 +422,11 @@ export class ShareQueueStates {
     })
   }
 
-  #nextEpoch({ durable }: Slot): number {
+  #nextEpoch({ durable }: QueueSlot): number {
     return Math.max(this.#deps.nextEpoch(), (durable?.ownerEpoch ?? 0) + 1)
   }
 
-  #add(id: QueueId): Slot {
+  #add(id: QueueId): QueueSlot {
     // Once all the group's queues were deleted, forget which kind of client fetched first. The next client decides the
     // default isolation level again.
     if (this.#slots.size === 0) this.#starter = 'nobody'
@@ -427,7 +434,7 @@ export class ShareQueueStates {
     const topic = this.#topics.get(id.topicId) ?? { partitions, queues: 0, isStored: false }
     this.#topics.set(id.topicId, topic)
     topic.queues++
-    const slot: Slot = {
+    const slot: QueueSlot = {
       topicId: id.topicId,
       partition: id.partition,
       topic,
@@ -436,7 +443,7 @@ export class ShareQueueStates {
       pieces: [],
       isChanging: false,
       isFencing: false,
-      doubt: false,
+      logMayDiffer: false,
       restoredEnd: null,
     }
     this.#slots.set(nameOf(id), slot)
@@ -449,61 +456,63 @@ export class ShareQueueStates {
     if (topic !== undefined && --topic.queues === 0) this.#topics.delete(id.topicId)
   }
 
-  #snapshot(slot: Slot, { content, notes = noNotes, ...owner }: Durable): KindRecord[] {
+  #snapshot(slot: QueueSlot, { content, notes = noNotes, ...owner }: DurableQueue): KindRecord[] {
     const payload = joinParts(content.parts())
     const records = this.#records(slot, { type: 'snapshot', ...owner, start: content.state.startOffset, payload })
     return records.concat(this.#notes(slot, owner, notes), this.#partitionCount(slot, owner))
   }
 
-  /** Each queue repeats the number, so that it lasts as long as any queue of the topic. */
-  #partitionCount(slot: Slot, { ownerEpoch, round }: Pick<Entry, 'ownerEpoch' | 'round'>): KindRecord[] {
+  /** Encodes the topic's partition count. Each queue stores it, so that it lasts as long as any queue of the topic. */
+  #partitionCount(slot: QueueSlot, { ownerEpoch, round }: Pick<Entry, 'ownerEpoch' | 'round'>): KindRecord[] {
     if (!this.#deps.storesCounts()) return []
     const payload = encodeCount(slot.topic.partitions)
-    return this.#records(slot, { type: 'partitions', ownerEpoch, round, ...notStored, payload })
+    return this.#records(slot, { type: 'partitions', ownerEpoch, round, ...unusedEntryFields, payload })
   }
 
-  #notes(slot: Slot, { ownerEpoch, round }: Pick<Entry, 'ownerEpoch' | 'round'>, notes: Partial<QueueNotes>) {
+  #notes(slot: QueueSlot, { ownerEpoch, round }: Pick<Entry, 'ownerEpoch' | 'round'>, notes: Partial<QueueNotes>) {
     const records: KindRecord[] = []
     for (const type of ['revived', 'handover', 'lastError', 'retried', 'skipped', 'permits'] as const) {
       const payload = notes[type] ?? null
-      if (payload !== null) append(records, this.#records(slot, { type, ownerEpoch, round, ...notStored, payload }))
+      if (payload !== null)
+        append(records, this.#records(slot, { type, ownerEpoch, round, ...unusedEntryFields, payload }))
     }
     return records
   }
 
-  #records(slot: Slot, entry: Omit<Entry, 'starter'>): KindRecord[] {
+  #records(slot: QueueSlot, entry: Omit<Entry, 'starter'>): KindRecord[] {
     const values = encodeEntry({ ...entry, starter: this.#starter }, this.#deps.pieceBytesMax())
     return values.map(value => this.#record(slot, value))
   }
 
-  #record({ key }: Slot, value: Buffer | null): KindRecord {
+  #record({ key }: QueueSlot, value: Buffer | null): KindRecord {
     return { of: 'kind', groupId: this.#groupId, type: queueRecordType, key, value }
   }
 }
 
-const notStored = { leaderEpoch: -1, start: 0 }
+const unusedEntryFields = { leaderEpoch: -1, start: 0 }
 
-function restarted({ durable }: Slot, ownerEpoch: number, start: number): EncodedQueueState {
+function newStateAt({ durable }: QueueSlot, ownerEpoch: number, start: number): EncodedQueueState {
   const state = new QueueState(start)
   state.restarts = withRestart(durable?.content.state.restarts ?? [], { ownerEpoch, start })
   return new EncodedQueueState(state)
 }
 
-function claimRefusal(slot: Slot | undefined, { leaderEpoch, start }: LoadRequest): Refused | null {
+function claimRefusal(slot: QueueSlot | undefined, { leaderEpoch, start }: LoadRequest): Refused | null {
   // Refuse while another takeover or a reset is being written. Also refuse if a snapshot is needed while a change is
   // being written, because the snapshot would omit that change.
-  if (slot !== undefined && (slot.isFencing || (slot.isChanging && slot.doubt !== false))) return refusal(busy)
+  if (slot !== undefined && (slot.isFencing || (slot.isChanging && slot.logMayDiffer !== false))) return refusal(busy)
   const durable = slot?.durable ?? null
   if (durable === null) return start === null ? refusal('OFFSET_NOT_AVAILABLE') : null
   return leaderEpoch < durable.leaderEpoch ? refusal('FENCED_LEADER_EPOCH') : null
 }
 
 /** Returns false if the entry is corrupt or does not apply to the queue's current state. */
-function applyEntry(slot: Slot, { type, ownerEpoch, leaderEpoch, round, payload }: Entry): boolean {
+function applyEntry(slot: QueueSlot, { type, ownerEpoch, leaderEpoch, round, payload }: Entry): boolean {
   const { durable } = slot
   if (type === 'snapshot') {
     const content = decoded(() => EncodedQueueState.decode(splitParts(payload)))
-    // The snapshot's own notes follow it, and may be missing at the end of the log. A reset has a new epoch.
+    // Keep the notes of the same owner epoch, because the snapshot's own notes follow it and may be missing at the end
+    // of the log. A reset has a new epoch, and so drops them.
     const { revived, skipped, permits } = (durable?.ownerEpoch === ownerEpoch && durable.notes) || noNotes
     if (content !== null)
       slot.durable = { content, ownerEpoch, leaderEpoch, round, notes: { ...noNotes, revived, skipped, permits } }

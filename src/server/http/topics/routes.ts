@@ -5,7 +5,7 @@
 
 import { array, boolean, integer, map, object, oneOf, string } from '../../../base/json-schema.ts'
 import type { OpenRule } from '../../../broker/access/api-permissions.ts'
-import { placeIn } from '../../../broker/queues/api.ts'
+import { parsePageCursor } from '../../../broker/queues/api.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
 import type { Done } from '../../../engine/api/refusals.ts'
 import { deleteGroup, previewReset, resetGroup } from '../../../services/gateway/admin/group-changes.ts'
@@ -306,7 +306,7 @@ function showReset(seen: CallerView, call: ReadCall) {
 }
 
 function jobPageIn({ limit = '50', after }: { readonly limit?: string; readonly after?: string }) {
-  const resumeAt = after === undefined ? null : placeIn(after)
+  const resumeAt = after === undefined ? null : parsePageCursor(after)
   if (after !== undefined && resumeAt === null) throw wrongField('after', 'must be the `next` of the previous page')
   return { limit: integerIn(limit, 'limit', 1, 500), resumeAt }
 }

@@ -93,7 +93,7 @@ async function take(
       keepsResults: taken.keepsResults,
       keepsHistory: taken.keepsHistory,
     },
-    onUnsent: taken.giveBack,
+    onUnsent: taken.releaseUndelivered,
   }
 }
 

@@ -68,7 +68,7 @@ export async function* batchesIn(
       at += header.bytes
       next = Math.max(next, batch.end)
       if (!isWanted(header)) continue
-      if (!batch.isAtHand) await batch.decompress(compute)
+      if (!batch.isDecompressed) await batch.decompress(compute)
       yield batch
     }
     if (next < end)

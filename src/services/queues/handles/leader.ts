@@ -176,7 +176,7 @@ export async function readOneRecord(
   const range = cache.find(partition, false, offset) ?? (await cache.read(partition, false, offset, 1))
   if (typeof range === 'string') return offset < partition.logStartOffset ? null : range
   const batch = batchFrom(range, offset)
-  if (batch?.isAtHand === false) await cache.decompress(range, batch)
+  if (batch?.isDecompressed === false) await cache.decompress(range, batch)
   return batch?.record(offset) ?? null
 }
 

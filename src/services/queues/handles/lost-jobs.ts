@@ -8,7 +8,7 @@ import type { QueueDriver } from '../../../broker/queues/queue-driver.ts'
 import type { Storage } from '../../../engine/api/storage.ts'
 import type { Clock } from '../../../io/clock.ts'
 import { lostGrant } from '../../../queues/locks.ts'
-import type { Lost } from '../../../queues/types.ts'
+import type { LostRecords } from '../../../queues/types.ts'
 import { receiptActions } from '../../../wire/queue-operations.ts'
 import type { JobResults } from './results.ts'
 
@@ -27,7 +27,7 @@ const reasons = {
 export async function endLostJobs(
   { storage, clock, results }: LostJobsDeps,
   queue: QueueDriver,
-  lost: readonly Lost[],
+  lost: readonly LostRecords[],
 ): Promise<void> {
   const { core, errors, groupId, ownerEpoch, partition } = queue
   const { lockId } = lostGrant

@@ -1,7 +1,7 @@
 /** Assembles a node's parts for calls by id, and sends their requests to the leaders. The caller has checked the ACLs. */
 
 import type { TopicId } from '../../../base/ids.ts'
-import type { Acknowledgement, JobPlace } from '../../../broker/queues/api.ts'
+import type { Acknowledgement, JobPosition } from '../../../broker/queues/api.ts'
 import { isUnfinished, progressBytesMax, resultBytesMax } from '../../../broker/queues/found-job.ts'
 import { leaderHandlers } from '../../../broker/queues/job-controls.ts'
 import { byLeader } from '../../../broker/queues/leader-router.ts'
@@ -146,7 +146,7 @@ export class HandleSubsystem implements Subsystem, UnfinishedJobs, JobHandles {
   async watch(
     groupId: string,
     topicId: TopicId,
-    { partition, offset }: JobPlace,
+    { partition, offset }: JobPosition,
     waitMs: number,
   ): ReturnType<JobHandles['watch']> {
     const response = await this.#queues.leaders.change(watchJobApi, { groupId, topicId, partition, offset, waitMs })

@@ -154,6 +154,6 @@ async function search(batches: Buffer, { name, tickMs }: Tick, compute: Compute)
 /** A tick's batch has one record and no producer id, so other batches are not opened. The topic may have compressed it. */
 async function soleRecord(batch: IndexedRecordBatch, compute: Compute) {
   if (batch.header.recordCount !== 1 || batch.header.producerId !== -1) return null
-  if (!batch.isAtHand) await batch.decompress(compute)
+  if (!batch.isDecompressed) await batch.decompress(compute)
   return batch.record(batch.first, true)
 }

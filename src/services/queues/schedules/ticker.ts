@@ -11,7 +11,7 @@
 
 import type { TopicId } from '../../../base/ids.ts'
 import { partitionOfKey } from '../../../base/murmur2.ts'
-import type { JobPlace } from '../../../broker/queues/api.ts'
+import type { JobPosition } from '../../../broker/queues/api.ts'
 import type { Done, Refused } from '../../../engine/api/refusals.ts'
 import { failure, failureIn } from '../../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../../engine/api/storage.ts'
@@ -29,7 +29,7 @@ export interface TickerDeps {
   /** Asks the partition's leader. Resolves with null if it does not respond. */
   appendTick(request: TickRequest): Promise<TickResponse | null>
   /** Whether the group has durably finished the job. */
-  askIfOver(groupId: string, topicId: TopicId, job: JobPlace): Promise<Done<{ readonly isOver: boolean }>>
+  askIfOver(groupId: string, topicId: TopicId, job: JobPosition): Promise<Done<{ readonly isOver: boolean }>>
   report(what: string): void
   fail(error: unknown): void
 }

@@ -10,7 +10,7 @@ import { isInternalGroup } from '../../model/internal-groups.ts'
 import { isRefused, type Refused, refusal } from '../../model/membership.ts'
 import type { LoadRequest, QueueId, QueueSummaries, QueueWrite } from '../queue-store.ts'
 import { partitionCounts, type ShareGroup, shareKind } from '../share-group.ts'
-import type { Fenced, Outcomes, Portion, Reset } from '../stored-queues.ts'
+import type { FencedQueues, QueueReset, QueueStateChunk, QueueWriteErrors } from '../stored-queues.ts'
 
 export interface ShareQueueCoordinatorDeps {
   readonly storage: Storage
@@ -41,7 +41,7 @@ export class ShareQueueCoordinator {
     return error === 'GROUP_ID_NOT_FOUND' ? features.requireLevel(newGroups) : refusal(error)
   }
 
-  async claim(groupId: string, asked: LoadRequest): Promise<Portion | Refused> {
+  async claim(groupId: string, asked: LoadRequest): Promise<QueueStateChunk | Refused> {
     const storage = this.#storage
     const refused =
       invalidGroupId(groupId) ?? (await this.requireLevel(groupId)) ?? (await this.#allowCounts(groupId, asked))
@@ -50,7 +50,7 @@ export class ShareQueueCoordinator {
     // The partition leader may have learned of a new partition or leader epoch before this node did, so catch up on the
     // metadata.
     if (leaderEpoch() < asked.leaderEpoch && !(await storage.catchUp())) return refusal('COORDINATOR_NOT_AVAILABLE')
-    return this.#groups.ask<ShareGroup, Portion>(shareKind, {
+    return this.#groups.ask<ShareGroup, QueueStateChunk>(shareKind, {
       groupId,
       creates: true,
       run: ({ queues }, step, request) => {
@@ -63,15 +63,20 @@ export class ShareQueueCoordinator {
     })
   }
 
-  async portion(groupId: string, id: QueueId, ownerEpoch: number, fromPage: number): Promise<Portion | Refused> {
+  async portion(
+    groupId: string,
+    id: QueueId,
+    ownerEpoch: number,
+    fromPage: number,
+  ): Promise<QueueStateChunk | Refused> {
     const found = await this.#groups.read(shareKind, groupId, ({ queues }) => queues.portion(id, ownerEpoch, fromPage))
     // The group was deleted while the partition leader was reading the queue's state. Return a retriable error: the
     // leader's next attempt recreates the group.
     return isRefused(found) && found.error === 'GROUP_ID_NOT_FOUND' ? refusal('COORDINATOR_LOAD_IN_PROGRESS') : found
   }
 
-  async write(groupId: string, round: number, changes: readonly QueueWrite[]): Promise<Outcomes | Refused> {
-    const outcome = await this.#groups.ask<ShareGroup, Outcomes>(shareKind, {
+  async write(groupId: string, round: number, changes: readonly QueueWrite[]): Promise<QueueWriteErrors | Refused> {
+    const outcome = await this.#groups.ask<ShareGroup, QueueWriteErrors>(shareKind, {
       groupId,
       creates: false,
       run: ({ queues }, step, request) => queues.change(step, request, round, changes),
@@ -113,13 +118,13 @@ export class ShareQueueCoordinator {
   async reset(
     groupId: string,
     creates: boolean,
-    resetsOf: (group: ShareGroup) => readonly Reset[],
-  ): Promise<Fenced | Refused> {
+    resetsOf: (group: ShareGroup) => readonly QueueReset[],
+  ): Promise<FencedQueues | Refused> {
     const refused = invalidGroupId(groupId) ?? (creates ? await this.requireLevel(groupId) : null)
     if (refused !== null) return refused
     // Catch up on the metadata, because a reset is stored with the partition's current leader epoch.
     if (!(await this.#storage.catchUp())) return refusal('COORDINATOR_NOT_AVAILABLE')
-    return this.#groups.ask<ShareGroup, Fenced>(shareKind, {
+    return this.#groups.ask<ShareGroup, FencedQueues>(shareKind, {
       groupId,
       creates,
       run: (group, step, request) => {

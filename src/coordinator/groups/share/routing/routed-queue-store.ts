@@ -36,7 +36,7 @@ import {
   type StoredSummary,
   starters,
 } from '../queue-store.ts'
-import type { Portion } from '../stored-queues.ts'
+import type { QueueStateChunk } from '../stored-queues.ts'
 import { invalidGroupId, ShareQueueCoordinator } from './coordinated-queues.ts'
 import { claimQueueApi, fenceQueuesApi, readQueueApi, summarizeQueuesApi, writeQueuesApi } from './queue-messages.ts'
 
@@ -85,7 +85,7 @@ export class RoutedQueueStore implements QueueStore {
       permits: (permits && decoded(() => decodePermits(permits))) ?? [],
     }
     while (!isRefused(portion)) {
-      const { ownerEpoch, starter, nextPage }: Portion = portion
+      const { ownerEpoch, starter, nextPage }: QueueStateChunk = portion
       for (const part of portion.parts) parts.push(part)
       if (nextPage < 0) return { error: 'NONE', ownerEpoch, starter, ...notes, state: await this.#decode(parts) }
       portion = this.isLocal(groupId)
@@ -174,7 +174,7 @@ export class RoutedQueueStore implements QueueStore {
     }
   }
 
-  async #claim(groupId: string, request: LoadRequest): Promise<Portion | Refused> {
+  async #claim(groupId: string, request: LoadRequest): Promise<QueueStateChunk | Refused> {
     if (this.isLocal(groupId)) return this.local.claim(groupId, request)
     const numbers = { start: request.start ?? -1, starter: starters.indexOf(request.starter ?? 'nobody') }
     return portionOf(await this.#ask(groupId, claimQueueApi, { groupId, ...request, ...numbers }))
@@ -191,7 +191,7 @@ export class RoutedQueueStore implements QueueStore {
   }
 }
 
-function portionOf(response: Body<(typeof claimQueueApi)['response']> | null): Portion | Refused {
+function portionOf(response: Body<(typeof claimQueueApi)['response']> | null): QueueStateChunk | Refused {
   if (response === null) return refusal(unavailable)
   if (response.errorCode !== 0) return refusal(kafkaErrorName(response.errorCode), response.errorMessage)
   return { ...response, starter: starters[response.starter] ?? 'nobody' }

@@ -1,7 +1,8 @@
 /**
  * Stores the state changes of a group's queues at its coordinator. Each group has one numbered write request (a round)
  * in flight, which carries the changes of all its partitions. Acknowledgements that arrive meanwhile share the next
- * round. Those that may wait are held for a moment, so that one worker's jobs share a round too (decision 77).
+ * round. Acknowledgements with `mayWait` are held back for a moment, so that one worker's jobs share a round too
+ * (decision 77).
  */
 import type { QueueStore, QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
 import { type Clock, sleep, type Timer } from '../../io/clock.ts'
@@ -15,7 +16,7 @@ export interface ChangeSource {
   /** Called when the outcome is unknown and the change is about to be resent. Return false to abandon it. */
   delayed(): boolean
   refused(): void
-  /** The change that `hold` was called for is due. */
+  /** Called when the change that `hold` delayed must be written. */
   endHold(): void
 }
 
@@ -28,8 +29,11 @@ export interface QueueStateBatcherDeps {
 /** Size limit of one write request to the coordinator. Further changes wait for the next request. */
 const roundBytesMax = 512 << 10
 const retryMs = 50
-/** Half of what a worker leaves unconfirmed, so that it runs on while a round is in flight. */
-const heldMax = sharingJobsMax / 2
+/**
+ * A hold ends at this many acknowledgements. That is half of what a worker may leave unconfirmed, so the worker keeps
+ * running while a round is in flight.
+ */
+const heldAcknowledgementsMax = sharingJobsMax / 2
 const holdMsMax = 10
 
 export class QueueStateBatcher {
@@ -38,7 +42,7 @@ export class QueueStateBatcher {
    * The queues with unsent changes, by group. An entry exists while the group's write request is in flight or about to
    * be sent.
    */
-  readonly #changing = new Map<string, Set<ChangeSource>>()
+  readonly #pendingByGroup = new Map<string, Set<ChangeSource>>()
   readonly #held = new Map<string, { readonly queues: Set<ChangeSource>; readonly timer: Timer; count: number }>()
   readonly #running = new Set<Promise<void>>()
   #round = 0
@@ -49,9 +53,9 @@ export class QueueStateBatcher {
   }
 
   add(groupId: string, queue: ChangeSource): void {
-    if (this.#changing.get(groupId)?.add(queue) !== undefined) return
+    if (this.#pendingByGroup.get(groupId)?.add(queue) !== undefined) return
     const queues = new Set([queue])
-    this.#changing.set(groupId, queues)
+    this.#pendingByGroup.set(groupId, queues)
     const running = this.#run(groupId, queues)
       .catch(this.#deps.fail)
       .finally(() => this.#running.delete(running))
@@ -59,7 +63,10 @@ export class QueueStateBatcher {
     this.#endHold(groupId)
   }
 
-  /** Notes an acknowledgement that waits for others, until the group has enough of them or begins a round anyway. */
+  /**
+   * Holds back an acknowledgement's write until the group has enough of them, `holdMsMax` has passed, or a round begins
+   * anyway.
+   */
   hold(groupId: string, queue: ChangeSource): void {
     let held = this.#held.get(groupId)
     if (held === undefined) {
@@ -67,7 +74,7 @@ export class QueueStateBatcher {
       this.#held.set(groupId, held)
     }
     held.queues.add(queue)
-    if (++held.count >= heldMax) this.#endHold(groupId)
+    if (++held.count >= heldAcknowledgementsMax) this.#endHold(groupId)
   }
 
   #endHold(groupId: string): void {
@@ -104,14 +111,14 @@ export class QueueStateBatcher {
       // Yield once, so that the remaining changes of the same client request join this write.
       await null
       while (queues.size > 0) {
-        writes = collect(queues)
+        writes = collectWrites(queues)
         await this.#send(groupId, ++this.#round, writes)
       }
     } finally {
       // `writes` is non-empty only after an exception. Unload those queues, because a queue whose change has no outcome
       // would never write again.
       for (const queue of writes.keys()) queue.refused()
-      this.#changing.delete(groupId)
+      this.#pendingByGroup.delete(groupId)
     }
   }
 
@@ -132,7 +139,7 @@ export class QueueStateBatcher {
   }
 }
 
-function collect(queues: Set<ChangeSource>): Map<ChangeSource, QueueWrite> {
+function collectWrites(queues: Set<ChangeSource>): Map<ChangeSource, QueueWrite> {
   const writes = new Map<ChangeSource, QueueWrite>()
   let bytes = 0
   for (const queue of queues) {

@@ -8,9 +8,10 @@ import { nodeApi } from '../../engine/api/peer-api.ts'
 import { array, type Body, bool, int16, int32, int64, string, struct, tagged } from '../../wire/messages/schema.ts'
 
 /** Maximum number of queues with unwritable dead letters that one node lists. */
-export const namedMax = 100
+export const listedQueuesMax = 100
 
-export const queueTroubleApi = nodeApi(
+/** Asks a node for the health of the queues that it leads. The request keeps its released name, QueueTrouble. */
+export const queueHealthApi = nodeApi(
   20_102,
   'QueueTrouble',
   {},
@@ -25,7 +26,7 @@ export const queueTroubleApi = nodeApi(
   },
 )
 
-export type QueueTrouble = Omit<Body<typeof queueTroubleApi.response>, 'errorCode'>
+export type QueueHealth = Omit<Body<typeof queueHealthApi.response>, 'errorCode'>
 
 export const lettersRemedy = 'Nothing is lost: the broker writes them once the dead-letter topic accepts them'
 
@@ -36,11 +37,11 @@ export const memoryFullText =
  * Builds the health report's notes on queues. `mayName` checks whether the caller may see a queue's group and topic. If
  * not, the cause of that queue's problem is hidden too, because it can name topics.
  */
-export function troubleNotes(
-  byNode: ReadonlyMap<NodeId, QueueTrouble>,
-  mayName: (queue: QueueTrouble['expiring'][number]) => boolean,
+export function queueHealthNotes(
+  byNode: ReadonlyMap<NodeId, QueueHealth>,
+  mayName: (queue: QueueHealth['expiring'][number]) => boolean,
 ): (ClusterNote & { readonly code: 'DEAD_LETTERS_STUCK' | 'QUEUE_MEMORY_FULL' | 'JOBS_EXPIRING' | 'JOB_IDS_FULL' })[] {
-  const notes: ReturnType<typeof troubleNotes> = []
+  const notes: ReturnType<typeof queueHealthNotes> = []
   const all = [...byNode.values()]
   const letters = all.reduce((sum, { stuckLetters }) => sum + stuckLetters, 0)
   if (letters > 0) {
@@ -52,7 +53,7 @@ export function troubleNotes(
     notes.push({ code: 'DEAD_LETTERS_STUCK', message })
   }
   const nodesWith = (flag: 'isMemoryFull' | 'hasRefusedIds') =>
-    [...byNode].flatMap(([nodeId, trouble]) => (trouble[flag] ? nodeId : [])).sort((a, b) => a - b)
+    [...byNode].flatMap(([nodeId, health]) => (health[flag] ? nodeId : [])).sort((a, b) => a - b)
   const refusing = nodesWith('hasRefusedIds')
   if (refusing.length > 0)
     notes.push({
@@ -65,7 +66,7 @@ export function troubleNotes(
       code: 'QUEUE_MEMORY_FULL',
       message: `the memory for queues is full on ${nodesText(full)}: ${memoryFullText}`,
     })
-  const expiring = all.flatMap(trouble => trouble.expiring)
+  const expiring = all.flatMap(health => health.expiring)
   if (expiring.length > 0) {
     const first = expiring.find(mayName)
     const example = first === undefined ? '' : `, such as those of group ${first.groupId} on ${first.topic}`
