@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { offset } from '../src/base/ids.ts'
 import { type Rope, ropeFrom } from '../src/base/rope.ts'
 import { decodeRecords } from '../src/broker/records/decode-records.ts'
-import { wholeBatches } from '../src/broker/records/fetch-read.ts'
+import { measureBatches } from '../src/broker/records/fetch-read.ts'
 import { noCompute } from '../src/broker/testing/test-broker.ts'
 import { readPastEmpty } from '../src/engine/compaction/compacted-reads.ts'
 import { splitBatches } from '../src/services/links/copied-batches.ts'
@@ -17,7 +17,7 @@ const unbounded = { recordsMax: count, bytesMax: Number.POSITIVE_INFINITY }
 
 /** Each walk returns the number of batches that it found. */
 const walks: Record<string, (records: Rope) => Promise<number | null> | number | null> = {
-  'a read_committed fetch': records => wholeBatches(records).end,
+  'a read_committed fetch': records => measureBatches(records).end,
   'the decoding of records': async records => (await decodeRecords(records, from, noCompute, unbounded)).next,
   'splitting the records of a cluster link': records => splitBatches(records).batches.length,
   'the conversion of old messages': records => inFormat2(records, {} as never).records.chunks.length,

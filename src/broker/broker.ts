@@ -39,10 +39,11 @@ import { unservedApi, unservedVersion } from './request/unserved.ts'
  */
 const requestMsMax = 300_000
 /**
- * A request that has waited this long for its turn is dropped if its client has gone. The client may have sent it again
- * on another connection, and newer requests after it. A shorter wait is for clients that send and close at once.
+ * A request that has waited this long to start is dropped if its client has disconnected. The client may have resent it
+ * on another connection, followed by newer requests. After a shorter wait it still runs, because some clients send and
+ * close at once.
  */
-const staleMs = 1000
+const staleRequestMs = 1000
 
 /** An encoded response, including its length prefix. */
 export interface ResponseFrame extends Rope {
@@ -61,7 +62,7 @@ export interface BrokerParts {
   readonly deps: BrokerDeps
   /** The handlers of Kafka's APIs. */
   readonly handlers: readonly Handler[]
-  /** In the order of their shutdown. */
+  /** The broker's subsystems, in shutdown order. */
   readonly subsystems: readonly Subsystem[]
   readonly relay: ClientRequestRelay | null
   readonly quotas: ClientQuotas
@@ -80,16 +81,16 @@ export interface RequestFacts {
 export class Broker implements AsyncDisposable {
   /** Statistics of all requests since this broker was created. */
   readonly requests = new RequestStats()
-  /** Null on a standalone node. */
+  /** Forwards clients' requests to other nodes. Null on a standalone node. */
   readonly relay: ClientRequestRelay | null
   /** The subsystems' handlers, which are not advertised. */
   readonly internalHandlers: readonly Handler[]
-  readonly #forClients: ReadonlyMap<number, Handler>
-  readonly #forPeers: ReadonlyMap<number, Handler>
+  readonly #clientHandlers: ReadonlyMap<number, Handler>
+  readonly #peerHandlers: ReadonlyMap<number, Handler>
   readonly #deps: BrokerParts
   readonly #handlerDeps: BrokerDeps
   readonly #quotas: ClientQuotas
-  readonly #partsOf = new WeakMap<ConnectionContext, BrokerDeps>()
+  readonly #depsByConnection = new WeakMap<ConnectionContext, BrokerDeps>()
 
   constructor(deps: BrokerParts) {
     this.#deps = deps
@@ -97,8 +98,11 @@ export class Broker implements AsyncDisposable {
     this.#quotas = deps.quotas
     this.relay = deps.relay
     this.internalHandlers = deps.subsystems.flatMap(subsystem => subsystem.handlers ?? [])
-    this.#forClients = byKey([...deps.handlers, ...this.internalHandlers.filter(({ api }) => isForTools(api))])
-    this.#forPeers = byKey([...deps.handlers, ...this.internalHandlers])
+    this.#clientHandlers = handlersByApiKey([
+      ...deps.handlers,
+      ...this.internalHandlers.filter(({ api }) => isForTools(api)),
+    ])
+    this.#peerHandlers = handlersByApiKey([...deps.handlers, ...this.internalHandlers])
   }
 
   /**
@@ -175,7 +179,7 @@ export class Broker implements AsyncDisposable {
    */
   async handle(frame: ArrivedFrame, connection: ConnectionContext): Promise<ResponseFrame | null> {
     const { apiKey, apiVersion: version, correlationId } = peekRequest(frame)
-    const handler = (connection === peerConnection ? this.#forPeers : this.#forClients).get(apiKey)
+    const handler = (connection === peerConnection ? this.#peerHandlers : this.#clientHandlers).get(apiKey)
     if (handler === undefined) throw unservedApi(frame)
     const { api } = handler
     if (!servesVersion(api, version)) return refuseVersion(api, frame, correlationId)
@@ -211,7 +215,8 @@ export class Broker implements AsyncDisposable {
       if (turn !== null) {
         await turn
         workMs = this.#handlerDeps.clock.monotonicMs()
-        // A produce with acks=0 has no such response. Its client never sends it again, so it runs.
+        // An abandoned request gets a timeout response instead of running. A produce with acks=0 has no response and is
+        // never retried, so it still runs.
         const isDropped = order !== null && isAbandoned(order, api, workMs - beganMs, connection)
         const dropped = isDropped ? handler.failed(body, 'REQUEST_TIMED_OUT', context) : null
         if (dropped !== null) return encode(dropped)
@@ -265,13 +270,13 @@ export class Broker implements AsyncDisposable {
   handleHere(api: Api, body: unknown): unknown {
     const header = { apiVersion: api.request.versions[1], clientId: null }
     const context = this.#contextOf(header, peerConnection, this.#handlerDeps.clock.monotonicMs(), undefined)
-    return (this.#forPeers.get(api.key) as Handler).handle(body, context)
+    return (this.#peerHandlers.get(api.key) as Handler).handle(body, context)
   }
 
   /** Returns the handler dependencies for a connection, with its own authorizer, which caches ACL decisions. */
   #depsFor(connection: ConnectionContext, clientId: string | null): BrokerDeps {
     if (connection === peerConnection) return this.#handlerDeps
-    const before = this.#partsOf.get(connection)
+    const before = this.#depsByConnection.get(connection)
     if (before !== undefined) return before
     const access = this.#deps.accessFrom(connection.clientHost, connection)
     const deps = {
@@ -279,7 +284,7 @@ export class Broker implements AsyncDisposable {
       ...clientDeps(this.#handlerDeps, access, originOf(connection, clientId)),
       quotas: this.#quotas,
     }
-    this.#partsOf.set(connection, deps)
+    this.#depsByConnection.set(connection, deps)
     return deps
   }
 
@@ -305,15 +310,18 @@ export class Broker implements AsyncDisposable {
   }
 }
 
-function byKey(handlers: readonly Handler[]): ReadonlyMap<number, Handler> {
+function handlersByApiKey(handlers: readonly Handler[]): ReadonlyMap<number, Handler> {
   const found = new Map(handlers.map(handler => [handler.api.key, handler]))
   invariant(found.size === handlers.length, 'each API has a key of its own')
   return found
 }
 
-/** A late EndTxn could end the producer's next transaction, so it is stale after any wait. */
+/**
+ * Whether a request must be dropped because its client disconnected while it waited. Later requests of the connection
+ * are then dropped too. An EndTxn is dropped after any wait, because it could end the producer's next transaction.
+ */
 function isAbandoned(order: RequestOrder, api: Api, waitedMs: number, connection: ConnectionContext): boolean {
-  order.isAbandoned ||= (waitedMs >= staleMs || api === apis.endTxn) && connection.signal.aborted
+  order.isAbandoned ||= (waitedMs >= staleRequestMs || api === apis.endTxn) && connection.signal.aborted
   return order.isAbandoned
 }
 

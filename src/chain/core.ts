@@ -156,11 +156,11 @@ export function createChain(options: ChainOptions): Chain {
     unresumed: new Map(),
     postponed: [],
   }
-  for (const segment of restored) adopt(chain, segment)
+  for (const segment of restored) adoptReplica(chain, segment)
   return chain
 }
 
-function adopt(chain: Chain, restored: RestoredSegment): void {
+function adoptReplica(chain: Chain, restored: RestoredSegment): void {
   chain.segments.set(restored.segment, restoredReplica(restored))
   stateOf(chain, restored.partition).copies.add(restored.segment)
 }
@@ -216,10 +216,11 @@ function onEvent(context: StepContext, event: ChainEvent): void {
       onProduce(context, event)
       break
     case 'message':
-      if (isFromNow(context.chain, event.from) && isSound(event.message)) onMessage(context, event.from, event.message)
+      if (isFromCurrentIncarnation(context.chain, event.from) && isSound(event.message))
+        onMessage(context, event.from, event.message)
       break
     case 'durable':
-      onWritten(context, event.write)
+      onWritesDurable(context, event.write)
       break
     case 'written':
       onWrittenEarly(context, event.segment, event.end, event.isSynced ?? false)
@@ -235,7 +236,7 @@ function onEvent(context: StepContext, event: ChainEvent): void {
       onRecord(context, event.partition, event.record)
       break
     case 'adopted':
-      adopt(context.chain, event.copy)
+      adoptReplica(context.chain, event.copy)
       break
     case 'unused': {
       const local = context.chain.segments.get(event.segment)
@@ -279,9 +280,10 @@ function onEvent(context: StepContext, event: ChainEvent): void {
 }
 
 /**
- * Whether a message comes from the peer's latest known incarnation. Messages from an earlier one may no longer be true.
+ * Whether a message comes from the peer's latest incarnation, and records that incarnation if it is new. Messages from
+ * an earlier one may no longer be true.
  */
-function isFromNow(chain: Chain, from: Peer): boolean {
+function isFromCurrentIncarnation(chain: Chain, from: Peer): boolean {
   const known = chain.peers.get(from.nodeId)
   if (from.nodeId === chain.self.nodeId || !Number.isSafeInteger(from.incarnation)) return false
   if (known !== undefined && from.incarnation < known.incarnation) return false
@@ -365,7 +367,7 @@ function onLoaded(context: StepContext, segment: SegmentId): void {
   const ready = chain.postponed.filter(({ message }) => message.segment === segment)
   chain.postponed.splice(0, chain.postponed.length, ...chain.postponed.filter(each => !ready.includes(each)))
   for (const { from, message } of ready) {
-    if (from.nodeId === chain.self.nodeId || isFromNow(chain, from)) onMessage(context, from, message)
+    if (from.nodeId === chain.self.nodeId || isFromCurrentIncarnation(chain, from)) onMessage(context, from, message)
   }
   sealLoaded(context, segment)
   resumeLoaded(context, segment)
@@ -387,7 +389,7 @@ function stopIfFenced(context: StepContext, segment: SegmentId): void {
   onWriterFenced(context, segment, writer.epoch, fenceEpoch)
 }
 
-function onWritten(context: StepContext, write: number): void {
+function onWritesDurable(context: StepContext, write: number): void {
   const { segments } = context.chain
   for (const done of onDurable(context, write)) {
     if (done.kind === 'drop') onDropped(context, done.segment)
@@ -438,7 +440,7 @@ function onTick(context: StepContext, nowMs: number): void {
     if (writer !== undefined) {
       watchReplicas(context, writer)
       watchRoll(context, writer)
-      count(chain, writer)
+      addWriterBytes(chain, writer)
     }
     if (writer === undefined || !isWaiting(writer)) chain.watched.delete(segment)
   }
@@ -456,7 +458,7 @@ function onTick(context: StepContext, nowMs: number): void {
   }
 }
 
-function count(chain: Chain, writer: Writer): void {
+function addWriterBytes(chain: Chain, writer: Writer): void {
   chain.heldBytes += writer.bufferBytes
   if (hasNoRemoteReplicas(writer)) return
   const bytes = uncommittedBytes(writer)

@@ -118,7 +118,7 @@ export function segmentRecord(chain: Chain, partition: PartitionId, id: SegmentI
 }
 
 /** How to treat a message about a segment of which this node has no replica. */
-type Absence =
+type MissingReplicaVerdict =
   /** The segment was never on this node, so a replica may be created. */
   | { readonly kind: 'new' }
   /**
@@ -129,7 +129,12 @@ type Absence =
   /** This node cannot respond until it has newer metadata. */
   | { readonly kind: 'unclear' }
 
-function absenceOf(chain: Chain, partition: PartitionId, id: SegmentId, epoch: number): Absence {
+function classifyMissingReplica(
+  chain: Chain,
+  partition: PartitionId,
+  id: SegmentId,
+  epoch: number,
+): MissingReplicaVerdict {
   const record = chain.partitions.get(partitionKey(partition))?.record ?? null
   // The segment id is known to be allocated, but its partition is not in the metadata. So the topic was deleted, and
   // the message is stale.
@@ -156,32 +161,32 @@ function absenceOf(chain: Chain, partition: PartitionId, id: SegmentId, epoch: n
  * Whether it is still undecided after a restart if the replica is clean, dirty or damaged. That depends on the
  * segment's metadata, so the replica does not respond until the metadata has arrived.
  */
-const isUnclear = (chain: Chain, { found, isClosed, partition, id }: LocalSegment) =>
+const isAwaitingMetadata = (chain: Chain, { found, isClosed, partition, id }: LocalSegment) =>
   found !== null && !isClosed && segmentRecord(chain, partition, id) === undefined
 
 // ── appends from the writer
 
 export function onAppend(context: StepContext, from: Peer, message: MessageOf<'append'>): void {
   const local = context.chain.segments.get(message.segment) ?? openForWriter(context, from, message)
-  if (local === null || isUnclear(context.chain, local) || !isItsWriter(context, local, from, message)) return
+  if (local === null || isAwaitingMetadata(context.chain, local) || !admitWriter(context, local, from, message)) return
   learnProducers(context, local, message.producers)
   const before = readableEnd(local)
-  const batches = withinRoom(context, local, message.batches)
+  const batches = batchesThatFit(context, local, message.batches)
   const taken = takeBatches(context, local, batches, 'append')
   if (taken === 'different') return
   noteCommit(context.chain, local, message.commit)
-  tellReadable(context, local, before)
+  notifyIfMoreReadable(context, local, before)
   if (taken === 'gap') sendGap(context, local, from.nodeId)
   else if (taken === 'held' && (batches.length > 0 || message.batches.length === 0)) sendAck(context, local)
   else if (typeof taken === 'object') postpone(context, from, { ...message, batches: taken.rest })
 }
 
 /**
- * Drops the new batches of an append if the store has no capacity for them. The writer resends them, and eventually
- * continues without this replica. Batches that the replica already has are still acknowledged: they stay in memory
- * until committed, which needs that acknowledgement.
+ * Returns the batches of an append to process: all of them, or only those that the replica already has if the store
+ * lacks capacity. The writer resends the others, and eventually continues without this replica. Known batches are still
+ * acknowledged: they stay in memory until committed, which needs that acknowledgement.
  */
-function withinRoom({ store }: StepContext, local: LocalSegment, batches: readonly Batch[]): readonly Batch[] {
+function batchesThatFit({ store }: StepContext, local: LocalSegment, batches: readonly Batch[]): readonly Batch[] {
   let heldCount = 0
   let newBytes = 0
   for (const { base, bytes } of batches) {
@@ -195,7 +200,7 @@ function withinRoom({ store }: StepContext, local: LocalSegment, batches: readon
 function openForWriter(context: StepContext, from: Peer, message: MessageOf<'append'>): LocalSegment | null {
   const { partition, segment, segmentBase, epoch, batches, producers } = message
   const { chain } = context
-  const absence = absenceOf(chain, partition, segment, epoch)
+  const absence = classifyMissingReplica(chain, partition, segment, epoch)
   if (absence.kind === 'over') sendFenced(context, from.nodeId, message, absence.epoch)
   if (absence.kind === 'unfit') sendUnfit(context, from.nodeId, message, absence.reason)
   if (absence.kind !== 'new') return null
@@ -210,10 +215,10 @@ function openForWriter(context: StepContext, from: Peer, message: MessageOf<'app
 }
 
 /**
- * Checks that an append comes from the segment's writer and may be accepted. If not, sends `fenced` or `unfit` where
- * one of them applies.
+ * Whether an append comes from the segment's writer and may be accepted. Records the sender as the writer, or replies
+ * `fenced` or `unfit` where one of them applies.
  */
-function isItsWriter(context: StepContext, local: LocalSegment, from: Peer, message: MessageOf<'append'>): boolean {
+function admitWriter(context: StepContext, local: LocalSegment, from: Peer, message: MessageOf<'append'>): boolean {
   // R1: a replica accepts no append with an epoch below its fence.
   if (message.epoch < local.fenceEpoch) {
     sendFenced(context, from.nodeId, message, local.fenceEpoch)
@@ -230,14 +235,14 @@ function isItsWriter(context: StepContext, local: LocalSegment, from: Peer, mess
   local.writer = from.nodeId
   const lastEnd = message.batches.at(-1)?.end ?? local.base
   if (local.isClosed && lastEnd > local.end) {
-    sendFenced(context, from.nodeId, message, epochBeyond(context.chain, local))
+    sendFenced(context, from.nodeId, message, epochAboveAll(context.chain, local))
     return false
   }
   return true
 }
 
 /** Returns an epoch above all known ones, to fence a writer or recoverer of a segment that has ended. */
-const epochBeyond = (chain: Chain, local: LocalSegment) =>
+const epochAboveAll = (chain: Chain, local: LocalSegment) =>
   Math.max(stateOf(chain, local.partition).record?.nextEpoch ?? 0, local.fenceEpoch) + 1
 
 /**
@@ -261,7 +266,7 @@ export function learnProducers(
  * for comparison. The batches before it are done, and must not be compared again because the store returns each loaded
  * result only once.
  */
-type Taken = 'written' | 'held' | 'gap' | 'different' | { readonly rest: readonly Batch[] }
+type TakeBatchesResult = 'written' | 'held' | 'gap' | 'different' | { readonly rest: readonly Batch[] }
 
 /** R2: writes only batches that begin at the replica's end, and compares those that the replica already has. */
 export function takeBatches(
@@ -269,8 +274,8 @@ export function takeBatches(
   local: LocalSegment,
   batches: readonly Batch[],
   kind: 'append' | 'recovery' | 'copy',
-): Taken {
-  let taken: Taken = 'held'
+): TakeBatchesResult {
+  let taken: TakeBatchesResult = 'held'
   for (const [i, batch] of batches.entries()) {
     if (batch.base === local.end) {
       takeBatch(context, local, batch, kind)
@@ -278,7 +283,7 @@ export function takeBatches(
     } else if (batch.base > local.end) {
       return 'gap'
     } else {
-      const isHeld = holds(context, local, batch)
+      const isHeld = hasSameBatch(context, local, batch)
       if (isHeld === later) return { rest: batches.slice(i) }
       if (!isHeld) {
         halt(context, `segment ${local.id} has other bytes at offset ${batch.base} than it is sent`)
@@ -296,7 +301,7 @@ export function takeBatch(
   kind: 'append' | 'recovery' | 'copy',
 ): void {
   const { chain } = context
-  noteProducer(chain, local, batch)
+  updateProducerState(chain, local, batch)
   local.end = batch.end
   if (batch.transaction != null) local.transactionalEnd = batch.end
   const number = write(context, { kind: 'batch', segment: local.id, batch })
@@ -306,8 +311,8 @@ export function takeBatch(
   if (!local.isClosed && local.writer !== chain.self.nodeId) chain.behind.add(local.id)
 }
 
-function holds(context: StepContext, local: LocalSegment, batch: Batch): boolean | typeof later {
-  const read = writtenNow(context, local, batch.base) ?? context.store.read(local.id, batch.base, 1)
+function hasSameBatch(context: StepContext, local: LocalSegment, batch: Batch): boolean | typeof later {
+  const read = findBatchWrittenInStep(context, local, batch.base) ?? context.store.read(local.id, batch.base, 1)
   if (read === later) return later
   const held = read[0]
   return batch.end <= local.end && held?.base === batch.base && held.end === batch.end && held.crc === batch.crc
@@ -317,7 +322,7 @@ function holds(context: StepContext, local: LocalSegment, batch: Batch): boolean
  * Finds a batch whose write was emitted earlier in this step of the state machine, and so is not in the store yet. One
  * step can process several messages.
  */
-function writtenNow({ effects }: StepContext, { id }: LocalSegment, base: Offset): readonly Batch[] | null {
+function findBatchWrittenInStep({ effects }: StepContext, { id }: LocalSegment, base: Offset): readonly Batch[] | null {
   for (const effect of effects) {
     if (effect.do !== 'write' || effect.record.kind !== 'batch' || effect.record.segment !== id) continue
     if (effect.record.batch.base === base) return [effect.record.batch]
@@ -325,7 +330,7 @@ function writtenNow({ effects }: StepContext, { id }: LocalSegment, base: Offset
   return null
 }
 
-function noteProducer(chain: Chain, local: LocalSegment, batch: Batch): void {
+function updateProducerState(chain: Chain, local: LocalSegment, batch: Batch): void {
   if (batch.producerId < 0 || local.producers === null) return
   const before = local.producers.get(batch.producerId) ?? null
   local.undo.push({ end: batch.end, producerId: batch.producerId, before })
@@ -345,7 +350,7 @@ export function onCommits(context: StepContext, from: Peer, { commits }: Message
 export function learnCommit(context: StepContext, local: LocalSegment, commit: Offset): void {
   const before = readableEnd(local)
   noteCommit(context.chain, local, commit)
-  tellReadable(context, local, before)
+  notifyIfMoreReadable(context, local, before)
 }
 
 /** Raises the replica's commit offset without notifying consumers. */
@@ -364,7 +369,7 @@ export function readableEnd(local: LocalSegment): Offset {
   return Math.min(local.end, local.commit) as Offset
 }
 
-function tellReadable(context: StepContext, local: LocalSegment, before: Offset): void {
+function notifyIfMoreReadable(context: StepContext, local: LocalSegment, before: Offset): void {
   const highWatermark = readableEnd(local)
   if (highWatermark > before) context.effects.push({ do: 'readable', partition: local.partition, highWatermark })
 }
@@ -390,7 +395,7 @@ export function onFence(context: StepContext, from: Peer, message: MessageOf<'fe
   const { chain } = context
   const { segment, epoch } = message
   const local = chain.segments.get(segment) ?? openForFence(context, from, message)
-  if (local === null || isUnclear(chain, local) || local.base !== message.segmentBase) return
+  if (local === null || isAwaitingMetadata(chain, local) || local.base !== message.segmentBase) return
   if (local.isCache) {
     sendUnfitReply(context, from.nodeId, message, 'stranger')
     return
@@ -404,10 +409,10 @@ export function onFence(context: StepContext, from: Peer, message: MessageOf<'fe
     return
   }
   if (local.isClosed) {
-    sendFenced(context, from.nodeId, message, epochBeyond(chain, local))
+    sendFenced(context, from.nodeId, message, epochAboveAll(chain, local))
     return
   }
-  if (epoch > local.fenceEpoch || !isAnswered(chain, local, from.nodeId)) {
+  if (epoch > local.fenceEpoch || !isFenceReplyCovered(chain, local, from.nodeId)) {
     raiseFence(context, local, epoch, from.nodeId)
     return
   }
@@ -426,7 +431,7 @@ export function isSealedInEarlierGeneration(chain: Chain, { sealedEnd, partition
 }
 
 /** Whether the current fence is durable, or a reply to node `to` is already waiting for the fence's sync. */
-function isAnswered({ pending }: Chain, { id, fenceEpoch, durableFence }: LocalSegment, to: NodeId): boolean {
+function isFenceReplyCovered({ pending }: Chain, { id, fenceEpoch, durableFence }: LocalSegment, to: NodeId): boolean {
   if (durableFence >= fenceEpoch) return true
   return pending.some(
     each => each.kind === 'fence' && each.segment === id && each.epoch === fenceEpoch && each.to === to,
@@ -435,7 +440,7 @@ function isAnswered({ pending }: Chain, { id, fenceEpoch, durableFence }: LocalS
 
 function openForFence(context: StepContext, from: Peer, message: MessageOf<'fence'>): LocalSegment | null {
   const { partition, segment, segmentBase, epoch } = message
-  const absence = absenceOf(context.chain, partition, segment, epoch)
+  const absence = classifyMissingReplica(context.chain, partition, segment, epoch)
   if (absence.kind === 'over') sendFenced(context, from.nodeId, message, absence.epoch)
   if (absence.kind === 'unfit' && absence.reason === 'dirty') {
     // The reply may help to decide the segment's end, so the fence must be durable here too.
@@ -460,7 +465,7 @@ export function onRecoveryAppend(context: StepContext, from: Peer, message: Mess
   const { chain } = context
   const { segment, segmentBase, epoch, batches, producers } = message
   const local = chain.segments.get(segment) ?? openForRecovery(context, from, message)
-  if (local === null || isUnclear(chain, local) || local.base !== segmentBase) return
+  if (local === null || isAwaitingMetadata(chain, local) || local.base !== segmentBase) return
   if (local.isCache || isSealedInEarlierGeneration(chain, local)) {
     sendUnfit(context, from.nodeId, message, 'stranger')
     return
@@ -476,7 +481,7 @@ export function onRecoveryAppend(context: StepContext, from: Peer, message: Mess
   }
   const lastEnd = batches.at(-1)?.end ?? segmentBase
   if (local.isClosed && lastEnd > local.end) {
-    sendFenced(context, from.nodeId, message, epochBeyond(chain, local))
+    sendFenced(context, from.nodeId, message, epochAboveAll(chain, local))
     return
   }
   if (epoch > local.fenceEpoch) raiseFence(context, local, epoch, null)
@@ -496,7 +501,7 @@ export function onRecoveryAppend(context: StepContext, from: Peer, message: Mess
  */
 function openForRecovery(context: StepContext, from: Peer, message: MessageOf<'recoveryAppend'>): LocalSegment | null {
   const { partition, segment, segmentBase, epoch, batches, producers } = message
-  const absence = absenceOf(context.chain, partition, segment, epoch)
+  const absence = classifyMissingReplica(context.chain, partition, segment, epoch)
   if (absence.kind === 'over') sendFenced(context, from.nodeId, message, absence.epoch)
   if (absence.kind === 'over' || absence.kind === 'unclear') return null
   if (batches.length > 0 && batches[0]!.base !== segmentBase) {
@@ -518,7 +523,7 @@ export function onDurable(context: StepContext, write: number): readonly Pending
   const isNew = write > chain.durableWrite && write < chain.nextWrite
   if (!isNew) return none
   chain.durableWrite = write
-  const done = takeDone(chain, write)
+  const done = takeDurableWrites(chain, write)
   for (const each of done) {
     const local = chain.segments.get(each.segment)
     if (local === undefined || each.write < local.openedBy) continue
@@ -545,7 +550,7 @@ export function onDurable(context: StepContext, write: number): readonly Pending
 const none: readonly PendingWrite[] = []
 
 /** Removes and returns the pending writes up to `write`. Usually that is all of them. */
-function takeDone(chain: Chain, write: number): readonly PendingWrite[] {
+function takeDurableWrites(chain: Chain, write: number): readonly PendingWrite[] {
   const { pending } = chain
   const last = pending.at(-1)
   if (last === undefined) return none
@@ -586,9 +591,9 @@ function prepareUnsyncedAck(context: StepContext, local: LocalSegment): boolean 
 }
 
 /**
- * Journals whether the replica acknowledges before its sync, and returns the write. After a crash the topic's config
- * cannot tell that, because it may have changed. The entry follows all earlier batches, so they are synced before a
- * mark is cleared.
+ * Journals whether the replica acknowledges before its sync, and returns the write's number. After a crash the topic's
+ * config cannot tell that, because it may have changed. The entry follows all earlier batches, so they are synced
+ * before a mark is cleared.
  */
 export function markRelaxed(context: StepContext, local: LocalSegment, isRelaxed: boolean): number {
   const { partition, id: segment, base, epoch } = local
@@ -618,16 +623,16 @@ function sendFenceReply(context: StepContext, local: LocalSegment, to: NodeId, e
 
 // ── refusals
 
-interface Asked {
+interface SegmentAndEpoch {
   readonly segment: SegmentId
   readonly epoch: number
 }
 
-function sendFenced(context: StepContext, to: NodeId, { segment, epoch }: Asked, fenceEpoch: number): void {
+function sendFenced(context: StepContext, to: NodeId, { segment, epoch }: SegmentAndEpoch, fenceEpoch: number): void {
   send(context, to, 'control', { type: 'fenced', segment, epoch, fenceEpoch })
 }
 
-function sendUnfit(context: StepContext, to: NodeId, { segment, epoch }: Asked, reason: Unfit): void {
+function sendUnfit(context: StepContext, to: NodeId, { segment, epoch }: SegmentAndEpoch, reason: Unfit): void {
   send(context, to, 'control', { type: 'unfit', segment, epoch, reason })
 }
 

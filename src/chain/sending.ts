@@ -48,7 +48,7 @@ export function sendCarried(context: StepContext, writer: Writer, batches: reado
     if (isSelf) progress.sentEnd = writer.next
     let rest = batches
     while (!isSelf && progress.state === 'live' && rest.length > 0 && !isWindowFull(chain, progress)) {
-      const count = countWithin(rest, chain.settings.appendBytesMax)
+      const count = countBatchesThatFit(rest, chain.settings.appendBytesMax)
       sendAppend(context, writer, progress, appendMessage(writer, local, rest.slice(0, count), progress.hasAnswered))
       rest = rest.slice(count)
     }
@@ -56,7 +56,7 @@ export function sendCarried(context: StepContext, writer: Writer, batches: reado
 }
 
 /** Returns how many leading batches fit in `bytesMax`, but at least one. */
-function countWithin(batches: readonly Batch[], bytesMax: number): number {
+function countBatchesThatFit(batches: readonly Batch[], bytesMax: number): number {
   let bytes = 0
   const first = batches.findIndex(batch => {
     bytes += batch.bytes
@@ -132,6 +132,7 @@ export function sendAgain(context: StepContext, writer: Writer, progress: Progre
   pump(context, writer, progress)
 }
 
+/** Sends the writer's commit offset to a replica. */
 export function tellCommit(context: StepContext, { segment, epoch, commit }: Writer, progress: Progress): void {
   progress.toldCommit = commit
   send(context, progress.nodeId, 'data', { type: 'commits', commits: [{ segment, epoch, commit }] })

@@ -58,15 +58,17 @@ export function onProduce(context: StepContext, event: Extract<ChainEvent, { typ
     return
   }
   const { isShort } = state
-  // The batch waits for the placement, which decides whether enough replicas are left for it.
+  // If a roll starts now, the batch waits for the next segment's placement, which decides whether enough replicas are
+  // left.
   const startsRoll = chain.waitingRolls.size > 0 && startWaitingRoll(context, writer)
-  const error = whyNot(chain, writer, event, isShort)
+  const error = refusalReason(chain, writer, event, isShort)
   if (error !== null) refuse(context, token, error, true)
-  else if (!startsRoll && isNext(writer) && mayAppend(context, writer, isShort, batch)) append(context, writer, event)
-  else hold(context, writer, { token, batch, acks })
+  else if (!startsRoll && isWritingUnbuffered(writer) && mayAppend(context, writer, isShort, batch))
+    append(context, writer, event)
+  else bufferProduce(context, writer, { token, batch, acks })
 }
 
-const isNext = ({ phase, buffer }: Writer) => phase === 'writing' && buffer.length === 0
+const isWritingUnbuffered = ({ phase, buffer }: Writer) => phase === 'writing' && buffer.length === 0
 
 /**
  * Whether a batch would be refused only because the writer is busy, in which case the caller should keep it and retry.
@@ -83,7 +85,7 @@ export function mustWait(
   const writer = state?.writing == null ? undefined : chain.writers.get(state.writing)
   if (state === undefined || writer === undefined || writer.phase === 'stopped') return false
   if (mayHold(view, writer, batch.bytes)) return false
-  if (isNext(writer) && mayAppend(view, writer, state.isShort, batch)) return false
+  if (isWritingUnbuffered(writer) && mayAppend(view, writer, state.isShort, batch)) return false
   if (state.isShort || isCutOff(chain, writer)) return false
   if (writer.storedEnd !== null) return true
   let live = 0
@@ -91,12 +93,12 @@ export function mustWait(
   return live >= writer.ackQuorum
 }
 
-function whyNot(chain: Chain, writer: Writer, { token, acks }: Produce, isShort: boolean): ProduceError | null {
+function refusalReason(chain: Chain, writer: Writer, { token, acks }: Produce, isShort: boolean): ProduceError | null {
   // acks=0 and acks=1 rely on the writer alone, and so does a writer that no other node can fence. These need a valid
   // lease. Otherwise, for acks=all, fencing is enough.
   if ((acks !== 'all' || writer.isLeaseBound) && !hasLease(chain)) return 'NOT_LEADER_OR_FOLLOWER'
-  const isWanting = (acks === 'all' && isShort) || isCutOff(chain, writer)
-  return isWanting ? notEnoughReplicasError(chain, writer, token, 'NOT_ENOUGH_REPLICAS') : null
+  const lacksReplicas = (acks === 'all' && isShort) || isCutOff(chain, writer)
+  return lacksReplicas ? notEnoughReplicasError(chain, writer, token, 'NOT_ENOUGH_REPLICAS') : null
 }
 
 /**
@@ -123,15 +125,15 @@ export function notEnoughReplicasError<Error extends ProduceError>(
   return reached.length < ackQuorum && token % 2 === 0 ? error : 'NOT_LEADER_OR_FOLLOWER'
 }
 
-/** Buffers a batch until it may be appended. */
-function hold(context: StepContext, writer: Writer, produce: Produce): void {
+/** Buffers a batch until it may be appended, or refuses it if the buffer is full. */
+function bufferProduce(context: StepContext, writer: Writer, produce: Produce): void {
   const { chain } = context
   const { bytes, limits } = produce.batch
   if (!mayHold(context, writer, bytes)) {
     refuse(context, produce.token, 'THROTTLED', true)
     return
   }
-  if (isNext(writer) && isFullFor(writer, bytes, limits)) endFull(context, writer)
+  if (isWritingUnbuffered(writer) && isFullFor(writer, bytes, limits)) rollFullSegment(context, writer)
   writer.buffer.push(produce)
   writer.bufferBytes += bytes
   chain.heldBytes += bytes
@@ -139,7 +141,7 @@ function hold(context: StepContext, writer: Writer, produce: Produce): void {
 }
 
 /** Marks the segment as having reached a limit of its topic, and starts a roll. */
-function endFull(context: StepContext, writer: Writer): void {
+function rollFullSegment(context: StepContext, writer: Writer): void {
   writer.isFull = true
   if (writer.place === null) requestPlacement(context, writer, 'size')
 }
@@ -162,24 +164,25 @@ export function resumeProduces(context: StepContext, writer: Writer | undefined)
 export function appendBuffered(context: StepContext, writer: Writer): void {
   const { buffer } = writer
   const { isShort } = stateOf(context.chain, writer.partition)
-  const refused: Refused = new Map()
+  const refused: RefusalsByOrderKey = new Map()
   let count = 0
   for (const produce of buffer) {
     const { token, batch } = produce
-    if (isFullFor(writer, batch.bytes, batch.limits)) endFull(context, writer)
+    if (isFullFor(writer, batch.bytes, batch.limits)) rollFullSegment(context, writer)
     if (!mayAppend(context, writer, isShort, batch)) break
     count += 1
     releaseBufferedBytes(context.chain, writer, batch.bytes)
     const reason =
-      (refused.size > 0 ? refused.get(orderKey(batch)) : undefined) ?? whyNot(context.chain, writer, produce, isShort)
+      (refused.size > 0 ? refused.get(orderKey(batch)) : undefined) ??
+      refusalReason(context.chain, writer, produce, isShort)
     const error = reason === null ? append(context, writer, produce) : refuse(context, token, reason, true)
     if (error !== null) noteRefused(refused, batch, error)
   }
   buffer.splice(0, count)
-  if (refused.size > 0) refuseBehind(context, writer, refused)
+  if (refused.size > 0) refuseLaterBatches(context, writer, refused)
 }
 
-type Refused = Map<string | null, ProduceError>
+type RefusalsByOrderKey = Map<string | null, ProduceError>
 
 /**
  * Returns the key of the batches that must keep their order: the idempotent producer, or else the connection. Null for
@@ -190,9 +193,9 @@ function orderKey({ producerId, producerEpoch, baseSequence, sender }: NewBatch)
   return sender === undefined ? null : `${sender}`
 }
 
-function noteRefused(refused: Refused, batch: NewBatch, error: ProduceError): void {
+function noteRefused(refused: RefusalsByOrderKey, batch: NewBatch, error: ProduceError): void {
   const key = orderKey(batch)
-  // A batch that is out of order may be a late copy, so the next one gets a sequence check of its own.
+  // An out-of-order batch may be a late duplicate, so its error does not extend to the producer's next batch.
   if (key !== null && error !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') refused.set(key, error)
 }
 
@@ -200,7 +203,7 @@ function noteRefused(refused: Refused, batch: NewBatch, error: ProduceError): vo
  * Refuses the buffered batches that follow a refused batch of the same producer. The producer will retry the refused
  * batch, and if the partition has no state for that producer, a later batch could overtake the retry.
  */
-function refuseBehind(context: StepContext, writer: Writer, refused: Refused): void {
+function refuseLaterBatches(context: StepContext, writer: Writer, refused: RefusalsByOrderKey): void {
   for (const produce of writer.buffer.splice(0)) {
     const error = refused.get(orderKey(produce.batch))
     if (error === undefined) writer.buffer.push(produce)
@@ -217,7 +220,7 @@ function append(context: StepContext, writer: Writer, { token, batch, acks }: Pr
   invariant(batch.records > 0, 'a batch has records')
   const local = ownReplica(context.chain, writer)
   const base = writer.next
-  const placed = placedBatch(batch, base)
+  const placed = batchAtOffset(batch, base)
   const { link } = batch
   let { producers } = local
   if (link !== undefined) {
@@ -230,29 +233,30 @@ function append(context: StepContext, writer: Writer, { token, batch, acks }: Pr
     producers === null ? null : checkBatch(producers, placed, placed.transaction ?? null, batch.fingerprint)
   if (verdict?.kind === 'refuse') return refuse(context, token, verdict.error, true)
   if (verdict?.kind === 'duplicate') {
-    answerDuplicate(context, writer, { base: verdict.of.base, end: verdict.of.end, token, acks })
+    respondToDuplicate(context, writer, { base: verdict.of.base, end: verdict.of.end, token, acks })
     return null
   }
   const isFull = writer.bytes + batch.bytes > settings.segmentBytesMax && writer.next > writer.base
   const uncommitted = uncommittedBytes(writer)
   const isBehind = uncommitted > 0 && uncommitted + batch.bytes > settings.uncommittedBytesMax
   if (isFull || isBehind) return refuse(context, token, 'THROTTLED', true)
-  if (!mayStick(context, writer, batch.bytes)) return refuse(context, token, 'NOT_ENOUGH_REPLICAS', true)
+  if (!tryReserveStuckBytes(context, writer, batch.bytes)) return refuse(context, token, 'NOT_ENOUGH_REPLICAS', true)
   if (!hasNoRemoteReplicas(writer)) context.chain.uncommittedBytes += batch.bytes
   appendHere(context, writer, local, placed, token, acks)
   sendBatch(context, writer, local, placed)
   spendCredit(writer, batch.bytes)
-  if (isFullFor(writer, 1, batch.limits)) endFull(context, writer)
+  if (isFullFor(writer, 1, batch.limits)) rollFullSegment(context, writer)
   const isLarge = writer.bytes >= settings.rollBytes || writer.next - writer.base >= settings.rollRecords
   if (isLarge && writer.place === null) requestPlacement(context, writer, 'size')
   return null
 }
 
 /**
- * Limits the bytes appended while too few replicas respond, which only acks=1 allows. They stay in memory until the
- * replicas return, however long that takes, and other partitions need that memory too. One batch is always allowed.
+ * Returns whether a batch may be appended, and counts its bytes as stuck if too few replicas respond. Only acks=1
+ * allows such appends. They are limited because they stay in memory until the replicas return, however long that takes,
+ * and other partitions need that memory too. One batch is always allowed.
  */
-function mayStick({ chain, store }: StepContext, writer: Writer, bytes: number): boolean {
+function tryReserveStuckBytes({ chain, store }: StepContext, writer: Writer, bytes: number): boolean {
   if (!isStuck(chain, writer)) return true
   const stuckBytes = chain.stuckBytes + bytes
   if (chain.stuckBytes > 0 && stuckBytes > store.stuckBytesMax) return false
@@ -260,7 +264,7 @@ function mayStick({ chain, store }: StepContext, writer: Writer, bytes: number):
   return true
 }
 
-function placedBatch(batch: NewBatch, base: Offset): Batch {
+function batchAtOffset(batch: NewBatch, base: Offset): Batch {
   return {
     base,
     end: (base + batch.records) as Offset,
@@ -312,17 +316,17 @@ export function appendHere(
  * Handles a producer's retry of a batch that is already appended. If the original is still in flight, both get their
  * responses at the same time.
  */
-function answerDuplicate(
+function respondToDuplicate(
   context: StepContext,
   writer: Writer,
   retry: { readonly base: Offset; readonly end: Offset; readonly token: number; readonly acks: Acks },
 ): void {
   const { base, end, token, acks } = retry
-  const at = indexBehind(writer.entries, end) - 1
+  const at = countEntriesUpTo(writer.entries, end) - 1
   const entry = writer.entries[at]
   if (acks === 0) return
   const isDone = end <= writer.commit || (acks === 1 && at < writer.local && entry !== undefined)
-  if (isDone || entry === undefined) answer(context, writer, token, base)
+  if (isDone || entry === undefined) respondWithOffset(context, writer, token, base)
   else {
     entry.retries ??= []
     entry.retries.push({ token, acks, isAnswered: false })
@@ -335,7 +339,7 @@ export function onAck(context: StepContext, from: Peer, message: MessageOf<'ack'
   const { chain } = context
   const writer = chain.writers.get(message.segment)
   const progress = writer && progressOf(writer, from)
-  if (writer === undefined || progress === undefined || !isCurrent(writer, message.epoch)) return
+  if (writer === undefined || progress === undefined || !isActiveInEpoch(writer, message.epoch)) return
   if (message.end > writer.next || message.end < writer.base) return
   progress.hasAnswered = true
   if (message.end <= progress.durableEnd) {
@@ -347,7 +351,7 @@ export function onAck(context: StepContext, from: Peer, message: MessageOf<'ack'
   progress.durableEnd = message.end
   progress.progressMs = chain.pacedMs
   const { durableBytes } = progress
-  countDurable(writer, progress)
+  updateDurableCounts(writer, progress)
   earnCredit(chain, writer, progress, progress.durableBytes - durableBytes)
   if (progress.sentEnd < message.end) {
     progress.sentEnd = message.end
@@ -366,7 +370,7 @@ export function onJournaled(context: StepContext, segment: SegmentId, end: Offse
   settle(context, writer)
 }
 
-const isCurrent = (writer: Writer, epoch: number) => writer.epoch === epoch && writer.phase !== 'stopped'
+const isActiveInEpoch = (writer: Writer, epoch: number) => writer.epoch === epoch && writer.phase !== 'stopped'
 
 /** Finds the sender's progress by node and disk. The same node with another disk is not the same replica. */
 function progressOf(writer: Writer, from: Peer): Progress | undefined {
@@ -377,7 +381,7 @@ export function onGap(context: StepContext, from: Peer, message: MessageOf<'gap'
   const { chain } = context
   const writer = chain.writers.get(message.segment)
   const progress = writer && progressOf(writer, from)
-  if (writer === undefined || progress === undefined || !isCurrent(writer, message.epoch)) return
+  if (writer === undefined || progress === undefined || !isActiveInEpoch(writer, message.epoch)) return
   // Ignore a gap report below the replica's acknowledged end, which is stale. Also ignore one at or after `sentEnd`:
   // several appends in flight each cause a report of the same gap.
   if (message.end < progress.durableEnd || message.end >= progress.sentEnd) return
@@ -392,19 +396,19 @@ export function onGap(context: StepContext, from: Peer, message: MessageOf<'gap'
 export function onUnfit(context: StepContext, from: Peer, message: MessageOf<'unfit'>): void {
   const writer = context.chain.writers.get(message.segment)
   const progress = writer?.replicas.find(({ nodeId }) => nodeId === from.nodeId)
-  if (writer === undefined || progress === undefined || !isCurrent(writer, message.epoch)) return
+  if (writer === undefined || progress === undefined || !isActiveInEpoch(writer, message.epoch)) return
   loseReplica(context, writer, progress, 'unfit')
 }
 
-function countDurable(writer: Writer, progress: Progress): void {
-  const at = indexBehind(writer.entries, progress.durableEnd) - 1
+function updateDurableCounts(writer: Writer, progress: Progress): void {
+  const at = countEntriesUpTo(writer.entries, progress.durableEnd) - 1
   const entry = writer.entries[at]
   progress.durableBytes = Math.max(progress.durableBytes, entry?.bytes ?? writer.trimmedBytes)
   progress.durableCount = Math.max(progress.durableCount, entry?.count ?? writer.trimmedCount)
 }
 
 /** Returns the number of entries that end at or below `end`. */
-function indexBehind(entries: readonly Entry[], end: Offset): number {
+function countEntriesUpTo(entries: readonly Entry[], end: Offset): number {
   let low = 0
   let high = entries.length
   while (low < high) {
@@ -420,8 +424,8 @@ function indexBehind(entries: readonly Entry[], end: Offset): number {
 /** Called after an acknowledgement. Advances the commit offset, responds to producers and resumes buffered batches. */
 export function settle(context: StepContext, writer: Writer): void {
   advanceCommit(context, writer)
-  answerLocal(context, writer)
-  trim(writer)
+  respondToAcksOne(context, writer)
+  trimEntries(writer)
   resumeProduces(context, writer)
 }
 
@@ -444,12 +448,13 @@ function advanceCommit(context: StepContext, writer: Writer): void {
   learnCommit(context, ownReplica(chain, writer), commit)
   const { entries } = writer
   while (writer.committed < entries.length && entries[writer.committed]!.end <= commit) {
-    answerEntry(context, writer, entries[writer.committed]!, true)
+    respondToEntry(context, writer, entries[writer.committed]!, true)
     writer.committed += 1
   }
   if (!hasNoRemoteReplicas(writer)) chain.uncommittedBytes -= before - uncommittedBytes(writer)
 }
 
+/** Whether the writer may acknowledge no more records, because it is sealing its segment or has stopped. */
 export const isFrozen = (writer: Writer): boolean =>
   writer.phase === 'frozen' || writer.phase === 'placing' || writer.phase === 'stopped'
 
@@ -469,44 +474,45 @@ function quorumEnd({ replicas, ackQuorum, base }: Writer): Offset {
  * Responds to acks=1 produces once this node's disk has the batch. If this node is not a replica, its cache copy would
  * not survive a crash, so one replica must have the batch instead.
  */
-function answerLocal(context: StepContext, writer: Writer): void {
+function respondToAcksOne(context: StepContext, writer: Writer): void {
   if (isFrozen(writer)) return
   const { entries } = writer
   const durableEnd = writer.isCache ? longestEnd(writer) : ownReplica(context.chain, writer).durableEnd
   // Without a lease another writer may have started, so only a commit proves that the batch is in the log.
-  const vouches = hasLease(context.chain)
+  const mayRespond = hasLease(context.chain)
   while (writer.local < entries.length && entries[writer.local]!.end <= durableEnd) {
-    if (vouches) answerEntry(context, writer, entries[writer.local]!, false)
+    if (mayRespond) respondToEntry(context, writer, entries[writer.local]!, false)
     writer.local += 1
   }
 }
 
+/** The highest end offset that any replica, or the journal in the object store, has made durable. */
 const longestEnd = ({ replicas, base, storedEnd }: Writer): number =>
   storedEnd ?? replicas.reduce<number>((end, { durableEnd }) => Math.max(end, durableEnd), base)
 
-function answerEntry(context: StepContext, writer: Writer, entry: Entry, isCommitted: boolean): void {
+function respondToEntry(context: StepContext, writer: Writer, entry: Entry, isCommitted: boolean): void {
   if (!entry.isAnswered && (isCommitted || entry.acks === 1)) {
     entry.isAnswered = true
-    answer(context, writer, entry.token, entry.base)
+    respondWithOffset(context, writer, entry.token, entry.base)
   }
   if (entry.retries === null) return
   for (const retry of entry.retries) {
     if (retry.isAnswered || !(isCommitted || retry.acks === 1)) continue
     retry.isAnswered = true
-    answer(context, writer, retry.token, entry.base)
+    respondWithOffset(context, writer, retry.token, entry.base)
   }
 }
 
-function answer(context: StepContext, { leaderEpoch }: Writer, token: number, base: Offset): void {
+function respondWithOffset(context: StepContext, { leaderEpoch }: Writer, token: number, base: Offset): void {
   context.effects.push({ do: 'answer', token, result: { ok: true, base, leaderEpoch } })
 }
 
 /** Stops tracking the batches that are committed, on this node's disk, and acknowledged by every live replica. */
-function trim(writer: Writer): void {
+function trimEntries(writer: Writer): void {
   const { entries, replicas } = writer
   let count = Math.min(writer.committed, writer.local)
   for (const progress of replicas) {
-    if (progress.state === 'live') count = Math.min(count, indexBehind(entries, progress.durableEnd))
+    if (progress.state === 'live') count = Math.min(count, countEntriesUpTo(entries, progress.durableEnd))
   }
   // Removing only a few entries is not worth shifting the rest of the array.
   if (count === 0 || (count < 32 && count < entries.length)) return

@@ -60,7 +60,7 @@ export function openReplica(log: PartitionLog, begun: NewReplica, write: number)
   log.insert(replica)
   replica.isOpening = true
   replica.isBlank = true
-  note(log, replica, entryKinds.copy, base, write, encodeReplica(facts), false, () => {
+  journalIfRecorded(log, replica, entryKinds.copy, base, write, encodeReplica(facts), false, () => {
     replica.isOpening = false
     if (log.store.straight.has(replica)) log.store.straight.check()
   })
@@ -85,7 +85,7 @@ export function updateReplica(
   // Do not record the producer state once the file has batches: the next start would assume that the replica has
   // tracked its aborted transactions.
   const producersAtBase = before.producersAtBase ?? (replica.producers === null ? null : producers)
-  change(log, replica, { epoch: Math.max(before.epoch, epoch), producersAtBase }, write)
+  updateFacts(log, replica, { epoch: Math.max(before.epoch, epoch), producersAtBase }, write)
 }
 
 export interface ReplicaBatch {
@@ -127,16 +127,16 @@ export function appendToReplica(
 }
 
 export function fenceReplica(log: PartitionLog, replica: SegmentReplica, epoch: number, write: number): void {
-  change(log, replica, { fenceEpoch: epoch }, write)
+  updateFacts(log, replica, { fenceEpoch: epoch }, write)
 }
 
 export function markReplica(log: PartitionLog, replica: SegmentReplica, isRelaxed: boolean, write: number): void {
-  change(log, replica, { isRelaxed }, write)
+  updateFacts(log, replica, { isRelaxed }, write)
 }
 
 /** Truncates the replica to `end`. The removed batches are not committed. */
 export function truncateReplica(log: PartitionLog, replica: SegmentReplica, end: Offset, write: number): void {
-  const isBehindBatches = !isSettled(replica)
+  const isBehindBatches = !isFullyDurable(replica)
   const durableEnd = replica.durableEnd
   const isInFile = replica.held.end > end || log.store.straight.has(replica)
   for (const batch of replica.cut(end)) {
@@ -144,7 +144,7 @@ export function truncateReplica(log: PartitionLog, replica: SegmentReplica, end:
     if (batch.end <= durableEnd) log.letGo(batch)
   }
   if (isInFile) replica.cutsUnderWay++
-  note(log, replica, entryKinds.cut, end, write, undefined, isBehindBatches, () => {
+  journalIfRecorded(log, replica, entryKinds.cut, end, write, undefined, isBehindBatches, () => {
     if (!isInFile) return
     replica.cutsUnderWay--
     log.flush.request()
@@ -156,14 +156,14 @@ export function sealReplica(log: PartitionLog, replica: SegmentReplica, end: Off
   invariant(replica.nextOffset === end, 'a copy is sealed where it ends')
   replica.end = end
   replica.isBlank = false
-  change(log, replica, { sealedEnd: end }, write)
+  updateFacts(log, replica, { sealedEnd: end }, write)
   log.store.flusher.add(log.flush)
 }
 
 /**
  * Drops the replica. If the journal records replicas, it keeps the drop entry until the files are deleted. A standalone
  * broker relies on the metadata instead, which must keep the segment until then. `isDurable` is called when the files
- * may be deleted.
+ * may be deleted, and gets the function that deletes them.
  */
 export function dropReplica(
   log: PartitionLog,
@@ -171,7 +171,7 @@ export function dropReplica(
   write: number,
   isDurable: (remove: () => Promise<void>) => void,
 ): void {
-  const isBehindBatches = !isSettled(replica)
+  const isBehindBatches = !isFullyDurable(replica)
   log.forgetReplica(replica)
   if (replica.isCache) {
     log.options.writes.skip(write)
@@ -184,7 +184,7 @@ export function dropReplica(
     return
   }
   const dropped = new DropJournalEntry(log, replica)
-  say(log, replica, {
+  journalReplicaEntry(log, replica, {
     kind: dropped.kind,
     end: replica.nextOffset,
     body: dropped.bytes,
@@ -219,19 +219,27 @@ export function dropFoundReplica(store: LogStore, { id, base, topicId, partition
   )
 }
 
-const isSettled = (replica: SegmentReplica): boolean => replica.nextOffset === replica.durableEnd
+const isFullyDurable = (replica: SegmentReplica): boolean => replica.nextOffset === replica.durableEnd
 
-function change(log: PartitionLog, replica: SegmentReplica, changes: Partial<ReplicaFacts>, write: number): void {
+function updateFacts(log: PartitionLog, replica: SegmentReplica, changes: Partial<ReplicaFacts>, write: number): void {
   const before = replica.facts
   const leaderEpoch = replica.leaderEpoch
   replica.facts = { ...before, leaderEpoch, ...changes }
   const isNew = changes.producersAtBase !== undefined && before.producersAtBase === null
   // The producer state may be large, so it is written only once.
   const said = isNew ? replica.facts : { ...replica.facts, producersAtBase: null }
-  note(log, replica, entryKinds.copy, replica.nextOffset, write, encodeReplica(said), !isSettled(replica))
+  journalIfRecorded(
+    log,
+    replica,
+    entryKinds.copy,
+    replica.nextOffset,
+    write,
+    encodeReplica(said),
+    !isFullyDurable(replica),
+  )
 }
 
-function note(
+function journalIfRecorded(
   log: PartitionLog,
   replica: SegmentReplica,
   kind: ReplicaJournalEntry['kind'],
@@ -246,7 +254,7 @@ function note(
     isDurable()
     return
   }
-  say(log, replica, {
+  journalReplicaEntry(log, replica, {
     kind,
     end,
     ...(body === undefined ? {} : { body }),
@@ -262,7 +270,7 @@ function note(
  * Journals an entry about a replica. The entries of one segment stay in order: if one waits behind batches, all later
  * ones wait too.
  */
-function say(
+function journalReplicaEntry(
   log: PartitionLog,
   replica: SegmentReplica,
   said: Omit<ConstructorParameters<typeof ReplicaJournalEntry>[0], 'replica' | 'isCommit'>,

@@ -58,7 +58,7 @@ export interface ChainDriverOptions {
 
 /** The request id of produce requests with acks=0, which have no callback. Their results are discarded. */
 const noToken = 0
-const raiseLevelMs = 5000
+const setFeatureLevelTimeoutMs = 5000
 
 export class ChainDriver {
   readonly #options: ChainDriverOptions
@@ -66,18 +66,18 @@ export class ChainDriver {
   readonly #observer: NodeObserver | undefined
   #chain: Chain | null = null
   #throttles: Readonly<Record<ThrottleSide, ReplicationThrottle>> | null = null
-  readonly #held: HeldPeerMessages
-  readonly #events: ChainEvent[] = []
+  readonly #heldMessages: HeldPeerMessages
+  readonly #queuedEvents: ChainEvent[] = []
   #isStepping = false
-  #isRaisingLevel = false
-  #token = noToken
-  readonly #waiting = new Map<number, OnResult>()
+  #isRaisingFeatureLevel = false
+  #lastToken = noToken
+  readonly #produceCallbacks = new Map<number, OnResult>()
 
   constructor(options: ChainDriverOptions) {
     this.#options = options
     this.#ports = options.ports
     this.#observer = options.ports.observer
-    this.#held = new HeldPeerMessages(options.ports.clock, (to, message) =>
+    this.#heldMessages = new HeldPeerMessages(options.ports.clock, (to, message) =>
       this.#ports.network.send(to, 'data', { type: 'chain', message }),
     )
   }
@@ -92,7 +92,7 @@ export class ChainDriver {
 
   get needsTicks(): boolean {
     if (this.#chain === null || this.#throttles === null) return false
-    if (this.#held.areAny) return true
+    if (this.#heldMessages.areAny) return true
     return needsTicks(this.#chain) || this.#throttles.leader.isWaiting || this.#throttles.follower.isWaiting
   }
 
@@ -105,7 +105,8 @@ export class ChainDriver {
     const { settings, ports, node, isRestored } = this.#options
     const metadata = () => node.metadata
     const deps = { nodeId: self.nodeId, clock: ports.clock, metadata, resendMs: settings.resendMs }
-    // The controller's order can overtake the metadata, which is current once it has this node's registration.
+    // A repair order from the controller can arrive before this node's metadata is current. The metadata is current
+    // once it contains this node's registration.
     const isOutdated = () => {
       const { diskId, incarnation = 0 } = metadata().nodes.get(self.nodeId) ?? {}
       return diskId !== self.diskId || incarnation < self.incarnation
@@ -118,7 +119,7 @@ export class ChainDriver {
     this.#observer?.onChainStart(restored)
   }
 
-  /** `onResult` is not called with acks=0. */
+  /** Passes a batch to the state machine. With acks=0, `onResult` is called only if the machine is not running. */
   produce(partition: PartitionId, batch: NewBatch, acks: Acks, onResult: OnResult): void {
     if (this.#chain === null) {
       onResult({ ok: false, error: 'NOT_LEADER_OR_FOLLOWER', isDefinite: true })
@@ -126,8 +127,8 @@ export class ChainDriver {
     }
     let token = noToken
     if (acks !== 0) {
-      token = ++this.#token
-      this.#waiting.set(token, onResult)
+      token = ++this.#lastToken
+      this.#produceCallbacks.set(token, onResult)
     }
     this.feed({ type: 'produce', token, partition, batch, acks })
   }
@@ -135,8 +136,8 @@ export class ChainDriver {
   feed(event: ChainEvent): void {
     if (event.type === 'message') this.#receive(event)
     else this.#feed(event)
-    if (event.type === 'durable') this.#held.release()
-    else if (event.type === 'tick') this.#held.tick(event.nowMs)
+    if (event.type === 'durable') this.#heldMessages.release()
+    else if (event.type === 'tick') this.#heldMessages.tick(event.nowMs)
     const { ticker } = this.#options
     if (ticker.isResting && this.needsTicks) ticker.hurry()
     if (event.type !== 'tick' || this.#chain === null) return
@@ -180,20 +181,20 @@ export class ChainDriver {
       const partition = chain?.segments.get(message.segment)?.partition
       if (partition !== undefined) this.#throttles?.leader.replied(to, partition, message)
     }
-    if (channel === 'data') this.#held.send(to, message, this.#ports.store.isPaced === true)
+    if (channel === 'data') this.#heldMessages.send(to, message, this.#ports.store.isPaced === true)
     else this.#ports.network.send(to, channel, { type: 'chain', message })
   }
 
   #feed(event: ChainEvent): void {
     if (this.#chain === null) return
     if (this.#isStepping) {
-      this.#events.push(event)
+      this.#queuedEvents.push(event)
       return
     }
     this.#isStepping = true
     try {
-      if (event.type !== 'tick') this.#readClock(this.#chain)
-      for (let next: ChainEvent | undefined = event; next !== undefined; next = this.#events.shift()) {
+      if (event.type !== 'tick') this.#tickIfTimeIsStale(this.#chain)
+      for (let next: ChainEvent | undefined = event; next !== undefined; next = this.#queuedEvents.shift()) {
         if (this.#chain !== null) this.#step(this.#chain, next)
       }
     } finally {
@@ -219,10 +220,10 @@ export class ChainDriver {
   /** Stops the core. Pending produce requests fail with an indefinite error: their batches may or may not be stored. */
   end(): void {
     this.#chain = null
-    this.#events.length = 0
-    this.#held.drop()
-    const waiting = [...this.#waiting.values()]
-    this.#waiting.clear()
+    this.#queuedEvents.length = 0
+    this.#heldMessages.drop()
+    const waiting = [...this.#produceCallbacks.values()]
+    this.#produceCallbacks.clear()
     for (const onResult of waiting) onResult({ ok: false, error: 'NOT_LEADER_OR_FOLLOWER', isDefinite: false })
   }
 
@@ -231,7 +232,7 @@ export class ChainDriver {
    * stale in two cases: the lease has expired since, or the node is idle and ticks rarely, so that a new timeout would
    * start too early.
    */
-  #readClock(chain: Chain): void {
+  #tickIfTimeIsStale(chain: Chain): void {
     if (chain.leaseUntilMs === Number.POSITIVE_INFINITY) return
     const { clock } = this.#ports
     const nowMs = clock.monotonicMs()
@@ -254,7 +255,7 @@ export class ChainDriver {
         this.#send(effect)
         break
       case 'answer':
-        this.#complete(effect.token, effect.result)
+        this.#completeProduce(effect.token, effect.result)
         break
       case 'propose':
         this.#propose(effect.proposal, effect.command)
@@ -283,23 +284,23 @@ export class ChainDriver {
   #propose(proposal: number, command: ChainCommand): void {
     const hasFiles = command.do === 'removeReplica' && this.#ports.store.hasFiles(command.segment)
     const isCut = command.do === 'completeRecovery' && command.isCut === true
-    if (isCut && needsLevelForCuts(this.#options.node.metadata)) this.#raiseLevelForCuts()
+    if (isCut && needsLevelForCuts(this.#options.node.metadata)) this.#raiseFeatureLevelForCuts()
     else if (!hasFiles) this.#options.propose(proposal, command)
   }
 
-  #raiseLevelForCuts(): void {
-    if (this.#isRaisingLevel) return
-    this.#isRaisingLevel = true
-    this.#options.node.request({ do: 'setFeatureLevel', level: recordedCuts }, raiseLevelMs, () => {
-      this.#isRaisingLevel = false
+  #raiseFeatureLevelForCuts(): void {
+    if (this.#isRaisingFeatureLevel) return
+    this.#isRaisingFeatureLevel = true
+    this.#options.node.request({ do: 'setFeatureLevel', level: recordedCuts }, setFeatureLevelTimeoutMs, () => {
+      this.#isRaisingFeatureLevel = false
     })
   }
 
-  #complete(token: number, result: ProduceResult): void {
+  #completeProduce(token: number, result: ProduceResult): void {
     if (token === noToken) return
-    const onResult = this.#waiting.get(token)
+    const onResult = this.#produceCallbacks.get(token)
     invariant(onResult !== undefined, 'a request is answered once')
-    this.#waiting.delete(token)
+    this.#produceCallbacks.delete(token)
     onResult(result)
   }
 }

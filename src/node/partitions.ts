@@ -32,7 +32,10 @@ export class NodePartitions {
     this.#guard = guard
   }
 
-  /** `onResult` is called once, perhaps before this returns; never with acks=0. */
+  /**
+   * Appends a batch. `onResult` is called once, perhaps before this returns. With acks=0 it is called only if
+   * replication is not running.
+   */
   produce(partition: PartitionId, batch: NewBatch, acks: Acks, onResult: OnResult): void {
     if (this.#node.isOver) {
       onResult({ ok: false, error: 'NOT_LEADER_OR_FOLLOWER', isDefinite: true })
@@ -115,7 +118,7 @@ export class NodePartitions {
     return chain === null ? null : localCommitOffset(chain, id, record !== null)
   }
 
-  /** Lets replication take over partitions that a restore has settled, without their `unused` replicas. */
+  /** Hands partitions back to replication once a restore has settled them, and drops their `unused` replicas. */
   release(partitions: readonly PartitionId[], unused: readonly SegmentId[]): void {
     this.#guard.enter(() => {
       for (const segment of unused) this.#driver.feed({ type: 'unused', segment })

@@ -64,7 +64,7 @@ const dueWaitMsMax = 10_000
 
 export class SharePartitionQueue {
   readonly revived: RevivedRecords
-  /** The driver empties this list. */
+  /** Records whose last attempt ended in an expired lock or a crash. The driver reports them and empties the list. */
   readonly lost: LostRecords[] = []
   readonly #records: UnfinishedRecords
   readonly #clock: Clock
@@ -73,13 +73,13 @@ export class SharePartitionQueue {
   /** The queue reads and delivers nothing until this version of its state is durable. */
   #requiredVersion = 0
   /**
-   * Starts from the clock. Owner epochs and offsets repeat if an operator replaces the data directory, and a worker's old
-   * receipt must not match another job's lock then.
+   * The last lock id issued. Ids start from the clock, because owner epochs and offsets repeat if an operator replaces
+   * the data directory, and a worker's old receipt must not match another job's lock then.
    */
   #lastLockId: number
   #memory: MemoryState = 'free'
   /** The frontier may move up to here although there is no memory for keys. */
-  #neededTo = 0
+  #mustReadTo = 0
   /**
    * Unfinished offsets not yet checked for whether they are deliverable, because they were just loaded or their keys
    * no longer matter.
@@ -102,8 +102,9 @@ export class SharePartitionQueue {
     this.#prng = prng
     this.#lastLockId = Math.floor(machineClock(clock).nowMs()) % 1e9
     this.#unclassified.addAll(state.unfinished)
-    this.#useIndexes()
-    for (const lock of handover === null ? [] : [...inheritedLocks(handover, state, clock.nowMs())]) this.#inherit(lock)
+    this.#rebuildIndexes()
+    for (const lock of handover === null ? [] : [...inheritedLocks(handover, state, clock.nowMs())])
+      this.#inheritLock(lock)
     const { superseded, locks } = this.#records
     for (const { from, to } of [...superseded.ranges(0, none)])
       for (let at = from; at < to; at++) if (!locks.offsets.has(at)) this.cancel(at)
@@ -111,7 +112,7 @@ export class SharePartitionQueue {
     this.tick()
   }
 
-  #inherit({ from, to, ownerEpoch, lockId, deliveryCount, leftMs, key, rules }: HandoverLock): void {
+  #inheritLock({ from, to, ownerEpoch, lockId, deliveryCount, leftMs, key, rules }: HandoverLock): void {
     const grant = { lockId, member: receiptHolder, lockMs: undefined, formerOwner: ownerEpoch, rules }
     this.#records.locks.add({ from, to }, grant, deliveryCount, this.#clock.monotonicMs() + leftMs)
     // Clear the stored due time: it has passed for the former owner, whatever this node's clock says.
@@ -145,12 +146,12 @@ export class SharePartitionQueue {
     return unfinished.has(offset) && details.runAt(offset, offset + 1).dead === null ? 'waiting' : 'finished'
   }
 
-  /** Finishes a record if it is waiting. */
+  /** Cancels a record if it is waiting: it becomes finished without a delivery. */
   cancel(offset: number): void {
     if (this.stateOf(offset) === 'waiting') this.#records.finish({ from: offset, to: offset + 1 }, 'skipped')
   }
 
-  /** Makes a locked record's current delivery its last. Unless that is accepted, the record counts as cancelled. */
+  /** Allows a locked record no further delivery. Unless its consumer accepts it, the record counts as cancelled. */
   supersede(offset: number, mark = supersededCount): void {
     if (this.stateOf(offset) !== 'locked' || this.isCancelled(offset)) return
     this.#records.superseded.add(offset, offset + 1)
@@ -206,13 +207,13 @@ export class SharePartitionQueue {
   /** Applies a new config. Existing locks and due times are unchanged, and pending dead letters stay pending. */
   configure(config: QueueConfig): void {
     this.#config = config
-    if (!this.#useIndexes()) return
+    if (!this.#rebuildIndexes()) return
     if (this.hasKeys) this.#records.listRevived()
-    else this.#classify()
+    else this.#classifyOffsets()
   }
 
   /** Returns whether the index of keys was replaced or removed. */
-  #useIndexes(): boolean {
+  #rebuildIndexes(): boolean {
     if (!this.#records.useIndexes(this.#config)) return false
     if (this.hasKeys) this.#unclassified.delete(0, none)
     else this.#unclassified.addAll(this.#records.state.unfinished)
@@ -273,7 +274,7 @@ export class SharePartitionQueue {
   scanFrom(): number | null {
     if (this.durableVersion < this.#requiredVersion || this.#unclassified.size > 0) return null
     const frontier = this.#memory === 'full' ? null : this.#records.state.frontier
-    if (!this.#hasMemoryForKeys) return (frontier ?? none) < this.#neededTo ? frontier : null
+    if (!this.#hasMemoryForKeys) return (frontier ?? none) < this.#mustReadTo ? frontier : null
     // Read unknown keys even when memory is full. Otherwise the records that fill the memory could never be delivered
     // and finished.
     const unknown = this.#records.nextUnknown()
@@ -282,7 +283,7 @@ export class SharePartitionQueue {
 
   /** Lets the frontier pass `offset` even without memory for keys. The keys are then read later, as after a load. */
   need(offset: number): void {
-    this.#neededTo = Math.max(this.#neededTo, offset + 1)
+    this.#mustReadTo = Math.max(this.#mustReadTo, offset + 1)
   }
 
   firstReady(from = 0): number | null {
@@ -317,7 +318,7 @@ export class SharePartitionQueue {
       while (at !== null && at >= read.from && at < to && admitted < stepMax) {
         if (at < this.#records.state.frontier) this.#learnKeyAndPriority(at, found)
         else if (at < found.from) this.#records.passEmpty(Math.min(found.from, to))
-        else this.#admit({ from: at, to: Math.min(to, at + stepMax) }, found)
+        else this.#admitRecords({ from: at, to: Math.min(to, at + stepMax) }, found)
         if (at >= frontierBefore && at >= found.from) admitted += this.#records.state.frontier - at
         at = this.scanFrom()
       }
@@ -326,7 +327,7 @@ export class SharePartitionQueue {
       this.#records.passEmpty(read.to)
   }
 
-  #admit({ from, to }: Range, found: FoundRecords): void {
+  #admitRecords({ from, to }: Range, found: FoundRecords): void {
     const dueMs = this.#config.delays ? Math.min(Math.ceil(found.dueMs ?? 0), dueMsMax) : 0
     const isDelayed = dueMs > Math.max(this.#dueNowMs(), 0)
     this.#records.state.frontier = to
@@ -383,7 +384,7 @@ export class SharePartitionQueue {
     })
   }
 
-  /** Gives up on a record from `choose` if its stored delivery count (see `storesCountFirst`) has used all attempts. */
+  /** Gives up on a record whose stored delivery count (`storesCountFirst`) has used all attempts. True if it did. */
   giveUpIfOutOfAttempts({ from, to, deliveryCount, rules }: AcquiredRange): boolean {
     if (deliveryCount <= (rules?.deliveryLimit ?? this.#config.deliveryLimit)) return false
     this.#records.roundRobin?.withdraw({ from, to }, false)
@@ -394,10 +395,10 @@ export class SharePartitionQueue {
 
   /** Reverts the delivery counts that `storesCountFirst` stored, because this owner is stopping without a crash. */
   uncountLocks(): void {
-    for (const lock of this.#records.locks.ascending()) this.#uncount(lock)
+    for (const lock of this.#records.locks.ascending()) this.#revertDeliveryCount(lock)
   }
 
-  #uncount(lock: Lock): void {
+  #revertDeliveryCount(lock: Lock): void {
     if (lock.grant.isCounted && !this.isSuperseded(lock.from))
       this.#records.assign(lock, { deliveryCount: lock.deliveryCount - 1, dueMs: 0, dead: null })
   }
@@ -472,7 +473,7 @@ export class SharePartitionQueue {
   #release(lock: Lock, delayMs: number | undefined): void {
     this.#records.endedWithoutAcknowledgement.delete(lock.from, lock.to)
     this.#records.failedBefore.delete(lock.from, lock.to)
-    this.#fail(lock, delayMs ?? this.#backoffMs(lock))
+    this.#failDelivery(lock, delayMs ?? this.#backoffMs(lock))
   }
 
   #backoffMs({ deliveryCount, grant }: Lock): number {
@@ -480,7 +481,7 @@ export class SharePartitionQueue {
   }
 
   #releaseUncounted(lock: Lock): void {
-    this.#uncount(lock)
+    this.#revertDeliveryCount(lock)
     this.#records.offer(lock.from, lock.to)
     this.#records.expirePart(lock)
   }
@@ -494,7 +495,7 @@ export class SharePartitionQueue {
     this.#expireLocks()
   }
 
-  #fail(lock: Lock, waitMs: number): void {
+  #failDelivery(lock: Lock, waitMs: number): void {
     const { deliveryCount } = lock
     if (deliveryCount >= withRules(this.#config, lock.grant.rules).deliveryLimit) this.#giveUp(lock, 'deliveryLimit')
     else this.#requeue(lock, deliveryCount, waitMs)
@@ -554,7 +555,7 @@ export class SharePartitionQueue {
     this.#records.expireBelow(logStart)
   }
 
-  /** Saves retried records from expiry. Call it before `expireBelow` passes them. */
+  /** Keeps retried records from expiring, by using their dead letters as copies. Call it before `expireBelow`. */
   revive(copies: readonly RevivedRecord[]): void {
     const saved = copies.filter(({ offset }) => offset >= this.#records.logStart && this.isUnfinished(offset))
     for (const copy of saved) this.revived.add(copy)
@@ -562,7 +563,7 @@ export class SharePartitionQueue {
     if (saved.length > 0) this.touch()
   }
 
-  /** Expires a waiting revived record, because its dead letter is deleted too. */
+  /** Expires a waiting record that retention has deleted, once the dead letter that held its copy is deleted too. */
   deadLetterDeleted(offset: number): void {
     if (this.revived.offsets.has(offset) && this.stateOf(offset) === 'waiting')
       this.#records.finish({ from: offset, to: offset + 1 }, 'expired')
@@ -570,7 +571,7 @@ export class SharePartitionQueue {
 
   /** Does a bounded amount of the background work that is due. */
   tick(): void {
-    this.#classify()
+    this.#classifyOffsets()
     this.#records.expire()
     this.#expireLocks()
     this.#records.freeKeys()
@@ -602,7 +603,7 @@ export class SharePartitionQueue {
     return this.#clock.trust?.() === 'none' ? Number.NEGATIVE_INFINITY : this.#clock.nowMs()
   }
 
-  #classify(): void {
+  #classifyOffsets(): void {
     for (let left = stepRanges; left > 0 && this.#unclassified.size > 0; left--) {
       const from = this.#unclassified.next(0)
       const run = this.#records.state.details.runAt(from, this.#unclassified.nextAbsent(from, from + pageSize))
@@ -633,7 +634,7 @@ export class SharePartitionQueue {
     const waitMs = lock.timeMs === abandonedMs ? 0 : this.#backoffMs(lock)
     const isLast = deliveryCount >= withRules(this.#config, grant.rules).deliveryLimit
     if (isLast && grant.lockId !== lostGrant.lockId) this.#markLost(lock, { ...grant, ...lostGrant }, 'lock')
-    else this.#fail(lock, waitMs)
+    else this.#failDelivery(lock, waitMs)
   }
 
   #markLost({ from, to, deliveryCount }: AcquiredRange, grant: Grant, cause: LostRecords['cause']): void {

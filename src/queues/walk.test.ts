@@ -93,7 +93,7 @@ const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
   ],
   'a delivery that was undone still counts as an attempt': [
     /wrong/,
-    ['queue.ts', 'void {\n    this.#uncount(lock)', 'void {'],
+    ['queue.ts', 'void {\n    this.#revertDeliveryCount(lock)', 'void {'],
   ],
   'a paused queue delivers': [/paused/, ['queue.ts', 'this.#config.isPaused === true || ', '']],
   "a lock from the previous leader does not count toward its key's concurrency limit": [

@@ -17,9 +17,10 @@ export const frameLengthBytes = 4
  * size, each new buffer doubles the frame's memory.
  */
 const partBytesMin = 1024
+/** A frame of this size counts as large: it can be read into directly, and its buffers are at least this large. */
 const stepBytes = 64 * 1024
 /** The most memory that a frame gets before its bytes arrive. It is the clients' default limit on a request. */
-const advanceBytesMax = 1 << 20
+const preallocationBytesMax = 1 << 20
 
 export interface FrameLimits {
   /** The minimum frame size, excluding the length prefix. */
@@ -48,21 +49,21 @@ export interface ArrivedFrame extends Rope {
 export class FrameReader {
   readonly #limits: FrameLimits
   readonly #memory: BufferPool | null
-  /** Chunks that are not yet copied into a frame. The first is consumed up to `#at`. */
+  /** Chunks that are not yet copied into a frame. The first is consumed up to `#chunkOffset`. */
   #chunks: Buffer[] = []
-  #at = 0
-  #ahead = 0
+  #chunkOffset = 0
+  #unconsumedBytes = 0
   /** The pooled buffer into which `keep` copied the unconsumed bytes, or null. */
   #kept: PooledBuffer | null = null
   /** How many bytes of the length prefix have been read (`#lengthRead`), and their value (`#frameBytes`). */
   #lengthRead = 0
   #frameBytes = 0
-  /** The buffers of the current frame so far. The last one is filled up to `#partAt`. */
+  /** The buffers of the current frame so far. The last one is filled up to `#partOffset`. */
   #parts: Buffer[] = []
-  #partAt = 0
-  #filled = 0
+  #partOffset = 0
+  #filledBytes = 0
   /** The size of the largest frame so far that arrived in several chunks. */
-  #largestBytes = 0
+  #largestFrameBytes = 0
 
   constructor(limits: FrameLimits, memory: BufferPool | null = null) {
     invariant(limits.bytesMin >= 0 && limits.bytesMin <= limits.bytesMax, 'the limits of frames leave room for a frame')
@@ -74,12 +75,14 @@ export class FrameReader {
    * The bytes received and not yet returned as frames, including length prefixes. Memory budgets are charged with this.
    */
   get pendingBytes(): number {
-    return this.#lengthRead + this.#filled + this.#ahead
+    return this.#lengthRead + this.#filledBytes + this.#unconsumedBytes
   }
 
   /** How many more bytes the current frame needs. 0 if no frame has begun, or if it is complete. */
   get missingBytes(): number {
-    return this.#lengthRead < frameLengthBytes ? 0 : Math.max(this.#frameBytes - this.#filled - this.#ahead, 0)
+    return this.#lengthRead < frameLengthBytes
+      ? 0
+      : Math.max(this.#frameBytes - this.#filledBytes - this.#unconsumedBytes, 0)
   }
 
   /**
@@ -87,38 +90,39 @@ export class FrameReader {
    * `push`. Returns null unless a large frame has begun and still needs many bytes.
    */
   room(): Buffer | null {
-    const missing = this.#frameBytes - this.#filled
-    if (this.#ahead > 0 || Math.max(this.#filled, this.reservedBytes) < stepBytes || missing < stepBytes) return null
-    const part = this.#partWithRoom(missing)
-    return part.subarray(this.#partAt, this.#partAt + missing)
+    const missing = this.#frameBytes - this.#filledBytes
+    if (this.#unconsumedBytes > 0 || Math.max(this.#filledBytes, this.reservedBytes) < stepBytes || missing < stepBytes)
+      return null
+    const part = this.#partWithFreeSpace(missing)
+    return part.subarray(this.#partOffset, this.#partOffset + missing)
   }
 
   /** The bytes allocated for the current frame and not yet filled. */
   get reservedBytes(): number {
-    return this.#parts.length === 0 ? 0 : (this.#parts.at(-1) as Buffer).length - this.#partAt
+    return this.#parts.length === 0 ? 0 : (this.#parts.at(-1) as Buffer).length - this.#partOffset
   }
 
   push(chunk: Buffer): void {
     if (chunk.length === 0) return
     const part = this.#parts.at(-1)
-    if (part !== undefined && chunk.buffer === part.buffer && chunk.byteOffset === part.byteOffset + this.#partAt) {
-      this.#partAt += chunk.length
-      this.#filled += chunk.length
+    if (part !== undefined && chunk.buffer === part.buffer && chunk.byteOffset === part.byteOffset + this.#partOffset) {
+      this.#partOffset += chunk.length
+      this.#filledBytes += chunk.length
       return
     }
     this.#chunks.push(chunk)
-    this.#ahead += chunk.length
+    this.#unconsumedBytes += chunk.length
   }
 
   /** Copies the unconsumed rest of the chunks, so that the caller may reuse their memory. */
   keep(): void {
-    if (this.#ahead === 0) return
-    const memory = this.#ahead < pooledBytesMin ? null : (this.#memory?.take(this.#ahead) ?? null)
-    const rest = memory?.bytes.subarray(0, this.#ahead) ?? Buffer.allocUnsafeSlow(this.#ahead)
+    if (this.#unconsumedBytes === 0) return
+    const memory = this.#unconsumedBytes < pooledBytesMin ? null : (this.#memory?.take(this.#unconsumedBytes) ?? null)
+    const rest = memory?.bytes.subarray(0, this.#unconsumedBytes) ?? Buffer.allocUnsafeSlow(this.#unconsumedBytes)
     let at = 0
     for (const chunk of this.#chunks) {
-      at += chunk.copy(rest, at, this.#at)
-      this.#at = 0
+      at += chunk.copy(rest, at, this.#chunkOffset)
+      this.#chunkOffset = 0
     }
     this.#chunks = [rest]
     this.#kept?.release()
@@ -128,26 +132,26 @@ export class FrameReader {
   /** Returns the next complete frame without its length prefix, or null if more bytes must be pushed first. */
   next(): ArrivedFrame | null {
     while (this.#lengthRead < frameLengthBytes) {
-      if (this.#ahead === 0) return null
+      if (this.#unconsumedBytes === 0) return null
       this.#readLength()
     }
-    const isWhole = this.#parts.length === 0 && this.#at + this.#frameBytes <= (this.#chunks[0]?.length ?? -1)
-    if (isWhole && this.#frameBytes > 0) return this.#takeWhole()
-    while (this.#filled < this.#frameBytes) {
-      if (this.#ahead === 0) return null
+    const isWhole = this.#parts.length === 0 && this.#chunkOffset + this.#frameBytes <= (this.#chunks[0]?.length ?? -1)
+    if (isWhole && this.#frameBytes > 0) return this.#takeFromFirstChunk()
+    while (this.#filledBytes < this.#frameBytes) {
+      if (this.#unconsumedBytes === 0) return null
       this.#fill()
     }
-    return this.#take()
+    return this.#takeAssembledFrame()
   }
 
   #readLength(): void {
     const chunk = this.#chunks[0] as Buffer
-    if (this.#lengthRead === 0 && this.#at + frameLengthBytes <= chunk.length) {
-      this.#frameBytes = chunk.readInt32BE(this.#at)
+    if (this.#lengthRead === 0 && this.#chunkOffset + frameLengthBytes <= chunk.length) {
+      this.#frameBytes = chunk.readInt32BE(this.#chunkOffset)
       this.#lengthRead = frameLengthBytes
       this.#advance(frameLengthBytes)
     } else {
-      this.#frameBytes = (this.#frameBytes << 8) | (chunk[this.#at] as number)
+      this.#frameBytes = (this.#frameBytes << 8) | (chunk[this.#chunkOffset] as number)
       this.#lengthRead++
       this.#advance(1)
     }
@@ -155,15 +159,15 @@ export class FrameReader {
     const { bytesMin, bytesMax } = this.#limits
     const length = this.#frameBytes
     if (length < bytesMin) throw new ProtocolError(`a frame of ${length} bytes is shorter than any header`)
-    if (length > bytesMax) throw new ProtocolError(tooLong(length, bytesMax))
+    if (length > bytesMax) throw new ProtocolError(oversizedFrameMessage(length, bytesMax))
   }
 
   /** The fast path for a frame that is entirely in the first chunk, as nearly all are. */
-  #takeWhole(): ArrivedFrame {
+  #takeFromFirstChunk(): ArrivedFrame {
     const length = this.#frameBytes
     const pooled = length < pooledBytesMin ? undefined : this.#memory?.take(length)
     const bytes = pooled === undefined ? Buffer.allocUnsafe(length) : pooled.bytes.subarray(0, length)
-    ;(this.#chunks[0] as Buffer).copy(bytes, 0, this.#at, this.#at + length)
+    ;(this.#chunks[0] as Buffer).copy(bytes, 0, this.#chunkOffset, this.#chunkOffset + length)
     this.#advance(length)
     this.#lengthRead = 0
     this.#frameBytes = 0
@@ -173,22 +177,22 @@ export class FrameReader {
 
   /** Copies as many bytes from the first chunk as fit into the frame's last buffer. */
   #fill(): void {
-    const missing = this.#frameBytes - this.#filled
-    const part = this.#partWithRoom(missing)
+    const missing = this.#frameBytes - this.#filledBytes
+    const part = this.#partWithFreeSpace(missing)
     const chunk = this.#chunks[0] as Buffer
-    const count = Math.min(missing, chunk.length - this.#at, part.length - this.#partAt)
-    chunk.copy(part, this.#partAt, this.#at, this.#at + count)
-    this.#partAt += count
-    this.#filled += count
+    const count = Math.min(missing, chunk.length - this.#chunkOffset, part.length - this.#partOffset)
+    chunk.copy(part, this.#partOffset, this.#chunkOffset, this.#chunkOffset + count)
+    this.#partOffset += count
+    this.#filledBytes += count
     this.#advance(count)
   }
 
-  #partWithRoom(missing: number): Buffer {
+  #partWithFreeSpace(missing: number): Buffer {
     const last = this.#parts.at(-1)
-    if (last !== undefined && this.#partAt < last.length) return last
+    if (last !== undefined && this.#partOffset < last.length) return last
     const part = this.#newPart(missing)
     this.#parts.push(part)
-    this.#partAt = 0
+    this.#partOffset = 0
     return part
   }
 
@@ -198,8 +202,13 @@ export class FrameReader {
    * chunk sizes, so that frames of equal size reuse each other's pooled buffers.
    */
   #newPart(missing: number): Buffer {
-    const step = Math.max(this.#filled, Math.min(this.#ahead, stepBytes), partBytesMin, this.#advanceBytes(missing))
-    const bytes = missing <= this.#ahead ? missing : Math.min(missing, step)
+    const step = Math.max(
+      this.#filledBytes,
+      Math.min(this.#unconsumedBytes, stepBytes),
+      partBytesMin,
+      this.#preallocationBytes(missing),
+    )
+    const bytes = missing <= this.#unconsumedBytes ? missing : Math.min(missing, step)
     if (bytes >= pooledBytesMin && this.#memory !== null) return this.#memory.take(bytes).bytes
     return bytes === this.#frameBytes ? Buffer.allocUnsafe(bytes) : Buffer.allocUnsafeSlow(bytes)
   }
@@ -208,21 +217,21 @@ export class FrameReader {
    * The size of the buffer that a large frame gets in advance. Pooled sizes are powers of two. A frame that would leave
    * a quarter of its buffer empty gets the next smaller size, because the log cache would copy its batch otherwise.
    */
-  #advanceBytes(missing: number): number {
-    if (missing < stepBytes || this.#largestBytes < stepBytes || this.#limits.mayReserve !== true) return 0
-    return 2 ** Math.floor(Math.log2(Math.min(missing * 1.3, 2 * this.#largestBytes, advanceBytesMax)))
+  #preallocationBytes(missing: number): number {
+    if (missing < stepBytes || this.#largestFrameBytes < stepBytes || this.#limits.mayReserve !== true) return 0
+    return 2 ** Math.floor(Math.log2(Math.min(missing * 1.3, 2 * this.#largestFrameBytes, preallocationBytesMax)))
   }
 
-  #take(): ArrivedFrame {
-    this.#largestBytes = Math.max(this.#largestBytes, this.#frameBytes)
+  #takeAssembledFrame(): ArrivedFrame {
+    this.#largestFrameBytes = Math.max(this.#largestFrameBytes, this.#frameBytes)
     const parts = this.#parts
     const last = parts.length - 1
     const chunks = parts.map((part, i) =>
-      i === last && this.#partAt < part.length ? part.subarray(0, this.#partAt) : part,
+      i === last && this.#partOffset < part.length ? part.subarray(0, this.#partOffset) : part,
     )
     const frame = ropeFrom(chunks)
     this.#parts = []
-    this.#filled = 0
+    this.#filledBytes = 0
     this.#lengthRead = 0
     this.#frameBytes = 0
     const pooled = parts.map(pooledUnder).filter(part => part !== undefined)
@@ -235,10 +244,10 @@ export class FrameReader {
 
   /** Consumes `count` bytes of the first chunk, which must have that many left. */
   #advance(count: number): void {
-    this.#ahead -= count
-    this.#at += count
-    if (this.#at < (this.#chunks[0] as Buffer).length) return
-    this.#at = 0
+    this.#unconsumedBytes -= count
+    this.#chunkOffset += count
+    if (this.#chunkOffset < (this.#chunks[0] as Buffer).length) return
+    this.#chunkOffset = 0
     this.#chunks.shift()
     this.#kept?.release()
     this.#kept = null
@@ -258,7 +267,7 @@ export function writeFrame(write: (to: WireWriter) => void, capacity?: number): 
  * The error message for an oversized frame. It recognizes other protocols that were sent to this port by their first
  * bytes.
  */
-function tooLong(length: number, bytesMax: number): string {
+function oversizedFrameMessage(length: number, bytesMax: number): string {
   // A TLS handshake record (0x16) with major version 3.
   if (length >>> 16 === 0x1603) return 'it uses TLS, and this port does not (security.protocol=PLAINTEXT)'
   // The PROXY protocol starts with `PROX` in version 1, and with two CRLFs in version 2.

@@ -45,7 +45,7 @@ export interface RefusedBatch {
 }
 
 const zstdSinceProduce = 7
-const magicAt = 16
+const magicByteOffset = 16
 /**
  * The minimum record size: one byte each for length, attributes, timestamp delta, offset delta, key length, value
  * length and header count.
@@ -62,37 +62,37 @@ export function validateBatch(records: Rope | null, rules: BatchRules): ValidBat
   }
   if (header.bytes < records.length) return refuse('INVALID_RECORD', 'a partition takes exactly one record batch')
   return (
-    refuseSize(header, rules) ??
-    refuseChecksum(records, header) ??
-    refuseCodec(records, header, rules) ??
-    refuseCount(header) ??
-    refuseAttributes(header) ??
-    refuseProducer(header) ??
-    settleTimes(records, header, rules)
+    checkSize(header, rules) ??
+    checkCrc(records, header) ??
+    checkCodec(records, header, rules) ??
+    checkRecordCount(header) ??
+    checkAttributes(header) ??
+    checkProducerFields(header) ??
+    validateTimestamps(records, header, rules)
   )
 }
 
-type Verdict = RefusedBatch | null
+type RefusalOrNull = RefusedBatch | null
 
 function refuse(error: RefusedBatch['error'], message: string): RefusedBatch {
   return { error, message }
 }
 
 /**
- * Checked first, because older message formats have other fields at the header's positions. A batch too short to have a
- * magic byte is left to the length check.
+ * Whether the batch has message format 2. This is checked first, because older formats have other fields at the
+ * header's positions. A batch too short to have a magic byte passes, and is left to the length check.
  */
 function hasMagic2(records: Rope): boolean {
-  if (records.length <= magicAt) return true
+  if (records.length <= magicByteOffset) return true
   let start = 0
   for (const chunk of records.chunks) {
-    if (magicAt < start + chunk.length) return chunk[magicAt - start] === 2
+    if (magicByteOffset < start + chunk.length) return chunk[magicByteOffset - start] === 2
     start += chunk.length
   }
   return false
 }
 
-function refuseCodec(records: Rope, header: BatchHeader, rules: BatchRules): Verdict {
+function checkCodec(records: Rope, header: BatchHeader, rules: BatchRules): RefusalOrNull {
   const codec = codecOfBatch(header)
   if (codec === null) return refuse('UNSUPPORTED_COMPRESSION_TYPE', 'a record batch has an unknown compression codec')
   if (codec === 'zstd' && rules.produceVersion < zstdSinceProduce) {
@@ -106,17 +106,17 @@ function refuseCodec(records: Rope, header: BatchHeader, rules: BatchRules): Ver
     : refuse('INVALID_RECORD', `consumers could not read the ${codec} data of a record batch: ${why}`)
 }
 
-function refuseSize(header: BatchHeader, rules: BatchRules): Verdict {
+function checkSize(header: BatchHeader, rules: BatchRules): RefusalOrNull {
   if (header.bytes <= rules.maxMessageBytes) return null
   const sizes = `${header.bytes} bytes, max.message.bytes allows ${rules.maxMessageBytes}`
   return refuse('MESSAGE_TOO_LARGE', `a record batch has ${sizes}`)
 }
 
-function refuseChecksum(records: Rope, header: BatchHeader): Verdict {
+function checkCrc(records: Rope, header: BatchHeader): RefusalOrNull {
   return batchCrcMatches(records, header) ? null : refuse('CORRUPT_MESSAGE', 'the checksum of a record batch is wrong')
 }
 
-function refuseCount(header: BatchHeader): Verdict {
+function checkRecordCount(header: BatchHeader): RefusalOrNull {
   if (header.baseOffset !== 0) return refuse('INVALID_RECORD', 'the base offset of a produced batch must be 0')
   const count = header.recordCount
   if (count <= 0) return refuse('INVALID_RECORD', 'a record batch has no records')
@@ -124,7 +124,8 @@ function refuseCount(header: BatchHeader): Verdict {
     return refuse('INVALID_RECORD', `a batch of ${count} records has last offset delta ${header.lastOffsetDelta}`)
   }
   const bodyBytes = header.bytes - batchHeaderBytes
-  const countMax = codecOfBatch(header) === 'none' ? Math.floor(bodyBytes / recordBytesMin) : bodyBytes * compressionMax
+  const countMax =
+    codecOfBatch(header) === 'none' ? Math.floor(bodyBytes / recordBytesMin) : bodyBytes * recordsPerCompressedByteMax
   if (count > countMax) return refuse('INVALID_RECORD', `${bodyBytes} bytes cannot hold ${count} records`)
   return null
 }
@@ -133,14 +134,14 @@ function refuseCount(header: BatchHeader): Verdict {
  * The maximum number of records per compressed byte, which is above what any codec achieves on identical records. It
  * keeps a false record count from using up a partition's offsets.
  */
-const compressionMax = 1 << 16
+const recordsPerCompressedByteMax = 1 << 16
 
-function refuseAttributes(header: BatchHeader): Verdict {
+function checkAttributes(header: BatchHeader): RefusalOrNull {
   if (header.attributes & controlBit) return refuse('INVALID_RECORD', 'a client cannot write control records')
   return null
 }
 
-function refuseProducer(header: BatchHeader): Verdict {
+function checkProducerFields(header: BatchHeader): RefusalOrNull {
   const { producerId, producerEpoch, baseSequence } = header
   if (producerId === -1) {
     const transactional = (header.attributes & transactionalBit) !== 0
@@ -153,11 +154,11 @@ function refuseProducer(header: BatchHeader): Verdict {
   return null
 }
 
-function settleTimes(records: Rope, header: BatchHeader, rules: BatchRules): ValidBatch | RefusedBatch {
+function validateTimestamps(records: Rope, header: BatchHeader, rules: BatchRules): ValidBatch | RefusedBatch {
   if (!Number.isSafeInteger(header.baseTimestamp)) return refuse('INVALID_TIMESTAMP', 'a timestamp is beyond 2^53 ms')
   const times = codecOfBatch(header) === 'none' ? timesOfRecords(header, records, batchHeaderBytes) : undefined
   if (times === null) return refuse('INVALID_RECORD', 'the records of a batch do not decode')
-  if (header.attributes & logAppendTimeBit) return settleAppendTime(records, header, rules)
+  if (header.attributes & logAppendTimeBit) return validateLogAppendTime(records, header, rules)
   const taken: ValidBatch = { error: 'NONE', header, bytes: records }
   if (rules.timestampType === 'LogAppendTime' || times === undefined) return taken
   for (const timestamp of [times.max, times.min]) {
@@ -173,7 +174,7 @@ function settleTimes(records: Rope, header: BatchHeader, rules: BatchRules): Val
  * Handles a produced batch that is already marked LogAppendTime, as sent by tools that copy stored batches. A
  * CreateTime topic accepts it with that time and clears the mark. A LogAppendTime topic rejects it, as Kafka does.
  */
-function settleAppendTime(records: Rope, header: BatchHeader, rules: BatchRules): ValidBatch | RefusedBatch {
+function validateLogAppendTime(records: Rope, header: BatchHeader, rules: BatchRules): ValidBatch | RefusedBatch {
   const { maxTimestamp } = header
   if (rules.timestampType === 'LogAppendTime' || maxTimestamp === noTimestamp) {
     return refuse('INVALID_TIMESTAMP', 'a client cannot set the timestamp type LogAppendTime')

@@ -65,10 +65,14 @@ export const clusterMutants: readonly ClusterMutant[] = [
       "if ((acks !== 'all' || writer.isLeaseBound) && !hasLease(chain))",
       'if (writer.isLeaseBound && !hasLease(chain))',
     ),
-    chain('writer.ts', 'const vouches = hasLease(context.chain)', 'const vouches = context.chain.nowMs >= 0'),
+    chain('writer.ts', 'const mayRespond = hasLease(context.chain)', 'const mayRespond = context.chain.nowMs >= 0'),
   ]),
   planted('idle-writer-sleeps-past-lease', 'an idle node trusts the time of its last tick', 1, [
-    { file: 'src/node/chain-driver.ts', find: "if (event.type !== 'tick') this.#readClock(this.#chain)", replace: '' },
+    {
+      file: 'src/node/chain-driver.ts',
+      find: "if (event.type !== 'tick') this.#tickIfTimeIsStale(this.#chain)",
+      replace: '',
+    },
   ]),
   planted('close', 'loses the producer state when it resumes after a restart', 30, [
     chain('resume.ts', 'local.producers = tableOf(producers)', 'local.producers = tableOf([])'),
@@ -92,7 +96,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     ),
   ]),
   planted('close', 'forgets batches that wait for commits', 2, [
-    chain('writer.ts', '  trim(writer)\n  resumeProduces(context, writer)\n', '  trim(writer)\n'),
+    chain('writer.ts', '  trimEntries(writer)\n  resumeProduces(context, writer)\n', '  trimEntries(writer)\n'),
     chain('core.ts', 'if (chain.heldBytes > 0) for', 'if (chain.heldBytes < 0) for'),
   ]),
   planted('close', 'acknowledges a retry before the original batch is committed', 11, [

@@ -4,7 +4,7 @@
  * responses are compared with what the node knew before it responded.
  */
 import { ropeOf } from '../../../src/base/rope.ts'
-import { wholeBatches } from '../../../src/broker/records/fetch-read.ts'
+import { measureBatches } from '../../../src/broker/records/fetch-read.ts'
 import type { PartitionStore } from '../../../src/engine/api/storage.ts'
 import { apis } from '../../../src/wire/api-keys.ts'
 import { buildBatch } from '../../../src/wire/build-batch.ts'
@@ -66,7 +66,7 @@ class Consumer {
     for (const { partitionIndex, errorCode, highWatermark, logStartOffset, records } of told) {
       const position = this.#positions.get(partitionIndex)!
       Object.assign(position, { highWatermark, logStartOffset })
-      position.offset = wholeBatches(records ?? ropeOf()).end ?? position.offset
+      position.offset = measureBatches(records ?? ropeOf()).end ?? position.offset
       if (errorCode === kafkaErrors.NONE) continue
       this.#positions.delete(partitionIndex)
       this.#forgotten.push(partitionIndex)

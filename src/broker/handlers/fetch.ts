@@ -24,13 +24,13 @@ import type { FetchRequest, FetchResponse } from '../../wire/messages/fetch.ts'
 import { accessRules } from '../access/api-permissions.ts'
 import {
   bytesOf,
-  foundAtEnd,
-  isLedAsFound,
+  isLeaderUnchanged,
   nothingFound,
-  notWanted,
   type PartitionRead,
   type ReadResult,
   readInOrder,
+  resultIfAtEnd,
+  unreadablePartition,
   wantedFrom,
   withoutRecords,
 } from '../records/fetch-read.ts'
@@ -234,7 +234,7 @@ async function readActive(
   const partitions: FetchPartition[] = []
   const wanted = wantedOf(active, request, context).filter((want, position) => {
     const asked = active[position]!
-    const found = foundAtEnd(want)
+    const found = resultIfAtEnd(want)
     const isIdle = found !== null && (plan.session === null || !hasMoved(asked, found))
     if (isIdle) idle.makeIdle(asked, want, found)
     else partitions.push(asked)
@@ -358,7 +358,7 @@ async function find(
     for (const [position, asked] of partitions.entries()) if (!unchanged.has(asked)) places.add(position)
     changed = places
   }
-  if (wokenCount > 0 || !wanted.every(isLedAsFound)) wanted = wantedOf(partitions, request, context)
+  if (wokenCount > 0 || !wanted.every(isLeaderUnchanged)) wanted = wantedOf(partitions, request, context)
   // After the wait, try again to refer the consumer to a follower in its rack. At the end of a busy log, a follower may
   // never be caught up at the moment a fetch arrives.
   wanted = readReferrals.refer(wanted, rackId, context)
@@ -439,10 +439,10 @@ function wantedOf(
     const from = offset(want.fetchOffset)
     if (typeof partition === 'string' && typeof topic !== 'string' && isNear) {
       const followed = followedPartition(context, topic, want, partition)
-      if ('error' in followed) wanted.push({ ...notWanted(followed.error, from), referral: followed })
+      if ('error' in followed) wanted.push({ ...unreadablePartition(followed.error, from), referral: followed })
       else wanted.push(wantedFrom(followed, from, Math.max(want.bytesMax, 0), { ...how, isFollowed: true }))
-    } else if (typeof partition === 'string') wanted.push(notWanted(partition, from))
-    else if (!partition.isReady) wanted.push(notWanted('OFFSET_NOT_AVAILABLE', from))
+    } else if (typeof partition === 'string') wanted.push(unreadablePartition(partition, from))
+    else if (!partition.isReady) wanted.push(unreadablePartition('OFFSET_NOT_AVAILABLE', from))
     else wanted.push(wantedFrom(partition, from, Math.max(want.bytesMax, 0), how))
   }
   return wanted

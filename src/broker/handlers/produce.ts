@@ -57,7 +57,7 @@ const leaderHintsSince = 10
  * Minimum timeout, applied even if the client sets less, because a sync takes longer than Kafka's append to the page
  * cache.
  */
-const waitMsMin = 1_000
+const timeoutMsMin = 1_000
 
 const transactionalIdNotAuthorized: RefusedAppend = {
   error: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
@@ -75,7 +75,7 @@ export const produce = handler({
     // nodes, which are unordered.
     const hasOrder = request.acks !== 0 && context.connection !== peerConnection
     const appends = new InFlightAppends(hasOrder ? produceOrders.of(context.connection) : null)
-    const waitMs = waitMsWithin(context, Math.max(request.timeoutMs, waitMsMin))
+    const waitMs = waitMsWithin(context, Math.max(request.timeoutMs, timeoutMsMin))
     const untilMs = clock.monotonicMs() + waitMs
     const isRelayed = usesRelay(context)
     let topics: TopicAppends[] = []
@@ -157,7 +157,8 @@ function appendTopic(
 ): TopicAppends {
   const topic = findTopic(context, accessRules.produce, context.version >= 13, name, topicId)
   const refusal =
-    refuseRequest(request) ?? (typeof topic === 'string' || isAuditing(topic, context) ? null : refuseTopic(topic))
+    refuseInvalidAcks(request) ??
+    (typeof topic === 'string' || isAuditWriteFromPeer(topic, context) ? null : refuseTopic(topic))
   const isExempt = context.connection === peerConnection && request.transactionalId === exemptMark
   const rules = typeof topic === 'string' ? null : rulesOf(topic, context.version, context.deps.clock.nowMs(), isExempt)
   const appended = partitionData.map(({ index, records }) => {
@@ -192,22 +193,22 @@ function appendIfAuthorized(
   request: ProduceRequest,
   context: RequestContext,
 ): RefusedAppend | Promise<AppendOutcome> {
-  if (!mayUseId(request, context)) return transactionalIdNotAuthorized
+  if (!mayUseTransactionalId(request, context)) return transactionalIdNotAuthorized
   const asked = { transactionalId: request.transactionalId, topic, partition, batch, acks: request.acks as Acks }
   return appendInTransaction(context.deps.transactionalAppends, asked, context.version)
 }
 
 /** Whether another node is writing its audit events. A client's write to that topic is refused before forwarding. */
-const isAuditing = ({ name }: Topic, { connection }: RequestContext) =>
+const isAuditWriteFromPeer = ({ name }: Topic, { connection }: RequestContext) =>
   connection === peerConnection && name === auditTopicName
 
-function mayUseId({ transactionalId }: ProduceRequest, { deps, principal }: RequestContext): boolean {
+function mayUseTransactionalId({ transactionalId }: ProduceRequest, { deps, principal }: RequestContext): boolean {
   return transactionalId === null || deps.access.check(principal, accessRules.endTxn, transactionalId)
 }
 
 /**
- * Passes the batch to the relay, which forwards it to the partition's leader. Returns null if this node must append or
- * refuse the batch locally, as Kafka does.
+ * Passes the batch to the relay, which appends it at the partition's leader, even if that is this node. Refuses a
+ * malformed, out-of-order or unauthorized batch first. Returns null if there is no relay or no such partition.
  */
 function relayBatch(
   { topic, index, records }: { topic: Topic; index: number; records: Rope | null },
@@ -225,7 +226,7 @@ function relayBatch(
     orderSlot?.order.arrive(orderSlot, header, partition.leader === storage.nodeId ? partition : null) ?? null
   if (refusal !== null) return refusal
   const isTransactional = (header.attributes & transactionalBit) !== 0
-  if (isTransactional && !mayUseId(request, context)) return transactionalIdNotAuthorized
+  if (isTransactional && !mayUseTransactionalId(request, context)) return transactionalIdNotAuthorized
   if (orderSlot !== null) orderSlot.mayOvertake = isTransactional
   const transactionalId = isTransactional ? request.transactionalId : null
   const acks = request.acks as Acks
@@ -243,7 +244,7 @@ function usesRelay(context: RequestContext): boolean {
   return deps.configs.settings.forwardsProduce || sharedListenerOf(context) !== null || zoneOf(context) !== null
 }
 
-function refuseRequest({ acks }: ProduceRequest): Outcome | null {
+function refuseInvalidAcks({ acks }: ProduceRequest): Outcome | null {
   return acks < -1 || acks > 1 ? invalidAcks : null
 }
 
@@ -256,31 +257,31 @@ function setOutcome(appended: PartitionAppend, outcome: Outcome): void {
 class InFlightAppends {
   readonly #settled = Promise.withResolvers<void>()
   readonly #order: ProduceOrderGuard | null
-  readonly #number: number
+  readonly #requestNumber: number
   #inFlight = 0
   #areAccepted = true
-  #hasEnded = false
+  #areOutcomesFinal = false
   #timer: Timer | null = null
 
   constructor(order: ProduceOrderGuard | null) {
     this.#order = order
-    this.#number = order?.begin() ?? 0
+    this.#requestNumber = order?.begin() ?? 0
   }
 
   orderSlot(topic: string, index: number): ProduceOrderSlot | null {
-    return this.#order?.orderSlot(this.#number, topic, index) ?? null
+    return this.#order?.orderSlot(this.#requestNumber, topic, index) ?? null
   }
 
-  /** Settles each partition's final result for the response. Returns a promise if the response must be delayed. */
+  /** Fixes each partition's final outcome. Returns a promise if the response must be delayed, otherwise null. */
   end(topics: readonly TopicAppends[]): Promise<void> | null {
-    this.#hasEnded = true
+    this.#areOutcomesFinal = true
     this.#timer?.cancel()
     const order = this.#order
     if (order === null) return null
     for (const { appended } of topics) {
       for (const one of appended) one.outcome = order.outcomeOf(one.orderSlot as ProduceOrderSlot, one.outcome)
     }
-    return order.end(this.#number)
+    return order.end(this.#requestNumber)
   }
 
   /**
@@ -295,16 +296,16 @@ class InFlightAppends {
     this.#inFlight++
     append.then(
       outcome => {
-        if (!this.#hasEnded) setOutcome(appended, outcome)
+        if (!this.#areOutcomesFinal) setOutcome(appended, outcome)
         if (outcome.error !== 'NONE') this.#areAccepted = false
-        this.#settle()
+        this.#onAppendSettled()
       },
       error => {
         // Only a fatal error fails the whole request. Any other error fails just this partition.
         if (isFatal(error)) this.fail(error)
-        if (!this.#hasEnded) appended.outcome = failedAppend
+        if (!this.#areOutcomesFinal) appended.outcome = failedAppend
         this.#areAccepted = false
-        this.#settle()
+        this.#onAppendSettled()
       },
     )
   }
@@ -321,7 +322,7 @@ class InFlightAppends {
     return this.#settled.promise
   }
 
-  #settle(): void {
+  #onAppendSettled(): void {
     if (--this.#inFlight === 0) this.#settled.resolve()
   }
 }

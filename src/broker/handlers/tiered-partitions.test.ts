@@ -7,7 +7,7 @@ import { sleep } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
 import { keyOf, partition, tieredLog } from '../../objects/testing/objects.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { wholeBatches } from '../records/fetch-read.ts'
+import { measureBatches } from '../records/fetch-read.ts'
 import { testBroker } from '../testing/test-broker.ts'
 
 const mib = 1 << 20
@@ -54,7 +54,7 @@ async function tieredTopic({ partitions = 32, batches = 60, batchBytes = 16_000,
       for (const one of answer.responses.flatMap(({ partitions }) => partitions)) {
         const at = one.partitionIndex
         assert.deepEqual([one.errorCode, one.highWatermark], [0, topic.partitions[at]!.highWatermark])
-        positions[at] = wholeBatches(one.records!).end ?? positions[at]!
+        positions[at] = measureBatches(one.records!).end ?? positions[at]!
         bytes[at] = one.records!.length
       }
       return bytes

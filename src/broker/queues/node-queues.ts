@@ -51,7 +51,7 @@ export interface QueueServiceDeps {
 
 const waitingTakesMax = 100_000
 /** Up to this many idle `QueueLongPolls` objects are kept, because each remembers which leaders it is watching. */
-const idlePoolsMax = 1_000
+const idleLongPollsMax = 1_000
 /** How long a shutdown waits to release undelivered records. A new leader may take two seconds to load its queue. */
 const releaseOnCloseMsMax = 3_000
 
@@ -75,12 +75,12 @@ export class QueueSubsystem implements Subsystem {
   readonly service: QueueServiceDeps
   readonly #lifetime: ServiceLifetime
   readonly #deps: QueueSubsystemDeps
-  readonly #pools = new Map<TopicId, Map<string, QueueLongPolls>>()
-  #poolCount = 0
+  readonly #longPolls = new Map<TopicId, Map<string, QueueLongPolls>>()
+  #longPollsCount = 0
   /** The requests in flight that lock records for this node's takes, or release undelivered ones. */
   readonly #inFlight = new Set<Promise<unknown>>()
   readonly #deadLetterSweeper: DeadLetterSweeper
-  #sweepAtSize = idlePoolsMax
+  #dropIdleAtCount = idleLongPollsMax
   #waitingTakeCount = 0
 
   constructor(deps: QueueSubsystemDeps) {
@@ -149,7 +149,7 @@ export class QueueSubsystem implements Subsystem {
       configOf: groupId => this.loaded.configOf(groupId),
       learnConfigs: groupId => this.loaded.learnConfigs(groupId),
       take: (...take) => this.#take(...take),
-      tryTakeCached: (groupId, topicId, bytesMax) => this.#poolOf(groupId, topicId).tryTakeCached(bytesMax),
+      tryTakeCached: (groupId, topicId, bytesMax) => this.#longPollsOf(groupId, topicId).tryTakeCached(bytesMax),
       releaseUndelivered: (...records) => this.#releaseUndelivered(...records),
       failed,
     }
@@ -168,8 +168,8 @@ export class QueueSubsystem implements Subsystem {
     this.#lifetime.onEnd(unfollow)
     const unsubscribe = storage.onChange(changed => {
       this.#deadLetterSweeper.arm()
-      for (const topicId of changed ?? this.#pools.keys())
-        for (const pool of this.#pools.get(topicId)?.values() ?? []) pool.schedule()
+      for (const topicId of changed ?? this.#longPolls.keys())
+        for (const pool of this.#longPolls.get(topicId)?.values() ?? []) pool.schedule()
     })
     this.#lifetime.onEnd(unsubscribe)
   }
@@ -186,7 +186,7 @@ export class QueueSubsystem implements Subsystem {
   async close(): Promise<void> {
     this.#lifetime.end()
     this.#deadLetterSweeper.close()
-    for (const pools of this.#pools.values()) for (const pool of pools.values()) pool.endAll(stopping)
+    for (const pools of this.#longPolls.values()) for (const pool of pools.values()) pool.endAll(stopping)
     await this.loaded.close()
     const { clock } = this.#deps
     const untilMs = clock.monotonicMs() + releaseOnCloseMsMax
@@ -196,7 +196,7 @@ export class QueueSubsystem implements Subsystem {
     }
   }
 
-  #track<T>(request: Promise<T>): Promise<T> {
+  #trackInFlight<T>(request: Promise<T>): Promise<T> {
     this.#inFlight.add(request)
     return request.finally(() => this.#inFlight.delete(request))
   }
@@ -205,32 +205,32 @@ export class QueueSubsystem implements Subsystem {
     if (this.#lifetime.isOver) return stopping
     if (this.#waitingTakeCount >= waitingTakesMax) return tooManyWaitingTakes
     this.#waitingTakeCount++
-    const result = await this.#poolOf(groupId, topicId).take(take)
+    const result = await this.#longPollsOf(groupId, topicId).take(take)
     this.#waitingTakeCount--
     return result
   }
 
-  #poolOf(groupId: string, topicId: TopicId): QueueLongPolls {
-    const known = this.#pools.get(topicId)?.get(groupId)
+  #longPollsOf(groupId: string, topicId: TopicId): QueueLongPolls {
+    const known = this.#longPolls.get(topicId)?.get(groupId)
     if (known !== undefined) return known
-    if (this.#poolCount >= this.#sweepAtSize) this.#dropEmptyPools()
+    if (this.#longPollsCount >= this.#dropIdleAtCount) this.#dropIdleLongPolls()
     const deps: QueueLongPollsDeps = {
       ...this.service,
-      track: request => this.#track(request),
+      track: request => this.#trackInFlight(request),
       failed: error => this.#report(error),
     }
     const pool = new QueueLongPolls(deps, groupId, topicId)
-    this.#pools.set(topicId, (this.#pools.get(topicId) ?? new Map()).set(groupId, pool))
-    this.#poolCount++
+    this.#longPolls.set(topicId, (this.#longPolls.get(topicId) ?? new Map()).set(groupId, pool))
+    this.#longPollsCount++
     return pool
   }
 
-  #dropEmptyPools(): void {
-    for (const [topicId, pools] of this.#pools) {
-      for (const [groupId, { size }] of pools) if (size === 0 && pools.delete(groupId)) this.#poolCount--
-      if (pools.size === 0) this.#pools.delete(topicId)
+  #dropIdleLongPolls(): void {
+    for (const [topicId, pools] of this.#longPolls) {
+      for (const [groupId, { size }] of pools) if (size === 0 && pools.delete(groupId)) this.#longPollsCount--
+      if (pools.size === 0) this.#longPolls.delete(topicId)
     }
-    this.#sweepAtSize = Math.max(idlePoolsMax, 2 * this.#poolCount)
+    this.#dropIdleAtCount = Math.max(idleLongPollsMax, 2 * this.#longPollsCount)
   }
 
   /** Releases the locks of undelivered records. If this fails, the locks simply expire. */
@@ -239,8 +239,8 @@ export class QueueSubsystem implements Subsystem {
     if (topic === undefined) return
     const all = records.map(record => withAction(record, 'giveBack'))
     for (const receipts of byLeader(topic, all, ({ partition }) => partition, itemsMax))
-      this.#track(this.service.leaders.acknowledge({ groupId, topicId, receipts, mayWait: false })).catch(error =>
-        this.#report(error),
+      this.#trackInFlight(this.service.leaders.acknowledge({ groupId, topicId, receipts, mayWait: false })).catch(
+        error => this.#report(error),
       )
   }
 

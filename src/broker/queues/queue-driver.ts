@@ -68,7 +68,7 @@ export class QueueDriver {
   /** The rate limit's stored window. Used only for partition 0. */
   readonly window: StoredWindow
   readonly activity: QueueCounters
-  /** When the first delay or backoff ends. */
+  /** Returns the earliest time at which a job's delay or backoff ends. */
   readonly earliestDueMs: () => number
   /** Time of the last use, in monotonic time. */
   usedAtMs: number
@@ -79,7 +79,7 @@ export class QueueDriver {
   readonly #unsubscribe: () => void
   #config: ShareGroupConfig
   #settings: TopicSettings
-  #bytes = 0
+  #countedMemoryBytes = 0
   #isRetired = false
 
   constructor(
@@ -209,7 +209,7 @@ export class QueueDriver {
     this.writes.start()
     if (this.#isRetired) return
     this.#resumeTicks()
-    this.#countMemory()
+    this.#updateMemoryCount()
     this.tickAtMs = Math.min(clock.monotonicMs() + (core.nextTickInMs() ?? never), this.takes.pauseEndMs)
     this.#host.tickBy(this.tickAtMs)
     this.letters.start()
@@ -243,7 +243,7 @@ export class QueueDriver {
     this.#isRetired = true
     this.#unsubscribe()
     this.#host.awake.delete(this)
-    this.#countMemory()
+    this.#updateMemoryCount()
     this.errors.retire()
     this.#host.crashGuard?.forget(this)
     this.observer?.retired()
@@ -264,15 +264,15 @@ export class QueueDriver {
     this.reader.isCommitted = config.readsCommitted ?? this.starter === 'tidelog'
     this.reader.hasDelays = settings.allowsDelays
     // Count the memory here too, because a take may read for seconds before `settle` is called.
-    this.#countMemory()
+    this.#updateMemoryCount()
     this.revived.followLogStart()
   }
 
-  #countMemory(): void {
+  #updateMemoryCount(): void {
     const { memory } = this.#host
     const bytes = this.#isRetired ? 0 : this.core.memoryBytes + this.retried.memoryBytes + emptyQueueBytes
-    memory.bytes += bytes - this.#bytes
-    this.#bytes = bytes
+    memory.bytes += bytes - this.#countedMemoryBytes
+    this.#countedMemoryBytes = bytes
     this.core.setMemory(memoryStateOf(memory))
   }
 }

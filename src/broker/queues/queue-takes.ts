@@ -55,13 +55,13 @@ const lateReadRetryMs = 5
  */
 const firstWatcherHeadStartMs = 25
 /** Reading ahead of deliveries stops at this share of the memory for queues, so that it never stalls other queues. */
-const aheadMemoryShare = 0.75
+const readAheadMemoryShare = 0.75
 const pauseMsMin = 20
 const pauseMsMax = 1_000
 const never = Number.POSITIVE_INFINITY
 
 export function memoryStateOf({ bytes, bytesMax }: QueueTakesHost['memory']): MemoryState {
-  return bytes > bytesMax ? 'full' : bytes > bytesMax * aheadMemoryShare ? 'short' : 'free'
+  return bytes > bytesMax ? 'full' : bytes > bytesMax * readAheadMemoryShare ? 'short' : 'free'
 }
 
 export class QueueTakes {
@@ -241,20 +241,21 @@ export class QueueTakes {
           rulesOf: this.#retryRulesIn(pieces),
         }
         const guarded = this.#applyCrashGuard(request)
-        const take = guarded === null || this.#queue.config.rate === null ? guarded : await this.#withPermit(guarded)
+        const take =
+          guarded === null || this.#queue.config.rate === null ? guarded : await this.#applyRateLimit(guarded)
         if (this.#queue.isRetired) return null
         if (take === null) continue
         const taken = this.#core.take(take)
         this.#pause = null
         if (taken !== null)
-          return !take.storesCountFirst || (await this.#storeCounts(take, taken)) ? { taken, pieces } : null
+          return !take.storesCountFirst || (await this.#storeDeliveryCounts(take, taken)) ? { taken, pieces } : null
       }
       const miss = typeof pieces === 'string' ? pieces : scanMiss
       // Wait for a pending object store read only for gateway callers, which would mistake an empty result for an empty
       // queue. Kafka's share consumers simply fetch again.
       const mustWait = miss === 'late' && wanted.as === 'records'
       if (mustWait && clock.monotonicMs() + 2 * lateReadRetryMs < untilMs) await sleep(clock, lateReadRetryMs)
-      else if (miss !== null) this.#pauseAfter(mustWait ? 'KAFKA_STORAGE_ERROR' : miss)
+      else if (miss !== null) this.#pauseAfterReadMiss(mustWait ? 'KAFKA_STORAGE_ERROR' : miss)
       // The first ready record is larger than the space left in the response.
       else if (hadReady && !wanted.minOne) return null
     }
@@ -270,7 +271,10 @@ export class QueueTakes {
     return (offset, piece) => retryRulesOf((piece as BatchPiece).batch.peek(offset))
   }
 
-  /** Returns null if the crash guard has paused the queue, or has given up on the take's first record. */
+  /**
+   * Returns the take as the crash guard allows it, perhaps with delivery counts to be stored first. Null if the guard
+   * has paused the queue, or has given up on the take's first record.
+   */
   #applyCrashGuard(take: AcquireRequest): AcquireRequest | null {
     const { crashGuard, clock } = this.#host
     const verdict =
@@ -281,8 +285,11 @@ export class QueueTakes {
     return verdict === 'plain' ? take : verdict === 'count' ? { ...take, storesCountFirst: true } : null
   }
 
-  /** Waits until the take's delivery counts are durable, and restarts its locks. Undoes the take if that fails. */
-  async #storeCounts(take: AcquireRequest, taken: Acquisition): Promise<boolean> {
+  /**
+   * Waits until the take's delivery counts are durable, and renews its locks. If either fails, undoes the take and
+   * returns false.
+   */
+  async #storeDeliveryCounts(take: AcquireRequest, taken: Acquisition): Promise<boolean> {
     this.#host.crashGuard?.counted(this.#queue, take, taken)
     const renewals = taken.acquired.map(({ from, to }) => ({ from, to, type: 'renew' as const }))
     const isStored = (await this.#queue.writes.durable()) === 'NONE' && !this.#queue.isRetired
@@ -291,12 +298,14 @@ export class QueueTakes {
     return false
   }
 
-  /** Returns null, and pauses the queue, if the rate limit allows no delivery now. */
-  async #withPermit(take: AcquireRequest): Promise<AcquireRequest | null> {
+  /**
+   * Limits the take to what the rate limit permits. Returns null, and pauses the queue, if it permits no delivery now.
+   */
+  async #applyRateLimit(take: AcquireRequest): Promise<AcquireRequest | null> {
     const { count: wanted } = this.#core.choose(take)
     if (wanted === 0) return { ...take, permitted: 0 }
     const permit = await this.#host.permit(this.#queue, wanted)
-    if (permit === null) this.#pauseAfter('late')
+    if (permit === null) this.#pauseAfterReadMiss('late')
     else if (permit.count > 0) return { ...take, permitted: permit.count }
     else
       this.#pause = {
@@ -308,7 +317,7 @@ export class QueueTakes {
     return null
   }
 
-  #pauseAfter(miss: ReadMiss): void {
+  #pauseAfterReadMiss(miss: ReadMiss): void {
     // Retention has deleted the records, so no backoff is needed; the next step counts them as expired.
     if (miss === 'OFFSET_OUT_OF_RANGE' && (this.#core.nextRead() ?? never) < this.#queue.partition.logStartOffset)
       return

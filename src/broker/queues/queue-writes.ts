@@ -66,8 +66,8 @@ export class QueueWrites implements ChangeSource {
   #isHandingOver = false
   /** The version whose write is being delayed. Every caller that waits for it has allowed the delay. */
   #heldVersion = never
-  /** The total of expired records in the last change. */
-  #expired: number
+  /** The queue's total of expired records as of the last change written, to detect new expiries. */
+  #lastExpiredTotal: number
   readonly #skippedBefore: number
   #skippedWritten = 0
   #unwrittenPermits: Buffer | null = null
@@ -77,7 +77,7 @@ export class QueueWrites implements ChangeSource {
     this.#host = host
     this.#queue = queue
     this.#core = queue.core
-    this.#expired = before.expired
+    this.#lastExpiredTotal = before.expired
     this.#skippedBefore = before.skipped
   }
 
@@ -135,11 +135,11 @@ export class QueueWrites implements ChangeSource {
   handOver(): void {
     this.#isHandingOver = !this.#isFenced && this.#host.storage.features.isSupported(jobControls)
     this.#core.uncountLocks()
-    if (this.#handover() !== null) this.#core.touch()
+    if (this.#buildHandover() !== null) this.#core.touch()
     this.endHold()
   }
 
-  #handover(): Handover | null {
+  #buildHandover(): Handover | null {
     if (!this.#isHandingOver) return null
     const locks = this.#core.handoverLocks(this.#queue.ownerEpoch)
     const errors = this.#queue.errors.passed(offset => this.#core.isUnfinished(offset))
@@ -152,7 +152,7 @@ export class QueueWrites implements ChangeSource {
     const { topicId, index: partition } = this.#queue.partition
     this.#reportExpired(change.totals.expired)
     const [handover, lastError, revived] = [
-      this.#handover(),
+      this.#buildHandover(),
       this.#queue.errors.unwritten(),
       this.#core.revived.unwritten(),
     ]
@@ -173,23 +173,23 @@ export class QueueWrites implements ChangeSource {
 
   #reportExpired(total: number): void {
     const { storage, expired, clock } = this.#host
-    const topic = total > this.#expired ? storage.topicById(this.#queue.partition.topicId) : undefined
+    const topic = total > this.#lastExpiredTotal ? storage.topicById(this.#queue.partition.topicId) : undefined
     if (topic !== undefined && !this.#queue.groupId.startsWith(retryGroupPrefix))
       expired.note(this.#queue.groupId, topic.name, clock.monotonicMs())
-    this.#expired = total
+    this.#lastExpiredTotal = total
   }
 
   written(): void {
     this.#core.written()
     this.#queue.observer?.written()
     const { durableVersion } = this.#core
-    this.#respond('NONE', ({ version }) => version <= durableVersion)
+    this.#resolveWaiters('NONE', ({ version }) => version <= durableVersion)
     this.#queue.settle()
   }
 
   delayed(): boolean {
     const nowMs = this.#host.clock.monotonicMs()
-    this.#respond('REQUEST_TIMED_OUT', ({ untilMs }) => untilMs <= nowMs)
+    this.#resolveWaiters('REQUEST_TIMED_OUT', ({ untilMs }) => untilMs <= nowMs)
     return !this.#isFenced && (!this.#queue.isRetired || this.#waiting.length > 0)
   }
 
@@ -197,10 +197,10 @@ export class QueueWrites implements ChangeSource {
   refused(): void {
     this.#isFenced = true
     this.#queue.retire()
-    this.#respond('NOT_LEADER_OR_FOLLOWER', () => true)
+    this.#resolveWaiters('NOT_LEADER_OR_FOLLOWER', () => true)
   }
 
-  #respond(error: KafkaErrorName, isSettled: (waiting: DurabilityWaiter) => boolean): void {
+  #resolveWaiters(error: KafkaErrorName, isSettled: (waiting: DurabilityWaiter) => boolean): void {
     const count = this.#waiting.findIndex(one => !isSettled(one))
     for (const { done } of this.#waiting.splice(0, count < 0 ? this.#waiting.length : count)) done.resolve(error)
   }

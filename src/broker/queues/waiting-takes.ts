@@ -32,7 +32,10 @@ export interface LongPollRequest {
 }
 
 interface Waiter extends Pick<LongPollRequest, 'recordsMax' | 'bytesMax'> {
-  /** Sequence number, in order of arrival. */
+  /**
+   * The take's sequence number, assigned on arrival. It gets a new one if it times out while a leader has a failure, so
+   * that every leader is asked again.
+   */
   number: number
   /** Until this monotonic time, the `take` call keeps waiting for a leaderless partition even after its own timeout. */
   readonly graceUntilMs: number
@@ -55,9 +58,9 @@ interface LeaderState {
 }
 
 const takesPerRequestMax = 1_000
-const watchMs = 30_000
+const watchTimeoutMs = 30_000
 const watchRetryMs = 100
-const leaderlessMsMax = 1_900
+const leaderlessGraceMs = 1_900
 /**
  * A take fails after this many requests without a response: about ten seconds, normally enough to replace a dead
  * leader.
@@ -80,12 +83,12 @@ export class QueueLongPolls {
   /**
    * `take` calls that have timed out. Each ends empty once every leader has reported no records since the call arrived.
    */
-  readonly #overdue = new Set<Waiter>()
+  readonly #timedOutWaiters = new Set<Waiter>()
   /** Each partition's leader when `#leaderStates` was last built. `#leaderStateOf` maps each partition to its leader's entry. */
-  #leaders: readonly NodeId[] = []
+  #leaderByPartition: readonly NodeId[] = []
   #leaderStateOf: readonly LeaderState[] = []
   #leaderStates: readonly LeaderState[] = []
-  #arrivals = 0
+  #lastSequenceNumber = 0
   /** Round-robin position: the partition at which the next lock request begins. */
   #nextPartition = 0
   #isScheduled = false
@@ -126,7 +129,7 @@ export class QueueLongPolls {
       const abort = () => waiter.end([])
       const end: Waiter['end'] = result => {
         this.#waiters.delete(waiter)
-        this.#overdue.delete(waiter)
+        this.#timedOutWaiters.delete(waiter)
         waiter.timer?.cancel()
         signal?.removeEventListener('abort', abort)
         resolve(result)
@@ -134,8 +137,8 @@ export class QueueLongPolls {
       const waiter: Waiter = {
         recordsMax,
         bytesMax,
-        number: ++this.#arrivals,
-        graceUntilMs: this.#deps.clock.monotonicMs() + leaderlessMsMax,
+        number: ++this.#lastSequenceNumber,
+        graceUntilMs: this.#deps.clock.monotonicMs() + leaderlessGraceMs,
         timer: null,
         isInLockRequest: false,
         end,
@@ -147,7 +150,7 @@ export class QueueLongPolls {
       this.#waiters.add(waiter)
       signal?.addEventListener('abort', abort)
       if (waitMs > 0) this.#setWaitTimer(waiter, waitMs)
-      else this.#overdue.add(waiter)
+      else this.#timedOutWaiters.add(waiter)
       this.schedule()
     })
   }
@@ -172,15 +175,15 @@ export class QueueLongPolls {
   }
 
   #dispatch(): void {
-    if (!this.#followLeaders()) {
+    if (!this.#regroupByLeader()) {
       this.endAll(topicDeleted)
       return
     }
     const drainedThrough = Math.min(...this.#leaderStates.map(leaderState => leaderState.drainedThrough))
     let newestOverdue = 0
-    for (const waiter of this.#overdue) {
+    for (const waiter of this.#timedOutWaiters) {
       if (waiter.isInLockRequest) continue
-      if (waiter.number <= drainedThrough) this.#endEmpty(waiter)
+      if (waiter.number <= drainedThrough) this.#endWithoutRecords(waiter)
       else newestOverdue = Math.max(newestOverdue, waiter.number)
     }
     const first =
@@ -219,9 +222,10 @@ export class QueueLongPolls {
   }
 
   /**
-   * Ends a `take` call that got no records. The result is empty only if no leader failed; otherwise it is that failure.
+   * Ends a `take` call that got no records: with a leader's failure if there is one, otherwise empty. During its grace
+   * period, the call keeps waiting for a leaderless partition instead.
    */
-  #endEmpty(waiter: Waiter): void {
+  #endWithoutRecords(waiter: Waiter): void {
     const failure = this.#leaderStates.find(leaderState => leaderState.failure !== null)?.failure ?? null
     const mayRecover =
       failure?.error === 'NOT_LEADER_OR_FOLLOWER' && this.#deps.clock.monotonicMs() < waiter.graceUntilMs
@@ -230,11 +234,12 @@ export class QueueLongPolls {
   }
 
   #setWaitTimer(waiter: Waiter, waitMs: number): void {
-    this.#overdue.delete(waiter)
+    this.#timedOutWaiters.delete(waiter)
     waiter.timer = this.#deps.clock.setTimer(waitMs, () => {
-      this.#overdue.add(waiter)
+      this.#timedOutWaiters.add(waiter)
       // A leader's recorded failure may be outdated. A new sequence number makes this call query every leader again.
-      if (this.#leaderStates.some(leaderState => leaderState.failure !== null)) waiter.number = ++this.#arrivals
+      if (this.#leaderStates.some(leaderState => leaderState.failure !== null))
+        waiter.number = ++this.#lastSequenceNumber
       this.schedule()
     })
   }
@@ -242,7 +247,7 @@ export class QueueLongPolls {
   async #lock(leaderState: LeaderState, first: number, waiters: readonly Waiter[]): Promise<void> {
     const at = leaderState.partitions.indexOf(first)
     const partitions = [...leaderState.partitions.slice(at), ...leaderState.partitions.slice(0, at)]
-    const arrivals = this.#arrivals
+    const arrivals = this.#lastSequenceNumber
     leaderState.isLocking = true
     // A WatchQueues long poll that completes during the lock request sets this to true again.
     leaderState.mayHaveRecords = false
@@ -280,7 +285,7 @@ export class QueueLongPolls {
         groupId: this.#groupId,
         topicId: this.#topicId,
         partitions,
-        waitMs: watchMs,
+        waitMs: watchTimeoutMs,
       })
       leaderState.missedResponses = response === null ? leaderState.missedResponses + 1 : 0
       // Send no lock requests to an unresponsive leader, because clients would wait for it while other leaders have
@@ -297,14 +302,14 @@ export class QueueLongPolls {
    * Regroups the partitions by leader after a leader change. Returns false if the topic was deleted. Lock requests to
    * former leaders run to completion, and their records are still delivered.
    */
-  #followLeaders(): boolean {
+  #regroupByLeader(): boolean {
     const partitions = this.#deps.storage.topicById(this.#topicId)?.partitions
     if (partitions === undefined) return false
-    const known = this.#leaders
+    const known = this.#leaderByPartition
     if (partitions.length === known.length && partitions.every(({ leader }, i) => leader === known[i])) return true
     const statesByLeader = new Map<NodeId, LeaderState>()
-    this.#leaders = partitions.map(({ leader }) => leader)
-    this.#leaderStateOf = this.#leaders.map((leader, index) => {
+    this.#leaderByPartition = partitions.map(({ leader }) => leader)
+    this.#leaderStateOf = this.#leaderByPartition.map((leader, index) => {
       const leaderState = statesByLeader.get(leader) ?? newLeaderState()
       statesByLeader.set(leader, leaderState)
       leaderState.partitions.push(index)

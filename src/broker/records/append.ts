@@ -119,12 +119,12 @@ export function noPartition(error: RefusedAppend['error']): RefusedAppend {
   return { error, message: `The partition cannot be written here: ${error}.` }
 }
 
-/** `isExempt` is for dead letters and results, whose schema ids are not validated. */
+/** The validation rules of an append. `isExempt` skips schema id validation, for dead letters and job results. */
 export type AppendRules = BatchRules & { readonly isExempt?: boolean }
 
 /**
- * Marks an exempt batch in a Produce request between nodes. It stands in place of the transactional id, which all
- * releases ignore for a batch outside a transaction.
+ * Marks a batch as exempt from schema id validation, in a Produce request between nodes. The mark is sent as the
+ * transactional id, which all releases ignore for a batch outside a transaction.
  */
 export const exemptMark = 'tidelog-exempt'
 

@@ -11,7 +11,7 @@ import { onAbort } from '../../base/on-abort.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { Turns } from '../../io/turns.ts'
-import { isLedAsFound, type PartitionRead, type ReadResult, readableEnd, wholeBatches } from './fetch-read.ts'
+import { isLeaderUnchanged, measureBatches, type PartitionRead, type ReadResult, readableEnd } from './fetch-read.ts'
 import type { IdlePartitions } from './idle-partitions.ts'
 
 export interface WaitRequest {
@@ -33,12 +33,15 @@ export interface WaitRequest {
 const watchedMaxDefault = 500_000
 /** While the limit on watched partitions is exceeded, a new fetch watches none, and waits at most this long. */
 const unwatchedWaitMs = 500
-/** With at most this many waiting fetches, all continue at once. */
-const unpacedMax = 200
-/** The fetches that end within this time count as one job, so a steady flow of them never waits for a turn. */
+/** With at most this many waiting fetches, a woken fetch continues without yielding to the event loop. */
+const unpacedFetchesMax = 200
+/**
+ * Fetches that end within this time share one allowance of work (`Turns`), so that only a burst of them yields to the
+ * event loop, and a steady flow never does.
+ */
 const burstMs = 2
-/** The cost of a response, in the items of a turn. */
-const fetchItems = 10
+/** The cost of one fetch response, in the work items by which `Turns` decides when to yield to the event loop. */
+const workItemsPerFetch = 10
 
 export class DelayedFetches {
   readonly #clock: Clock
@@ -63,21 +66,24 @@ export class DelayedFetches {
    */
   async until(request: WaitRequest): Promise<ReadonlySet<number>> {
     const { wanted, found, signal } = request
-    const crowded = this.#watched + wanted.length > this.#watchedMax
+    const isOverWatchLimit = this.#watched + wanted.length > this.#watchedMax
     const wait = new DelayedFetch(request.bytesMissing)
     const end = () => wait.end()
-    const timer = this.#clock.setTimer(crowded ? Math.min(request.waitMs, unwatchedWaitMs) : request.waitMs, end)
+    const timer = this.#clock.setTimer(
+      isOverWatchLimit ? Math.min(request.waitMs, unwatchedWaitMs) : request.waitMs,
+      end,
+    )
     const stopListening = onAbort(signal, end)
-    const watching = crowded ? 0 : wanted.length
+    const watching = isOverWatchLimit ? 0 : wanted.length
     this.#watched += watching
     this.#waiting++
     try {
       if (signal.aborted) wait.end()
-      if (!crowded) wait.watch(wanted, found, request.idle ?? null)
+      if (!isOverWatchLimit) wait.watch(wanted, found, request.idle ?? null)
       const changed = await wait.ended
-      if (this.#waiting <= unpacedMax) return changed
-      const turns = this.#turnsNow()
-      if (turns.isOver(fetchItems + wanted.length)) await turns.next()
+      if (this.#waiting <= unpacedFetchesMax) return changed
+      const turns = this.#turnsOfCurrentBurst()
+      if (turns.isOver(workItemsPerFetch + wanted.length)) await turns.next()
       return changed
     } finally {
       this.#waiting--
@@ -88,7 +94,7 @@ export class DelayedFetches {
     }
   }
 
-  #turnsNow(): Turns {
+  #turnsOfCurrentBurst(): Turns {
     const nowMs = this.#clock.monotonicMs()
     if (this.#burst === null || nowMs >= this.#burst.endMs)
       this.#burst = { turns: new Turns(this.#clock), endMs: nowMs + burstMs }
@@ -138,7 +144,7 @@ class DelayedFetch {
     const watch: Watch = { position, partition, wanted: want, countedTo, queued: false }
     this.#unsubscribers.push(partition.onChange(() => this.#onChange(watch)))
     // The partition may have changed between the read and this subscription.
-    if (hasChanged || readableEnd(partition, want) !== seen || !isLedAsFound(want)) this.#onChange(watch)
+    if (hasChanged || readableEnd(partition, want) !== seen || !isLeaderUnchanged(want)) this.#onChange(watch)
   }
 
   unwatch(): void {
@@ -158,14 +164,14 @@ class DelayedFetch {
     if (this.#counting) return
     this.#counting = true
     // Defer to a microtask, so that all changes of the current synchronous run are counted together.
-    void Promise.resolve().then(() => this.#count())
+    void Promise.resolve().then(() => this.#checkChangedPartitions())
   }
 
-  async #count(): Promise<void> {
+  async #checkChangedPartitions(): Promise<void> {
     try {
       for (let watch = this.#queue.pop(); watch !== undefined; watch = this.#queue.pop()) {
         watch.queued = false
-        if (!this.#isPlainlyEnough(watch) && !(await this.#isEnough(watch))) continue
+        if (!this.#canEndWithoutRead(watch) && !(await this.#countNewBytes(watch))) continue
         // `#counting` stays set, so that later partition changes do not start counting bytes for this finished wait.
         return this.end()
       }
@@ -175,15 +181,15 @@ class DelayedFetch {
     this.#counting = false
   }
 
-  #isPlainlyEnough({ partition, wanted, countedTo }: Watch): boolean {
-    return (this.#bytesMissing <= 1 && readableEnd(partition, wanted) > countedTo) || !isLedAsFound(wanted)
+  #canEndWithoutRead({ partition, wanted, countedTo }: Watch): boolean {
+    return (this.#bytesMissing <= 1 && readableEnd(partition, wanted) > countedTo) || !isLeaderUnchanged(wanted)
   }
 
   /**
    * Counts the new bytes from `countedTo` onwards, and returns whether the wait should end. A batch that did not fit
    * into one read is counted by the next.
    */
-  async #isEnough(watch: Watch): Promise<boolean> {
+  async #countNewBytes(watch: Watch): Promise<boolean> {
     const { partition } = watch
     if (watch.wanted.isFollowed && watch.countedTo > partition.highWatermark) return false
     // Read at least once, because only a read reveals that the partition was deleted or its log start offset has moved.
@@ -194,7 +200,7 @@ class DelayedFetch {
         minOne: true,
         to: readableEnd(partition, watch.wanted),
       })
-      const counted = error === 'NONE' ? wholeBatches(records).end : null
+      const counted = error === 'NONE' ? measureBatches(records).end : null
       release?.()
       if (error !== 'NONE') return true
       if (counted === null || counted <= watch.countedTo) break

@@ -32,7 +32,7 @@ export interface PartitionRead {
  * Whether the partition has the same leader and epoch as at the lookup, and, for a follower read, this node is still a
  * read replica.
  */
-export function isLedAsFound({ partition, leader, leaderEpoch, isFollowed }: PartitionRead): boolean {
+export function isLeaderUnchanged({ partition, leader, leaderEpoch, isFollowed }: PartitionRead): boolean {
   if (partition === null) return true
   if (isFollowed && !partition.isReadReplica) return false
   return partition.leaderEpoch === leaderEpoch && partition.leader === leader
@@ -48,7 +48,7 @@ export function wantedFrom(
   return { partition, error: 'NONE', from, bytesMax, isCommitted, byThread, leader, leaderEpoch, isFollowed }
 }
 
-export function notWanted(error: KafkaErrorName, from: Offset): PartitionRead {
+export function unreadablePartition(error: KafkaErrorName, from: Offset): PartitionRead {
   return {
     partition: null,
     error,
@@ -67,7 +67,7 @@ export function readableEnd(partition: PartitionStore, { isCommitted }: Partitio
   return (isCommitted ? partition.lastStableOffset : null) ?? partition.highWatermark
 }
 
-const unbounded: ResponseMemory = {
+const unboundedMemory: ResponseMemory = {
   roomBytes: Number.POSITIVE_INFINITY,
   charge: () => undefined,
   release: () => undefined,
@@ -92,8 +92,11 @@ export interface ReadResult {
 }
 
 /** The most reads of one fetch that are begun and not yet collected. */
-const readsMax = 64
-/** Of those, the most that wait for a file or another node. They are few, because producers need the same few threads. */
+const pendingReadsMax = 64
+/**
+ * The most pending reads of one fetch that wait for a file or another node. The limit is low, because producers need
+ * the same few threads.
+ */
 const fileReadsMax = 2
 
 /**
@@ -112,7 +115,7 @@ export async function readInOrder(
   wanted: readonly PartitionRead[],
   bytesMax: number,
   changed: ReadonlySet<number>,
-  memory: ResponseMemory = unbounded,
+  memory: ResponseMemory = unboundedMemory,
   start = 0,
 ): Promise<ReadResult[]> {
   const found = new Array<ReadResult>(wanted.length)
@@ -127,34 +130,35 @@ export async function readInOrder(
       if (step < wanted.length) {
         const position = (start + step) % wanted.length
         const want = wanted[position]!
-        const known = withoutReading(want, isCutShort ? 0 : left, first, changed.has(position))
+        const known = resultWithoutRead(want, isCutShort ? 0 : left, first, changed.has(position))
         if (known !== null) {
-          found[position] = (isCutShort || budget.reads > 0) && isBehind(want, known) ? asLate(known) : known
+          found[position] = (isCutShort || budget.reads > 0) && hasUnreadRecords(want, known) ? asLate(known) : known
           step++
           continue
         }
         const fits = begun.reduce((bytes, one) => bytes + one.want.bytesMax, want.bytesMax) <= left
-        // Filling the rest would take many round trips to the store, with ever fewer reads in each.
+        // End a fetch from the object store once it is half full. Filling the rest would take many round trips, with
+        // ever fewer reads in each.
         isCutShort = !fits && !first && budget.reads > 0 && left <= total / 2
         if (isCutShort) continue
         if (begun.length === 0 || (fits && want.bytesMax <= memory.roomBytes && mayOverlap(begun, first))) {
-          begun.push(begin(position, want, left, first && begun.length === 0, budget, memory))
+          begun.push(beginRead(position, want, left, first && begun.length === 0, budget, memory))
           step++
           continue
         }
       }
       const { position, want, lastStableOffset, end, to, minOne, read } = begun.shift()!
       const partition = want.partition!
-      const told: ReadOutcome = read instanceof Promise ? await read : read
-      const isAsRead = to === null || isAllCommitted(partition, to, told)
-      const outcome = isAsRead ? told : await committedOnly(partition, want.from, to, told)
-      const result = foundOf(outcome, lastStableOffset ?? -1)
+      const rawOutcome: ReadOutcome = read instanceof Promise ? await read : read
+      const needsNoTrim = to === null || isAllCommitted(partition, to, rawOutcome)
+      const outcome = needsNoTrim ? rawOutcome : await trimToCommitted(partition, want.from, to, rawOutcome)
+      const result = toReadResult(outcome, lastStableOffset ?? -1)
       const bytes = result.records.length
       const isTooLarge = bytes === 0 && !minOne && want.from < end && result.error === 'NONE' && result.isLate !== true
       if (isTooLarge && first) {
         // The reads before this one returned nothing, so it has the first batch after all.
         result.release?.()
-        begun.unshift(begin(position, want, left, true, budget, memory))
+        begun.unshift(beginRead(position, want, left, true, budget, memory))
       } else if ((isTooLarge && read instanceof Promise) || (!first && bytes > left)) {
         // A read exceeds what is left only if it overlapped with a first batch that exceeded its own limit.
         found[position] = asLate(withoutRecords(result))
@@ -166,18 +170,18 @@ export async function readInOrder(
       }
     }
   } catch (error) {
-    for (const { read } of begun) Promise.resolve(read).then(releaseOf, () => undefined)
-    found.forEach(releaseOf)
+    for (const { read } of begun) Promise.resolve(read).then(releaseRecords, () => undefined)
+    found.forEach(releaseRecords)
     throw error
   }
   return found
 }
 
-const releaseOf = ({ release }: Pick<ReadResult, 'release'>) => release?.()
+const releaseRecords = ({ release }: Pick<ReadResult, 'release'>) => release?.()
 const asLate = (result: ReadResult): ReadResult => ({ ...result, isLate: true })
 
 /** Whether the partition has records for the consumer. */
-function isBehind({ partition, from, isCommitted }: PartitionRead, result: ReadResult): boolean {
+function hasUnreadRecords({ partition, from, isCommitted }: PartitionRead, result: ReadResult): boolean {
   return partition !== null && from < (isCommitted ? result.lastStableOffset : result.highWatermark)
 }
 
@@ -198,12 +202,13 @@ interface PendingRead {
 /** Whether another read may begin before the results of `begun` are known. */
 function mayOverlap(begun: readonly PendingRead[], first: boolean): boolean {
   const oldest = begun[0]!
-  // The first batch may take the whole response. Only the store is slow enough to risk that.
-  if (!(oldest.read instanceof Promise) || (first && !oldest.isOfStore) || begun.length >= readsMax) return false
+  // The first batch may fill the whole response, and waste the reads that overlap with it. Only the object store is
+  // slow enough to be worth that risk.
+  if (!(oldest.read instanceof Promise) || (first && !oldest.isOfStore) || begun.length >= pendingReadsMax) return false
   return begun.filter(({ read, isOfStore }) => read instanceof Promise && !isOfStore).length < fileReadsMax
 }
 
-function begin(
+function beginRead(
   position: number,
   want: PartitionRead,
   left: number,
@@ -220,7 +225,7 @@ function begin(
   const request =
     to === null ? { from, bytesMax, minOne, budget, byThread } : { from, bytesMax, minOne, budget, byThread, to }
   const storeReads = budget.reads
-  const read = charged(memory, bytesMax, () => partition.read(request))
+  const read = readAndCharge(memory, bytesMax, () => partition.read(request))
   // Prevent an unhandled rejection; the caller awaits the read later and gets the error then.
   if (read instanceof Promise) read.catch(() => undefined)
   return { position, want, lastStableOffset, end, to, minOne, isOfStore: budget.reads > storeReads, read }
@@ -233,12 +238,12 @@ const readBytesMax = 4 << 20
  * Runs a read and charges it to `memory`. The expected size is charged in advance, because many reads run concurrently.
  * Afterwards the actual size stays charged until the records are released.
  */
-function charged(
+function readAndCharge(
   memory: ResponseMemory,
   bytesMax: number,
   read: () => ReadOutcome | Promise<ReadOutcome>,
 ): ReadOutcome | Promise<ReadOutcome> {
-  if (memory === unbounded) return read()
+  if (memory === unboundedMemory) return read()
   const expected = Math.min(bytesMax, readBytesMax)
   const held = (outcome: ReadOutcome): ReadOutcome => {
     const { records, release } = outcome
@@ -267,14 +272,17 @@ function charged(
   }
 }
 
-function foundOf(outcome: ReadOutcome & Pick<ReadResult, 'aborted'>, lastStableOffset: number): ReadResult {
+function toReadResult(outcome: ReadOutcome & Pick<ReadResult, 'aborted'>, lastStableOffset: number): ReadResult {
   const { error, records, highWatermark, logStartOffset, release, aborted, isLate } = outcome
   if (aborted !== undefined || isLate !== undefined) return { ...outcome, lastStableOffset }
   // The fields are listed explicitly because an object spread is many times slower.
   return { error, records, highWatermark, lastStableOffset, logStartOffset, release }
 }
 
-/** The records are of one segment. A read goes on past emptied segments and gaps, so it may be a later one than asked. */
+/**
+ * Whether a `read_committed` read needs no trimming and has no aborted transactions. Its records are all from one
+ * segment, which is found by their offset: a read skips emptied segments and gaps, so it may end up in a later one.
+ */
 function isAllCommitted(partition: PartitionStore, to: Offset, outcome: ReadOutcome): boolean {
   const { records } = outcome
   if (records.length === 0) return true
@@ -287,7 +295,7 @@ function isAllCommitted(partition: PartitionStore, to: Offset, outcome: ReadOutc
  * Trims a read to the last stable offset `to`, and adds its aborted transactions. A read from another node or the
  * object store can include batches beyond `to`.
  */
-async function committedOnly(
+async function trimToCommitted(
   partition: PartitionStore,
   from: Offset,
   to: Offset,
@@ -298,7 +306,7 @@ async function committedOnly(
     const { error, highWatermark, logStartOffset } = outcome
     return { error, records: emptyRope, highWatermark, logStartOffset, aborted: [] }
   }
-  const { bytes, end } = wholeBatches(outcome.records, to)
+  const { bytes, end } = measureBatches(outcome.records, to)
   if (end === null) return nothing()
   const records = sliceRope(outcome.records, 0, bytes)
   try {
@@ -321,7 +329,7 @@ async function committedOnly(
 /**
  * Returns the size and end offset of the leading batches that end at or below `limit`. `end` is null if there are none.
  */
-export function wholeBatches(records: Rope, limit = Number.POSITIVE_INFINITY): { bytes: number; end: Offset | null } {
+export function measureBatches(records: Rope, limit = Number.POSITIVE_INFINITY): { bytes: number; end: Offset | null } {
   let end: Offset | null = null
   const cursor = new RopeCursor(records)
   let at = 0
@@ -365,8 +373,8 @@ export function nothingFound(error: KafkaErrorName): ReadResult {
 }
 
 /** Returns the empty result if this node leads the partition and the consumer is at its end, otherwise null. */
-export function foundAtEnd(want: PartitionRead): ReadResult | null {
-  const found = want.partition === null || want.isFollowed ? null : withoutReading(want, 1, true, false)
+export function resultIfAtEnd(want: PartitionRead): ReadResult | null {
+  const found = want.partition === null || want.isFollowed ? null : resultWithoutRead(want, 1, true, false)
   return found?.error === 'NONE' ? found : null
 }
 
@@ -374,7 +382,7 @@ export function foundAtEnd(want: PartitionRead): ReadResult | null {
  * Returns the result if no read is needed, otherwise null. Most partitions in most fetches have no new records, and
  * cost only a comparison.
  */
-function withoutReading(want: PartitionRead, left: number, first: boolean, changed: boolean): ReadResult | null {
+function resultWithoutRead(want: PartitionRead, left: number, first: boolean, changed: boolean): ReadResult | null {
   const { partition } = want
   if (partition === null) return want.referral ?? nothingFound(want.error)
   const { highWatermark, lastStableOffset, logStartOffset } = partition

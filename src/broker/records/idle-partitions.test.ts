@@ -8,7 +8,7 @@ import type { Body } from '../../wire/messages/schema.ts'
 import { readBatchHeaderOfRope } from '../../wire/record-batch.ts'
 import { batchOf, clientOf, errorIn, otherNode, settle, type TestBroker, testBroker } from '../testing/test-broker.ts'
 import type { TestPartition, TestTopic } from '../testing/test-storage.ts'
-import { wholeBatches } from './fetch-read.ts'
+import { measureBatches } from './fetch-read.ts'
 import { fullScanMs } from './idle-partitions.ts'
 
 type Response = Body<typeof apis.fetch.response>
@@ -207,7 +207,7 @@ async function compare(seed: number, hasSession: boolean, seen: Set<string>): Pr
         const position = all.find(one => isTopic(one.topic) && one.partition === told.partitionIndex)!
         const error = errorIn(told)
         seen.add(told.records!.length > 0 ? 'records' : error)
-        position.fetchOffset = wholeBatches(told.records!).end ?? position.fetchOffset
+        position.fetchOffset = measureBatches(told.records!).end ?? position.fetchOffset
         if (error === 'OFFSET_OUT_OF_RANGE') position.fetchOffset = told.logStartOffset
         else if (error.includes('EPOCH')) position.currentLeaderEpoch = -1
         else if (error !== 'NONE' && !error.includes('AUTHORIZATION')) wanted = wanted.filter(one => one !== position)

@@ -8,7 +8,7 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { FetchRequest, FetchResponse } from '../../wire/messages/fetch.ts'
-import { isLedAsFound, type PartitionRead, type ReadResult } from './fetch-read.ts'
+import { isLeaderUnchanged, type PartitionRead, type ReadResult } from './fetch-read.ts'
 
 /** A consumer's fetch state for one partition. */
 export interface FetchPartition {
@@ -96,7 +96,11 @@ export class IdlePartitions {
     // When the controller declares this node down, it loses the leadership of all its partitions at once, and no
     // partition signals that change. Checking one sample partition detects it.
     const [sample] = this.#idle
-    if (!isSame || nowMs - this.#scannedMs >= fullScanMs || (sample !== undefined && !isLedAsFound(sample.wanted))) {
+    if (
+      !isSame ||
+      nowMs - this.#scannedMs >= fullScanMs ||
+      (sample !== undefined && !isLeaderUnchanged(sample.wanted))
+    ) {
       this.activateAll()
       this.#conditions = conditions
       this.#scannedMs = nowMs

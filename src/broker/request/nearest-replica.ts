@@ -9,7 +9,7 @@ import type { NodeId } from '../../base/ids.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { nothingFound, notWanted, type PartitionRead, type ReadResult } from '../records/fetch-read.ts'
+import { nothingFound, type PartitionRead, type ReadResult, unreadablePartition } from '../records/fetch-read.ts'
 import { ClientZoneView, zoneOf } from './client-zone.ts'
 import type { ConnectionContext, RequestContext } from './context.ts'
 import { nodesSeenBy } from './nodes.ts'
@@ -60,7 +60,7 @@ export class ReadReplicaSelector {
       const { highWatermark, lastStableOffset, logStartOffset, index } = partition
       const ends = { highWatermark, lastStableOffset: lastStableOffset ?? -1, logStartOffset }
       const referral = { ...referralTo(candidates[index % candidates.length]!), ...ends }
-      return { ...notWanted('NONE', from), referral }
+      return { ...unreadablePartition('NONE', from), referral }
     })
   }
 

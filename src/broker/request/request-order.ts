@@ -21,8 +21,9 @@ const waitsFor: Readonly<Record<Overlap, readonly Overlap[]>> = {
 }
 
 /**
- * The handlers of `reads` change nothing, and wait for a round trip to the quorum. The others do what must follow
- * request order before their first `await`, or queue it themselves.
+ * The APIs whose requests may overlap with others of their connection. The handlers of `reads` change nothing, and wait
+ * for a round trip to the quorum. The other handlers do their order-dependent work before their first `await`, or queue
+ * that work themselves.
  */
 export const overlaps: ReadonlyMap<string, Overlap> = new Map([
   ['Produce', 'pipelined'],
@@ -41,8 +42,8 @@ export const overlaps: ReadonlyMap<string, Overlap> = new Map([
 ])
 
 /**
- * A request in an envelope only starts in order. The node that forwards it keeps its client's order, and may have given
- * up on an earlier request that still runs here.
+ * Returns how a request may overlap with others. A forwarded request starts in order, but holds no later one back: the
+ * forwarding node keeps its client's order, and may have given up on an earlier request that still runs here.
  */
 export const overlapOf = (api: Api, connection: ConnectionContext): Overlap =>
   isOfClient(connection) ? (overlaps.get(api.name) ?? 'ordered') : 'polls'
@@ -50,7 +51,7 @@ export const overlapOf = (api: Api, connection: ConnectionContext): Overlap =>
 export class RequestOrders {
   readonly #orders = new WeakMap<object, RequestOrder>()
 
-  /** Null for the connections between nodes, which carry the requests of many clients. */
+  /** Returns the connection's request order. Null for connections between nodes, which carry many clients' requests. */
   of(connection: ConnectionContext): RequestOrder | null {
     if (connection === peerConnection) return null
     let order = this.#orders.get(connection)
@@ -77,9 +78,9 @@ export class RequestOrder {
   /** Set once a waiting request was dropped because its client had gone. The ones behind it must not run either. */
   isAbandoned = false
   readonly #waiting: Waiting[] = []
-  /** The running requests that hold others back. */
-  #running = 0
-  /** Their kind. They all have the same, because each of these kinds waits for the others. */
+  /** The number of running requests that hold others back. */
+  #runningCount = 0
+  /** The kind of the running requests. They all have the same kind, because these kinds wait for each other. */
   #runningKind: Overlap = 'ordered'
   #isStarting = false
 
@@ -88,17 +89,17 @@ export class RequestOrder {
   }
 
   /**
-   * Returns null if the request may start at once. Otherwise await the result directly, and start the request without
-   * another `await`. It settles after `ready`, and rejects if that does. Call `end` in every case.
+   * Queues a request, or returns null if it may start at once. Await a returned promise directly, and start the request
+   * without another `await`. The promise settles after `ready`, and rejects if `ready` does. Call `end` in every case.
    */
   enter(overlap: Overlap, ready: Promise<unknown> | null): Promise<void> | null {
-    if (ready === null && this.#waiting.length === 0 && this.#admit(overlap)) return null
+    if (ready === null && this.#waiting.length === 0 && this.#tryAdmit(overlap)) return null
     const turn = Promise.withResolvers<void>()
     const waiting: Waiting = { overlap, turn, start: ready === null ? turn.resolve : null }
     this.#waiting.push(waiting)
     const onReady = (start: () => void) => {
       waiting.start = start
-      this.#next()
+      this.#startNext()
     }
     ready?.then(
       () => onReady(turn.resolve),
@@ -109,28 +110,29 @@ export class RequestOrder {
 
   end(overlap: Overlap): void {
     if (overlap === 'waits' || overlap === 'polls') return
-    this.#running--
-    this.#next()
+    this.#runningCount--
+    this.#startNext()
   }
 
-  #admit(overlap: Overlap): boolean {
-    if (this.#running > 0 && waitsFor[overlap].includes(this.#runningKind)) return false
+  #tryAdmit(overlap: Overlap): boolean {
+    if (this.#runningCount > 0 && waitsFor[overlap].includes(this.#runningKind)) return false
     if (overlap === 'waits' || overlap === 'polls') return true
-    this.#running++
+    this.#runningCount++
     this.#runningKind = overlap
     return true
   }
 
-  #next(): void {
+  #startNext(): void {
     const first = this.#waiting[0]
-    if (first?.start == null || this.#isStarting || !this.#admit(first.overlap)) return
+    if (first?.start == null || this.#isStarting || !this.#tryAdmit(first.overlap)) return
     this.#isStarting = true
     first.start()
-    // This runs right after the request's own continuation. Until then it keeps its place, so that none overtakes it.
+    // `onStarted` runs right after the request has resumed. Until then the request stays first in the queue, so that no
+    // other overtakes it.
     const onStarted = () => {
       this.#waiting.shift()
       this.#isStarting = false
-      this.#next()
+      this.#startNext()
     }
     first.turn.promise.then(onStarted, onStarted)
   }

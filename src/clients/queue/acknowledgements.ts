@@ -16,7 +16,7 @@ interface PendingAcknowledgement {
   readonly reject: (error: unknown) => void
 }
 
-const batchMax = 5_000
+const acknowledgementsPerRequestMax = 5_000
 /**
  * The client fails over from an unresponsive node after this fraction of the lock duration. A renewal then has time to
  * try two more nodes.
@@ -32,7 +32,7 @@ export class AcknowledgementBatcher {
   #sharedSyncBatch: PendingAcknowledgement[] = []
   readonly #inFlight = new Set<readonly PendingAcknowledgement[]>()
   /** The acknowledgements that are being retried, until their last attempt ends. */
-  readonly #failed = new Set<PendingAcknowledgement>()
+  readonly #retrying = new Set<PendingAcknowledgement>()
   #isSendingQueued = false
   /** The calls of `#sendQueued` and `#sendSharedSyncBatch` that have not ended. */
   #activeSenders = 0
@@ -61,7 +61,7 @@ export class AcknowledgementBatcher {
 
   /** Whether any acknowledgement is being retried. The broker may not have it, although it was sent. */
   get isRetrying(): boolean {
-    return this.#failed.size > 0
+    return this.#retrying.size > 0
   }
 
   async drained(): Promise<void> {
@@ -87,7 +87,7 @@ export class AcknowledgementBatcher {
     this.#senderStarted()
     do {
       await nextIteration()
-      const toRetry = await this.#send(this.#pending.splice(0, batchMax), false)
+      const toRetry = await this.#send(this.#pending.splice(0, acknowledgementsPerRequestMax), false)
       if (toRetry.length === 0) this.#retries.succeeded()
       else {
         this.#pending = toRetry.concat(this.#pending)
@@ -132,14 +132,14 @@ export class AcknowledgementBatcher {
       .catch((error): AcknowledgeResult[] => batch.map(() => error))
     this.#inFlight.delete(batch)
     this.#lastRequestMs = this.#retries.stopwatch.elapsedMs - beganMs
-    if (this.isRetrying) for (const entry of batch) this.#failed.delete(entry)
+    if (this.isRetrying) for (const entry of batch) this.#retrying.delete(entry)
     const toRetry = batch.filter(({ sinceMs, resolve, reject }, index) => {
       const result = results[index] as AcknowledgeResult
       if (typeof result === 'number' || 'lockMs' in result) return void resolve(result)
       const finalError = this.#retries.finalError(result, sinceMs)
       return finalError === null || void reject(finalError)
     })
-    for (const entry of toRetry) this.#failed.add(entry)
+    for (const entry of toRetry) this.#retrying.add(entry)
     return toRetry
   }
 }

@@ -47,19 +47,19 @@ interface AddBatch {
   readonly indexes: number[]
 }
 
-const recordsMax = 2_000
+const batchRecordsMax = 2_000
 /**
  * The limit on the records in one batch, in characters of strings plus bytes of buffers. As base64 they still fit into
  * one HTTP request.
  */
-const sizeMax = 700_000
+const batchSizeMax = 700_000
 
 export class JobBatcher {
   readonly #deps: QueueDeps
-  readonly #retries: RetryBackoff
-  /** The pending `add` calls, oldest first. Those before `#first` are done. */
+  readonly #backoff: RetryBackoff
+  /** The pending `add` calls, oldest first. Those before `#firstPendingCall` are done. */
   #calls: AddCall[] = []
-  #first = 0
+  #firstPendingCall = 0
   #sending: Promise<void> | null = null
   /**
    * When a request last succeeded. Timeouts count from here, so a queued call does not time out while earlier calls
@@ -69,22 +69,22 @@ export class JobBatcher {
   readonly #clientId = randomBytes(16).toString('base64url')
   #sequence = 0
   /** The broker's latest time and partition count, and when they arrived by the monotonic clock. */
-  #basis: RequestIdBasis & { readonly arrivedMs: number } = { nowMs: 0, partitions: 0, arrivedMs: 0 }
+  #requestIdBasis: RequestIdBasis & { readonly arrivedMs: number } = { nowMs: 0, partitions: 0, arrivedMs: 0 }
   /** The current request. Some of its records may already be written. */
   #batch: AddBatch | null = null
-  #wasStale = false
+  #lastRequestIdWasStale = false
   readonly #replacementRetries = new Set<Promise<void>>()
   readonly #limiter = new CallLimiter()
 
   constructor(deps: QueueDeps) {
     this.#deps = deps
-    this.#retries = new RetryBackoff(deps)
+    this.#backoff = new RetryBackoff(deps)
   }
 
   add(records: readonly OutgoingRecord[]): Promise<AddedJob[]> {
     if (records.length === 0) return Promise.resolve([])
     const outcome = Promise.withResolvers<AddedJob[]>()
-    const sinceMs = this.#retries.stopwatch.elapsedMs
+    const sinceMs = this.#backoff.stopwatch.elapsedMs
     this.#calls.push({
       records,
       positions: [],
@@ -105,7 +105,7 @@ export class JobBatcher {
     return this.#sending !== null || this.#replacementRetries.size > 0
   }
 
-  /** The calls whose jobs are not all stored. */
+  /** Returns the promises of the `add` calls whose jobs are not all stored yet. */
   pending(): Promise<unknown>[] {
     return this.#calls.filter(call => !call.isDone).map(call => call.outcome.promise)
   }
@@ -117,34 +117,34 @@ export class JobBatcher {
   }
 
   async #sendAll(): Promise<void> {
-    this.#retries.stopwatch.start(() => this.#failOverdueCalls())
+    this.#backoff.stopwatch.start(() => this.#failOverdueCalls())
     do {
       // Yield, so that callers whose `add` has just resolved can add their next jobs to this batch.
       await nextIteration()
       if (this.#batch === null || unwrittenIndexesOf(this.#batch).length === 0) this.#batch = this.#nextBatch()
       await this.#send(this.#batch)
       this.#removeDoneCalls()
-    } while (this.#first < this.#calls.length)
-    this.#retries.stopwatch.pause()
+    } while (this.#firstPendingCall < this.#calls.length)
+    this.#backoff.stopwatch.pause()
     this.#batch = null
     this.#sending = null
   }
 
   #nextBatch(): AddBatch {
-    const { nowMs, partitions, arrivedMs } = this.#basis
+    const { nowMs, partitions, arrivedMs } = this.#requestIdBasis
     const sinceMs = Math.floor(nowMs + this.#deps.clock.monotonicMs() - arrivedMs)
     const once = { client: this.#clientId, sequence: this.#sequence++, sinceMs, partitions, isRetry: false }
     const batch: AddBatch = { once, records: [], calls: [], indexes: [] }
     const hasRuleById = new Map<string, boolean>()
     let size = 0
-    for (let at = this.#first; at < this.#calls.length; at++) {
+    for (let at = this.#firstPendingCall; at < this.#calls.length; at++) {
       const call = this.#calls[at] as AddCall
       if (call.isDone) continue
       for (let index = call.next; index < call.records.length; index++) {
         if (call.positions[index] !== undefined) continue
         const record = call.records[index] as OutgoingRecord
         size += sizeOf(record)
-        if (batch.records.length === recordsMax || (size > sizeMax && batch.records.length > 0)) return batch
+        if (batch.records.length === batchRecordsMax || (size > batchSizeMax && batch.records.length > 0)) return batch
         if (record.id !== undefined) {
           // Within one request, the broker does not compare a job that has `ifUnfinished` with one that has none.
           const hasRule = record.ifUnfinished !== undefined
@@ -184,7 +184,7 @@ export class JobBatcher {
     }
     const hasReplacementRetries =
       isRetriable(responseError) &&
-      this.#retryReplacements(
+      this.#retryCancellingReplacedJobs(
         batch,
         batchIndexes.filter((_, at) => positions[at] === null && stored?.[at] != null),
         batchIndexes.filter((_, at) => positions[at] === null && stored?.[at] === true),
@@ -195,28 +195,28 @@ export class JobBatcher {
         ? null
         : responseError
     if (basis !== undefined)
-      this.#basis = { nowMs: basis.nowMs, partitions: basis.partitions, arrivedMs: clock.monotonicMs() }
+      this.#requestIdBasis = { nowMs: basis.nowMs, partitions: basis.partitions, arrivedMs: clock.monotonicMs() }
     // Begin a new request after a success, or if the request id was stale or had no basis: no broker has stored a
     // record under such an id. Otherwise retry with the same id.
     if (error === null || isStale || once.partitions === 0) this.#batch = null
     else batch.once = { ...once, isRetry: true }
-    const isFirstStale = isStale && !this.#wasStale
-    this.#wasStale = isStale
+    const isFirstStale = isStale && !this.#lastRequestIdWasStale
+    this.#lastRequestIdWasStale = isStale
     if (isFirstStale) return
     if (error === null) {
-      this.#lastSuccessMs = this.#retries.stopwatch.elapsedMs
-      return this.#retries.succeeded()
+      this.#lastSuccessMs = this.#backoff.stopwatch.elapsedMs
+      return this.#backoff.succeeded()
     }
     if (isRetriable(error)) {
-      this.#retries.failed(error)
+      this.#backoff.failed(error)
       this.#failOverdueCalls()
-      return this.#retries.backOff()
+      return this.#backoff.backOff()
     }
     const refused = new Set(
       batchIndexes.map(batchIndex => batch.calls[batchIndex] as AddCall).filter(call => !call.isDone),
     )
     for (const call of refused) {
-      if (refused.size === 1) fail(call, error)
+      if (refused.size === 1) failCall(call, error)
       else call.needsOwnRequest = true
     }
   }
@@ -226,7 +226,7 @@ export class JobBatcher {
    * returns those without an offset. Their order in the log is fixed, so each retry runs alongside later requests. It
    * includes the other jobs with the same id that have no offset. Returns whether any retry was started.
    */
-  #retryReplacements(
+  #retryCancellingReplacedJobs(
     { once, records, calls, indexes }: AddBatch,
     withoutOffset: readonly number[],
     stored: readonly number[],
@@ -257,18 +257,18 @@ export class JobBatcher {
   }
 
   #failOverdueCalls(): void {
-    for (let at = this.#first; at < this.#calls.length; at++) {
+    for (let at = this.#firstPendingCall; at < this.#calls.length; at++) {
       const call = this.#calls[at] as AddCall
-      if (!this.#retries.isOverdue(Math.max(call.sinceMs, this.#lastSuccessMs))) return
-      if (!call.isDone) fail(call, this.#retries.timeoutError())
+      if (!this.#backoff.isOverdue(Math.max(call.sinceMs, this.#lastSuccessMs))) return
+      if (!call.isDone) failCall(call, this.#backoff.timeoutError())
     }
   }
 
   #removeDoneCalls(): void {
-    while (this.#calls[this.#first]?.isDone === true) this.#first++
-    if (this.#first * 2 < this.#calls.length) return
-    this.#calls = this.#calls.slice(this.#first)
-    this.#first = 0
+    while (this.#calls[this.#firstPendingCall]?.isDone === true) this.#firstPendingCall++
+    if (this.#firstPendingCall * 2 < this.#calls.length) return
+    this.#calls = this.#calls.slice(this.#firstPendingCall)
+    this.#firstPendingCall = 0
   }
 }
 
@@ -294,7 +294,7 @@ function markWritten(call: AddCall, index: number, { partition, offset }: Added,
   )
 }
 
-function fail(call: AddCall, error: unknown): void {
+function failCall(call: AddCall, error: unknown): void {
   call.isDone = true
   call.outcome.reject(error)
 }

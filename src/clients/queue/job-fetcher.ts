@@ -36,9 +36,9 @@ export class JobFetcher {
   readonly #deps: QueueDeps
   readonly #locks: JobLockTracker
   readonly #retries: RetryBackoff
-  #waiting: Taker[] = []
+  #waitingTakers: Taker[] = []
   #takerCount = 0
-  #isScheduled = false
+  #isPollScheduled = false
   #isPollingForWorkers = false
 
   constructor(deps: QueueDeps, locks: JobLockTracker) {
@@ -60,14 +60,14 @@ export class JobFetcher {
     const end = () => {
       taker.isEnding = true
       if (taker.request !== null) return taker.request.abort()
-      this.#waiting = this.#waiting.filter(other => other !== taker)
+      this.#waitingTakers = this.#waitingTakers.filter(other => other !== taker)
       resolve([])
     }
     const timer = isWorker(taker) ? null : setWaitTimer(clock, Math.max(waitMs, 0) + timeoutMs, end)
     signal.addEventListener('abort', end)
     if (this.#takerCount++ === 0) this.#retries.stopwatch.start(() => {})
-    this.#waiting.push(taker)
-    this.#schedule()
+    this.#waitingTakers.push(taker)
+    this.#schedulePoll()
     try {
       const locks = await promise
       if (locks.length === 0 && taker.isEnding && !signal.aborted) throw this.#retries.timeoutError()
@@ -79,14 +79,14 @@ export class JobFetcher {
     }
   }
 
-  #schedule(): void {
-    if (this.#isScheduled || this.#waiting.length === 0) return
-    this.#isScheduled = true
+  #schedulePoll(): void {
+    if (this.#isPollScheduled || this.#waitingTakers.length === 0) return
+    this.#isPollScheduled = true
     setImmediate(() => {
-      this.#isScheduled = false
+      this.#isPollScheduled = false
       const mustWait = (taker: Taker) => this.#isPollingForWorkers && isWorker(taker)
-      const takers = this.#waiting.filter(taker => !mustWait(taker))
-      this.#waiting = this.#waiting.filter(mustWait)
+      const takers = this.#waitingTakers.filter(taker => !mustWait(taker))
+      this.#waitingTakers = this.#waitingTakers.filter(mustWait)
       if (takers.length > 0) void this.#poll(takers)
     })
   }
@@ -102,8 +102,8 @@ export class JobFetcher {
       taker.request = null
       if (taker.isEnding) taker.resolve([])
     }
-    this.#waiting = stillWaiting.filter(({ isEnding }) => !isEnding).concat(this.#waiting)
-    this.#schedule()
+    this.#waitingTakers = stillWaiting.filter(({ isEnding }) => !isEnding).concat(this.#waitingTakers)
+    this.#schedulePoll()
   }
 
   /** Sends one request for the takers' jobs and distributes the result. Returns the takers that must keep waiting. */

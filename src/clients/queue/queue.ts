@@ -88,10 +88,10 @@ const settingNames = [
   'keepHistory',
 ]
 const optionNames = ['group', 'named', 'codec', 'timeoutMs', 'onError', ...settingNames]
-const contentNames = ['name', 'value', 'key', 'headers']
+const contentFieldNames = ['name', 'value', 'key', 'headers']
 const jobOptionNames = ['priority', 'attempts', 'backoffMs']
-const addNames = ['id', 'generateId', 'ifUnfinished', 'delayMs', 'at', ...jobOptionNames]
-const jobNames = [...contentNames, ...addNames]
+const addOptionNames = ['id', 'generateId', 'ifUnfinished', 'delayMs', 'at', ...jobOptionNames]
+const jobFieldNames = [...contentFieldNames, ...addOptionNames]
 
 export interface QueueHost {
   /** `report` receives the errors that the transport recovers from by itself. */
@@ -175,7 +175,7 @@ class OpenedQueue<T> implements Queue<T> {
   add<Result>(jobs: NewJob<T> | readonly NewJob<T>[], options?: AddOptions): Promise<Result>
   async add(jobs: NewJob<T> | readonly NewJob<T>[], options: AddOptions = {}): Promise<unknown> {
     if (this.#isClosed) throw closedError()
-    checkOptions(options, addNames, 'add()')
+    checkOptions(options, addOptionNames, 'add()')
     const isList = Array.isArray(jobs)
     if (isList && options.id !== undefined) throw usageError('Give each job of a list its own id.')
     const given: readonly NewJob<T>[] = isList ? jobs : [jobs]
@@ -301,31 +301,31 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   async pause(): Promise<void> {
-    await this.#call(transport => transport.control(this.group, 'pause', {}))
+    await this.#callWithRetries(transport => transport.control(this.group, 'pause', {}))
   }
 
   async resume(): Promise<void> {
-    await this.#call(transport => transport.control(this.group, 'resume', {}))
+    await this.#callWithRetries(transport => transport.control(this.group, 'resume', {}))
   }
 
   async schedule(name: string, timing: Timing, job: JobContent<T> & JobOptions): Promise<Scheduled> {
     nameOf('schedule', name)
     checkOptions(timing, ['cron', 'timeZone', 'everyMs', 'skipIfUnfinished'], 'The timing of a schedule')
-    checkJob(job, [...contentNames, ...jobOptionNames], 'The job of a schedule')
+    checkJob(job, [...contentFieldNames, ...jobOptionNames], 'The job of a schedule')
     // Leave out the caller's trace headers, or the job of every tick would continue that trace.
     const content = { ...this.#contentOf(job, job.headers), ...jobOptionsIn(job) }
     const { skipIfUnfinished, ...ticks } = timing
     const sent = flag('skipIfUnfinished', skipIfUnfinished) ? { ...ticks, skipWhileUnfinishedIn: this.group } : ticks
-    return this.#call(transport => transport.schedule(this.topic, name, sent, content))
+    return this.#callWithRetries(transport => transport.schedule(this.topic, name, sent, content))
   }
 
   schedules(): Promise<Schedule[]> {
-    return this.#call(transport => transport.schedules(this.topic))
+    return this.#callWithRetries(transport => transport.schedules(this.topic))
   }
 
   async unschedule(name: string): Promise<boolean> {
     nameOf('schedule', name)
-    return this.#call(transport => transport.unschedule(this.topic, name))
+    return this.#callWithRetries(transport => transport.unschedule(this.topic, name))
   }
 
   close(): Promise<void> {
@@ -384,7 +384,7 @@ class OpenedQueue<T> implements Queue<T> {
     return this.#deps.transport.control(this.group, name, body)
   }
 
-  async #call<R>(call: (transport: Transport) => Promise<R>): Promise<R> {
+  async #callWithRetries<R>(call: (transport: Transport) => Promise<R>): Promise<R> {
     if (this.#isClosed) throw closedError()
     return retrying(this.#deps, () => call(this.#deps.transport))
   }
@@ -410,7 +410,7 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   #recordOf(job: NewJob<T>, options: AddOptions): OutgoingRecord {
-    checkJob(job, jobNames, 'A job')
+    checkJob(job, jobFieldNames, 'A job')
     const { id = options.id, ifUnfinished = options.ifUnfinished } = job
     if (ifUnfinished !== undefined) {
       oneOf('ifUnfinished', ifUnfinished, ['skip', 'replace', 'supersede'])

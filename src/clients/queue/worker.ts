@@ -87,10 +87,10 @@ export interface JobSource<T> {
   open(lock: JobLock, report: (error: unknown, job?: Job<T>) => void): LockedJob<T> | null
 }
 
-const functionNames = ['onCompleted', 'onDead', 'backoff'] as const
+const callbackOptionNames = ['onCompleted', 'onDead', 'backoff'] as const
 /** How long an aborted handler has to end before the worker releases its job. */
-const graceMs = 250
-/** How long `stop` waits for the broker to confirm the last acknowledgements, after its timeout and `graceMs`. */
+const abortGraceMs = 250
+/** How long `stop` waits for the broker to confirm the last acknowledgements, after its timeout and `abortGraceMs`. */
 const lastAcknowledgementsMsMax = 750
 const causeDepthMax = 8
 
@@ -118,16 +118,20 @@ export class RunningWorker<T> implements Worker {
   #unconfirmedCount = 0
   /** How many of the unconfirmed acknowledgements may be waiting at the broker to share a sync. */
   #sharedSyncCount = 0
-  #stopCalls = 0
+  #stopCallCount = 0
   #abortReason: { readonly reason: unknown } | null = null
-  #wake: (() => void) | null = null
+  #wakeMainLoop: (() => void) | null = null
   #idle: PromiseWithResolvers<void> | null = null
 
   constructor(source: JobSource<T>, handlers: Handlers<T>, options: WorkOptions<T>) {
     this.#handlers = handlers
     this.#handlerOf = handlerFinder(handlers)
-    checkOptions(options, ['concurrency', 'timeoutMs', 'sharedSyncs', 'signal', 'onError', ...functionNames], 'work()')
-    for (const name of functionNames) {
+    checkOptions(
+      options,
+      ['concurrency', 'timeoutMs', 'sharedSyncs', 'signal', 'onError', ...callbackOptionNames],
+      'work()',
+    )
+    for (const name of callbackOptionNames) {
       if (options[name] != null && typeof options[name] !== 'function') throw usageError(`${name} must be a function.`)
     }
     const { concurrency = 1, timeoutMs, signal, onError = source.onError } = options
@@ -160,7 +164,7 @@ export class RunningWorker<T> implements Worker {
 
   set concurrency(concurrency: number) {
     this.#concurrency = wholeNumber('concurrency', concurrency, 1, takeMax)
-    this.#wake?.()
+    this.#wakeMainLoop?.()
   }
 
   get isPaused(): boolean {
@@ -170,14 +174,14 @@ export class RunningWorker<T> implements Worker {
   pause(): void {
     this.#isPaused = true
     this.#takeController.abort()
-    this.#wake?.()
+    this.#wakeMainLoop?.()
   }
 
   resume(): void {
     if (!this.#isPaused) return
     this.#isPaused = false
     this.#takeController = new AbortController()
-    this.#wake?.()
+    this.#wakeMainLoop?.()
   }
 
   async idle(): Promise<void> {
@@ -188,12 +192,12 @@ export class RunningWorker<T> implements Worker {
 
   async stop(options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkOptions(options, ['timeoutMs'], 'stop()')
-    this.#stopCalls++
+    this.#stopCallCount++
     const { timeoutMs } = options
     const timer = timeoutMs === undefined ? null : this.#startStopTimeout(durationMs('timeoutMs', timeoutMs))
     this.#isStopping = true
     this.#takeController.abort()
-    this.#wake?.()
+    this.#wakeMainLoop?.()
     await this.ended
     timer?.cancel()
   }
@@ -207,7 +211,7 @@ export class RunningWorker<T> implements Worker {
     const { clock } = this.#source
     let timer = clock.setTimer(timeoutMs, () => {
       this.#abort(new TidelogError('TIMED_OUT', `The worker had ${timeoutMs} ms to stop.`))
-      timer = clock.setTimer(graceMs, () => {
+      timer = clock.setTimer(abortGraceMs, () => {
         for (const job of this.#running) this.#abandon(job, this.#isInterrupted(job), 0)
         timer = clock.setTimer(lastAcknowledgementsMsMax, this.#stopDeadline.resolve)
       })
@@ -266,7 +270,7 @@ export class RunningWorker<T> implements Worker {
 
   #waitForChange(): Promise<void> {
     return new Promise(resolve => {
-      this.#wake = resolve
+      this.#wakeMainLoop = resolve
     })
   }
 
@@ -281,7 +285,7 @@ export class RunningWorker<T> implements Worker {
       this.#report(error)
     }
     const suspect = locks.find(({ delivery }) => delivery.isSuspect)
-    if (suspect === undefined) return this.#startAll(locks)
+    if (suspect === undefined) return this.#startJobs(locks)
     for (const lock of locks) if (lock !== suspect) this.#releaseUncounted(lock)
     await this.#runAlone(suspect)
   }
@@ -292,7 +296,7 @@ export class RunningWorker<T> implements Worker {
   async #runAlone(suspect: JobLock): Promise<void> {
     while (this.#isBusy() && !this.#isStopping && !this.#isPaused) await this.#waitForChange()
     if (this.#isStopping) return this.#releaseUncounted(suspect)
-    await this.#startAll([suspect])
+    await this.#startJobs([suspect])
     while (this.#isBusy()) await this.#waitForChange()
   }
 
@@ -302,7 +306,7 @@ export class RunningWorker<T> implements Worker {
    * start. Each start is a separate task, so that a handler which blocks after its first `await` of a settled promise
    * is measured too.
    */
-  async #startAll(locks: readonly JobLock[]): Promise<void> {
+  async #startJobs(locks: readonly JobLock[]): Promise<void> {
     const { clock } = this.#source
     await this.#source.locks.renewIfNearExpiry(locks)
     for (let started = 0, rounds = 0; started < locks.length; rounds++) {
@@ -316,7 +320,7 @@ export class RunningWorker<T> implements Worker {
         const lock = locks[started] as JobLock
         if (clock.monotonicMs() - beganMs >= blockedMsMax && this.#canStart(lock)) return
         started++
-        this.#start(lock)
+        this.#startJob(lock)
       }
       for (let left = locks.length - started; left > 0; left--) setImmediate(startNext)
       await nextIteration()
@@ -331,7 +335,7 @@ export class RunningWorker<T> implements Worker {
     return this.#abortReason === null && !this.#isPaused && !lock.isAborted && this.#running.size < this.#concurrency
   }
 
-  #start(lock: JobLock): void {
+  #startJob(lock: JobLock): void {
     if (!this.#canStart(lock) || !this.#source.locks.isSurelyHeld(lock)) {
       this.#releaseUncounted(lock)
       return
@@ -342,14 +346,14 @@ export class RunningWorker<T> implements Worker {
       return
     }
     const job = this.#source.open(lock, (error, job) => this.#report(error, job))
-    if (job !== null) void this.#handle(job, handler)
+    if (job !== null) void this.#runJob(job, handler)
   }
 
   #releaseUncounted(lock: JobLock): void {
     void this.#awaitConfirmation(this.#source.locks.releaseUncounted(lock))
   }
 
-  async #handle(job: LockedJob<T>, handler: Handler<T>): Promise<void> {
+  async #runJob(job: LockedJob<T>, handler: Handler<T>): Promise<void> {
     const { clock } = this.#source
     let failure = null as Failure | null
     let isInterrupted = false
@@ -362,7 +366,7 @@ export class RunningWorker<T> implements Worker {
     const onTimeout = () => {
       fail(new TidelogError('TIMED_OUT', `The handler ran for more than ${this.#timeoutMs} ms.`))
       job.abort(failure?.error)
-      timer = clock.setTimer(graceMs, () => this.#abandon(job, false, this.#backoffMs(job, failure)))
+      timer = clock.setTimer(abortGraceMs, () => this.#abandon(job, false, this.#backoffMs(job, failure)))
     }
     let timer = this.#timeoutMs === null ? null : clock.setTimer(this.#timeoutMs, onTimeout)
     this.#running.add(job)
@@ -409,12 +413,15 @@ export class RunningWorker<T> implements Worker {
     if (this.#running.delete(job)) void this.#awaitConfirmation(job.abandon(isInterrupted, delayMs), job)
   }
 
-  /** Waits for an acknowledgement, and reports its failure unless the handler has `thrown` that already. */
+  /**
+   * Waits for the broker to confirm an acknowledgement, and then runs the job's `onCompleted` or `onDead` hook. Reports
+   * a failure, unless the handler has already `thrown` the same error.
+   */
   async #awaitConfirmation(acknowledged: Promise<unknown>, job?: LockedJob<T>, thrown?: unknown): Promise<void> {
     this.#unconfirmedCount++
     const hook = (this.#onCompleted ?? this.#onDead) && Promise.withResolvers<void>()
     if (hook) noteHook(hook.promise)
-    this.#wake?.()
+    this.#wakeMainLoop?.()
     try {
       await acknowledged
     } catch (error) {
@@ -422,14 +429,14 @@ export class RunningWorker<T> implements Worker {
     }
     // A hook counts as unconfirmed, so `stop` waits for it, and slow hooks cannot pile up.
     if (hook && job?.end) {
-      const stopCallsBefore = this.#stopCalls
+      const stopCallsBefore = this.#stopCallCount
       const running = this.#runHook(job, job.end)
       // Do not wait for a hook that has called `stop`: `stop` waits for the hook, which would deadlock.
-      if (stopCallsBefore === this.#stopCalls) await running
+      if (stopCallsBefore === this.#stopCallCount) await running
     }
     hook?.resolve()
     this.#unconfirmedCount--
-    this.#wake?.()
+    this.#wakeMainLoop?.()
     if (this.#isBusy()) return
     this.#idle?.resolve()
     this.#idle = null
@@ -449,7 +456,7 @@ export class RunningWorker<T> implements Worker {
     this.#isStopping = true
     this.#takeController.abort()
     for (const job of this.#running) job.abort(reason)
-    this.#wake?.()
+    this.#wakeMainLoop?.()
   }
 
   #report(error: unknown, job?: Job<T>): void {
@@ -457,7 +464,7 @@ export class RunningWorker<T> implements Worker {
   }
 }
 
-/** An error is never swallowed: without a listener, or if the listener throws, it goes to standard error. */
+/** Passes an error to the listener. Without a listener, or if the listener throws, prints to standard error instead. */
 export function reportError<T>(listener: ErrorListener<T> | undefined, error: unknown, job?: Job<T>): void {
   const what = job === undefined ? 'queue' : `job ${job.topic}-${job.partition}@${job.offset}, attempt ${job.attempt}`
   const print = (error: unknown) => console.error(`tidelog ${what}:`, error)

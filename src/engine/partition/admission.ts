@@ -49,7 +49,7 @@ export interface AppendAdmissionDeps {
   /** Whether the partition accepts this batch now. If not, the check is repeated when `room` signals free capacity. */
   readonly isOpenFor: (batch: Batch) => boolean
   readonly take: (batch: Batch, acks: Acks, resolve: Resolve) => void
-  /** An invariant is broken; the process must stop. */
+  /** Reports a broken invariant, after which the process must stop. */
   readonly fail: (error: unknown) => void
 }
 
@@ -71,7 +71,7 @@ const waitMsMax = 10_000
  * The interval at which waiting batches are checked for timeouts, and for capacity that was not signalled. A batch is
  * refused this long before its deadline, so that the refusal precedes the request's timeout response.
  */
-const checkMs = 250
+const checkIntervalMs = 250
 /**
  * The limit on the bytes that are queued for validation. Batches of Kafka requests are bounded by the request budget
  * instead.
@@ -80,23 +80,23 @@ const validatingBytesMax = 32 << 20
 
 export class AppendAdmission {
   readonly #deps: AppendAdmissionDeps
-  readonly #refused = new RefusedProducerBatches()
+  readonly #refusedBatches = new RefusedProducerBatches()
   /** Batches that are being validated, and those queued behind them. */
   readonly #validations = new OrderedQueue<ValidationResult>()
   #waiting: WaitingBatch[] = []
   /** When a waiting batch last left the queue to be appended. */
-  #movedMs = Number.NEGATIVE_INFINITY
+  #lastProgressMs = Number.NEGATIVE_INFINITY
   #waitTimer: Timer | null = null
   #stopListening: (() => void) | null = null
   /** Once set, the error for all further batches. */
-  #end: Refused | null = null
+  #finalRefusal: Refused | null = null
 
   constructor(deps: AppendAdmissionDeps) {
     this.#deps = deps
   }
 
   add(batch: Batch, acks: Acks, resolve: Resolve): void {
-    if (this.#end !== null) resolve(this.#end)
+    if (this.#finalRefusal !== null) resolve(this.#finalRefusal)
     else if (this.#validations.isEmpty && !this.#needsValidation(batch)) this.#admit(batch, acks, resolve)
     else this.#validateFirst(batch, acks, resolve)
   }
@@ -106,8 +106,8 @@ export class AppendAdmission {
    * check detects the sequence gap.
    */
   followsRefused(header: BatchHeader): boolean {
-    const at = this.#refused.isEmpty ? null : this.#refusalTime()
-    return at !== null && this.#refused.followsRefused(header, at)
+    const at = this.#refusedBatches.isEmpty ? null : this.#refusalTime()
+    return at !== null && this.#refusedBatches.followsRefused(header, at)
   }
 
   /**
@@ -116,14 +116,14 @@ export class AppendAdmission {
    */
   noteRefused({ header, orderSlot, isCopy }: Batch, refusal: Refused): Refused {
     const at = isCopy === true ? null : this.#refusalTime()
-    if (at !== null) this.#refused.note(header, at)
+    if (at !== null) this.#refusedBatches.note(header, at)
     orderSlot?.refused(refusal)
     return refusal
   }
 
   /** Call when the partition's leader or leader epoch has changed. */
   leaderChanged(): void {
-    this.#refused.follow(this.#deps.ownEpoch())
+    this.#refusedBatches.follow(this.#deps.ownEpoch())
   }
 
   #refusalTime(): RefusalTime | null {
@@ -134,7 +134,7 @@ export class AppendAdmission {
   /** Appends waiting batches while there is capacity. */
   drain(): void {
     const { room, clock } = this.#deps
-    while (this.#waiting.length > 0 && this.#end === null) {
+    while (this.#waiting.length > 0 && this.#finalRefusal === null) {
       const { batch, acks, resolve } = this.#waiting[0] as WaitingBatch
       const refusal = batch.orderSlot?.refusal ?? null
       if (refusal !== null) {
@@ -148,7 +148,7 @@ export class AppendAdmission {
       }
       if (!this.#deps.isOpenFor(batch)) return
       this.#waiting.shift()
-      this.#movedMs = clock.monotonicMs()
+      this.#lastProgressMs = clock.monotonicMs()
       this.#deps.take(batch, acks, resolve)
     }
     if (this.#waiting.length > 0) return
@@ -158,10 +158,10 @@ export class AppendAdmission {
     this.#stopListening = null
   }
 
-  /** Fails all waiting batches with `refusal`. With `forGood`, all later batches fail too. */
+  /** Fails all waiting batches with `refusal`. With `isFinal`, all later batches fail too. */
   refuseAll(refusal: Refused, isFinal: boolean): void {
     if (isFinal) {
-      this.#end = refusal
+      this.#finalRefusal = refusal
       this.#waitTimer?.cancel()
       this.#stopListening?.()
     }
@@ -204,28 +204,30 @@ export class AppendAdmission {
       return this.#checkSchemas(validateRecordsInline(batch, settings, clock.nowMs()))
     const validating = gate.pass(
       batch.bytes.length,
-      async () => this.#end ?? validateRecords(batch, this.#settingsFor(batch), clock.nowMs(), compute),
+      async () => this.#finalRefusal ?? validateRecords(batch, this.#settingsFor(batch), clock.nowMs(), compute),
       // Wait for a decompression slot until the request's deadline only if validation is mandatory. A batch that can be
       // stored without validation should not delay its producer.
-      needsFullValidation(settings, batch.header) && batch.untilMs !== undefined ? batch.untilMs - checkMs : null,
+      needsFullValidation(settings, batch.header) && batch.untilMs !== undefined
+        ? batch.untilMs - checkIntervalMs
+        : null,
     )
     return validating.then(
       validated =>
         this.#checkSchemas(validated ?? withoutValidation(batch, settings, clock.nowMs()) ?? tooManyValidations),
-      error => this.#failed(error),
+      error => this.#onValidationError(error),
     )
   }
 
   /** Validates the batch's schema ids. It holds no decompression slot, because it may wait for the controller. */
   #checkSchemas(validated: ValidationResult): ValidationResult | Promise<ValidationResult> {
-    if (validated.error !== 'NONE' || validated.named === undefined || this.#end !== null) return validated
+    if (validated.error !== 'NONE' || validated.named === undefined || this.#finalRefusal !== null) return validated
     return validated.named.refusal(this.#deps.schemas()).then(
       refusal => refusal ?? validated,
-      error => this.#failed(error),
+      error => this.#onValidationError(error),
     )
   }
 
-  #failed(error: unknown): Refused {
+  #onValidationError(error: unknown): Refused {
     this.#deps.fail(error)
     return failedValidation
   }
@@ -239,11 +241,11 @@ export class AppendAdmission {
     }
     const mustWait =
       this.#waiting.length > 0 || !this.#deps.room.hasRoom(batch.bytes.length) || !this.#deps.isOpenFor(batch)
-    if (mustWait) this.#wait(batch, acks, resolve)
+    if (mustWait) this.#enqueue(batch, acks, resolve)
     else this.#deps.take(batch, acks, resolve)
   }
 
-  #wait(batch: Batch, acks: Acks, resolve: Resolve): void {
+  #enqueue(batch: Batch, acks: Acks, resolve: Resolve): void {
     const { clock, room } = this.#deps
     if (room.isDiskFull && !room.hasRoom(batch.bytes.length)) {
       resolve(this.noteRefused(batch, diskFull))
@@ -256,7 +258,7 @@ export class AppendAdmission {
 
   #armWaitTimer(): void {
     if (this.#waiting.length === 0 || this.#waitTimer !== null) return
-    this.#waitTimer = this.#deps.clock.setTimer(checkMs, () => {
+    this.#waitTimer = this.#deps.clock.setTimer(checkIntervalMs, () => {
       this.#waitTimer = null
       this.drain()
       this.#refuseWaiting(waiting => this.#timeoutRefusal(waiting))
@@ -267,7 +269,8 @@ export class AppendAdmission {
   #timeoutRefusal({ batch, sinceMs }: WaitingBatch): Refused | null {
     const { clock, room } = this.#deps
     const { untilMs, orderSlot, bytes } = batch
-    const endMs = untilMs === undefined ? Math.max(sinceMs, this.#movedMs) + waitMsMax : untilMs - checkMs
+    const endMs =
+      untilMs === undefined ? Math.max(sinceMs, this.#lastProgressMs) + waitMsMax : untilMs - checkIntervalMs
     if (clock.monotonicMs() < endMs) return orderSlot?.refusal ?? null
     return room.hasRoom(bytes.length) ? slowReplicas : slowDisk
   }

@@ -49,7 +49,7 @@ export class PartitionAppends {
         get isDiskFull() {
           return log.isDiskFull
         },
-        onRoom: waiter => this.#onRoom(waiter),
+        onRoom: waiter => this.#onCapacity(waiter),
       },
       ownEpoch: () => (state.leader < 0 || state.leader === node.peer.nodeId ? state.leaderEpoch : null),
       isOpenFor: batch => {
@@ -66,7 +66,7 @@ export class PartitionAppends {
    * Calls `waiter` when the log or the segment's writer may have capacity again. The call is deferred to a microtask,
    * because in the middle of a step the replication core has not yet applied its queued events.
    */
-  #onRoom(waiter: () => void): () => void {
+  #onCapacity(waiter: () => void): () => void {
     let isDue = false
     const wake = () => {
       if (isDue) return
@@ -84,7 +84,10 @@ export class PartitionAppends {
     }
   }
 
-  /** All diskless partitions of a node share its journal's limit on unacknowledged bytes. */
+  /**
+   * Whether to append the batch now, let it wait or refuse it. Only diskless partitions are limited here: they share
+   * the limit on unacknowledged bytes of this node's journal in the object store.
+   */
   #admittanceOf({ bytes }: Batch): Admittance {
     const journal = this.#state.last?.journal
     if (journal === undefined || !this.#state.isReady) return 'take'
@@ -108,7 +111,7 @@ export class PartitionAppends {
   }
 
   append(batch: Batch, acks: Acks): Promise<AppendOutcome> {
-    if (isLinked(this.#state.deps.settings()) && batch.isCopy !== true) return Promise.resolve(linked)
+    if (isLinked(this.#state.deps.settings()) && batch.isCopy !== true) return Promise.resolve(linkedTopicRefusal)
     const refusal = this.#refusalFor(acks)
     if (refusal !== null) return Promise.resolve(this.#admission.noteRefused(batch, refusal))
     const state = this.#state
@@ -153,7 +156,7 @@ export class PartitionAppends {
     const { producerId, producerEpoch } = batch.header
     if (this.#admission.followsRefused(batch.header)) {
       // If the replication core has state for the producer, the core detects sequence gaps itself.
-      if (this.#producer(producerId)?.epoch !== producerEpoch) {
+      if (this.#producerState(producerId)?.epoch !== producerEpoch) {
         resolve(behindGap)
         return
       }
@@ -172,7 +175,8 @@ export class PartitionAppends {
     // waits for it.
     const mayWait = batch.orderSlot?.order.mayWait === true && transaction === null
     const { fingerprint } = batch
-    // A standalone broker records no origin: its producers have one connection, so Kafka's window covers all retries.
+    // The origin (receiving node and fingerprint) identifies retries of a batch. A standalone broker records none: its
+    // producers have one connection, so Kafka's deduplication window covers all retries.
     const receiver = batch.orderSlot?.relay ?? (node.isAlone ? undefined : node.peer.nodeId)
     const origin = receiver === undefined || fingerprint === undefined ? undefined : { receiver, fingerprint }
     const payload = new ProducedBatchPayload(
@@ -211,7 +215,7 @@ export class PartitionAppends {
     // With acks=0 the append succeeds now and the request's memory is reused, so pin the bytes until they are written
     // to the log.
     payload.keep()
-    resolve(this.#accepted(base, appendTimeMs))
+    resolve(this.#successOutcome(base, appendTimeMs))
   }
 
   /**
@@ -229,14 +233,15 @@ export class PartitionAppends {
     return isCopy === true ? { base: header.baseOffset } : { copiedEnd: this.#state.copiedEnd }
   }
 
-  #accepted(baseOffset: Offset, logAppendTimeMs: number): AppendOutcome {
+  #successOutcome(baseOffset: Offset, logAppendTimeMs: number): AppendOutcome {
     return { error: 'NONE', baseOffset, logAppendTimeMs, logStartOffset: this.#state.logStartOffset }
   }
 
   #outcomeOf(result: ProduceResult, batch: Batch, appendTimeMs: number): AppendOutcome {
-    if (result.ok) return this.#accepted(result.base, appendTimeMs)
+    if (result.ok) return this.#successOutcome(result.base, appendTimeMs)
     if (this.#state.isClosed) return partitionGone
-    const known = result.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' ? this.#producer(batch.header.producerId) : undefined
+    const known =
+      result.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' ? this.#producerState(batch.header.producerId) : undefined
     const refusal =
       known === undefined ? refusalOf(result.error) : isAheadOf(known, batch.header) ? behindGap : usedSequence
     if (result.isDefinite && isRetriable(result.error))
@@ -245,14 +250,14 @@ export class PartitionAppends {
     return refusal
   }
 
-  #producer(producerId: number): ProducerState | undefined {
+  #producerState(producerId: number): ProducerState | undefined {
     const { node, id, copiedEnd } = this.#state
     return node.chain === null ? undefined : localState(producerOf(node.chain, id, producerId), copiedEnd)
   }
 }
 
 const partitionGone: Refused = refuse('UNKNOWN_TOPIC_OR_PARTITION', 'the partition is gone')
-const linked: Refused = refuse(
+const linkedTopicRefusal: Refused = refuse(
   'POLICY_VIOLATION',
   'the topic is a linked copy of a topic in another cluster, and accepts producers only after its promotion',
 )

@@ -50,21 +50,21 @@ export class Partition implements PartitionStore {
    * Each helper is created on first use, because on a node with ten thousand partitions most get no request soon after
    * a start.
    */
-  #madeTimes: LegacySegmentTimestamps | null = null
-  #madeAppends: PartitionAppends | null = null
-  #madeRolls: SegmentRoller | null = null
-  #madeReads: PartitionReads | null = null
-  #madeTransactions: PartitionTransactions | null = null
+  #lazyTimestamps: LegacySegmentTimestamps | null = null
+  #lazyAppends: PartitionAppends | null = null
+  #lazyRolls: SegmentRoller | null = null
+  #lazyReads: PartitionReads | null = null
+  #lazyTransactions: PartitionTransactions | null = null
   readonly #openedAtMs: number
   /** The leader and its epoch at the last change of the metadata. */
-  #led: Leadership | null
+  #lastLeadership: Leadership | null
 
   constructor(id: PartitionId, deps: PartitionDeps) {
     this.topicId = id.topicId
     this.index = id.index
     this.#state = new PartitionState(id, deps)
     this.#openedAtMs = deps.clock.nowMs()
-    this.#led = this.#state.leadership
+    this.#lastLeadership = this.#state.leadership
   }
 
   get log(): PartitionLog {
@@ -75,42 +75,39 @@ export class Partition implements PartitionStore {
     return this.#state.traffic
   }
 
-  get #times(): LegacySegmentTimestamps {
-    this.#madeTimes ??= new LegacySegmentTimestamps(this.#state.log, this.#state.deps.compute)
-    if (this.#state.isClosed) this.#madeTimes.close()
-    return this.#madeTimes
+  get #legacyTimestamps(): LegacySegmentTimestamps {
+    this.#lazyTimestamps ??= new LegacySegmentTimestamps(this.#state.log, this.#state.deps.compute)
+    if (this.#state.isClosed) this.#lazyTimestamps.close()
+    return this.#lazyTimestamps
   }
 
   get #transactions(): PartitionTransactions {
-    this.#madeTransactions ??= new PartitionTransactions(this.#state)
-    return this.#madeTransactions
+    this.#lazyTransactions ??= new PartitionTransactions(this.#state)
+    return this.#lazyTransactions
   }
 
   get #lookups(): PartitionLookups {
-    return new PartitionLookups(this.#state, this.#times)
+    return new PartitionLookups(this.#state, this.#legacyTimestamps)
   }
 
   get #retention(): PartitionRetention {
-    return new PartitionRetention(this.#state, this.#times)
+    return new PartitionRetention(this.#state, this.#legacyTimestamps)
   }
 
-  /**
-   * A `PartitionAppends` created after the partition was closed accepts no batch, because its `append` first checks for
-   * that.
-   */
+  /** Creates the append helper on first use. If the partition is already closed, the helper refuses every batch. */
   get #appends(): PartitionAppends {
-    this.#madeAppends ??= new PartitionAppends(this.#state, this.#rolls)
-    return this.#madeAppends
+    this.#lazyAppends ??= new PartitionAppends(this.#state, this.#rolls)
+    return this.#lazyAppends
   }
 
   get #rolls(): SegmentRoller {
-    this.#madeRolls ??= new SegmentRoller(this.#state, this.#openedAtMs)
-    return this.#madeRolls
+    this.#lazyRolls ??= new SegmentRoller(this.#state, this.#openedAtMs)
+    return this.#lazyRolls
   }
 
   get #reads(): PartitionReads {
-    this.#madeReads ??= new PartitionReads(this.#state)
-    return this.#madeReads
+    this.#lazyReads ??= new PartitionReads(this.#state)
+    return this.#lazyReads
   }
 
   // ── leader and replicas
@@ -268,7 +265,7 @@ export class Partition implements PartitionStore {
   }
 
   segments(countMax = Number.POSITIVE_INFINITY, before = Number.POSITIVE_INFINITY): readonly SegmentFacts[] {
-    return segmentsOf(this.#state, this.#times, countMax, before)
+    return segmentsOf(this.#state, this.#legacyTimestamps, countMax, before)
   }
 
   // ── appends
@@ -328,22 +325,22 @@ export class Partition implements PartitionStore {
     if (highWatermark > this.#state.log.highWatermark) this.#state.log.advanceTo(highWatermark)
     if (start > this.#state.log.logStartOffset) this.#state.log.advanceStart(start)
     const now = this.#state.leadership
-    const isSame = now?.leader === this.#led?.leader && now?.epoch === this.#led?.epoch
-    this.#led = now
-    if (!isSame) this.#madeAppends?.leaderChanged()
+    const isSame = now?.leader === this.#lastLeadership?.leader && now?.epoch === this.#lastLeadership?.epoch
+    this.#lastLeadership = now
+    if (!isSame) this.#lazyAppends?.leaderChanged()
     this.#state.notify()
   }
 
   /** Call when the topic's settings have changed. Waiting batches are checked again. */
   settingsChanged(): void {
-    this.#madeAppends?.settingsChanged()
+    this.#lazyAppends?.settingsChanged()
   }
 
   /** Stops serving requests and fails those that wait. Stored data is not touched. */
   close(): void {
     this.#state.close()
-    this.#madeTimes?.close()
-    this.#madeAppends?.close()
+    this.#lazyTimestamps?.close()
+    this.#lazyAppends?.close()
     this.#state.notify()
   }
 
@@ -368,7 +365,10 @@ export class Partition implements PartitionStore {
     return isClosed || open === null || !this.isReady ? null : this.#retention.check(open, this.#rolls, heldFrom)
   }
 
-  /** The leader's part in erasure. It rolls a segment only if that was opened before the given time. */
+  /**
+   * Runs on the leader to erase deleted records from disk: rolls the open segment if needed, and drops the segments
+   * below the log start offset. Only a segment opened before `openedBeforeMs` is rolled.
+   */
   async releaseDeleted(openedBeforeMs: number): Promise<void> {
     const { open, isClosed } = this.#state
     if (isClosed || open === null || !this.isReady) return

@@ -37,7 +37,7 @@ export class PartitionReads {
     return watchedForReplacement(outcome, request.from, record, () => this.#state.record)
   }
 
-  /** Whether the read may meet the empty batches of a link, and must not return them. */
+  /** Whether the read must skip the empty batches that fill offset gaps in a linked topic. */
   #hidesGaps({ from, isOfReplica, keepsEmpty }: ReadRequest): boolean {
     const settings = this.#state.deps.settings()
     if (settings.link === undefined || isOfReplica === true || keepsEmpty === true) return false
@@ -49,22 +49,22 @@ export class PartitionReads {
     const limit = this.#state.node.partitions.readLimit(this.#state.id, request.from)
     switch (limit.kind) {
       case 'gone':
-        return request.isOfReplica === true ? this.#readUnserved(request) : this.#outcome('OFFSET_OUT_OF_RANGE')
+        return request.isOfReplica === true ? this.#readForRepair(request) : this.#outcome('OFFSET_OUT_OF_RANGE')
       case 'unknown':
         return this.#outcome('UNKNOWN_TOPIC_OR_PARTITION')
       case 'wait':
-        return this.#outcome(this.#whyNotYet(request.from))
+        return this.#outcome(this.#errorAtEnd(request.from))
       case 'elsewhere':
       case 'archived':
         if ((request.to ?? Number.POSITIVE_INFINITY) <= request.from) return this.#outcome('NONE')
-        if (request.isOfReplica === true) return this.#readUnserved(request)
+        if (request.isOfReplica === true) return this.#readForRepair(request)
         return this.#readGap(request) ?? this.#readRemote(request, 'no replica')
       case 'here':
-        return this.#readHere(limit.segment, request, Math.min(limit.end, request.to ?? limit.end) as Offset)
+        return this.#readLocal(limit.segment, request, Math.min(limit.end, request.to ?? limit.end) as Offset)
     }
   }
 
-  /** Returns null if the offset is not in a range that an operator has given up. */
+  /** Reads on after a gap: a range of lost offsets that an operator has given up. Null if the offset is in no gap. */
   #readGap(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome | null {
     const record = this.#state.record
     const segment = record === null ? null : segmentAt(record, request.from)
@@ -84,7 +84,7 @@ export class PartitionReads {
    * Serves another node the batches that clients cannot read here: the valid batches of a damaged or incomplete
    * replica, and those below the log start offset. That node needs them to repair its replica of the segment.
    */
-  #readUnserved(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome {
+  #readForRepair(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome {
     const { node, deps, record } = this.#state
     const segment = segmentAt(record ?? { chain: [] }, request.from)
     if (segment?.state !== 'sealed') return this.#outcome('KAFKA_STORAGE_ERROR')
@@ -95,31 +95,34 @@ export class PartitionReads {
     const hasLost = replica.holes.length > 0 || replica.progress.suspect
     if (!hasLost && node.chain?.segments.get(replica.id)?.standing === 'damaged')
       return this.#outcome('CORRUPT_MESSAGE')
-    return this.#readHere(replica.id, request, Math.min(replica.nextOffset, segment.end as Offset) as Offset)
+    return this.#readLocal(replica.id, request, Math.min(replica.nextOffset, segment.end as Offset) as Offset)
   }
 
   /**
    * The result of a read at or beyond the end of the readable records. A follower may not know the latest high
    * watermark, so it never reports OFFSET_OUT_OF_RANGE.
    */
-  #whyNotYet(from: Offset): ReadOutcome['error'] {
+  #errorAtEnd(from: Offset): ReadOutcome['error'] {
     if (from <= this.#state.highWatermark) return 'NONE'
     return this.#state.isReady ? 'OFFSET_OUT_OF_RANGE' : 'OFFSET_NOT_AVAILABLE'
   }
 
-  #readHere(id: number, request: ReadRequest, end: Offset): Promise<ReadOutcome> | ReadOutcome {
+  #readLocal(id: number, request: ReadRequest, end: Offset): Promise<ReadOutcome> | ReadOutcome {
     const segment = this.#state.log.replicas.findLast(one => one.id === id)
     if (segment === undefined) return this.#outcome('KAFKA_STORAGE_ERROR')
     if (end <= request.from) return this.#outcome('NONE')
     try {
       const read = this.#state.log.readReplica(segment, request, end)
-      if (!(read instanceof Promise)) return this.#read(request, read, true)
+      if (!(read instanceof Promise)) return this.#finishLocalRead(request, read, true)
       return read.then(
-        done => (done.error === 'NONE' ? this.#read(request, done, false) : this.#missed(request, 'corrupt')),
-        error => this.#missed(request, missOf(error)),
+        done =>
+          done.error === 'NONE'
+            ? this.#finishLocalRead(request, done, false)
+            : this.#afterFailedRead(request, 'corrupt'),
+        error => this.#afterFailedRead(request, readFailureOf(error)),
       )
     } catch (error) {
-      return this.#missed(request, missOf(error))
+      return this.#afterFailedRead(request, readFailureOf(error))
     }
   }
 
@@ -127,13 +130,13 @@ export class PartitionReads {
    * Falls back to other replicas or the object store after a failed local read. If another node sent the request, it
    * gets the error instead and tries the other sources itself.
    */
-  #missed(request: ReadRequest, miss: ReadFailure): Promise<ReadOutcome> | ReadOutcome {
+  #afterFailedRead(request: ReadRequest, miss: ReadFailure): Promise<ReadOutcome> | ReadOutcome {
     // A read that failed because the partition was deleted is not a disk error.
     if (this.#state.isClosed) return this.#outcome('UNKNOWN_TOPIC_OR_PARTITION')
-    return request.isOfReplica === true ? this.#outcome(errorsForNodes[miss]) : this.#readRemote(request, miss)
+    return request.isOfReplica === true ? this.#outcome(errorsForPeers[miss]) : this.#readRemote(request, miss)
   }
 
-  #read(request: ReadRequest, { error, records, release }: SegmentRead, isFromMemory: boolean): ReadOutcome {
+  #finishLocalRead(request: ReadRequest, { error, records, release }: SegmentRead, isFromMemory: boolean): ReadOutcome {
     const { reads } = this.#state.log.store
     const bytes = records.length
     if (request.isLookup !== true) this.#state.traffic.bytesOut += bytes
@@ -178,13 +181,13 @@ export class PartitionReads {
   }
 }
 
-const errorsForNodes = {
+const errorsForPeers = {
   corrupt: 'CORRUPT_MESSAGE',
   absent: 'REPLICA_NOT_AVAILABLE',
   unavailable: 'KAFKA_STORAGE_ERROR',
 } as const
 
-function missOf(error: unknown): ReadFailure {
+function readFailureOf(error: unknown): ReadFailure {
   if (error instanceof InvariantViolation) throw error
   if (error instanceof TidelogError && error.code === 'CORRUPT') return 'corrupt'
   return systemCode(error) === 'ENOENT' ? 'absent' : 'unavailable'

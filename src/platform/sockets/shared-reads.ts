@@ -11,12 +11,12 @@ import { setImmediate } from '../real-time.ts'
 import type { Address } from './address.ts'
 
 /** The kernel often has more data ready than fits into Node's default buffer of 64 KiB. */
-const sharedBytes = 256 * 1024
+const sharedBufferBytes = 256 * 1024
 
 let shared: Buffer | null = null
 
 /** The undocumented internals of Node's sockets that this file relies on. */
-interface Accepted {
+interface SocketInternals {
   _handle: { useUserBuffer?(buffer: Uint8Array): void } | null
 }
 
@@ -35,11 +35,11 @@ interface SharedReadOptions {
  * returns.
  */
 export function withSharedReads(accepted: Socket, { allowHalfOpen, room }: SharedReadOptions): Socket {
-  const inside = accepted as unknown as Accepted
+  const inside = accepted as unknown as SocketInternals
   const handle = inside._handle
   if (typeof handle?.useUserBuffer !== 'function') return accepted.resume()
   const socket: Socket = new Socket({ handle, allowHalfOpen, onread: sharedReads(room, () => socket) } as object)
-  if ((socket as unknown as Accepted)._handle !== handle) {
+  if ((socket as unknown as SocketInternals)._handle !== handle) {
     socket.destroy()
     return accepted.resume()
   }
@@ -55,11 +55,11 @@ export function withSharedReads(accepted: Socket, { allowHalfOpen, room }: Share
 export function shareReadsOfTls(socket: Socket, room: () => Buffer | null): void {
   const names = new Map(Object.getOwnPropertySymbols(socket).map(symbol => [symbol.description, symbol]))
   const [current, onRead, next] = ['kBuffer', 'kBufferCb', 'kBufferGen'].map(name => names.get(name))
-  const handle = (socket as unknown as Accepted)._handle
+  const handle = (socket as unknown as SocketInternals)._handle
   const isKnown = current !== undefined && onRead !== undefined && next !== undefined
   // Do not switch if the stream has buffered data: that data must be delivered before any new read.
   if (!isKnown || typeof handle?.useUserBuffer !== 'function' || socket.readableLength > 0) return
-  const { buffer, callback } = gatheredReads(room, socket)
+  const { buffer, callback } = mergedTlsReads(room, socket)
   const first = buffer()
   Object.assign(socket, { [current]: first, [onRead]: callback, [next]: buffer })
   handle.useUserBuffer(first)
@@ -70,9 +70,9 @@ export function shareReadsOfTls(socket: Socket, room: () => Buffer | null): void
  * buffer is full, or at the end of the event loop iteration. The buffer holds part of a single frame, so no complete
  * request is delayed.
  */
-function gatheredReads(room: () => Buffer | null, socket: Socket) {
-  shared ??= Buffer.allocUnsafeSlow(sharedBytes)
-  const others = shared
+function mergedTlsReads(room: () => Buffer | null, socket: Socket) {
+  shared ??= Buffer.allocUnsafeSlow(sharedBufferBytes)
+  const fallbackBuffer = shared
   let offered: Buffer | null = null
   let [reported, filled] = [0, 0]
   let isDue = false
@@ -91,11 +91,11 @@ function gatheredReads(room: () => Buffer | null, socket: Socket) {
       if (offered !== null && filled < offered.length) return offered.subarray(filled)
       offered = room()
       reported = filled = 0
-      return offered ?? others
+      return offered ?? fallbackBuffer
     },
     callback(count: number): boolean {
       filled += count
-      if (offered === null) socket.emit('data', others.subarray(0, count))
+      if (offered === null) socket.emit('data', fallbackBuffer.subarray(0, count))
       else if (filled === offered.length) report()
       else if (!isDue) {
         isDue = true
@@ -114,10 +114,10 @@ export function connectWithSharedReads(address: Address, room: () => Buffer | nu
 
 /** The `onread` option for a socket that is about to connect. */
 export function sharedReads(room: () => Buffer | null, socket: () => Socket): OnReadOpts {
-  shared ??= Buffer.allocUnsafeSlow(sharedBytes)
-  const others = shared
+  shared ??= Buffer.allocUnsafeSlow(sharedBufferBytes)
+  const fallbackBuffer = shared
   return {
-    buffer: () => room() ?? others,
+    buffer: () => room() ?? fallbackBuffer,
     callback(count, bytes) {
       socket().emit('data', bytes.subarray(0, count))
       return true

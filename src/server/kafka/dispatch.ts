@@ -28,7 +28,7 @@ const responseSizes: ReadonlyMap<number, ResponseSize> = new Map([
   [apis.syncGroup.key, 'held'],
 ])
 
-/** Each committed offset may have 4 KiB of metadata. */
+/** The most offsets in an OffsetFetch whose response counts as small. Each may have 4 KiB of metadata. */
 const fewOffsetsMax = 4
 const fewOffsetsBytesMax = 1024
 
@@ -37,7 +37,7 @@ export function kafkaService(broker: () => Broker): Service & { responseSize(fra
   return {
     responseSize(frame: Rope) {
       const { apiKey, apiVersion } = peekRequest(frame)
-      if (apiKey === apis.offsetFetch.key && namesFewOffsets(frame, apiVersion)) return 'small'
+      if (apiKey === apis.offsetFetch.key && requestsFewOffsets(frame, apiVersion)) return 'small'
       return responseSizes.get(apiKey) ?? 'medium'
     },
     respond: (frame, connection) => broker().handle(frame, connection),
@@ -45,7 +45,7 @@ export function kafkaService(broker: () => Broker): Service & { responseSize(fra
 }
 
 /** Whether an OffsetFetch has a small response. A short request can also ask for all offsets of a group. */
-function namesFewOffsets(frame: Rope, version: number): boolean {
+function requestsFewOffsets(frame: Rope, version: number): boolean {
   if (frame.length > fewOffsetsBytesMax || !servesVersion(apis.offsetFetch, version)) return false
   try {
     const { body } = decodeRequest(apis.offsetFetch, version, frame)
@@ -71,7 +71,7 @@ export function recoveryOnly(service: Pick<Service, 'responseSize' | 'respond'>,
   return {
     responseSize: (frame, connection) => service.responseSize(frame, connection),
     respond(frame, connection) {
-      if (isReady() || recoveryKeys.has(peekRequest(frame).apiKey)) return service.respond(frame, connection)
+      if (isReady() || recoveryApiKeys.has(peekRequest(frame).apiKey)) return service.respond(frame, connection)
       return Promise.reject(
         new ProtocolError('this node waits for a majority of its cluster, and serves no clients yet'),
       )
@@ -79,4 +79,4 @@ export function recoveryOnly(service: Pick<Service, 'responseSize' | 'respond'>,
   }
 }
 
-const recoveryKeys: ReadonlySet<number> = new Set([apis.apiVersions.key, recoverClusterApi.key])
+const recoveryApiKeys: ReadonlySet<number> = new Set([apis.apiVersions.key, recoverClusterApi.key])

@@ -20,52 +20,52 @@ export interface Outgoing {
  * When the buffered responses reach this size, they are flushed at once. A client that does not read is then noticed
  * before more of its requests start.
  */
-const heldBytesMax = 64 * 1024
+const bufferedBytesMax = 64 * 1024
 
-let due: { flush(): void }[] = []
+let outboxesToFlush: { flush(): void }[] = []
 
-function flushDue(): void {
-  const outboxes = due
-  due = []
+function flushOutboxes(): void {
+  const outboxes = outboxesToFlush
+  outboxesToFlush = []
   for (const outbox of outboxes) outbox.flush()
 }
 
 export class ResponseOutbox<T extends Outgoing> {
   readonly #socket: Socket
-  readonly #done: (response: T, isSent: boolean) => void
+  readonly #onDone: (response: T, isSent: boolean) => void
   /**
    * The socket's file descriptor, which stays the same until the socket is destroyed. Null if all writes must go
    * through Node's stream.
    */
   readonly #descriptor: number | null
-  #held: T[] = []
-  #heldBytes = 0
+  #buffered: T[] = []
+  #bufferedBytes = 0
 
   /** `done` is called once for each response, when the kernel has accepted its bytes or the write has failed. */
   constructor(socket: Socket, done: (response: T, isSent: boolean) => void) {
     this.#socket = socket
-    this.#done = done
+    this.#onDone = done
     const isPlain = !('encrypted' in socket) && process.platform === 'linux' && process.versions['bun'] === undefined
     this.#descriptor = isPlain ? descriptorOf(socket) : null
   }
 
   add(response: T): void {
-    if (this.#held.push(response) === 1 && due.push(this) === 1) nextTick(flushDue)
-    this.#heldBytes += response.length
-    if (this.#heldBytes >= heldBytesMax) this.flush()
+    if (this.#buffered.push(response) === 1 && outboxesToFlush.push(this) === 1) nextTick(flushOutboxes)
+    this.#bufferedBytes += response.length
+    if (this.#bufferedBytes >= bufferedBytesMax) this.flush()
   }
 
-  /** Must be called before any other code writes to the socket or ends it. */
+  /** Writes the buffered responses. Call it before any other code writes to the socket or ends it. */
   flush(): void {
-    const held = this.#held
+    const held = this.#buffered
     if (held.length === 0) return
-    const bytes = this.#heldBytes
-    this.#held = []
-    this.#heldBytes = 0
+    const bytes = this.#bufferedBytes
+    this.#buffered = []
+    this.#bufferedBytes = 0
     const chunks = held.length === 1 ? (held[0] as T).chunks : held.flatMap(response => response.chunks)
     const taken = this.#writeDirectly(chunks)
     if (taken < bytes) this.#writeToStream(held, taken)
-    else for (const response of held) this.#done(response, true)
+    else for (const response of held) this.#onDone(response, true)
   }
 
   /** Returns how many bytes the kernel accepted. */
@@ -97,11 +97,11 @@ export class ResponseOutbox<T extends Outgoing> {
       for (const [i, chunk] of response.chunks.entries()) {
         const rest = skip === 0 ? chunk : chunk.subarray(skip)
         skip = Math.max(skip - chunk.length, 0)
-        if (i === last) socket.write(rest, error => this.#done(response, !error))
+        if (i === last) socket.write(rest, error => this.#onDone(response, !error))
         else if (rest.length > 0) socket.write(rest)
       }
     }
     socket.uncork()
-    for (const response of sent) this.#done(response, true)
+    for (const response of sent) this.#onDone(response, true)
   }
 }

@@ -65,7 +65,7 @@ const jobsPerPageMax = 1_000
 const partitionsPerRequestMax = 1_000
 
 /** How long the creation of a queue waits for the leaders of a new topic. */
-const createMsMax = 2_000
+const leaderWaitMsMax = 2_000
 const configSyncMsMax = 2_000
 const createRetryMs = 20
 const alterGroupConfigs: AccessRule = { ...accessRules.offsetCommit, operation: 'ALTER_CONFIGS' }
@@ -123,7 +123,10 @@ export class QueueService {
     return { error: 'NONE', ...totals, hasBegun, lastError: lastErrorOf(described.partitions) }
   }
 
-  /** Like `cancelJob`, but first checks the group: a client that has left out the group may name the wrong one. */
+  /**
+   * Cancels a job by its id or position, or all jobs with an id. First checks the group, because a client that has left
+   * out the group may name the wrong one.
+   */
   cancel(groupId: string, job: BodyOf<'cancel'>): Result<'cancel'> {
     return this.#gateway.withContext(
       'cancelJob',
@@ -156,7 +159,7 @@ export class QueueService {
   /** Lists a page of the jobs that have ended. Needs the same ACLs as `job`. */
   history(groupId: string, request: BodyOf<'history'>): Result<'history'> {
     return this.#gateway.withContext('history', async (): Result<'history'> => {
-      const found = refuseLimit(request.limit) ?? (await this.#authorizeListing(groupId, request.topic))
+      const found = refuseInvalidLimit(request.limit) ?? (await this.#authorizeListing(groupId, request.topic))
       if (found.error !== 'NONE') return found
       const page =
         (await this.#refuseIfNoQueue(groupId, found.topic)) ??
@@ -233,7 +236,7 @@ export class QueueService {
     )
   }
 
-  /** Like `retry`, with its ACLs, but the jobs stay finished and no longer count as dead. */
+  /** Discards dead jobs: they stay finished and no longer count as dead. Selects jobs and checks ACLs like `retry`. */
   async discard(groupId: string, request: BodyOf<'discard'>): Result<'discard'> {
     if (request.job !== undefined && (request.olderThanMs ?? request.topic) !== undefined)
       return failure('INVALID_REQUEST', 'Give either a job or olderThanMs and topic.')
@@ -254,7 +257,9 @@ export class QueueService {
     return this.#retriedAmong(groupId, letterTopic, partition, offsets).catch(this.#deps.failed)
   }
 
-  /** Finishes a job that no worker has locked. Resolves when that is durable. Needs READ on the group and on the topic. */
+  /**
+   * Cancels a job that no worker has locked. Resolves when that is durable. Needs READ on the group and on the topic.
+   */
   cancelJob(groupId: string, topic: string, job: JobPosition): Result<'cancel'> {
     return this.#cancelOrPromote('cancelled', groupId, topic, job).catch(this.#deps.failed)
   }
@@ -271,11 +276,11 @@ export class QueueService {
     return { ...listed, jobs }
   }
 
-  /** Like `list` and `deadJobs`, with whole records. Charges `consumer_byte_rate`. */
+  /** Lists a page of jobs in one state, including dead ones, with their whole records. Charges `consumer_byte_rate`. */
   async jobs(groupId: string, { topic, state, limit = 100, after }: BodyOf<'jobs'>): Result<'jobs'> {
     const resumeAt = parsePageCursor(after ?? '0-0')
     if (resumeAt === null) return failure('INVALID_REQUEST', 'after must be the `next` of the previous page.')
-    const refusal = refuseLimit(limit)
+    const refusal = refuseInvalidLimit(limit)
     if (refusal !== null) return refusal
     if (state === 'dead') return this.#listWholeDeadJobs(groupId, topic, { limit, resumeAt })
     const listed = await this.#list(groupId, topic, { state, limit, resumeAt }, true).catch(this.#deps.failed)
@@ -345,7 +350,7 @@ export class QueueService {
     if (stored.error !== 'NONE') return stored
     await Promise.all([
       learnConfigs(groupId),
-      this.#isUpgraded && forwarder.askOthers(learnConfigsApi, { groupId }, configSyncMsMax),
+      this.#allNodesHaveJobControls && forwarder.askOthers(learnConfigsApi, { groupId }, configSyncMsMax),
     ]).catch(failed)
     return stored
   }
@@ -354,7 +359,7 @@ export class QueueService {
     const found = await this.#authorizeListing(groupId, name)
     if (found.error !== 'NONE') return found
     // Earlier releases cannot retry a single dead letter, so none counts as retried until all nodes are upgraded.
-    if (!this.#isUpgraded) return { error: 'NONE', offsets: new Set<number>() } as const
+    if (!this.#allNodesHaveJobControls) return { error: 'NONE', offsets: new Set<number>() } as const
     const request = {
       groupId: retryGroupPrefix + groupId,
       topicId: found.topic.id,
@@ -404,7 +409,7 @@ export class QueueService {
 
   async #refuseIfNoQueue(groupId: string, { id, name }: Topic): Promise<Refused | null> {
     const { error, queues } = await this.#deps.store.summaries(groupId)
-    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return noCoordinator(groupId, error)
+    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return coordinatorUnavailable(groupId, error)
     if (queues.some(({ topicId }) => topicId === id)) return null
     return failure('GROUP_ID_NOT_FOUND', `The group ${groupId} has no queue on ${name}. Check the name of the group.`)
   }
@@ -448,7 +453,7 @@ export class QueueService {
     const { queues } = await store.summaries(groupId)
     if (queues.some(({ topicId }) => topicId === topic.id)) return done
     const all = topic.partitions.map(({ index }) => ({ partition: index, isStored: false }))
-    for (const untilMs = clock.monotonicMs() + createMsMax; ; await sleep(clock, createRetryMs)) {
+    for (const untilMs = clock.monotonicMs() + leaderWaitMsMax; ; await sleep(clock, createRetryMs)) {
       const requests = byLeader(topic, all, ({ partition }) => partition, partitionsPerRequestMax).map(
         async partitions => {
           const response = await leaders.describe({ groupId, topicId: topic.id, partitions }, undefined, true)
@@ -476,7 +481,7 @@ export class QueueService {
     const noGroup = failure('GROUP_ID_NOT_FOUND', `There is no share group ${groupId}.`)
     const { error, queues, isUnused } = await store.summaries(groupId)
     if (error === 'GROUP_ID_NOT_FOUND' && (named === null || !storage.features.has(newGroups))) return noGroup
-    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return noCoordinator(groupId, error)
+    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return coordinatorUnavailable(groupId, error)
     const stored = new Set(queues.map(({ topicId, partition }) => `${topicId} ${partition}`))
     const used = [...new Set(queues.map(({ topicId }) => topicId))].flatMap(id => storage.topicById(id) ?? [])
     const visible = used.filter(topic => this.#gateway.permits(topicRules.describe, topic.name))
@@ -517,7 +522,7 @@ export class QueueService {
     return descriptions
   }
 
-  get #isUpgraded(): boolean {
+  get #allNodesHaveJobControls(): boolean {
     return this.#deps.storage.features.isSupported(jobControls)
   }
 
@@ -530,7 +535,7 @@ export class QueueService {
   }
 }
 
-function refuseLimit(limit = 1): Refused | null {
+function refuseInvalidLimit(limit = 1): Refused | null {
   if (Number.isInteger(limit) && limit >= 1 && limit <= jobsPerPageMax) return null
   return failure('INVALID_REQUEST', `limit must be a whole number from 1 to ${jobsPerPageMax}.`)
 }
@@ -538,6 +543,6 @@ function refuseLimit(limit = 1): Refused | null {
 const isValidPosition = ({ partition, offset }: JobPosition) =>
   [partition, offset].every(n => Number.isSafeInteger(n) && n >= 0)
 
-function noCoordinator(groupId: string, error: KafkaErrorName): Refused {
+function coordinatorUnavailable(groupId: string, error: KafkaErrorName): Refused {
   return failure(error, `The coordinator of group ${groupId} does not respond; try again.`)
 }
