@@ -24,9 +24,10 @@ describe('io_uring', { skip: withoutRing }, () => {
       })
       while (!hasCome) await send(1)
       await coming
-      const before = requestsOf(tidelog)
+      const count = () => requestsOf(tidelog) + syncedWritesOf(tidelog)
+      const before = count()
       await send(20)
-      assert.ok(requestsOf(tidelog) >= before + 20)
+      assert.ok(count() >= before + 20, `${count() - before} writes`)
       assert.equal(linesOf(tidelog).length, 1)
     })
   })
@@ -42,7 +43,7 @@ describe('io_uring', { skip: withoutRing }, () => {
     await keepsAll(setTo('off'), async (tidelog, send) => {
       await tidelog.logs(/not in use: io_uring \(tidelog\.io\.uring=off\)/)
       await send(20)
-      assert.deepEqual([linesOf(tidelog).length, requestsOf(tidelog)], [1, 0])
+      assert.deepEqual([linesOf(tidelog).length, requestsOf(tidelog), syncedWritesOf(tidelog)], [1, 0, 0])
     })
   })
 
@@ -126,4 +127,11 @@ function requestsOf({ pid }: Tidelog): number {
     }
   }
   return 0
+}
+
+/** The add-on's own thread makes the journal's writes that bypass the page cache. It follows each with one write that wakes the event loop. */
+function syncedWritesOf({ pid }: Tidelog): number {
+  const read = (id: string, file: string) => readFileSync(`/proc/${pid}/task/${id}/${file}`, 'latin1')
+  const thread = readdirSync(`/proc/${pid}/task`).find(id => read(id, 'comm') === 'synced-writes\n')
+  return thread === undefined ? 0 : Math.ceil(Number(/^syscw: (\d+)/m.exec(read(thread, 'io'))?.[1]) / 2)
 }
