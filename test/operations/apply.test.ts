@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { allNodes } from '../../src/cli/client/all-nodes.ts'
 import { Cli } from '../support/cli.ts'
 import { root } from '../support/source.ts'
 import { tempDir } from '../support/temp-dir.ts'
@@ -151,6 +152,10 @@ test('`tidelog apply` compares with the configured replication factor, not the I
   await eventually(waitMs, 'two in-sync replicas', async () =>
     (await all.cluster.partitions(1)).some(({ topic, inSync }) => topic === 'safe' && inSync.length === 2),
   )
+  // A stopped node stays listed until its lease ends.
+  await eventually(waitMs, 'two listed nodes', async () => {
+    return (await allNodes([{ host: '127.0.0.1', port: all.first.port }]))?.nodes.length === 2
+  })
   assert.equal(await apply(cli, file(3), '--wait', '1m'), '')
   assert.match(await refusal(cli, file(2)), /replicationFactor 3 -> 2; this needs --allow less-durability/)
   assert.match(await refusal(cli, file(2, 'min.insync.replicas: 3')), /stops producers/)
