@@ -17,7 +17,7 @@ export const frameLengthBytes = 4
  * size, each new buffer doubles the frame's memory.
  */
 const partBytesMin = 1024
-/** A frame of this size counts as large: it can be read into directly, and its buffers are at least this large. */
+/** Direct reads and preallocation apply only to a frame of which at least this many bytes are still missing. */
 const stepBytes = 64 * 1024
 /** The most memory that a frame gets before its bytes arrive. It is the clients' default limit on a request. */
 const preallocationBytesMax = 1 << 20

@@ -14,7 +14,7 @@ import type { DeadLetterDeps } from './dead-letters.ts'
 import { retryRulesOf } from './job-headers.ts'
 import { jobOptions } from './messages.ts'
 import type { BatchPiece, QueueReader, TakeLimits } from './queue-reader.ts'
-import type { QueueWrites, WrittenQueue } from './queue-writes.ts'
+import type { QueueToPersist, QueueWrites } from './queue-writes.ts'
 import { ScanAhead } from './scan-ahead.ts'
 
 export interface QueueTakesHost extends Pick<DeadLetterDeps, 'storage' | 'clock' | 'fail'> {
@@ -29,7 +29,7 @@ export interface QueueTakesHost extends Pick<DeadLetterDeps, 'storage' | 'clock'
   tickBy(atMs: number): void
 }
 
-interface QueueForTakes extends WrittenQueue {
+interface QueueForTakes extends QueueToPersist {
   readonly starter: Starter
   readonly config: ShareGroupConfig
   readonly reader: QueueReader

@@ -31,7 +31,7 @@ export interface QueueWritesHost {
   readonly expired: ExpiredJobs
 }
 
-export interface WrittenQueue {
+export interface QueueToPersist {
   readonly groupId: string
   readonly partition: PartitionStore
   readonly ownerEpoch: number
@@ -59,7 +59,7 @@ const never = Number.POSITIVE_INFINITY
 
 export class QueueWrites implements ChangeSource {
   readonly #host: QueueWritesHost
-  readonly #queue: WrittenQueue
+  readonly #queue: QueueToPersist
   readonly #core: SharePartitionQueue
   /** Callers that wait for a version of the queue's state to become durable, in version order. */
   #waiting: DurabilityWaiter[] = []
@@ -73,7 +73,7 @@ export class QueueWrites implements ChangeSource {
   #unwrittenPermits: Buffer | null = null
   #isFenced = false
 
-  constructor(host: QueueWritesHost, queue: WrittenQueue, before: { expired: number; skipped: number }) {
+  constructor(host: QueueWritesHost, queue: QueueToPersist, before: { expired: number; skipped: number }) {
     this.#host = host
     this.#queue = queue
     this.#core = queue.core

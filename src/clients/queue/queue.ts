@@ -133,7 +133,7 @@ class OpenedQueue<T> implements Queue<T> {
   readonly #isNamed: boolean
   readonly #fetcher: JobFetcher
   readonly #locks: JobLockTracker
-  readonly #lookups: JobLookups
+  readonly #jobLookups: JobLookups
   readonly #source: JobSource<T>
   readonly #workers = new Set<RunningWorker<T>>()
   /** The `take()` calls that are waiting, each with the controller by which `close()` ends the wait. */
@@ -161,7 +161,7 @@ class OpenedQueue<T> implements Queue<T> {
     this.#isNamed = isNamed
     this.#locks = new JobLockTracker(deps)
     this.#fetcher = new JobFetcher(deps, this.#locks)
-    this.#lookups = new JobLookups(deps)
+    this.#jobLookups = new JobLookups(deps)
     this.#source = {
       topic: this.topic,
       clock: deps.clock,
@@ -224,7 +224,7 @@ class OpenedQueue<T> implements Queue<T> {
 
   async get(id: string): Promise<JobStatus<T> | null> {
     await this.#waitForEarlierCalls(jobId(id))
-    const job = await this.#lookups.find(id)
+    const job = await this.#jobLookups.find(id)
     return job && statusOf(this.#codec, id, job)
   }
 
@@ -232,7 +232,7 @@ class OpenedQueue<T> implements Queue<T> {
     if (this.#isClosed) throw closedError()
     checkOptions(options, ['waitMs', 'signal'], 'result()')
     const waitMs = options.waitMs === undefined ? Number.POSITIVE_INFINITY : durationMs('waitMs', options.waitMs)
-    return (await this.#lookups.result(jobId(id), waitMs, options.signal, () =>
+    return (await this.#jobLookups.result(jobId(id), waitMs, options.signal, () =>
       this.#waitForEarlierCalls(id),
     )) as Result
   }
@@ -346,7 +346,7 @@ class OpenedQueue<T> implements Queue<T> {
     for (const wait of this.#pendingTakes.keys()) wait.abort()
     await Promise.all([...this.#workers].map(worker => worker.stop()))
     this.#isClosed = true
-    this.#lookups.close(closedError())
+    this.#jobLookups.close(closedError())
     await Promise.all([this.#callOrder.drained(), this.#locks.close(Promise.allSettled(this.#pendingTakes.values()))])
     this.#openQueues.queues.delete(this)
   }

@@ -388,7 +388,7 @@ export class RunningWorker<T> implements Worker {
     )
   }
 
-  /** Whether the job's signal was aborted for a reason that is no fault of the job. */
+  /** Whether the job was cancelled, or the worker aborted its running jobs. A timeout or a lost lock does not count. */
   #isInterrupted(job: LockedJob<T>): boolean {
     return isCancelled(job) || (this.#abortReason !== null && job.abortReason === this.#abortReason.reason)
   }

@@ -15,8 +15,8 @@ import type { BatchBoundary } from '../segments/segment-index.ts'
 import type { SegmentReplica } from '../segments/segment-replica.ts'
 import {
   type ReadDeps,
-  readChecked,
   readFile,
+  readFileWithoutReporting,
   type SegmentRead,
   type SegmentReadRequest,
   windowBytesFor,
@@ -125,7 +125,7 @@ export class ReadAhead {
   }
 
   #readShared(
-    read: typeof readChecked,
+    read: typeof readFileWithoutReporting,
     replica: SegmentReplica,
     request: SegmentReadRequest,
     border: BatchBoundary | null,
@@ -174,7 +174,7 @@ export class ReadAhead {
     const bytesMax = Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
     const next = { ...request, from: border.offset, bytesMax, minOne: false }
     this.#underWay++
-    const read = await this.#readShared(readChecked, replica, next, border).catch(() => null)
+    const read = await this.#readShared(readFileWithoutReporting, replica, next, border).catch(() => null)
     this.#underWay--
     replica.endRead()
     this.#beginNext()

@@ -522,6 +522,7 @@ export class QueueService {
     return descriptions
   }
 
+  /** False while a node runs a release whose queues lack the feature `jobControls`. */
   get #allNodesHaveJobControls(): boolean {
     return this.#deps.storage.features.isSupported(jobControls)
   }
