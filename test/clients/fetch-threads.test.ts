@@ -379,9 +379,14 @@ it('a broker with threads responds to seeded fetches as one without, and counts 
       (await client.call(apis.incrementalAlterConfigs, 1, { resources, validateOnly: false })).responses[0]?.errorCode,
       0,
     )
-    // Nor may they flush at different moments, because a read ends where its file does. So push all out of the cache.
-    await client.createTopic('later')
-    for (let i = 0; i < 40; i++) await produce(client, 'later', buildBatch([{ value: Buffer.alloc(mib / 2) }]))
+    // Nor may they flush at different moments, because a read ends where its file does. So each topic ends with a
+    // batch that is large enough to be flushed soon.
+    const last = 'x'.repeat(100_000)
+    await producer.send(0, last)
+    for (const topic of ['trimmed', 'compacted'])
+      await produce(client, topic, buildBatch([{ key: 'last', value: last }]))
+    const isFlushed = async () => (await metric(tidelog, 'tidelog_cache_unflushed_bytes')) < last.length
+    await eventually(120_000, 'the flush', isFlushed, 200)
     for (const topic of ['transactions', 'trimmed', 'compacted']) ends.set(topic, await client.latest(topic, 0))
     await tidelog.stop()
   }
