@@ -137,6 +137,9 @@ describe('a standalone broker with a wrong checksum', () => {
     const copy = await copyOf('killed')
     const node = await at.start(copy.name)
     const names = async () => (await readdir(copy.dir)).filter(name => file.test(name))
+    // This seals the segment. A record that is only in the journal would be lost with it, as the advice says.
+    await append(node, 'orders', 'last')
+    await untilFlushed(copy.dir, 2)
     await create(node, 'bulk')
     while ((await names()).length === 0) await append(node, 'bulk', 'x'.repeat(1 << 19))
     await node.stop()
@@ -159,6 +162,6 @@ describe('a standalone broker with a wrong checksum', () => {
     )
     await moveFiles(journal, `${dir}-aside`)
     for (const name of names) await rename(join(dir, name), join(`${dir}-aside`, name))
-    await endsWith(['one', 'two', 'newest'], accept)
+    await endsWith(['one', 'two', 'newest', 'last'], accept)
   })
 })
