@@ -58,7 +58,7 @@ for (const [kind, count, what] of [
       )
       assert.equal((await makeIdleEntries(tidelog.port, kind, 0, 5_000)).error, 'NONE')
       await cli.text(`bench producer --topic ${topic} --records 150000 --size 1000 --batch-records 900`.split(' '))
-      for (const listed of await Promise.all([1, 2, 3].map(() => countListed(tidelog))))
+      for (const listed of await Promise.all(Array.from({ length: 8 }, () => countListed(tidelog))))
         assert.equal(listed, count + made)
       for (const path of pages) assert.equal((await ask(tidelog.httpPort, path)).status, 200, path)
       if (kind === 'id') return

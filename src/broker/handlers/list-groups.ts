@@ -8,6 +8,7 @@ import type { ListGroupsRequest, ListGroupsResponse } from '../../wire/messages/
 import { accessRules, clusterResource, permits } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { listCollector } from '../request/long-lists.ts'
 
 export const listGroups = handler({
   api: apis.listGroups,
@@ -16,17 +17,12 @@ export const listGroups = handler({
     const mayBeSeen = visibility(context)
     const isState = filterOf(request.statesFilter)
     const isType = filterOf(request.typesFilter)
-    const { error, groups } = await context.deps.groups.list()
-    const wanted = groups.filter(({ groupId, type, state }) => isState(state) && isType(type) && mayBeSeen(groupId))
-    return {
-      errorCode: kafkaErrors[error],
-      groups: wanted.map(({ groupId, type, protocolType, state }) => ({
-        groupId,
-        protocolType,
-        groupState: state,
-        groupType: type,
-      })),
-    }
+    const { prepare, add, rows } = listCollector(context, [apis.listGroups, 'groups'])
+    const error = await context.deps.groups.forEach(prepare, ({ groupId, type, protocolType, state }) => {
+      if (isState(state) && isType(type) && mayBeSeen(groupId))
+        add({ groupId, protocolType, groupState: state, groupType: type })
+    })
+    return { errorCode: kafkaErrors[error], groups: rows() }
   },
 
   failed: (_request, error): ListGroupsResponse => ({ errorCode: kafkaErrors[error], groups: [] }),

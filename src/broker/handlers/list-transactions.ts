@@ -10,6 +10,7 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ListTransactionsRequest, ListTransactionsResponse } from '../../wire/messages/list-transactions.ts'
 import { accessRules, permits } from '../access/api-permissions.ts'
 import { handler } from '../request/handler.ts'
+import { listCollector } from '../request/long-lists.ts'
 
 const states: ReadonlySet<string> = new Set([
   'Empty',
@@ -25,22 +26,19 @@ const states: ReadonlySet<string> = new Set([
 export const listTransactions = handler({
   api: apis.listTransactions,
 
-  async handle(request: ListTransactionsRequest, { deps, principal }): Promise<ListTransactionsResponse> {
+  async handle(request: ListTransactionsRequest, context): Promise<ListTransactionsResponse> {
+    const { deps, principal } = context
     const { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern } = request
     const pattern =
       transactionalIdPattern === null || transactionalIdPattern === '' ? null : namePattern(transactionalIdPattern)
     if (pattern?.ok === false) return response('INVALID_REGULAR_EXPRESSION')
     const unknown = [...new Set(stateFilters)].filter(state => !states.has(state))
-    const { error, found } = await deps.transactions.list({
-      states: stateFilters,
-      producerIds: producerIdFilters,
-      durationMs: durationFilter,
-      pattern,
+    const filter = { states: stateFilters, producerIds: producerIdFilters, durationMs: durationFilter, pattern }
+    const { prepare, add, rows } = listCollector(context, [apis.listTransactions, 'transactionStates'])
+    const error = await deps.transactions.forEach(filter, prepare, found => {
+      if (permits(deps.access, principal, accessRules.describeTransactions, found.transactionalId)) add(found)
     })
-    const seen = found.filter(({ transactionalId }) =>
-      permits(deps.access, principal, accessRules.describeTransactions, transactionalId),
-    )
-    return { ...response(error, unknown), transactionStates: seen }
+    return { ...response(error, unknown), transactionStates: rows() }
   },
 
   failed: (_request: ListTransactionsRequest, error) => response(error),

@@ -10,8 +10,9 @@ import { WireWriter } from '../../wire/writer.ts'
 import { isOfClient, type RequestContext } from './context.ts'
 import { errorCounter } from './request-stats.ts'
 
-type Rows<A extends Api, F extends keyof Draft<A['response']>> = NonNullable<Draft<A['response']>[F]>
-type Row<A extends Api, F extends keyof Draft<A['response']>> = Rows<A, F> extends readonly (infer R)[] ? R : never
+export type Rows<A extends Api, F extends keyof Draft<A['response']>> = NonNullable<Draft<A['response']>[F]>
+export type Row<A extends Api, F extends keyof Draft<A['response']>> =
+  Rows<A, F> extends readonly (infer R)[] ? R : never
 
 /**
  * Like `items.map(toRow)`, for the array `field` of the response. `itemsOf` gives the cost of a row. A long array for a

@@ -427,12 +427,21 @@ export class GroupCoordinator implements AsyncDisposable {
    * Lists this node's loaded groups. The error is COORDINATOR_LOAD_IN_PROGRESS if some partitions are not loaded yet.
    */
   async list(): Promise<{ readonly error: KafkaErrorName; readonly groups: readonly ListedGroup[] }> {
-    if (this.#closing !== null) return { error: 'COORDINATOR_NOT_AVAILABLE', groups: [] }
-    await this.#topicManager.untilLoaded()
+    const groups: ListedGroup[] = []
+    return { error: await this.forEach(null, group => groups.push(group)), groups }
+  }
+
+  /** Like `list`, but passes each group to `visit` in one synchronous pass. `prepare` gets their number before that. */
+  async forEach(
+    prepare: ((entries: number) => Promise<void>) | null,
+    visit: (group: ListedGroup) => void,
+  ): Promise<KafkaErrorName> {
+    if (this.#closing === null) await this.#topicManager.untilLoaded()
+    if (prepare !== null) await prepare(this.#topicManager.all().reduce((sum, { size }) => sum + size, 0))
+    if (this.#closing !== null) return 'COORDINATOR_NOT_AVAILABLE'
     const shards = this.#topicManager.all()
-    const groups = shards.flatMap(shard => (shard.isLoaded ? [...shard.list()].filter(isVisible) : []))
-    const error = shards.every(shard => shard.isLoaded) ? 'NONE' : 'COORDINATOR_LOAD_IN_PROGRESS'
-    return { error, groups }
+    for (const shard of shards) if (shard.isLoaded) for (const group of shard.list()) if (isVisible(group)) visit(group)
+    return shards.every(shard => shard.isLoaded) ? 'NONE' : 'COORDINATOR_LOAD_IN_PROGRESS'
   }
 
   /** The queues of the groups that `list` has. */

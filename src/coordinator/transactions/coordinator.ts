@@ -255,14 +255,24 @@ export class TransactionCoordinator implements AsyncDisposable {
   async list(
     filter: ListFilter,
   ): Promise<{ readonly error: KafkaErrorName; readonly found: readonly ListedTransaction[] }> {
-    if (this.#closing !== null) return { error: 'COORDINATOR_NOT_AVAILABLE', found: [] }
-    await this.#topicManager.untilLoaded()
+    const found: ListedTransaction[] = []
+    return { error: await this.forEach(filter, null, transaction => found.push(transaction)), found }
+  }
+
+  /** Like `list`, but passes each transaction to `visit` in one synchronous pass. `prepare` gets their number before that. */
+  async forEach(
+    filter: ListFilter,
+    prepare: ((entries: number) => Promise<void>) | null,
+    visit: (transaction: ListedTransaction) => void,
+  ): Promise<KafkaErrorName> {
+    if (this.#closing === null) await this.#topicManager.untilLoaded()
+    if (prepare !== null) await prepare(this.#topicManager.all().reduce((sum, { size }) => sum + size, 0))
+    if (this.#closing !== null) return 'COORDINATOR_NOT_AVAILABLE'
     const shards = this.#topicManager.all()
-    if (!shards.every(shard => shard.isLoaded)) return { error: 'COORDINATOR_LOAD_IN_PROGRESS', found: [] }
+    if (!shards.every(shard => shard.isLoaded)) return 'COORDINATOR_LOAD_IN_PROGRESS'
     const isWanted = isListed(filter, this.#deps.clock.nowMs())
-    const found = []
-    for (const transaction of transactionsOf(shards)) if (isWanted(transaction)) found.push(listed(transaction))
-    return { error: 'NONE', found }
+    for (const transaction of transactionsOf(shards)) if (isWanted(transaction)) visit(listed(transaction))
+    return 'NONE'
   }
 
   /**
