@@ -4,7 +4,8 @@
  *     node conformance/kafka-tests/main.ts [--readme] [CLASS[.METHOD]...]
  *
  * Names are regular expressions. It exits with 1 if a test fails that `expected.txt` does not list, or if a listed one
- * passes. `--readme` writes the counts into RESULTS.md.
+ * passes. Those that are listed for their wording must pass a second run, with `AnyWording.java`. `--readme` writes
+ * the counts into RESULTS.md.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -24,14 +25,20 @@ const { values, positionals } = parseArgs({ options: { readme: { type: 'boolean'
 const linesOf = async (name: string) =>
   (await readFile(join(folder, name), 'utf8')).split('\n').filter(line => !/^(#|$)/.test(line))
 
-const wanted = (positionals.length === 0 ? ['.*'] : positionals).map(name => /^(.+?)(?:\.(test.*))?$/.exec(name)!)
-const work = (await linesOf('classes.txt')).flatMap(line => {
-  const [name = '', part = '.*'] = line.split(' ')
-  const matching = wanted.filter(([, pattern]) => new RegExp(`\\.(?:${pattern})$`).test(name))
-  return matching.length === 0
-    ? []
-    : `${name} (?=${part})(?:${matching.map(([, , method = '.*']) => method).join('|')})`
-})
+const classes = await linesOf('classes.txt')
+const expected = parseExpected(await linesOf('expected.txt'))
+
+/** The lines for `Main.java` that select these tests. */
+function workFor(names: readonly string[]): string[] {
+  const wanted = names.map(name => /^(.+?)(?:\.(test.*))?$/.exec(name)!)
+  return classes.flatMap(line => {
+    const [name = '', part = '.*'] = line.split(' ')
+    const matching = wanted.filter(([, pattern]) => new RegExp(`\\.(?:${pattern})$`).test(name))
+    return matching.length === 0
+      ? []
+      : `${name} (?=${part})(?:${matching.map(([, , method = '.*']) => method).join('|')})`
+  })
+}
 
 await using dir = await tempDir()
 const libraries = await classPath(join(folder, 'pom.xml'), join(folder, 'src'), join(folder, '../.cache/kafka-tests'))
@@ -43,9 +50,11 @@ const configs = [...brokerConfigNames()].filter(name => {
   return (fixed ?? unused) === undefined && !/^(node\.id|process\.roles|log\.dirs|ssl\..*|sasl\..*)$/.test(name)
 })
 
-const results: Result[] = []
-async function run(index: number): Promise<void> {
+/** One JVM takes lines from `work` until none is left. */
+async function run(index: number, work: string[], anyWording: boolean): Promise<Result[]> {
+  const results: Result[] = []
   const properties = {
+    'tidelog.anyWording': anyWording,
     'tidelog.command': join(folder, '../../bin/tidelog'),
     'tidelog.configs': configs.join(),
     'tidelog.ports': 10_000 + 1000 * index,
@@ -60,8 +69,9 @@ async function run(index: number): Promise<void> {
   const next = () => (work.length === 0 ? java.stdin.end() : java.stdin.write(`${work.shift()}\n`))
   next()
   for await (const line of createInterface({ input: java.stdout })) {
-    const [name = '', seconds, failure = ''] = line.split('\t')
+    const [name = '', seconds, failure = '', status] = line.split('\t')
     if (line === '') next()
+    else if (status === 'ABORTED') console.log(`skipped ${name}, which assumes otherwise: ${failure.slice(0, 700)}`)
     else {
       results.push({ name, failure })
       console.log(`${failure === '' ? 'passed' : 'failed'} ${name} (${seconds} s) ${failure.slice(0, 700)}`)
@@ -70,10 +80,19 @@ async function run(index: number): Promise<void> {
   const [code] = await exited
   if (code !== 0 || !java.stdin.writableEnded)
     results.push({ name: 'java', failure: `it ended early, with code ${code}` })
+  return results
 }
-await Promise.all(Array.from({ length: runners }, (_, index) => run(index)))
 
-const { problems, table } = judge(results, parseExpected(await linesOf('expected.txt')), positionals.length === 0)
+async function runAll(names: readonly string[], anyWording: boolean): Promise<Result[]> {
+  const work = workFor(names)
+  const runs = Array.from({ length: Math.min(runners, work.length) }, (_, index) => run(index, work, anyWording))
+  return (await Promise.all(runs)).flat()
+}
+
+const results = await runAll(positionals.length === 0 ? ['.*'] : positionals, false)
+const worded = results.filter(({ name }) => expected.get(name) === 'wording').map(({ name }) => name.split('#')[0]!)
+if (worded.length > 0) console.log('\nAgain, with any wording of the messages:')
+const { problems, table } = judge(results, await runAll(worded, true), expected, positionals.length === 0)
 console.log(`\n${table}\n${problems.join('\n')}`)
 if (problems.length > 0) process.exitCode = 1
 else if (values.readme) {

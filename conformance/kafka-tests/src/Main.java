@@ -24,7 +24,7 @@ import org.opentest4j.AssertionFailedError;
 
 /**
  * Reads lines "CLASS PATTERN", and runs the test methods of the class whose names match. For each test it prints a line with
- * its name, its seconds and why it failed, separated by tabs. An empty line follows each class.
+ * its name, its seconds, why it failed and JUnit's status, separated by tabs. An empty line follows each class.
  */
 public final class Main implements ExecutionCondition, BeforeEachCallback, AfterTestExecutionCallback, AfterEachCallback {
   /** After a test, the nodes are killed, because a graceful stop would only cost time. */
@@ -34,6 +34,7 @@ public final class Main implements ExecutionCondition, BeforeEachCallback, After
   public static void main(String[] arguments) throws Exception {
     PrintStream out = System.out;
     System.setOut(System.err);
+    if (Boolean.getBoolean("tidelog.anyWording")) AnyWording.install();
     StandIns.install();
     BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
     for (String line; (line = in.readLine()) != null; out.println()) {
@@ -100,14 +101,14 @@ public final class Main implements ExecutionCondition, BeforeEachCallback, After
 
     @Override
     public void executionFinished(TestIdentifier test, TestExecutionResult result) {
-      if (!test.isTest() && result.getThrowable().isEmpty() || result.getStatus() == TestExecutionResult.Status.ABORTED) return;
+      if (!test.isTest() && result.getThrowable().isEmpty()) return;
       // Some classes also have unit tests, which say nothing about tidelog.
       if (result.getThrowable().isEmpty() && Node.starts == startsBefore) return;
       String method = test.getSource().orElse(null) instanceof MethodSource source ? "." + source.getMethodName() : "";
       String last = test.getUniqueIdObject().getLastSegment().getValue();
       String why = result.getThrowable().map(Reporter::describe).orElse("");
       double seconds = (System.currentTimeMillis() - beganMs) / 1000.0;
-      out.println(className + method + (last.startsWith("#") ? last : "") + "\t" + seconds + "\t" + why);
+      out.println(className + method + (last.startsWith("#") ? last : "") + "\t" + seconds + "\t" + why + "\t" + result.getStatus());
     }
 
     private static String describe(Throwable error) {

@@ -147,6 +147,11 @@ final class Node {
     return anyRunning(cluster).<MetadataResponse>ask(MetadataRequest.Builder.allTopics()).data().brokers().find(id) != null;
   }
 
+  /** A stopped broker of Kafka keeps its metadata, and tests go on reading it. */
+  Node orAnyRunning() {
+    return isRunning() ? this : anyRunning(cluster);
+  }
+
   /** Asks this very node, as a super user. */
   @SuppressWarnings("unchecked")
   <T extends AbstractResponse> T ask(AbstractRequest.Builder<?> request) throws IOException {

@@ -21,9 +21,12 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.acl.AclBinding;
 import org.apache.kafka.common.acl.AclBindingFilter;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.message.CreateAclsRequestData;
 import org.apache.kafka.common.message.DeleteAclsRequestData;
+import org.apache.kafka.common.message.DescribeConfigsRequestData;
+import org.apache.kafka.common.message.DescribeConfigsRequestData.DescribeConfigsResource;
 import org.apache.kafka.common.message.FindCoordinatorRequestData;
 import org.apache.kafka.common.message.MetadataResponseData;
 import org.apache.kafka.common.message.MetadataResponseData.MetadataResponsePartition;
@@ -37,6 +40,8 @@ import org.apache.kafka.common.requests.DeleteAclsRequest;
 import org.apache.kafka.common.requests.DescribeAclsRequest;
 import org.apache.kafka.common.requests.DescribeAclsResponse;
 import org.apache.kafka.common.requests.DescribeClientQuotasRequest;
+import org.apache.kafka.common.requests.DescribeConfigsRequest;
+import org.apache.kafka.common.requests.DescribeConfigsResponse;
 import org.apache.kafka.common.requests.FindCoordinatorRequest;
 import org.apache.kafka.common.requests.FindCoordinatorRequest.CoordinatorType;
 import org.apache.kafka.common.requests.FindCoordinatorResponse;
@@ -192,16 +197,28 @@ final class StandIns {
   private static Methods metadataCache(Node node) {
     return new Methods()
         .on("numPartitions", call -> topic(node, call.getArgument(0)).map(topic -> topic.partitions().size()))
+        .on("topicConfig", call -> topicConfig(node, call.getArgument(0)))
         .on("getTopicId", call -> topicIds(node).getOrDefault(call.<String>getArgument(0), Uuid.ZERO_UUID))
         .on("getAllTopics", call -> topicIds(node).keySet())
         .on("topicNamesToIds", call -> topicIds(node))
         .on("hasAliveBroker", call -> metadata(node).brokers().find(call.<Integer>getArgument(0)) != null)
         .on("getAliveBrokerNodes", call -> metadata(node).brokers().stream().map(one -> node.peer(one.nodeId()).endpoint(call.getArgument(0))).toList())
-        .on("getPartitionLeaderEndpoint", call -> partition(node, call).map(one -> node.peer(one.leaderId())).map(leader -> leader.endpoint(call.getArgument(2))))
+        .on("getPartitionLeaderEndpoint", call -> partition(node.orAnyRunning(), call).map(one -> node.peer(one.leaderId())).map(leader -> leader.endpoint(call.getArgument(2))))
         .on("contains", call -> call.getArgument(0) instanceof TopicPartition one
             ? topic(node, one.topic()).filter(topic -> one.partition() < topic.partitions().size()).isPresent()
             : topic(node, call.getArgument(0)).isPresent())
         .on("getLeaderAndIsr", call -> partition(node, call).map(one -> new LeaderAndIsr(one.leaderId(), one.leaderEpoch(), one.isrNodes(), LeaderRecoveryState.RECOVERED, 0)));
+  }
+
+  /** The configs that are set on the topic itself. */
+  private static Properties topicConfig(Node node, String name) throws Exception {
+    var topic = new DescribeConfigsResource().setResourceType(ConfigResource.Type.TOPIC.id()).setResourceName(name).setConfigurationKeys(null);
+    DescribeConfigsResponse response = node.ask(new DescribeConfigsRequest.Builder(new DescribeConfigsRequestData().setResources(List.of(topic))));
+    Properties configs = new Properties();
+    for (var config : response.data().results().get(0).configs()) {
+      if (config.configSource() == DescribeConfigsResponse.ConfigSource.TOPIC_CONFIG.id()) configs.put(config.name(), config.value());
+    }
+    return configs;
   }
 
   /** The partition that the first two arguments name. */
