@@ -16,7 +16,7 @@ export function pause(clock: Clock, ms: number, signal: AbortSignal): Promise<vo
       unsubscribe()
       resolve()
     }
-    const timer = Number.isFinite(ms) ? clock.setTimer(ms, end) : null
+    const timer = Number.isFinite(ms) ? clock.setTimer(Math.max(ms, 0), end) : null
     const unsubscribe = onAbort(signal, end)
   })
 }

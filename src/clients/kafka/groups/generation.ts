@@ -127,7 +127,7 @@ export class Generation {
     const { lastFailure } = this.coordinator
     const advice =
       lastFailure === null
-        ? 'If a handler blocks the event loop for a whole session, raise the session timeout.'
+        ? 'Either the coordinator has stalled, or a handler has blocked the event loop for a whole session.'
         : `The last error: ${messageOf(lastFailure)}`
     if (willJoin) this.#deps.reporter.report(new KafkaError('PARTITIONS_LOST', `${message} It joins again. ${advice}`))
     this.#lost.abort(new TidelogError('PARTITIONS_LOST', message))

@@ -307,6 +307,25 @@ describe('membership with KIP-848', () => {
     )
   }
 
+  it(
+    'an outage of 10 s during a rebalance costs no member its partitions, although the heartbeats are then quicker',
+    rigged(two, async rig => {
+      await fill(rig, 2, 1)
+      const first = start(rig, { concurrency: 2, graceMs: 60_000 }, () => rig.sleep(30_000))
+      await rig.until(() => first.started.length === 2)
+      const members = [first, start(rig)]
+      await rig.sleep(2 * intervalMs)
+      const heal = rig.network.onAny(() => 'cut')
+      await rig.sleep(10_000)
+      heal()
+      await shares(rig, members, 1, 1)
+      assert.deepEqual(
+        errorsOf(members).filter(({ code }) => code === 'PARTITIONS_LOST'),
+        [],
+      )
+    }),
+  )
+
   for (const protocol of ['classic', 'consumer'] as const) {
     it(
       `a ${protocol} member that loses its partitions in an outage quotes that failure, and joins again without a report`,

@@ -15,7 +15,8 @@ import { Generation, type GroupMember, type MemberDeps, type Reassignment } from
 type Share = readonly { readonly topicId: TopicId; readonly partitions: readonly number[] }[]
 
 const epochs = { joining: 0, leaving: -1, leavingStatic: -2 }
-const intervalMs = { min: 100, max: 600_000 }
+/** During a rebalance, tidelog asks for the `waiting` interval, whatever the group's configs are. */
+const intervalMs = { min: 100, waiting: 200, default: 5000, max: 600_000 }
 const unknownMember: readonly number[] = [kafkaErrors.UNKNOWN_MEMBER_ID, kafkaErrors.FENCED_MEMBER_EPOCH]
 const sessionMsMin = 3000
 
@@ -39,6 +40,8 @@ export class HeartbeatMember implements GroupMember {
   #isDue = false
   #heardMs = 0
   #intervalMs = intervalMs.min
+  /** The interval outside rebalances. Only this one says something about the session timeout. */
+  #usualIntervalMs = intervalMs.default
   #isBeating = false
   /** A response counts only if the member has not begun anew since its request. */
   #memberships = 0
@@ -109,8 +112,8 @@ export class HeartbeatMember implements GroupMember {
    * allows an interval of up to 15 s with that session.
    */
   get #sessionMs(): number {
-    const longestMs = Math.max(this.#deps.sessionTimeoutMs, 3 * this.#intervalMs)
-    return Math.min(Math.max(6 * this.#intervalMs, sessionMsMin), longestMs)
+    const longestMs = Math.max(this.#deps.sessionTimeoutMs, 3 * this.#usualIntervalMs)
+    return Math.min(Math.max(6 * this.#usualIntervalMs, sessionMsMin), longestMs)
   }
 
   #beginAnew(): void {
@@ -161,6 +164,7 @@ export class HeartbeatMember implements GroupMember {
     this.#self.generationId = response.memberEpoch
     this.#heardMs = sentMs
     this.#intervalMs = Math.min(Math.max(response.heartbeatIntervalMs, intervalMs.min), intervalMs.max)
+    if (this.#intervalMs !== intervalMs.waiting) this.#usualIntervalMs = this.#intervalMs
     this.#generation?.renew(sentMs, this.#sessionMs)
     const share = response.assignment?.topicPartitions ?? this.#target ?? []
     if (this.#target !== null && textOf(share) === textOf(this.#target)) return
