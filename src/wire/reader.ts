@@ -24,6 +24,8 @@ const noChunk = Buffer.alloc(0)
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 export class WireReader {
+  /** Keeps the hidden class alive. V8 would otherwise discard the optimised readers at a forced garbage collection. */
+  static readonly kept = new WireReader(emptyRope)
   readonly #chunks: readonly Buffer[]
   readonly #length: number
   #elementsLeft: number

@@ -31,11 +31,6 @@ const cache = new Map<string, Parsed>()
 const cachedLengthMax = Math.min(getHeapStatistics().heap_size_limit / 120, limits.schemaLength * 4)
 let cachedLength = 0
 const hashes = new WeakMap<SchemaSource, string>()
-/**
- * One cursor stays alive between jobs. A forced garbage collection otherwise frees the hidden class of cursors, and V8
- * discards the optimised code of all decoders with it.
- */
-const kept: Cursor[] = []
 const noBytes = Buffer.alloc(0)
 
 /** Returns the decoded value, or the reason why the bytes cannot become columns. `unrefinedOf` sets `Cursor.unrefined`. */
@@ -62,7 +57,7 @@ function decodeBy(source: SchemaSource | Parsed, bytes: Buffer, unrefinedOf?: Un
     return inField(cursor.path, asError(error).message)
   } finally {
     cursor.bytes = noBytes
-    kept[0] = cursor
+    Cursor.kept = cursor
   }
 }
 

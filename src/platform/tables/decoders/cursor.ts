@@ -5,6 +5,11 @@ import { limits, type Shape, type Value } from './shapes.ts'
 export type Shapes = Pick<ReadonlySet<Shape>, 'has'>
 
 export class Cursor {
+  /**
+   * One cursor stays alive between jobs. A forced garbage collection otherwise frees the hidden class of cursors, and V8
+   * discards the optimised code of all decoders with it. The minifier would remove a variable that nothing reads.
+   */
+  static kept: Cursor | null = null
   bytes: Buffer
   at = 0
   /** Set if the record has something that the schema does not declare. The row then keeps the bytes too. */
