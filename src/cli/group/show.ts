@@ -52,11 +52,11 @@ interface ShownOffset {
 export async function describeGroup(id: string, flags: BrokerFlags & OutputFlags): Promise<void> {
   await withCluster(flags.brokers, async cluster => {
     const group = await requireGroup(cluster, id)
-    const offsets = await offsetsWithLag(cluster, group)
+    const { offsets, lacksLeader } = await offsetsWithLag(cluster, group)
     const { coordinator: _, ...facts } = group
     const known = offsets.flatMap(offset => offset.lag ?? [])
     // A group without committed offsets has no known position, so its lag is unknown.
-    const isUnknown = known.length === 0 || (group.type === 'share' && known.length < offsets.length)
+    const isUnknown = known.length === 0 || (group.type === 'share' ? known.length < offsets.length : lacksLeader)
     const lag = isUnknown ? null : known.reduce((sum, one) => sum + one, 0)
     await show(flags.output, {
       data: { ...facts, offsets, lag } as unknown as Json,
@@ -68,7 +68,7 @@ export async function describeGroup(id: string, flags: BrokerFlags & OutputFlags
   })
 }
 
-async function offsetsWithLag(cluster: ClusterConnection, group: GroupFacts): Promise<ShownOffset[]> {
+async function offsetsWithLag(cluster: ClusterConnection, group: GroupFacts) {
   const committed = await committedOf(cluster, group)
   const topics = await cluster.topics([...new Set(committed.map(({ topic }) => topic))])
   const leaders = new Map(
@@ -82,7 +82,7 @@ async function offsetsWithLag(cluster: ClusterConnection, group: GroupFacts): Pr
   })
   const answers = await attempt(`read the lag of group ${group.id}`, () => cluster.offsets(questions))
   const ends = new Map(answers.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]))
-  return committed.map(position => {
+  const offsets = committed.map((position): ShownOffset => {
     const end = ends.get(`${position.topic}/${position.partition}`) ?? null
     const {
       lag = end === null ? null : lagIn({ logStartOffset: 0, highWatermark: end }, position.offset, 'withDeleted'),
@@ -90,6 +90,8 @@ async function offsetsWithLag(cluster: ClusterConnection, group: GroupFacts): Pr
     } = position
     return { ...place, end, lag }
   })
+  const lacksLeader = committed.some(({ topic, partition }) => (leaders.get(`${topic}/${partition}`) ?? 0) < 0)
+  return { offsets, lacksLeader }
 }
 
 function headOf({ id, type, state, protocolType, protocol, members }: GroupFacts, lag: number | null): string {
