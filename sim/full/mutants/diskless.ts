@@ -143,6 +143,7 @@ export const disklessMutants = [
   {
     name: 'drops the aborted transactions from the seal file of merged replicas',
     scenario: 'nodes-tiered-merges',
+    seed: 22,
     seedsMax: 20,
     edits: [
       {
