@@ -159,7 +159,7 @@ function packClient(client: 'kafka' | 'queue', description: string): void {
   const files = new Set<string>([types.default, ...Object.values(programs)].map(path => join(path)))
   for (const file of files) {
     for (const [, name = ''] of readFileSync(join(root, file), 'utf8').matchAll(
-      /(?:from |import ?\(?|require\()["'](\.[^"']+)["']/g,
+      /\b(?:from|import|require) ?\(?["'`](\.[^"'`]+)["'`]/g,
     ))
       files.add(join(dirname(file), file.endsWith('.d.ts') ? name.replace(/\.[jt]s$/, '.d.ts') : name))
   }

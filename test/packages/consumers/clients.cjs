@@ -15,11 +15,12 @@ function bytesLoadedBy(entry) {
   for (const file of files) {
     const code = readFileSync(join(dist, file), 'utf8')
     bytes += code.length
-    for (const [, name] of code.matchAll(/(?:\bfrom |^import |\brequire\()"([^"]+)"/gm)) {
+    for (const [, name] of code.matchAll(/\b(?:from ?|import ?|require\()"([^"]+)"/g)) {
       if (name.startsWith('./')) files.add(name.slice(2))
       else assert.ok(isBuiltin(name), name)
     }
   }
+  assert.ok(files.size > 1, `the pattern finds no import of ${entry}`)
   return bytes
 }
 
