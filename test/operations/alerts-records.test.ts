@@ -173,10 +173,9 @@ describe('within five minutes, a critical alert fires for', { skip: skipWithout(
       await offline.text(['restore', `${dataDir}-backup`, '-D', dataDir, '--all-nodes'])
     }
     await Promise.all(restored.map(node => node.start()))
-    // The first elections after the start would be stretched to minutes without a leader.
-    const hasLeaders = (pages: string[]) => !showing(problem('NO_LEADER'))(pages)
-    await scrapeWhen(restored, pages => showing(problem('RESTORE_WAITING'))(pages) && hasLeaders(pages))
-    await assertPages(restored, 'RESTORE_WAITING', 'TidelogRestoreWaiting')
+    // The absent node has the partition's only replica, so the partition is offline too once that node counts as down.
+    await scrapeWhen(restored, showing(problem('NO_LEADER')))
+    await assertPages(restored, 'RESTORE_WAITING', 'TidelogRestoreWaiting', 'TidelogPartitionsOffline')
   })
 
   it('a transaction whose coordinator is down', async () => {
