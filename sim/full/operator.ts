@@ -30,7 +30,10 @@ export async function replaceDisks(run: NodesRun, nodeIds: readonly number[]): P
     run.count('disks replaced')
     await run.format(nodeId, 'joins')
     await run.pass(prng.pick([1, 300, 2500]) * prng.float())
-    run.machine(nodeId).slowness = prng.pick([1, 1, 5])
+    const machine = run.machine(nodeId)
+    machine.slowness = prng.pick([1, 1, 5])
+    // The clients alone keep a disk busy that is a hundred times as slow, so no repair could catch up while that lasts.
+    if (run.plan.slowness * machine.slowness >= 100) run.scheduler.after(30_000, () => (machine.slowness = 1))
     run.start(nodeId)
     if (prng.chance(0.3)) {
       await run.pass(500 * prng.float())
