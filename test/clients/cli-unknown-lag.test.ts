@@ -11,7 +11,7 @@ it("`group info` gives no total lag while one of the group's partitions has no l
   await using cluster = await startCluster({ configs: { 'offsets.topic.num.partitions': '1' } })
   const all = new Cli(cluster.bootstrap)
   await all.text(['topic', 'create', 't', '--partitions', '3', '--replication-factor', '1'])
-  for (const partition of [0, 1, 2]) await cluster.broker(1).produce('t', { partition, value: 'x' })
+  for (const partition of [0, 1, 2]) await cluster.broker(1).produce('t', { value: 'x' }, { partition })
   await all.text(['group', 'seek', 'g', '--topic', 't', '--to-earliest', '--yes'])
   const lagsAt = async (cli: Cli) => {
     const group = (await cli.json(['group', 'info', 'g', '-o', 'json'])) as Lagging & { offsets: Lagging[] }
