@@ -168,15 +168,6 @@ describe('a login with a token', () => {
   )
 
   it(
-    'with a token that the broker accepts only for a moment says that the token has expired',
-    withTokens(async rig => {
-      // A broker accepts an expired token within its clock skew, and grants the shortest session.
-      requireLogins(rig, ['OAUTHBEARER'], 1)
-      assert.match(await refusalOf(rig, { token: () => tokenFor(rig, 1000) }), /^TIMED_OUT.*The token has expired/)
-    }),
-  )
-
-  it(
     'is renewed before the next request if the session has ended in an idle time',
     withTokens(async rig => {
       const topic = rig.connect({ token: () => tokenFor(rig, 1000) }).topic('t')

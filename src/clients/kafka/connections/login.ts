@@ -65,9 +65,6 @@ export class SaslLogin implements Login {
     if (credentials.user === undefined) await this.#bearer(step, credentials, broker, signal)
     else if (mechanism === 'PLAIN') await step(`\0${credentials.user}\0${credentials.password}`)
     else await this.#scram(step, credentials, mechanism === 'SCRAM-SHA-512' ? 'sha512' : 'sha256', broker)
-    // tidelog accepts an expired token within its allowed clock skew, but then grants only the shortest session.
-    if (credentials.user === undefined && lifetimeMs === 1)
-      throw new KafkaError('UNREACHABLE', `The token has expired, by the clock of the broker at ${broker}.`)
     this.#hasSucceeded = true
     return { lifetimeMs, isRenewable: lifetimeMs > 0 }
   }
