@@ -6,7 +6,7 @@ export interface Clock {
   nowMs(): number
   /** Monotonic time in ms. For every wait, age and deadline. */
   monotonicMs(): number
-  /** Runs `task` once after `delayMs`. A timer alone never keeps the process alive. */
+  /** Runs `task` once after `delayMs`. A negative delay counts as 0. A timer alone never keeps the process alive. */
   setTimer(delayMs: number, task: () => void): Timer
   /** Only the clock of a cluster member has this. A standalone node has no other clock to compare with, and relies on its own. */
   trust?(): ClockTrust

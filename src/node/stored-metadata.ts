@@ -125,7 +125,7 @@ export class MetadataUploadTracker {
     if (this.has(applied)) return Promise.resolve()
     if (this.#isClosed) return Promise.reject(requestError('CLOSED'))
     return new Promise((resolve, reject) => {
-      const timer = this.#node.ports.clock.setTimer(Math.max(0, timeoutMs), () => {
+      const timer = this.#node.ports.clock.setTimer(timeoutMs, () => {
         cancel()
         reject(new MetadataNotUploaded(outcome))
       })

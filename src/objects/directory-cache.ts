@@ -156,7 +156,7 @@ export class ObjectDirectoryCache {
 
   #within(waitMs: number, { outcome, beganMs }: Load, wanted: RangeInStore): Promise<TieredPart | NoBlock> {
     return new Promise(resolve => {
-      const timer = this.#clock.setTimer(Math.max(waitMs, 0), () => {
+      const timer = this.#clock.setTimer(waitMs, () => {
         resolve(this.#clock.monotonicMs() - beganMs < slowMsMax ? 'late' : 'unreadable')
       })
       void outcome.then(found => {

@@ -26,3 +26,9 @@ test("a timer can exceed the maximum delay of Node's setTimeout, and can be canc
     mock.timers.reset()
   }
 })
+
+test('a time that has passed sets a timer of 0 ms, because Node warns about a negative one', () => {
+  const start = mock.fn((_delayMs: number, _task: () => void) => ({ cancel() {} }))
+  chainTimeouts(start, -5, () => {})
+  assert.equal(start.mock.calls[0]?.arguments[0], 0)
+})

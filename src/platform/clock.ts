@@ -12,7 +12,7 @@ export const nodeClock: Clock = {
  * Chains several timeouts, because configs such as `file.delete.delay.ms` may exceed the longest delay of a single one.
  */
 export function chainTimeouts(start: Clock['setTimer'], delayMs: number, task: () => void): Timer {
-  if (delayMs <= timeoutMsMax) return start(delayMs, task)
+  if (delayMs <= timeoutMsMax) return start(Math.max(delayMs, 0), task)
   let timer = start(timeoutMsMax, () => {
     timer = chainTimeouts(start, delayMs - timeoutMsMax, task)
   })

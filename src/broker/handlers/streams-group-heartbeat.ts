@@ -6,7 +6,6 @@
 
 import { kafka44 } from '../../base/feature-levels.ts'
 import { isInternalTopic, topicNameProblem } from '../../config/topic-names.ts'
-import { waitingIntervalMs } from '../../coordinator/groups/heartbeat/group.ts'
 import { joinEpoch } from '../../coordinator/groups/heartbeat/protocol.ts'
 import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.ts'
 import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
@@ -19,6 +18,7 @@ import { type InternalTopic, topicsOf } from '../../coordinator/groups/streams/t
 import { listed } from '../../coordinator/groups/streams/topology-layout.ts'
 import { type Feature, newGroups } from '../../engine/api/features.ts'
 import { apis } from '../../wire/api-keys.ts'
+import { waitingIntervalMs } from '../../wire/groups/heartbeat-interval.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
   type StreamsGroupHeartbeatRequest,

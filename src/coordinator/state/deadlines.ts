@@ -36,7 +36,7 @@ export class DeadlineTimers<T extends Timed> {
     timed.timer = null
     if (dueMs === null) return
     timed.timerMs = dueMs
-    timed.timer = clock.setTimer(Math.max(dueMs - clock.monotonicMs(), 0), () => this.#ring(timed))
+    timed.timer = clock.setTimer(dueMs - clock.monotonicMs(), () => this.#ring(timed))
   }
 
   #ring(timed: T): void {

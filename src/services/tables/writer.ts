@@ -371,7 +371,7 @@ export class TableWriter {
   #sleep(waitMs: number): Promise<void> {
     if (this.#lifetime.isOver) return Promise.resolve()
     return new Promise(resolve => {
-      const timer = this.#deps.clock.setTimer(Math.max(waitMs, 0), resolve)
+      const timer = this.#deps.clock.setTimer(waitMs, resolve)
       this.#wake = () => {
         timer.cancel()
         resolve()

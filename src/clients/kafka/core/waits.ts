@@ -16,7 +16,7 @@ export function pause(clock: Clock, ms: number, signal: AbortSignal): Promise<vo
       unsubscribe()
       resolve()
     }
-    const timer = Number.isFinite(ms) ? clock.setTimer(Math.max(ms, 0), end) : null
+    const timer = Number.isFinite(ms) ? clock.setTimer(ms, end) : null
     const unsubscribe = onAbort(signal, end)
   })
 }
@@ -66,7 +66,7 @@ export class Alarm {
     if (atMs >= this.#atMs) return
     this.#timer?.cancel()
     this.#atMs = atMs
-    this.#timer = this.#clock.setTimer(Math.max(Math.ceil(atMs - this.#clock.monotonicMs()), 0), () => {
+    this.#timer = this.#clock.setTimer(Math.ceil(atMs - this.#clock.monotonicMs()), () => {
       this.clear()
       this.#task()
     })

@@ -4,6 +4,7 @@
  */
 import type { TopicId } from '../../../base/ids.ts'
 import { onAbort } from '../../../base/on-abort.ts'
+import { waitingIntervalMs } from '../../../wire/groups/heartbeat-interval.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import { KafkaError } from '../api/errors.ts'
 import type { TopicPartition } from '../api/types.ts'
@@ -15,8 +16,7 @@ import { Generation, type GroupMember, type MemberDeps, type Reassignment } from
 type Share = readonly { readonly topicId: TopicId; readonly partitions: readonly number[] }[]
 
 const epochs = { joining: 0, leaving: -1, leavingStatic: -2 }
-/** During a rebalance, tidelog asks for the `waiting` interval, whatever the group's configs are. */
-const intervalMs = { min: 100, waiting: 200, default: 5000, max: 600_000 }
+const intervalMs = { min: 100, default: 5000, max: 600_000 }
 const unknownMember: readonly number[] = [kafkaErrors.UNKNOWN_MEMBER_ID, kafkaErrors.FENCED_MEMBER_EPOCH]
 const sessionMsMin = 3000
 
@@ -164,7 +164,7 @@ export class HeartbeatMember implements GroupMember {
     this.#self.generationId = response.memberEpoch
     this.#heardMs = sentMs
     this.#intervalMs = Math.min(Math.max(response.heartbeatIntervalMs, intervalMs.min), intervalMs.max)
-    if (this.#intervalMs !== intervalMs.waiting) this.#usualIntervalMs = this.#intervalMs
+    if (this.#intervalMs !== waitingIntervalMs) this.#usualIntervalMs = this.#intervalMs
     this.#generation?.renew(sentMs, this.#sessionMs)
     const share = response.assignment?.topicPartitions ?? this.#target ?? []
     if (this.#target !== null && textOf(share) === textOf(this.#target)) return

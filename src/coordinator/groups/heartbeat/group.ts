@@ -8,6 +8,7 @@
  */
 import { invariant } from '../../../base/invariant.ts'
 import type { MemberRemovalReason } from '../../../engine/api/events.ts'
+import { waitingIntervalMs } from '../../../wire/groups/heartbeat-interval.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { ProtocolError } from '../../../wire/protocol-error.ts'
 import type { KindRecord } from '../model/group-record.ts'
@@ -29,11 +30,6 @@ import { reconcile } from './reconcile.ts'
 import { type LiveMember, MemberRoster, unassigned } from './roster.ts'
 import { GroupStateWriter } from './writer.ts'
 
-/**
- * The shortened heartbeat interval for a member that waits for a target assignment or a partition, or that must revoke
- * a partition for another member.
- */
-export const waitingIntervalMs = 200
 /**
  * The size limit of a member's record in `__consumer_offsets`. It is well below the maximum batch size, because a
  * record that the log refuses would block the whole group.

@@ -1,12 +1,12 @@
 /**
  * Translates StreamsGroupHeartbeat into a heartbeat for the group's core. The request has passed `request-checks.ts`.
  */
+import { waitingIntervalMs } from '../../../wire/groups/heartbeat-interval.ts'
 import type {
   StreamsGroupHeartbeatRequest,
   StreamsGroupHeartbeatResponse,
 } from '../../../wire/messages/streams-group-heartbeat.ts'
 import { type Assignment, eachPartition, has } from '../heartbeat/assignment.ts'
-import { waitingIntervalMs } from '../heartbeat/group.ts'
 import { joinEpoch, type Member, type Outcome, staticLeaveEpoch } from '../heartbeat/protocol.ts'
 import { type Pending, type Refused, refusal, type Step } from '../model/membership.ts'
 import type { StreamsGroup } from './protocol.ts'
