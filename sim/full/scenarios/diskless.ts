@@ -385,8 +385,12 @@ async function mergeTiered(run: NodesRun): Promise<void> {
   const set = async (config: string, value: string, names = mergedTopics) => {
     const isSet = (name: string) => run.metadata?.topicNamed(name)?.configs.get(config) === value
     for (const name of names) {
-      for (let left = 30; left > 0 && !isSet(name) && !run.isBroken; left--)
+      for (let left = 30; left > 0 && !isSet(name) && !run.isBroken; left--) {
+        // The last fault may have restarted every node.
+        if (run.engines.length === 0) await run.until(() => run.engines.length > 0, startLimitMs)
         await configure(run, name, config, () => value)
+      }
+      if (!isSet(name) && !run.isBroken) run.broken('config not set', `${config} of ${name}`)
     }
   }
   let firstId = 0
