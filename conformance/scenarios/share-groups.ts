@@ -78,7 +78,8 @@ const shown = (records: readonly SharedRecord[]) => records.map(each => `${each.
  * scenarios have killed may lead nothing for a while, so it must not be a preferred leader.
  */
 async function fixedTopic(stage: Stage, name: string, partitions = 1): Promise<string> {
-  if (!stage.broker.isCluster) return await stage.topic(name, partitions)
+  // Behind one address, a cluster is one broker to its clients.
+  if (!stage.broker.isCluster || stage.broker.directPort !== undefined) return await stage.topic(name, partitions)
   let preferred = Array.from({ length: partitions }, (_, partition) => (partition % 3) + 1)
   return await eventually(deliveryMsMax, 'a topic that its preferred leaders lead', async () => {
     const topic = unique(name)
