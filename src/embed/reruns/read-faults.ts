@@ -122,7 +122,7 @@ export class ReadFaults {
     }
     if (hold.kind === 'backlog-rebalance') {
       this.#plan.sentence = `The group ${groupId} rebalanced just after its consumer had fetched a backlog, up to ${record}.`
-      const taken = sleep(nodeClock, Math.max(hold.beganMs + takeMs - nodeClock.monotonicMs(), 0))
+      const taken = sleep(nodeClock, hold.beganMs + takeMs - nodeClock.monotonicMs())
       if (call.api !== apis.heartbeat)
         return wrap(apis.consumerGroupHeartbeat, async handle => {
           await taken

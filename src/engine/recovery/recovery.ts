@@ -113,7 +113,7 @@ export class DisasterRecovery implements RecoveryService {
     }
     if (request.topic !== null) return this.#recoverPartitions(request, request.topic, others)
     const { node, clock } = this.#deps
-    if (node().leader === null) await sleep(clock, Math.max(settleMs - this.watch.waitedMs, 0))
+    if (node().leader === null) await sleep(clock, settleMs - this.watch.waitedMs)
     return node().leader === null ? this.#recoverCluster(request, others, isForwarded) : this.#refuseWithController()
   }
 
