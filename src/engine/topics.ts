@@ -81,9 +81,8 @@ export class TopicAdmin {
       const { replication, version } = record
       const count = record.partitions.length
       if (total <= count) return { error: 'INVALID_PARTITIONS', message: `the topic has ${count} partitions` }
-      const later = [...Array<readonly NodeId[]>(count).fill([]), ...given]
-      const placed = placeTopic(this.#view, { topicId: id, partitions: total, replication, assignments: later })
-      const placements = placed.filter(({ partition }) => partition >= count)
+      const added = { topicId: id, first: count, partitions: total, replication, assignments: given }
+      const placements = placeTopic(this.#view, added)
       const assignments = given.map((nodes, i) => ({ partition: count + i, nodes }))
       const nowMs = this.#deps.clock.nowMs()
       const about = { topicId: id, version, total, placements, nowMs, assignments }

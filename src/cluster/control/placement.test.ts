@@ -172,6 +172,32 @@ describe('the placement of partitions', () => {
     )
   })
 
+  it('gives each node the same number of replicas when racks and partitions divide evenly', () => {
+    const cluster = new MetadataCluster().withNodes('a', 'b', 'b', 'a', 'c', 'c')
+    const replication = cluster.partition({ topicId: cluster.createTopic(1, 1), index: 0 }).config
+    for (let topic = 2; topic < 200; topic++) {
+      const placed = placeTopic(
+        { metadata: cluster.metadata, isLive: cluster.isLive, loads: new Map() },
+        { topicId: id(topic), partitions: 18, replication },
+      )
+      const nodes = placed.flatMap(({ next }) => nodesOf(next))
+      const counts = [1, 2, 3, 4, 5, 6].map(nodeId => nodes.filter(one => one === nodeId).length)
+      assert.deepEqual(counts, [9, 9, 9, 9, 9, 9], `topic ${topic}`)
+    }
+  })
+
+  it('gives an added partition to the node that leads none', () => {
+    const cluster = new MetadataCluster().withNodes('', '', '')
+    const topicId = cluster.createTopic(1, 2)
+    const replication = cluster.partition({ topicId, index: 0 }).config
+    const idle = [1, 2, 3].find(nodeId => loadOf(cluster.metadata.loads, node(nodeId)).writers === 0)
+    const added = placeTopic(cluster, { topicId, first: 2, partitions: 3, replication })
+    assert.deepEqual(
+      added.map(({ partition, next }) => [partition, next.writer]),
+      [[2, idle]],
+    )
+  })
+
   it('uses per-node replica counts that stay correct after topic changes and snapshots', () => {
     const cluster = new MetadataCluster().withNodes('', '', '', '')
     const topicId = cluster.createTopic(1, 8)

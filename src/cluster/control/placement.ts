@@ -89,32 +89,46 @@ export function placeNext(wish: PlacementRequest): Placement | null {
 /** The desired replication of a partition, which need not exist yet. */
 type Wanted = Pick<Partition, 'config' | 'assignment'>
 
-/** Places the first segments of a new topic. Partitions for which there are not enough nodes are left out. */
+/** Places the first segments of a topic's new partitions. Those for which there are not enough nodes are left out. */
 export function placeTopic(
   view: PlacementView,
   topic: Pick<PartitionId, 'topicId'> & {
+    /** The first new partition of a topic that grows. */
+    readonly first?: number
     readonly partitions: number
     readonly replication: ReplicationConfig
-    /** The assigned nodes of each partition. Absent if the cluster chooses them. */
+    /** The assigned nodes of each new partition. Absent if the cluster chooses them. */
     readonly assignments?: readonly (readonly NodeId[])[]
   },
 ): { readonly partition: number; readonly next: Placement }[] {
+  const { topicId, first = 0 } = topic
   const loads: LoadByNode = new Map(view.loads ?? view.metadata.loads)
+  const placeOne = (index: number, wish?: { preferred: NodeId }) => {
+    const wanted = { config: topic.replication, assignment: topic.assignments?.[index - first] ?? [] }
+    return place({ ...view, ...wish, loads, partition: { topicId, index }, avoid: [], reason: 'none' }, wanted, null)
+  }
   const placements: { partition: number; next: Placement }[] = []
-  for (let index = 0; index < topic.partitions; index++) {
-    const partition = { topicId: topic.topicId, index }
-    const wanted = { config: topic.replication, assignment: topic.assignments?.[index] ?? [] }
-    const next = place({ ...view, loads, partition, avoid: [], reason: 'none' }, wanted, null)
-    if (next === null) return placements
+  for (let index = first; index < topic.partitions; index++) {
+    const next = placeOne(index)
+    if (next === null) break
     addPlacement(loads, next)
     placements.push({ partition: index, next })
+  }
+  // A writer gets a replica however many it has, so the last writers can unbalance the counts. One more round evens them.
+  const copiesOn = ({ replicas }: Placement) => replicas.reduce((sum, one) => sum + loadOf(loads, one.nodeId).copies, 0)
+  for (const placed of placements.slice(-view.metadata.nodes.size)) {
+    addPlacement(loads, placed.next, -1)
+    const other = placeOne(placed.partition, { preferred: placed.next.writer })
+    if (other !== null && copiesOn(other) < copiesOn(placed.next)) placed.next = other
+    addPlacement(loads, placed.next)
   }
   return placements
 }
 
-export function addPlacement(loads: LoadByNode, { replicas, writer }: Placement): void {
-  for (const { nodeId } of replicas) addLoad(loads, nodeId, 0, 1)
-  addLoad(loads, writer, 1, 0)
+/** `sign` is -1 to remove the placement from the loads. */
+export function addPlacement(loads: LoadByNode, { replicas, writer }: Placement, sign: 1 | -1 = 1): void {
+  for (const { nodeId } of replicas) addLoad(loads, nodeId, 0, sign)
+  addLoad(loads, writer, sign, 0)
 }
 
 function place(wish: PlacementRequest, { config, assignment }: Wanted, current: Segment | null): Placement | null {
