@@ -87,6 +87,8 @@ public final class Main implements ExecutionCondition, BeforeEachCallback, After
     private final String className;
     private long beganMs;
     private int startsBefore;
+    /** Whether the class starts one cluster for all its tests. After the first test, a running node may be a leftover. */
+    private Boolean sharesCluster;
 
     Reporter(PrintStream out, String className) {
       this.out = out;
@@ -96,14 +98,15 @@ public final class Main implements ExecutionCondition, BeforeEachCallback, After
     @Override
     public void executionStarted(TestIdentifier test) {
       beganMs = System.currentTimeMillis();
-      startsBefore = Node.isAnyRunning() ? -1 : Node.starts;
+      if (test.isTest() && sharesCluster == null) sharesCluster = Node.isAnyRunning();
+      startsBefore = Node.starts;
     }
 
     @Override
     public void executionFinished(TestIdentifier test, TestExecutionResult result) {
       if (!test.isTest() && result.getThrowable().isEmpty()) return;
       // Some classes also have unit tests, which say nothing about tidelog.
-      if (result.getThrowable().isEmpty() && Node.starts == startsBefore) return;
+      if (result.getThrowable().isEmpty() && !sharesCluster && Node.starts == startsBefore) return;
       String method = test.getSource().orElse(null) instanceof MethodSource source ? "." + source.getMethodName() : "";
       String last = test.getUniqueIdObject().getLastSegment().getValue();
       String why = result.getThrowable().map(Reporter::describe).orElse("");
