@@ -498,8 +498,8 @@ describe('replicas of sealed segments', () => {
 
   it('are repaired a limited number at a time, starting with the segments that have the fewest', () => {
     start(['', '', '', '', '', ''])
-    const topicId = cluster.createTopic(1, 30, { minInsync: 1 })
-    for (let index = 0; index < 30; index++) cluster.roll({ topicId, index })
+    const topicId = cluster.createTopic(1, 32, { minInsync: 1 })
+    for (let index = 0; index < 32; index++) cluster.roll({ topicId, index })
     for (const nodeId of [1, 2]) cluster.wipe(nodeId)
     const repairs = run(100).flatMap(order => (order.do === 'order' && order.event.type === 'repair' ? [order] : []))
     assert.equal(repairs.length, settings.repairsMax)
