@@ -1,6 +1,6 @@
 /** Counts each node's unsealed segments, updated as partitions change. Placement balances these counts. */
 import type { NodeId } from '../base/ids.ts'
-import { type Partition, unsealed } from '../chain/segment.ts'
+import { type Partition, type Placement, unsealed } from '../chain/segment.ts'
 
 export interface NodeLoad {
   /** The number of unsealed segments that the node writes. */
@@ -24,10 +24,18 @@ export function addLoad(loads: LoadByNode, nodeId: NodeId, writers: number, copi
   else loads.set(nodeId, sum)
 }
 
+/** `sign` is -1 to remove the placement from the loads. */
+export function addPlacement(
+  loads: LoadByNode,
+  { replicas, writer }: Pick<Placement, 'replicas' | 'writer'>,
+  sign: 1 | -1 = 1,
+): void {
+  for (const { nodeId } of replicas) addLoad(loads, nodeId, 0, sign)
+  addLoad(loads, writer, sign, 0)
+}
+
 /** Updates the nodes' loads for the partition's unsealed segment: `sign` is 1 to add it and -1 to remove it. */
 export function countPartition(loads: LoadByNode, partition: Partition | null, sign: 1 | -1): void {
   const segment = partition === null ? null : unsealed(partition)
-  if (segment === null) return
-  for (const { nodeId } of segment.replicas) addLoad(loads, nodeId, 0, sign)
-  addLoad(loads, segment.writer, sign, 0)
+  if (segment !== null) addPlacement(loads, segment, sign)
 }

@@ -18,7 +18,7 @@ import {
   type Segment,
 } from '../../chain/segment.ts'
 import { mayStore, mayWrite } from '../eligibility.ts'
-import { addLoad, loadOf } from '../node-load.ts'
+import { addPlacement, loadOf } from '../node-load.ts'
 import type { Topic } from '../state/topics.ts'
 import { bytesTolerance, isUneven, meanOf, planWriters, type WrittenPartition } from './balance-plan.ts'
 import { type BalanceStatus, type BusyPartition, type LoadReport, reportMs } from './load-reports.ts'
@@ -195,10 +195,8 @@ function order({ orders, nowMs }: Round, move: Move): void {
 }
 
 function countMove({ loads }: Round, { segment, next }: Move): void {
-  addLoad(loads, segment.writer, -1, 0)
-  addLoad(loads, next.writer, 1, 0)
-  for (const { nodeId } of segment.replicas) addLoad(loads, nodeId, 0, -1)
-  for (const { nodeId } of next.replicas) addLoad(loads, nodeId, 0, 1)
+  addPlacement(loads, segment, -1)
+  addPlacement(loads, next)
 }
 
 /**

@@ -30,7 +30,7 @@ import {
 } from '../../chain/segment.ts'
 import { hasBrokerRole, mayStore, mayWrite } from '../eligibility.ts'
 import { type Metadata, machineOf } from '../metadata.ts'
-import { addLoad, type LoadByNode, loadOf, type NodeLoad } from '../node-load.ts'
+import { addPlacement, type LoadByNode, loadOf, type NodeLoad } from '../node-load.ts'
 import { type FreeSpace, withMostFreeSpace } from './free-space.ts'
 import { withoutSick } from './sickness.ts'
 
@@ -123,12 +123,6 @@ export function placeTopic(
     addPlacement(loads, placed.next)
   }
   return placements
-}
-
-/** `sign` is -1 to remove the placement from the loads. */
-export function addPlacement(loads: LoadByNode, { replicas, writer }: Placement, sign: 1 | -1 = 1): void {
-  for (const { nodeId } of replicas) addLoad(loads, nodeId, 0, sign)
-  addLoad(loads, writer, sign, 0)
 }
 
 function place(wish: PlacementRequest, { config, assignment }: Wanted, current: Segment | null): Placement | null {
