@@ -101,6 +101,8 @@ export class EngineCluster implements AsyncDisposable {
     await cluster.until('all nodes are known everywhere', () => engines.every(one => one.nodes().length === count))
     // As a real start does. Until then the first node is the only voter, and the cluster does not survive its loss.
     await Promise.all(engines.map(engine => engine.whenAllVote()))
+    // Before its first lease a node counts as cut off, and refuses requests that it would otherwise hold.
+    await cluster.until('all nodes have leases', () => engines.every(one => one.isLeased))
     return cluster
   }
 
