@@ -30,17 +30,17 @@ const censuses = 6
 const journalBytes = 2 << 20
 
 /** The size limits of the tables whose peaks the censuses miss. A year of this churn does not fill most of them. */
-const bounds: Readonly<Record<string, number>> = {
+export const bounds: Readonly<Record<string, number>> = {
   'ClientQuotas.#meters': 10_000,
   'RateMeter.#samples': 10_000,
   'JobControls.#limits': 1000,
   'RateLimit.#granted': 1000,
   'MetadataProposals.#ofChain': 1000,
   'OrphanSweeper.#orphans': 256,
-  'QueueSubsystem.#pools': 1000,
-  'QueueLongPolls.#leaders': 1000,
-  'QueueLongPolls.#sourceOf': 1000,
-  'QueueLongPolls.#sources': 1000,
+  'QueueSubsystem.#longPolls': 1000,
+  'QueueLongPolls.#leaderByPartition': 1000,
+  'QueueLongPolls.#leaderStateOf': 1000,
+  'QueueLongPolls.#leaderStates': 1000,
   'RecordTimestampCache.#entries': 20_000,
   'StoredRegistry.#deleted': 20_000,
   // The budgets in `segment-memory.ts`, with this log cache: index pages and summaries, and the rows of summaries.
