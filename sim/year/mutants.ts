@@ -90,9 +90,13 @@ export const yearMutants: readonly NodesMutant[] = [
     'else indexes.delete(owner)',
     '',
   ]),
-  bug('a coordinator misses a short-lived topic', cluster, 'StoredGroupConfigs', [
-    'coordinator/groups/deleted-topics.ts',
-    'if (topic !== undefined) this.#used.set(topicId, topic.name)',
-    '{}',
-  ]),
+  {
+    ...bug('a coordinator misses a short-lived topic', cluster, 'StoredGroupConfigs', [
+      'coordinator/groups/deleted-topics.ts',
+      'if (topic !== undefined) this.#used.set(topicId, topic.name)',
+      '{}',
+    ]),
+    // The leak is so slow that some seeds stay just below the threshold.
+    seedsMax: 3,
+  },
 ]

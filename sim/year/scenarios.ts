@@ -46,6 +46,8 @@ export const bounds: Readonly<Record<string, number>> = {
   // The budgets in `segment-memory.ts`, with this log cache: index pages and summaries, and the rows of summaries.
   'SealCache.#entries': 1024 + 128,
   'SegmentReplica.#sealBody': 1365,
+  // This log cache has about 200 batches. Each replica also keeps the empty slots of up to 256 evicted ones.
+  'BatchesInMemory.#batches': 2000,
   // An earlier version of the metadata, which shares ever less with the current one.
   'MetadataLogUploader.#storedTopics': 1000,
   'MetadataSnapshots.#stored': 1000,
