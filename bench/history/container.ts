@@ -10,7 +10,8 @@ const valueBytes = 4100
 export const container: Workload = {
   counts: 'GB',
   sizes: [20],
-  judgedSizes: [4],
+  // Memory rises in steps of up to 20 MiB during the first 4 GB, so halfway must come after them.
+  judgedSizes: [8],
   brokers: { memoryMib: 256 },
   async run(brokers, gigabytes) {
     const { clients } = brokers
