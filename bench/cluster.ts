@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { apis } from '../src/wire/api-keys.ts'
 import { KafkaClient } from '../test/support/kafka-client.ts'
-import { Machines } from '../test/support/machines.ts'
+import { type Machine, Machines } from '../test/support/machines.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { Tidelog } from '../test/support/tidelog.ts'
 import { eventually } from '../test/support/waiting.ts'
@@ -30,7 +30,14 @@ const load = { partitions: 6, valueBytes: 1000, records: 300_000 }
 const loadRounds = 3
 const settleMs = 2_500
 
-const parts = { killed, hung, stopped, rolled, leader, throughput }
+const parts = {
+  killed,
+  hung,
+  stopped,
+  rolled: () => withCluster(rolled),
+  leader,
+  throughput: () => withCluster(throughput),
+}
 type Part = keyof typeof parts
 
 const { values, positionals } = parseArgs({
@@ -43,57 +50,48 @@ const { values, positionals } = parseArgs({
 })
 const times = Number(values.times)
 
-async function killed(nodes: Machines): Promise<void> {
-  await faults(nodes, 'writer killed', async writer => {
-    await nodes.node(writer).kill()
-    return () => nodes.node(writer).start()
-  })
+function killed(): Promise<void> {
+  return faults('leader killed', leader => leader.kill())
 }
 
-async function hung(nodes: Machines): Promise<void> {
-  await faults(nodes, 'writer hangs', async writer => {
-    const { process } = nodes.node(writer)
+function hung(): Promise<void> {
+  return faults('leader hangs', async ({ process }) => {
     process.signal('SIGSTOP')
-    // kafkajs would wait for its answer for 30 s, and ask the same node again.
-    const isOver = sleep(stallMs).then(() => process.signal('SIGCONT'))
-    return () => isOver
+    // kafkajs would wait for its response for 30 s, and ask the same node again.
+    await sleep(stallMs)
+    process.signal('SIGCONT')
   })
 }
 
-async function stopped(nodes: Machines): Promise<void> {
-  await faults(nodes, 'writer stopped in order', async writer => {
-    const ending = nodes.node(writer).process.stop()
-    return async () => {
-      await ending
-      await nodes.node(writer).start()
-    }
-  })
+function stopped(): Promise<void> {
+  return faults('leader shuts down gracefully', leader => leader.process.stop())
 }
 
-type Strike = (writer: number) => Promise<() => Promise<unknown>>
+type Strike = (leader: Machine) => Promise<unknown>
 
-async function faults(nodes: Machines, what: string, strike: Strike): Promise<void> {
-  await makeTopic(nodes)
-  const ports = nodes.nodes.map(({ port }) => port)
-  const watchers: Watcher[] = [new RawWatcher(ports, topic), new KafkajsWatcher(ports, topic)]
-  const librdkafka = await LibrdkafkaWatcher.start(ports, topic)
-  if (librdkafka !== null) watchers.push(librdkafka)
-  const pauses = watchers.map((): number[] => [])
+/** Each fault gets a new cluster, because a cluster treats a node that fails repeatedly in another way. */
+async function faults(what: string, strike: Strike): Promise<void> {
+  const pauses = new Map<string, number[]>()
   for (let time = 0; time < times; time++) {
-    await nodes.whole(quietMsMax)
-    const startMs = performance.now()
-    await Promise.all(watchers.map(watcher => watcher.firstAskedAfter(startMs)))
-    const [partition] = await nodes.partitions(1)
-    const struckMs = performance.now()
-    const mend = await strike(partition?.leader as number)
-    const pause = async (watcher: Watcher, i: number) => {
-      pauses[i]?.push((await watcher.firstAskedAfter(struckMs)) - struckMs)
-    }
-    await Promise.all(watchers.map(pause))
-    await mend()
+    await withCluster(async nodes => {
+      await makeTopic(nodes)
+      const ports = nodes.nodes.map(({ port }) => port)
+      const watchers: Watcher[] = [new RawWatcher(ports, topic), new KafkajsWatcher(ports, topic)]
+      const librdkafka = await LibrdkafkaWatcher.start(ports, topic)
+      if (librdkafka !== null) watchers.push(librdkafka)
+      const startMs = performance.now()
+      await Promise.all(watchers.map(watcher => watcher.firstAskedAfter(startMs)))
+      const leader = await nodes.leaderOf(topic, 0)
+      const struckMs = performance.now()
+      const pause = async (watcher: Watcher) => {
+        const pauseMs = (await watcher.firstAskedAfter(struckMs)) - struckMs
+        pauses.set(watcher.name, [...(pauses.get(watcher.name) ?? []), pauseMs])
+      }
+      await Promise.all([strike(leader), ...watchers.map(pause)])
+      for (const watcher of watchers) await watcher[Symbol.asyncDispose]()
+    })
   }
-  for (const watcher of watchers) await watcher[Symbol.asyncDispose]()
-  for (const [i, { name }] of watchers.entries()) print(`${what}, ${name}`, pauses[i] as number[])
+  for (const [name, ms] of pauses) print(`${what}, ${name}`, ms)
 }
 
 /** The longest gap between acknowledgements while a segment ends and the next is opened. */
@@ -114,21 +112,22 @@ async function rolled(nodes: Machines): Promise<void> {
 }
 
 /** Raft's leader is killed: how soon another node can make a topic. */
-async function leader(nodes: Machines): Promise<void> {
+async function leader(): Promise<void> {
   const pauses: number[] = []
   for (let time = 0; time < times; time++) {
-    await nodes.whole(quietMsMax)
-    const dead = await raftLeader(nodes)
-    const { port } = nodes.node((dead % nodes.nodes.length) + 1)
-    await using client = await KafkaClient.connect(port)
-    const struckMs = performance.now()
-    await nodes.node(dead).kill()
-    let tries = 0
-    await eventually(quietMsMax, 'a new topic', () => isMade(client, `made-${time}-${tries++}`), 10)
-    pauses.push(performance.now() - struckMs)
-    await nodes.node(dead).start()
+    await withCluster(async nodes => {
+      await nodes.whole(quietMsMax)
+      const dead = await raftLeader(nodes)
+      const { port } = nodes.node((dead % nodes.nodes.length) + 1)
+      await using client = await KafkaClient.connect(port)
+      const struckMs = performance.now()
+      await nodes.node(dead).kill()
+      let tries = 0
+      await eventually(quietMsMax, 'a new topic', () => isMade(client, `made-${tries++}`), 10)
+      pauses.push(performance.now() - struckMs)
+    })
   }
-  print('Raft’s leader killed, until a topic can be made', pauses)
+  print('controller killed, until a topic can be created', pauses)
 }
 
 async function raftLeader(nodes: Machines): Promise<number> {
@@ -203,14 +202,17 @@ function print(what: string, tookMs: readonly number[]): void {
   console.log(`${what}: median ${median(tookMs).toFixed(0)} ms, longest of ${tookMs.length} ${longest.toFixed(0)} ms`)
 }
 
-printMachine()
-for (const name of Object.keys(parts) as Part[]) {
-  if (positionals.length > 0 && !positionals.includes(name)) continue
+async function withCluster(use: (nodes: Machines) => Promise<void>): Promise<void> {
   await using dir = await tempDir()
   await using nodes = await Machines.start({
     dir: dir.path,
     canBeCut: false,
     set: { 'tidelog.cluster.write.once': String(values.once) },
   })
-  await parts[name](nodes)
+  await use(nodes)
+}
+
+printMachine()
+for (const name of Object.keys(parts) as Part[]) {
+  if (positionals.length === 0 || positionals.includes(name)) await parts[name]()
 }
