@@ -2,10 +2,10 @@
  * How long a restore takes of a cluster with very much in its object store, how large its metadata are, and what they cost each later start. Run:
  * `node bench/restore.ts [--terabytes N] [--starts N]`.
  *
- * The store is simulated: it has the newest copy of the metadata, of each partition the last object, which a start after a restore asks for
- * its producers, and answers every request after 100 ms. No records are read, as in a real restore; objects have 64 MiB, and lie in 100
- * partitions. The later starts are those of the real program, in turns with one whose store has nothing.
+ * The store is simulated, and answers every request after 100 ms. The metadata describes objects of 64 MiB in 100 partitions. A restore lists them
+ * and reads the producers from each partition's last one, so the others are empty here. The later starts are those of the real program, in turns with one whose store has nothing.
  */
+import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -42,6 +42,7 @@ const latencyMs = 100
 /** A cluster whose partitions have so many objects each. */
 function storedCluster(objectsEach: number): StoredCluster {
   const lost = new StoredCluster(new MemoryStore(), 1, partitions)
+  lost.store.pageKeys = 1000
   for (let index = 0; index < partitions; index++) {
     const partition = { topicId: lost.topicId, index }
     for (let number = 0; number < objectsEach; number++) {
@@ -51,6 +52,7 @@ function storedCluster(objectsEach: number): StoredCluster {
       const end = chain.at(-1)?.base ?? base
       const object = partitionRef({ nodeId: 1 as NodeId, incarnation: 1, number: index * objectsEach + number })
       const archive = [{ object, position: 64, length: objectBytes, base, end, crc: number, etag: '' }]
+      lost.store.objects.set(partitionObjectKey({ clusterId, partition, base, object }), Buffer.alloc(0))
       lost.cluster.apply({ do: 'setArchived', topicId: lost.topicId, partition: index, version, segment, archive })
     }
   }
@@ -72,7 +74,7 @@ async function putLastObjects({ cluster, store, topicId }: StoredCluster): Promi
 }
 
 async function restored({ store }: StoredCluster) {
-  const warn = (what: string) => console.log(what)
+  const warn = (what: string) => assert.fail(what)
   const io = { store, disk: new MemoryDisk(), random: new Prng(1), nowMs: Date.now(), warn }
   return (await restoreDisk(io, clusterId, null)).topics
 }

@@ -20,6 +20,8 @@ export class MemoryStore implements ObjectStore {
   readonly objects = new Map<string, Buffer>()
   /** Every page with keys comes after this many truncated pages without any. */
   emptyPages = 0
+  /** Pages are short, so that tests turn them. */
+  pageKeys = 5
   /** Before each request; what it throws ends the request before anything has happened. */
   before: (request: string, key: string) => void | Promise<void> = () => {}
 
@@ -47,9 +49,8 @@ export class MemoryStore implements ObjectStore {
     if (Number(skipped) < this.emptyPages)
       return { entries: [], isAll: false, next: { token: `${Number(skipped) + 1} ${after}` }, storeTimeMs: 0 }
     const keys = [...this.objects.keys()].filter(key => key.startsWith(folder) && key > after).sort()
-    // Short pages, so that tests turn them.
-    const entries = keys.slice(0, 5).map(key => ({ key, size: this.objects.get(key)?.length ?? 0, changedMs: 0 }))
-    return { entries, isAll: keys.length <= 5, storeTimeMs: 0 }
+    const entries = keys.slice(0, this.pageKeys).map(key => ({ key, size: this.objects.get(key)?.length ?? 0, changedMs: 0 }))
+    return { entries, isAll: keys.length <= this.pageKeys, storeTimeMs: 0 }
   }
 
   async remove(keys: readonly string[]): Promise<readonly string[]> {
