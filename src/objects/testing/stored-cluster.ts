@@ -49,7 +49,9 @@ export class MemoryStore implements ObjectStore {
     if (Number(skipped) < this.emptyPages)
       return { entries: [], isAll: false, next: { token: `${Number(skipped) + 1} ${after}` }, storeTimeMs: 0 }
     const keys = [...this.objects.keys()].filter(key => key.startsWith(folder) && key > after).sort()
-    const entries = keys.slice(0, this.pageKeys).map(key => ({ key, size: this.objects.get(key)?.length ?? 0, changedMs: 0 }))
+    const entries = keys
+      .slice(0, this.pageKeys)
+      .map(key => ({ key, size: this.objects.get(key)?.length ?? 0, changedMs: 0 }))
     return { entries, isAll: keys.length <= this.pageKeys, storeTimeMs: 0 }
   }
 
