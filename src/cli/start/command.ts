@@ -140,7 +140,7 @@ function consoleUrl({ http, kafka }: ListenerEndpoints, settings: Settings): str
 function keepCompiled(): void {
   setTimeout(() => {
     flushCompileCache()
-    tuneV8()
+    tuneV8(memoryLimit())
   }, 2_000).unref()
 }
 

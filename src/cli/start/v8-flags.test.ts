@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { it } from 'node:test'
 
-it('V8 optimizes a function within 1,500 calls, which it would not by default', {
+it('V8 optimizes a function within 1,500 calls, unless the memory limit is 512 MiB or less', {
   skip: !process.versions.v8.startsWith('13.6.') && 'the flags are set only for V8 13.6',
 }, () => {
   const isOptimized = (tuning: string) => {
@@ -15,7 +15,8 @@ it('V8 optimizes a function within 1,500 calls, which it would not by default', 
     const flags = ['--allow-natives-syntax', '--no-concurrent-recompilation', '--no-use-osr', '--input-type=module']
     return spawnSync(process.execPath, [...flags, '-e', program], { encoding: 'utf8' }).stdout.trim()
   }
-  assert.deepEqual([isOptimized(''), isOptimized('tuneV8()')], ['false', 'true'])
+  assert.deepEqual([isOptimized(''), isOptimized('tuneV8(0)')], ['false', 'true'])
+  assert.deepEqual([isOptimized('tuneV8(512 << 20)'), isOptimized('tuneV8(1024 << 20)')], ['false', 'true'])
 })
 
 /** V8 by itself collects nine times on the way. */
@@ -28,7 +29,7 @@ it('allocating 512 MiB of buffers causes at most three full garbage collections,
     const collections = []
     const observer = new PerformanceObserver(list => collections.push(...list.getEntries()))
     observer.observe({ entryTypes: ['gc'] })
-    tuneV8()
+    tuneV8(0)
     const held = []
     while (held.length < 512) {
       held.push(Buffer.allocUnsafeSlow(1 << 20))
