@@ -69,28 +69,25 @@ function stopped(): Promise<void> {
 
 type Strike = (leader: Machine) => Promise<unknown>
 
-/** Each fault gets a new cluster, because a cluster treats a node that fails repeatedly in another way. */
 async function faults(what: string, strike: Strike): Promise<void> {
   const pauses = new Map<string, number[]>()
-  for (let time = 0; time < times; time++) {
-    await withCluster(async nodes => {
-      await makeTopic(nodes)
-      const ports = nodes.nodes.map(({ port }) => port)
-      const watchers: Watcher[] = [new RawWatcher(ports, topic), new KafkajsWatcher(ports, topic)]
-      const librdkafka = await LibrdkafkaWatcher.start(ports, topic)
-      if (librdkafka !== null) watchers.push(librdkafka)
-      const startMs = performance.now()
-      await Promise.all(watchers.map(watcher => watcher.firstAskedAfter(startMs)))
-      const leader = await nodes.leaderOf(topic, 0)
-      const struckMs = performance.now()
-      const pause = async (watcher: Watcher) => {
-        const pauseMs = (await watcher.firstAskedAfter(struckMs)) - struckMs
-        pauses.set(watcher.name, [...(pauses.get(watcher.name) ?? []), pauseMs])
-      }
-      await Promise.all([strike(leader), ...watchers.map(pause)])
-      for (const watcher of watchers) await watcher[Symbol.asyncDispose]()
-    })
-  }
+  await repeat(async nodes => {
+    await makeTopic(nodes)
+    const ports = nodes.nodes.map(({ port }) => port)
+    const watchers: Watcher[] = [new RawWatcher(ports, topic), new KafkajsWatcher(ports, topic)]
+    const librdkafka = await LibrdkafkaWatcher.start(ports, topic)
+    if (librdkafka !== null) watchers.push(librdkafka)
+    const startMs = performance.now()
+    await Promise.all(watchers.map(watcher => watcher.firstAskedAfter(startMs)))
+    const leader = await nodes.leaderOf(topic, 0)
+    const struckMs = performance.now()
+    const pause = async (watcher: Watcher) => {
+      const pauseMs = (await watcher.firstAskedAfter(struckMs)) - struckMs
+      pauses.set(watcher.name, [...(pauses.get(watcher.name) ?? []), pauseMs])
+    }
+    await Promise.all([strike(leader), ...watchers.map(pause)])
+    for (const watcher of watchers) await watcher[Symbol.asyncDispose]()
+  })
   for (const [name, ms] of pauses) print(`${what}, ${name}`, ms)
 }
 
@@ -114,19 +111,17 @@ async function rolled(nodes: Machines): Promise<void> {
 /** Raft's leader is killed: how soon another node can make a topic. */
 async function leader(): Promise<void> {
   const pauses: number[] = []
-  for (let time = 0; time < times; time++) {
-    await withCluster(async nodes => {
-      await nodes.whole(quietMsMax)
-      const dead = await raftLeader(nodes)
-      const { port } = nodes.node((dead % nodes.nodes.length) + 1)
-      await using client = await KafkaClient.connect(port)
-      const struckMs = performance.now()
-      await nodes.node(dead).kill()
-      let tries = 0
-      await eventually(quietMsMax, 'a new topic', () => isMade(client, `made-${tries++}`), 10)
-      pauses.push(performance.now() - struckMs)
-    })
-  }
+  await repeat(async nodes => {
+    await nodes.whole(quietMsMax)
+    const dead = await raftLeader(nodes)
+    const { port } = nodes.node((dead % nodes.nodes.length) + 1)
+    await using client = await KafkaClient.connect(port)
+    const struckMs = performance.now()
+    await nodes.node(dead).kill()
+    let tries = 0
+    await eventually(quietMsMax, 'a new topic', () => isMade(client, `made-${tries++}`), 10)
+    pauses.push(performance.now() - struckMs)
+  })
   print('controller killed, until a topic can be created', pauses)
 }
 
@@ -200,6 +195,11 @@ async function produce(producer: Client, places: readonly Place[], round: number
 function print(what: string, tookMs: readonly number[]): void {
   const longest = Math.max(...tookMs)
   console.log(`${what}: median ${median(tookMs).toFixed(0)} ms, longest of ${tookMs.length} ${longest.toFixed(0)} ms`)
+}
+
+/** Each repetition gets a new cluster, because a node that fails repeatedly gets longer timeouts and no new replicas. */
+async function repeat(fault: (nodes: Machines) => Promise<void>): Promise<void> {
+  for (let time = 0; time < times; time++) await withCluster(fault)
 }
 
 async function withCluster(use: (nodes: Machines) => Promise<void>): Promise<void> {
