@@ -133,7 +133,7 @@ function sumUp(what: string, all: readonly Round[]): void {
 
 printMachine()
 // As a broker has both, a moment after its start.
-tuneV8()
+tuneV8(0)
 await useFastSums({ tell: why => console.log(`without the add-on for checksums: ${why}`) })
 await using dir = await tempDir()
 await using s3 = values.s3 ? await S3Server.start(`${dir.path}/s3`) : null
