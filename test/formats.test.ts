@@ -214,6 +214,7 @@ describe('the field tables in docs/formats', () => {
     const expected = Object.entries(commandTables).map(([name, { type, table }]) => {
       return { type, name, version: table.versions[1], fields: table.body.fields.map(field => field.name) }
     })
+    expected.sort((a, b) => a.type - b.type)
     assert.deepEqual(rows, expected)
   })
 })

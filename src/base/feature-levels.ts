@@ -110,8 +110,12 @@ export const restoredChains = 18
 export const namedSuperUsers = 18
 /** The feature level for the time zones of tables, and for the columns that release 0.8.0 would name or type otherwise. */
 export const refinedColumns = 18
+/** The highest level of the previous release. A cluster below it raises itself to it, so no code checks for it. */
+export const floorLevel = 18
+/** The one level that this release adds. Whatever the previous release would misread needs it. */
+export const releaseLevel = 19
 /** The highest feature level of which this release knows every command. */
-export const newestFeatureLevel = 18
+export const newestFeatureLevel = releaseLevel
 
 /** The error for metadata that a newer release wrote. `what` is the start of the message. */
 export function tooNew(what: string): TidelogError {

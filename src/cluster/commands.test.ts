@@ -43,7 +43,7 @@ describe('a metadata command', () => {
     const types = Object.values(commandTables).map(({ type }) => type)
     assert.equal(new Set(types).size, types.length)
     assert.deepEqual(
-      types.slice(0, 40),
+      types.sort((a, b) => a - b).slice(0, 40),
       Array.from({ length: 40 }, (_, i) => i + 1),
     )
   })

@@ -170,48 +170,6 @@ function whyNotSealed(segment: Segment): string | null {
 }
 
 /**
- * Records that a node restored from a backup has less of a sealed segment than the metadata says. The outcome is 1 if
- * records are given up.
- */
-export function shortenReplica(
-  metadata: MetadataState,
-  partition: Partition,
-  { segment: id, replica, end, bytes }: CommandOf<'shortenReplica'>,
-): Changed | Refused {
-  const at = partition.chain.findIndex(segment => segment.id === id)
-  const segment = partition.chain[at]
-  if (segment?.state !== 'sealed') return refused('STALE', 'the segment is not sealed, or is gone')
-  const { nodeId } = replica
-  if (!segment.complete?.includes(nodeId) || !isReplica(segment, replica))
-    return refused('STALE', 'the replica does not count as complete')
-  if (end < segment.base || end >= (segment.end as Offset)) return refused('INVALID', 'that is no part of the segment')
-  const without = { ...segment, complete: (segment.complete ?? []).filter(other => other !== nodeId) }
-  const remnant = { segment: id, end, bytes, nodes: [nodeId] }
-  const isLast = isLost(without, metadata)
-  const parts = isLast ? whatIsLeft(without, remnant, () => takeSegmentId(metadata)) : [without]
-  return changed({ ...partition, chain: partition.chain.toSpliced(at, 1, ...parts) }, Number(isLast))
-}
-
-/**
- * Keeps what the longest restored replica has of a sealed segment, whether or not that replica is listed as complete.
- * The outcome is 1 if records are given up.
- */
-export function keepLongestReplica(
-  metadata: MetadataState,
-  partition: Partition,
-  { segment: id, sealedEnd, short, replica, end, bytes }: CommandOf<'keepLongestReplica'>,
-): Changed | Refused {
-  const at = partition.chain.findIndex(segment => segment.id === id)
-  const segment = partition.chain[at]
-  if (segment?.state !== 'sealed' || segment.end !== sealedEnd || !isReplica(segment, replica))
-    return refused('STALE', 'the segment has changed, or is gone')
-  const without = { ...segment, complete: (segment.complete ?? []).filter(other => !short.includes(other)) }
-  if (!isLost(without, metadata)) return refused('STALE', 'the segment is complete elsewhere')
-  const parts = whatIsLeft(without, { segment: id, end, bytes, nodes: [replica.nodeId] }, () => takeSegmentId(metadata))
-  return changed({ ...partition, chain: partition.chain.toSpliced(at, 1, ...parts) }, Number(end < sealedEnd))
-}
-
-/**
  * Restores a segment from a data directory that has rejoined the cluster. Records that the partition has now are never
  * replaced: this only fills a gap of lost offsets, or ends an open segment that has no replica left.
  */
@@ -307,7 +265,7 @@ function withRemnants(partition: Partition, remnants: readonly Remnant[], contex
  * The segments that replace a sealed segment without a complete replica: one for the surviving offsets, and one that
  * marks the rest as lost. A shortened segment has no checksum until its replica reports one.
  */
-function whatIsLeft(segment: Segment, remnant: Remnant | undefined, takeId: () => SegmentId): Segment[] {
+export function whatIsLeft(segment: Segment, remnant: Remnant | undefined, takeId: () => SegmentId): Segment[] {
   const replicas = segment.replicas.filter(({ nodeId }) => remnant?.nodes.includes(nodeId))
   if (remnant === undefined || replicas.length === 0 || remnant.end <= uploadedEnd(segment)) return [givenUp(segment)]
   const complete = replicas.map(({ nodeId }) => nodeId)
@@ -339,8 +297,8 @@ function endOpenSegment(partition: Partition, open: Segment, remnant: Remnant, n
   return { ...rest, chain: [...before, { ...forced, ...facts, state: 'sealed', replicas: [], complete: [] }] }
 }
 
-const takeSegmentId = (metadata: MetadataState) => metadata.nextSegmentId++ as SegmentId
+export const takeSegmentId = (metadata: MetadataState) => metadata.nextSegmentId++ as SegmentId
 
-function changed(partition: Partition, value = 0): Changed {
+export function changed(partition: Partition, value = 0): Changed {
   return { ok: true, partition: { ...partition, version: partition.version + 1 }, value, takesSegmentId: false }
 }

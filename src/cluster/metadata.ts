@@ -29,32 +29,17 @@ import { beginGeneration, hasBegunSince, setStore } from './generations.ts'
 import { StoredGroupConfigs } from './group-configs.ts'
 import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'
 import { DisklessJournalRegistry } from './journals.ts'
-import {
-  giveUpObjects,
-  keepLongestReplica,
-  recoverCluster,
-  recoverPartition,
-  restoreChain,
-  shortenReplica,
-  takeBack,
-} from './losses.ts'
+import { giveUpObjects, recoverCluster, recoverPartition, restoreChain, takeBack } from './losses.ts'
 import type { MetadataState } from './metadata-state.ts'
-import {
-  defaultLeaseLength,
-  registerNode,
-  removeNode,
-  setFeatureLevel,
-  setLeaseLength,
-  setNodeUp,
-} from './node-changes.ts'
+import { defaultLeaseLength, registerNode, setFeatureLevel, setLeaseLength, setNodeUp } from './node-changes.ts'
 import { countPartition, type LoadByNode } from './node-load.ts'
 import { done, type Outcome, type Refused, refused, tooOld } from './outcome.ts'
 import { setPeerAddress, takeNodeId } from './peer-records.ts'
+import { keepLongestReplica, removeNode, rollSingleReplica, shortenReplica } from './replayed-commands.ts'
 import { rewriteSealed } from './rewrites.ts'
 import { StoredRegistry } from './schemas/stored-registry.ts'
 import type { RegistryCommand } from './schemas/types.ts'
 import { SecurityState } from './security-state.ts'
-import { rollSingleReplica } from './single-replica.ts'
 import type { Node, NodeAddress, PeerRecord } from './state/nodes.ts'
 import type { Topic } from './state/topics.ts'
 import { MetadataChecksum } from './state-checksum.ts'

@@ -117,23 +117,6 @@ export function setNodeUp(metadata: MetadataState, { nodeId, incarnation, isUp }
   return done()
 }
 
-/** Removes a node from the metadata. Refused until all of its replicas have been moved to other nodes or deleted. */
-export function removeNode(metadata: MetadataState, { nodeId, incarnation }: CommandOf<'removeNode'>): Outcome {
-  const node = metadata.nodes.get(nodeId)
-  if (node === undefined) return refused('UNKNOWN', 'there is no such node')
-  if (node.incarnation !== incarnation) return refused('STALE', `node ${nodeId} is at incarnation ${node.incarnation}`)
-  const hasReplica = ({ chain }: Partition) =>
-    chain.some(segment => segment.replicas.some(replica => replica.nodeId === nodeId))
-  const holding = [...metadata.topics.values()].find(topic => topic.partitions.some(hasReplica))
-  if (holding !== undefined) return refused('INVALID', `node ${nodeId} has copies of topic ${holding.name}`)
-  const isMeant = ({ assignment, movedFrom }: Partition) => assignment.includes(nodeId) || movedFrom.includes(nodeId)
-  const waiting = [...metadata.topics.values()].find(topic => !topic.isDeleting && topic.partitions.some(isMeant))
-  if (waiting !== undefined) return refused('INVALID', `node ${nodeId} is to have copies of topic ${waiting.name}`)
-  metadata.nodes.delete(nodeId)
-  metadata.removedNodes.set(nodeId, incarnation)
-  return done()
-}
-
 /**
  * Finalizes a feature level. Its commands may follow at once, so every node must support it, except lost nodes and
  * those in `passedOver`.

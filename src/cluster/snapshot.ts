@@ -47,9 +47,9 @@ import type { JournalState } from './journals.ts'
 import { Metadata } from './metadata.ts'
 import { defaultLeaseLength } from './node-changes.ts'
 import type { Outcome, Refusal } from './outcome.ts'
+import { singleReplicaPlacement } from './replayed-commands.ts'
 import { registryTable } from './schemas/tables.ts'
 import { mechanismNumbers, mechanismsByNumber, type SecurityState, type User } from './security-state.ts'
-import { singleReplicaPlacement } from './single-replica.ts'
 import type { NodeState } from './state/nodes.ts'
 import {
   acl,

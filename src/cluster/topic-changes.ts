@@ -6,7 +6,7 @@ import { type ChangeContext, changePartition, createPartition, openSegment } fro
 import type { CommandOf } from './commands.ts'
 import type { MetadataState } from './metadata-state.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
-import { singleReplicaPlacement } from './single-replica.ts'
+import { singleReplicaPlacement } from './replayed-commands.ts'
 import type { Topic } from './state/topics.ts'
 
 /** The limit on partitions per topic: more than any cluster could serve, but few enough to create in one command. */

@@ -14,7 +14,6 @@ import {
   generations,
   growingTopics,
   jobs,
-  longestReplicas,
   longLeases,
   lostObjects,
   merges,
@@ -38,19 +37,17 @@ import {
   int16,
   int32,
   int64,
-  message,
   since,
   string,
   struct,
-  type Table,
   tagged,
   uint32,
   until,
   uuid,
   withDefault,
 } from '../../wire/messages/schema.ts'
-import { onDisk } from '../../wire/on-disk.ts'
 import { registryCommands } from '../schemas/tables.ts'
+import { partition, row, versioned } from './command-row.ts'
 import {
   acl,
   assignments,
@@ -72,14 +69,7 @@ import {
   topicConfigs,
   uploadedRange,
 } from './record-tables.ts'
-
-/**
- * Defines one command. `version` is the newest version of the body, and older versions are still read. `level` is the
- * feature level that the command needs.
- */
-function row<const T extends Table>(type: number, name: string, body: T, version = 0, level = firstFeatureLevel) {
-  return { type, level, table: message({ name, ...onDisk, versions: [0, version], body }) }
-}
+import { replayedTables } from './replayed-tables.ts'
 
 /**
  * The writers and replicas for the first segments of new partitions. Each entry applies to `count` consecutive
@@ -87,9 +77,6 @@ function row<const T extends Table>(type: number, name: string, body: T, version
  */
 const placements = array(struct({ partition: int32, count: withDefault(int32, 1), next: placement }))
 
-const partition = { topicId: uuid, partition: int32 }
-/** Fields of a command that is refused unless the partition's metadata is still at `version`. */
-const versioned = { ...partition, version: int64 }
 const rewrite = {
   ...versioned,
   old: array(segmentId),
@@ -117,6 +104,7 @@ const boot = { nodeId, diskId, confirmed: int64, attempted: int64, incarnation: 
 
 /** The type numbers are stored on disk, so they must never change or be reused. */
 export const commandTables = {
+  ...replayedTables,
   registerNode: row(
     1,
     'RegisterNode',
@@ -156,24 +144,8 @@ export const commandTables = {
   deleteTopic: row(3, 'DeleteTopic', { topicId: uuid }),
   /** Forgets a deleted topic once its files have been deleted. */
   purgeTopic: row(4, 'PurgeTopic', { topicId: uuid }),
-  /**
-   * The command with which a standalone broker rolled a segment before tidelog had clusters. It is still read, but no
-   * longer written.
-   */
-  rollOneCopy: row(5, 'RollOneCopy', {
-    ...versioned,
-    end: offset,
-    bytes: int64,
-    maxTimestamp: int64,
-    writer: nodeId,
-    nowMs: int64,
-  }),
   /** Advances the log start offset. Sealed segments wholly below it are marked for deletion. */
   advanceStart: row(6, 'AdvanceStart', { ...versioned, offset }),
-  /**
-   * Removes the oldest segments, all marked for deletion, from the segment chain once their files have been deleted.
-   */
-  dropSegments: row(7, 'DropSegments', { ...versioned, through: segmentId }),
   /** Allocates the next block of producer ids. */
   allocateProducerIds: row(8, 'AllocateProducerIds', { nodeId, count: int32 }),
 
@@ -253,8 +225,6 @@ export const commandTables = {
   }),
   /** Marks a node as down because its lease expired, or as up again within the same incarnation. */
   setNodeUp: row(19, 'SetNodeUp', { nodeId, incarnation: int64, isUp: bool }),
-  /** Removes a node permanently. */
-  removeNode: row(20, 'RemoveNode', { nodeId, incarnation: int64 }),
   /** Finalizes a feature level. Commands of that level may be proposed from then on. */
   setFeatureLevel: row(21, 'SetFeatureLevel', { level: int16 }),
   /** Grows a topic to `total` partitions. `version` is the topic's version. */
@@ -367,17 +337,6 @@ export const commandTables = {
     37,
     'RecoverPartition',
     { ...versioned, survivors: array(nodeId), remnants, nowMs: int64 },
-    0,
-    repairs,
-  ),
-  /**
-   * Reports that a replica which the metadata lists as complete was restored from a backup, and has records only up to
-   * `end`.
-   */
-  shortenReplica: row(
-    38,
-    'ShortenReplica',
-    { ...partition, segment: segmentId, replica, end: offset, bytes: int64 },
     0,
     repairs,
   ),
@@ -501,17 +460,6 @@ export const commandTables = {
   configureSubject: row(123, 'ConfigureSubject', registryCommands.configureSubject, 0, schemaRegistry),
   /** Sets the length of new leases (`node-changes.ts`). */
   setLeaseLength: row(124, 'SetLeaseLength', { version: int64, newMs: int32 }, 0, longLeases),
-  /**
-   * Like `shortenReplica`, for all replicas of a segment that ends at `sealedEnd`. No node in `short` has more of the
-   * segment than `replica` has.
-   */
-  keepLongestReplica: row(
-    125,
-    'KeepLongestReplica',
-    { ...partition, segment: segmentId, sealedEnd: offset, short: array(nodeId), replica, end: offset, bytes: int64 },
-    0,
-    longestReplicas,
-  ),
   /** `action` is `resize`, `beginRemoval` or `endRemoval` (`tables/records.ts`). */
   changeTable: row(126, 'ChangeTable', { topicId: uuid, name: string, action: string, bytes: int64 }, 0, tables),
   /**

@@ -1,5 +1,5 @@
 /** Tells whether the cluster can use a feature, and raises the feature level when a feature is first used. */
-import { kafka44, queues } from '../../base/feature-levels.ts'
+import { kafka44, queues, releaseLevel } from '../../base/feature-levels.ts'
 import type { MetadataStore } from './metadata-store.ts'
 import { outdatedNodes } from './propose-at-level.ts'
 
@@ -17,6 +17,9 @@ export interface Feature {
   readonly level: number
   readonly name: string
 }
+
+/** A feature of this release. Keep the result in a constant, and pass that to `requireLevel`. */
+export const newFeature = (name: string): Feature => ({ level: releaseLevel, name })
 
 export const newGroups: Feature = {
   level: queues,
