@@ -38,7 +38,7 @@ export interface FetcherOwner {
   onChange(cursor: Cursor): void
   /** The fetcher retries this error if it is a passing one. It has been failing for `lastedMs`. */
   onError(error: TidelogError, lastedMs: number): void
-  onPartitions?(topic: string, count: number): void
+  onMetadata?(topic: string, metadata: TopicMetadata): void
 }
 
 interface FetchedTopic {
@@ -319,6 +319,6 @@ export class Fetcher {
       cursor.setOutOfRange('the topic was deleted and created again', 'new topic')
       this.#owner.onChange(cursor)
     }
-    this.#owner.onPartitions?.(name, result.leaders.length)
+    this.#owner.onMetadata?.(name, result)
   }
 }

@@ -93,7 +93,7 @@ class Reader {
     this.#plan = plan
     this.#alarm = new Alarm(cluster.host.clock, () => this.#wake?.())
     this.#fetcher = new Fetcher(cluster, reporter, plan.isolation, {
-      onPartitions: (_, count) => this.#onPartitions(count),
+      onMetadata: (_, { leaders }) => this.#onPartitions(leaders.length),
       onChange: cursor => {
         this.#changed.add(cursor)
         this.#wake?.()
