@@ -28,3 +28,7 @@ function localConflict(name: string, total: number, local: number, isCopyingOff:
 }
 
 export const notStoredText = (why: string): string => `tidelog.flush cannot be store: ${why}.`
+
+/** Whether a topic's own configs consent to the deletion of its objects when tiered storage is disabled. */
+export const deletesOnDisable = (overrides: ReadonlyMap<string, string>): boolean =>
+  overrides.get('remote.log.delete.on.disable')?.toLowerCase() === 'true'

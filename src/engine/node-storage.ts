@@ -142,10 +142,6 @@ export abstract class NodeStorage {
     return this.admin.configureTopic(id, version, configs)
   }
 
-  whyNoTopicLeavesStore(): Promise<string | null> {
-    return this.admin.whyNoTopicLeavesStore()
-  }
-
   deleteTopic(id: TopicId): Promise<KafkaErrorName> {
     return this.admin.deleteTopic(id)
   }

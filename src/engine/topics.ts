@@ -1,6 +1,5 @@
 /** Topic administration: each change is a command to the metadata, and its outcome is reported in Kafka's terms. */
 
-import { untiering } from '../base/feature-levels.ts'
 import type { NodeId, TopicId } from '../base/ids.ts'
 import type { ReplicationConfig } from '../chain/segment.ts'
 import { type PlacementView, placeTopic } from '../cluster/control/placement.ts'
@@ -12,7 +11,7 @@ import { notStoredText } from '../config/tiering-rules.ts'
 import type { Random } from '../io/random.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import type { ChangeOutcome } from './api/change-outcome.ts'
-import { type Proposer, proposeAtLevel, raiseLevel } from './api/propose-at-level.ts'
+import { type Proposer, proposeAtLevel } from './api/propose-at-level.ts'
 import type {
   Assignments,
   CreateOutcome,
@@ -103,11 +102,6 @@ export class TopicAdmin {
     const outcome = await proposeConfigs(this.#deps.node(), { id, version, configs }, replication)
     if (outcome.ok) return 'NONE'
     return outcome.error === 'STALE' ? 'STALE' : outcome.error === 'UNKNOWN' ? 'UNKNOWN_TOPIC_ID' : kafkaError(outcome)
-  }
-
-  async whyNoTopicLeavesStore(): Promise<string | null> {
-    const refusal = await raiseLevel(this.#deps.node(), untiering)
-    return refusal === null || refusal.ok ? null : refusal.message
   }
 
   async deleteTopic(id: TopicId): Promise<KafkaErrorName> {

@@ -2,18 +2,23 @@
  * Registers each incarnation of this node with the cluster. The incarnation number is saved on disk as attempted before
  * the request is sent, and as confirmed afterwards.
  *
- *     save attempted ──► retry until there is a response ──► registered ──► save confirmed
+ *     save attempted ──► retry until there is a response ──► reach the floor ──► registered ──► save confirmed
  *
  * So however the node crashes, the incarnation that the cluster has recorded for this disk lies between the two
  * numbers, and a stale copy of the data directory is detected.
+ *
+ * A node counts as registered only once its cluster is at the floor of the feature levels (`feature-floor.ts`), so
+ * nothing that starts afterwards has to check for an older level.
  */
 import { TidelogError } from '../base/errors.ts'
-import { elastic, newestFeatureLevel } from '../base/feature-levels.ts'
-import type { TopicId } from '../base/ids.ts'
+import { floorLevel, releaseLevel } from '../base/feature-levels.ts'
+import type { NodeId, TopicId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import type { Command } from '../cluster/commands.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import { drainedAdvice, RefusedDiskError, standaloneAdvice } from '../cluster/refused-disk.ts'
+import { entryTypes } from '../raft/storage.ts'
+import { floorCommand, nodesBelow } from './feature-floor.ts'
 import type { IncarnationIdentity, NodeStart } from './ports.ts'
 import type { MetadataProposals } from './proposals.ts'
 import type { RequestFailure } from './requests.ts'
@@ -51,7 +56,10 @@ export class NodeRegistration {
   #free = 0
   #refusal: string | RefusedDiskError | null = null
   #takeBack: 'due' | 'under way' | 'over'
-  #needsLevel: boolean
+  /** The feature level to propose before registering, if any. */
+  #levelFirst: number | null
+  #floor: 'unknown' | 'proposed' | 'reached' = 'unknown'
+  #belowFloorSinceMs: number | null = null
 
   constructor(node: NodeView, proposals: MetadataProposals, start: NodeStart, hooks: RegistrationHooks) {
     this.#node = node
@@ -64,7 +72,8 @@ export class NodeRegistration {
     this.#incarnation = Math.max(start.identity.confirmed, start.identity.attempted) + 1
     this.#request = proposals.newId()
     this.#takeBack = start.takesBack === true ? 'due' : 'over'
-    this.#needsLevel = (start.role ?? 'both') !== 'both'
+    // `registerWithRole` is refused below the floor.
+    this.#levelFirst = isFounding(start) ? releaseLevel : (start.role ?? 'both') === 'both' ? null : floorLevel
   }
 
   get peer(): Peer {
@@ -136,31 +145,50 @@ export class NodeRegistration {
 
   #ask(): void {
     if (this.#free > this.#incarnation && this.#before.confirmed === 0) this.#takeFreeNumber()
-    else if (this.#needsLevel) this.#raiseLevel()
+    else if (this.#levelFirst !== null) this.#raiseLevel(this.#levelFirst)
     else this.#register()
   }
 
-  /**
-   * Raises the cluster's feature level to the one that a node with a single role (`--roles`) needs. A node that founds
-   * the cluster does this too.
-   */
-  #raiseLevel(): void {
+  /** A refusal is left to the registration, which fails only if it needs the level. */
+  #raiseLevel(level: number): void {
+    this.#propose({ do: 'setFeatureLevel', level }, result => {
+      if (typeof result === 'string') this.#askAgainMs = this.#node.ports.clock.monotonicMs()
+      else {
+        this.#levelFirst = null
+        this.#ask()
+      }
+    })
+  }
+
+  #reachFloor(): void {
+    if (this.#floor === 'proposed') return
+    const { metadata, raft, ports } = this.#node
+    const nowMs = ports.clock.monotonicMs()
+    const command = floorCommand(metadata, raft.membership)
+    if (command === null) {
+      this.#belowFloorSinceMs ??= nowMs
+      if (nowMs - this.#belowFloorSinceMs <= refusedMsMax) this.#askAgainMs = nowMs + askMs
+      else this.#hooks.onRefused(mostAreOld(nodesBelow(metadata, floorLevel)))
+      return
+    }
+    this.#floor = 'proposed'
+    this.#propose(command, result => {
+      const isReached = typeof result !== 'string' && (result.ok || result.error === 'STALE')
+      this.#floor = isReached ? 'reached' : 'unknown'
+      if (isReached) this.#registered()
+      else this.#askAgainMs = ports.clock.monotonicMs() + askMs
+    })
+  }
+
+  #propose(command: Command, onEnd: (result: Outcome | RequestFailure) => void): void {
     this.#proposals.ask({
       id: this.#proposals.newId(),
-      command: { do: 'setFeatureLevel', level: elastic },
+      command,
       seen: -1,
       answeredBy: 'leader',
       timeoutMs: this.#node.settings.proposeTimeoutMs,
       onEnd: result => {
-        if (result === 'CLOSED') return
-        if (typeof result === 'string') this.#askAgainMs = this.#node.ports.clock.monotonicMs()
-        else if (!result.ok && result.error === 'FEATURE') {
-          const advice = 'start every node with this release and without --roles first'
-          this.#giveUp(`--roles needs feature level ${elastic}, and ${result.message}; ${advice}`)
-        } else {
-          this.#needsLevel = false
-          this.#ask()
-        }
+        if (result !== 'CLOSED') onEnd(result)
       },
     })
   }
@@ -182,7 +210,7 @@ export class NodeRegistration {
     const incarnation = this.#incarnation
     const { addresses, rack, wasClean, role = 'both' } = this.#start
     const boot = { nodeId, diskId, confirmed, attempted, incarnation }
-    const about = { addresses: [...addresses], rack, wasClean, featureLevel: newestFeatureLevel }
+    const about = { addresses: [...addresses], rack, wasClean, featureLevel: releaseLevel }
     const command: Command =
       role === 'both'
         ? // resume segments whose only replica is here
@@ -224,6 +252,8 @@ export class NodeRegistration {
   }
 
   #refusalOf({ error, message }: Extract<Outcome, { readonly ok: false }>): string | RefusedDiskError {
+    if (error === 'FEATURE' && this.#node.metadata.featureLevel < floorLevel && (this.#start.role ?? 'both') !== 'both')
+      return `${message}; start every node with this release and without --roles first`
     if (error !== 'STALE' || this.#before.confirmed === 0) return message
     return this.#node.others.length > 0 ? new RefusedDiskError(message) : `${message}. ${standaloneAdvice}`
   }
@@ -259,6 +289,11 @@ export class NodeRegistration {
   }
 
   #registered(): void {
+    if (this.isRegistered) return
+    if (this.#floor !== 'reached' && this.#node.metadata.featureLevel < floorLevel) {
+      this.#reachFloor()
+      return
+    }
     if (this.#takeBack === 'due') {
       this.#takeBack = 'under way'
       this.#hooks.onTakeBack()
@@ -270,3 +305,13 @@ export class NodeRegistration {
     this.#hooks.onRegistered()
   }
 }
+
+/** Whether this node begins a new cluster, which starts at the level of this release. */
+const isFounding = ({ initialMembership, raft, isRestored }: NodeStart): boolean =>
+  initialMembership.length > 0 &&
+  isRestored !== true &&
+  raft.snapshot === null &&
+  !raft.entries.some(({ type }) => type === entryTypes.command)
+
+const mostAreOld = (nodeIds: readonly NodeId[]) =>
+  `the cluster has no majority without the nodes of a release before 0.9.0 (${nodeIds.join(', ')}); upgrade those to 0.9.0 first, or stop all nodes and start them with this release`

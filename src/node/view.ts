@@ -2,6 +2,7 @@
 import type { LogIndex, NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import type { Metadata } from '../cluster/metadata.ts'
+import type { RaftStatus } from '../cluster/raft-status.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import type { NodePorts, NodeSettings } from './ports.ts'
 
@@ -13,6 +14,7 @@ export interface NodeView {
   readonly metadata: Metadata
   /** The last entry of the metadata's log that is applied here. */
   readonly applied: LogIndex
+  readonly raft: RaftStatus
   readonly isLeader: boolean
   /** Null while this node knows of no leader. */
   readonly leader: NodeId | null

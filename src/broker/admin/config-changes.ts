@@ -233,11 +233,6 @@ async function changeTopic<A extends RequestedChange>(
     if (unavailable !== null) return { refusal: unavailable }
     if (validateOnly || areEqual(topic.configs, changed)) return { refusal: null }
     const leavesStore = topic.settings.isTiered && !settings.isTiered && settings.flush !== 'store'
-    const tooEarly = leavesStore ? await storage.whyNoTopicLeavesStore() : null
-    if (tooEarly !== null) {
-      const message = `Tiered storage can be disabled for a topic only after all nodes are upgraded: ${tooEarly}.`
-      return { refusal: { error: 'INVALID_CONFIG', message } }
-    }
     // Delete the records that exist only in the object store before the config changes. If the node is killed in
     // between, the client retries, and no untiered topic is left with such records. Compacted topics are exempt,
     // because they would lose the newest value of old keys; compaction brings their records back to local disks

@@ -1,5 +1,6 @@
 /** What happens when `remote.storage.enable` is turned off for a topic that has records in the object store. */
 
+import { deletesOnDisable } from '../../config/tiering-rules.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 
@@ -13,7 +14,7 @@ export function whyNotUntiered(
   overrides: ReadonlyMap<string, string>,
 ): string | null {
   if (!topic.settings.isTiered || settings.isTiered || settings.flush === 'store') return null
-  if (overrides.get('remote.log.delete.on.disable')?.toLowerCase() === 'true') return null
+  if (deletesOnDisable(overrides)) return null
   const hasObjects = topic.partitions.some(partition => partition.segments().some(({ place }) => place !== 'disk'))
   if (!hasObjects) return null
   return (

@@ -1,5 +1,5 @@
 /** Tells whether the cluster can use a feature, and raises the feature level when a feature is first used. */
-import { kafka44, queues, releaseLevel } from '../../base/feature-levels.ts'
+import { floorLevel, kafka44, queues, releaseLevel } from '../../base/feature-levels.ts'
 import type { MetadataStore } from './metadata-store.ts'
 import { outdatedNodes } from './propose-at-level.ts'
 
@@ -39,7 +39,7 @@ export class Features {
 
   /** The level is never lowered. */
   has({ level }: Feature): boolean {
-    return (this.#metadata.current?.featureLevel ?? 0) >= level
+    return level <= floorLevel || (this.#metadata.current?.featureLevel ?? 0) >= level
   }
 
   /** Whether every registered node runs a release with the feature, even if the cluster has not raised its level. */

@@ -1,5 +1,6 @@
 /** Proposes metadata commands that earlier releases do not know, raising the feature level first. */
 
+import { floorLevel } from '../../base/feature-levels.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import { type Command, levelOf } from '../../cluster/commands.ts'
 import { levelForCuts } from '../../cluster/cuts.ts'
@@ -20,14 +21,14 @@ export async function proposeAtLevel(node: Proposer, command: Command, requestId
 
 /** Returns null once the cluster is at `level`, or else the refusal. */
 export async function raiseLevel(node: Proposer, level: number): Promise<Outcome | null> {
-  if (node.metadata.featureLevel >= level) return null
+  if (level <= floorLevel || node.metadata.featureLevel >= level) return null
   const outcome = await node.propose({ do: 'setFeatureLevel', level })
   return outcome.ok || outcome.error === 'STALE' ? null : outcome
 }
 
 /** The registered nodes whose release does not support `level`. */
 export function outdatedNodes({ nodes, featureLevel }: Metadata, level: number): NodeId[] {
-  if (featureLevel >= level) return []
+  if (level <= floorLevel || featureLevel >= level) return []
   return [...nodes].filter(([, node]) => node.featureLevel < level && node.diskId !== noDisk).map(([nodeId]) => nodeId)
 }
 

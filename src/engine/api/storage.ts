@@ -121,11 +121,6 @@ export interface Storage {
    * `version`. When this resolves, the change is durable and in effect on the open partitions.
    */
   configureTopic(id: TopicId, version: number, configs: ReadonlyMap<string, string>): Promise<KafkaErrorName | 'STALE'>
-  /**
-   * Call before disabling tiered storage for a topic. Raises the cluster's feature level as needed. Returns null on
-   * success, or else why tiered storage cannot be disabled.
-   */
-  whyNoTopicLeavesStore(): Promise<string | null>
   /** Returns why diskless topics (`tidelog.flush=store`) are not possible in this cluster, or null if they are. */
   whyNotStored(): Promise<string | null>
   /** Allocates a block of producer ids that is never given out again. */

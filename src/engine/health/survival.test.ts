@@ -1,7 +1,6 @@
 /** What a cluster says that it survives, and whether it does. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { elastic } from '../../base/feature-levels.ts'
 import { type TimedCluster, timedCluster } from '../../broker/testing/timed-cluster.ts'
 import { survivalOf } from './survival.ts'
 
@@ -16,8 +15,6 @@ const untilSurvives = (all: TimedCluster, ...expected: unknown[]) =>
 
 test('a cluster with three of five nodes in one rack reports that it survives losing that rack, and does', async () => {
   await using all = await timedCluster(5, { racks: ['a', 'b', 'c', 'a', 'a'] })
-  await untilSurvives(all, [2, 2, 0], null)
-  await all.cluster.node(1).engine.node.propose({ do: 'setFeatureLevel', level: elastic })
   await all.create(3)
   await all.append('k', 'before')
   await untilSurvives(all, [1, 1, 1], [1, 1, 1])
@@ -58,7 +55,6 @@ test('the reported fault tolerance groups containers by their machine, not by th
 
 test('replicas are spread over machines, even if several containers share one machine', async () => {
   await using all = await timedCluster(6, { hostOf: String, machines: [...'aaaabc'] })
-  await all.cluster.node(1).engine.node.propose({ do: 'setFeatureLevel', level: elastic })
   await all.create(3)
   await untilSurvives(all, [1, 1, null], [1, 1, null])
 })

@@ -1,6 +1,6 @@
 /** The object store operations that a stateless node needs before it has a cluster. */
 import { TidelogError } from '../../base/errors.ts'
-import { diskless } from '../../base/feature-levels.ts'
+import { releaseLevel } from '../../base/feature-levels.ts'
 import type { LogIndex, NodeId, Term } from '../../base/ids.ts'
 import { Metadata } from '../../cluster/metadata.ts'
 import { encodeMetadata, toFile } from '../../cluster/snapshot.ts'
@@ -61,7 +61,7 @@ export async function mustBeStateless(store: ObjectStore, clusterId: ClusterId):
 /** Uploads the metadata snapshot of an empty cluster. */
 export async function foundCluster(store: ObjectStore, clusterId: ClusterId, nodeId: NodeId): Promise<void> {
   const metadata = new Metadata()
-  metadata.featureLevel = diskless
+  metadata.featureLevel = releaseLevel
   metadata.isStateless = true
   const term = 0 as Term
   const snapshot = { index: 0 as LogIndex, term, membership: [], data: encodeMetadata(metadata), checksum: 0 }

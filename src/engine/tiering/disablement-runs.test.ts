@@ -1,8 +1,7 @@
 /** A topic that leaves the object store, or comes there, with all that its partitions have. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { untiering } from '../../base/feature-levels.ts'
-import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
+import type { Offset, SegmentId } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
 import { isReleased, isUploaded } from '../../chain/segment.ts'
@@ -106,7 +105,7 @@ describe('a topic whose tiering is disabled', () => {
     assert.deepEqual(await offsets(), [0, 1, 2, 3])
   })
 
-  it('keeps its objects if an earlier release disabled the tiering, so that a downgrade still works', async () => {
+  it('keeps its objects if its owner never asked for their deletion', async () => {
     const { cluster, engine, id, chain, objects, write } = await start({ 'remote.storage.enable': 'true' })
     await using _ = cluster
     for (const value of ['0', '1']) await write('a', value)
@@ -117,23 +116,7 @@ describe('a topic whose tiering is disabled', () => {
     assert.ok((await engine.node.propose(changed)).ok)
     assert.equal(engine.topicById(id)?.settings.isTiered, false)
     await new TieringDisablement(engine.tiering?.deps ?? assert.fail('there is an archive')).check()
-    assert.ok(metadata.featureLevel < untiering)
     assert.equal(objects(), 2)
-  })
-
-  it('stays tiered until all nodes are upgraded', async () => {
-    const { cluster, engine, chain, objects, alter, write } = await start({ 'remote.storage.enable': 'true' })
-    await using _ = cluster
-    for (const value of ['0', '1']) await write('a', value)
-    await cluster.until('all are in the store', () => chain().filter(isUploaded).length >= 2)
-    const node = engine.node.metadata.nodes.get(1 as NodeId) as { featureLevel: number }
-    const { featureLevel } = node
-    node.featureLevel = untiering - 1
-    const refusal = await alter(leaving)
-    assert.match(refusal?.errorMessage ?? '', /only after all nodes are upgraded: node 1 knows level 8 only/)
-    node.featureLevel = featureLevel
-    assert.equal((await alter(leaving))?.errorCode, 0)
-    await cluster.until('nothing of it is left there', () => objects() === 0)
   })
 
   it('can then be compacted, and its objects are deleted', async () => {

@@ -3,13 +3,16 @@
  * objects are removed from the metadata and then deleted (`cleaner.ts`). Segments that only the object store had were
  * deleted with the config change (`config/tiering-rules.ts`).
  *
+ * Only the topic's owner can ask for that, by `remote.log.delete.on.disable` or by ending `tidelog.flush=store`. A topic
+ * that merely lost a broker's default for `remote.storage.enable` keeps its objects until retention deletes them.
+ *
  * The store may have the only intact copy of a segment. Such corruption on disk can go unnoticed in the metadata,
  * because reads fall back to the store. So a local replica is fully read and verified first.
  */
 import { systemCode, TidelogError } from '../../base/errors.ts'
-import { untiering } from '../../base/feature-levels.ts'
 import type { SegmentId } from '../../base/ids.ts'
 import { hasChecksum, isDiskless, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { deletesOnDisable } from '../../config/tiering-rules.ts'
 import { WorkSliceCounter } from '../../io/steps.ts'
 import { sumOfFile } from '../../log/compaction/file-sum.ts'
 import type { Topic } from '../api/storage.ts'
@@ -29,20 +32,16 @@ export class TieringDisablement implements TieringTask {
     this.#deps = deps
   }
 
-  /**
-   * Does nothing below the feature level for disabling tiered storage. Only a topic's config change raises that level,
-   * because merely starting this release must not prevent a downgrade.
-   */
   async check(): Promise<void> {
     const { topics, node, lifetime } = this.#deps
     const meter = new WorkSliceCounter()
-    if (node().metadata.featureLevel < untiering) return
     for (const topic of topics()) {
       if (topic.internal || topic.settings.isTiered || topic.settings.flush === 'store') continue
       for (const { index } of topic.partitions) {
         const id = { topicId: topic.id, index }
-        await this.#leave(id, topic)
-        if (meter.isFullWith(node().metadata.partition(id)?.chain.length ?? 1)) await lifetime.sleep(0)
+        const chain = node().metadata.partition(id)?.chain ?? []
+        if (deletesOnDisable(topic.configs) || chain.some(isDiskless)) await this.#leave(id, topic)
+        if (meter.isFullWith(chain.length + 1)) await lifetime.sleep(0)
       }
     }
   }
