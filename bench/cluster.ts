@@ -2,15 +2,17 @@
  * What a cluster of three nodes costs, and for how long clients notice when a node dies, hangs or goes: three processes on this
  * machine, three copies, an acknowledgement for two that are synced.
  *
- *     node bench/cluster.ts [killed] [hung] [stopped] [rolled] [leader] [throughput] [--times N] [--once] [--kafka]
+ *     node bench/cluster.ts [killed] [hung] [stopped] [rolled] [leader] [throughput] [acks] [--times N] [--once] [--kafka] [--against DIR]
  *
  * All parts by default, each fault N times (10); `--once` sets `tidelog.cluster.write.once`; with `--kafka` throughput is also that of three nodes of Apache Kafka, which acknowledge
- * before anything is on the disk. Linux; librdkafka's figures need a C compiler and librdkafka (Debian: gcc, librdkafka-dev),
+ * before anything is on the disk. `acks` compares `acks=1` with `acks=all`, and with `--against` also on another checkout. Linux; librdkafka's figures need a C compiler and librdkafka (Debian: gcc, librdkafka-dev),
  * Kafka's also Java 17 and Maven.
  */
+import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { apis } from '../src/wire/api-keys.ts'
+import { buildBatch } from '../src/wire/build-batch.ts'
 import { KafkaClient } from '../test/support/kafka-client.ts'
 import { type Machine, Machines } from '../test/support/machines.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
@@ -28,6 +30,7 @@ const stallMs = 10_000
 const recordsPerSegment = 50
 const load = { partitions: 6, valueBytes: 1000, records: 300_000 }
 const loadRounds = 3
+const singleRecords = 2_000
 const settleMs = 2_500
 
 const parts = {
@@ -37,6 +40,7 @@ const parts = {
   rolled: () => withCluster(rolled),
   leader,
   throughput: () => withCluster(throughput),
+  acks,
 }
 type Part = keyof typeof parts
 
@@ -45,6 +49,7 @@ const { values, positionals } = parseArgs({
     times: { type: 'string', default: '10' },
     once: { type: 'boolean', default: false },
     kafka: { type: 'boolean', default: false },
+    against: { type: 'string' },
   },
   allowPositionals: true,
 })
@@ -165,7 +170,7 @@ async function throughput(nodes: Machines): Promise<void> {
   // The first round warms up: all of them compile what runs often.
   for (let round = 0; round <= loadRounds; round++) {
     for (const [i, [, places]] of contenders.entries()) {
-      const figure = await produce(producer, places, round)
+      const figure = await produce(producer, places, `load-${round}`)
       if (round > 0) figures[i]?.push(figure)
     }
   }
@@ -178,15 +183,57 @@ async function throughput(nodes: Machines): Promise<void> {
   console.log(`CPU per MB, three nodes / one: ${((costs[1] as number) / (costs[0] as number)).toFixed(2)}`)
 }
 
-async function produce(producer: Client, places: readonly Place[], round: number) {
+async function acks(): Promise<void> {
+  await using producer = await buildClient('producer')
+  if (producer === null) return
+  await withCluster(nodes => compareAcks('this checkout', nodes, producer))
+  const { against } = values
+  if (against !== undefined) await withCluster(nodes => compareAcks(against, nodes, producer), against)
+}
+
+async function compareAcks(checkout: string, nodes: Machines, producer: Client): Promise<void> {
+  await makeTopic(nodes)
+  const places = nodes.nodes.map(node => node.process)
+  const figures = []
+  for (let round = 0; round <= loadRounds; round++) {
+    for (const acks of [1, -1]) {
+      const waitMs = await medianWaitMs(nodes, acks)
+      const { speed, cost } = await produce(producer, places, `load-${round}-${acks}`, acks)
+      if (round > 0) figures.push({ acks, waitMs, speed, cost })
+    }
+  }
+  for (const [acks, runs] of Map.groupBy(figures, run => run.acks)) {
+    const of = (figure: 'waitMs' | 'speed' | 'cost') => median(runs.map(run => run[figure])).toFixed(2)
+    console.log(
+      `${checkout}, acks=${acks}: a single record ${of('waitMs')} ms, ${of('speed')} MB/s, CPU ${of('cost')} ms per MB`,
+    )
+  }
+}
+
+/** Sends single records to the leader, each when the previous one is acknowledged. */
+async function medianWaitMs(nodes: Machines, acks: number): Promise<number> {
+  await using client = await KafkaClient.connect((await nodes.leaderOf(topic, 0)).port)
+  const batch = buildBatch([{ value: Buffer.alloc(100) }])
+  const waits: number[] = []
+  while (waits.length < singleRecords) {
+    const sentMs = performance.now()
+    const { error } = await client.produce(topic, 0, batch, { acks })
+    if (error !== 'NONE') throw new Error(`a record was refused: ${error}`)
+    waits.push(performance.now() - sentMs)
+  }
+  return median(waits)
+}
+
+async function produce(producer: Client, places: readonly Place[], name: string, acks = -1) {
   const { partitions, valueBytes, records } = load
-  const name = `load-${round}`
   await using client = await KafkaClient.connect((places[0] as Place).port)
   await client.createTopic(name, partitions)
   const used = () => places.reduce((sum, { pid }) => sum + cpuMs(pid), 0)
   const before = used()
   const brokers = places.map(({ port }) => `127.0.0.1:${port}`).join()
-  const { records: done, ms } = producer.run([brokers, name, partitions, valueBytes, 600, records])
+  const { records: done, ms } = producer.run([brokers, name, partitions, valueBytes, 600, records], {
+    acks: String(acks),
+  })
   await sleep(settleMs)
   const megabytes = (done * valueBytes) / 1e6
   return { speed: megabytes / (ms / 1000), cost: (used() - before) / megabytes }
@@ -202,13 +249,18 @@ async function repeat(fault: (nodes: Machines) => Promise<void>): Promise<void> 
   for (let time = 0; time < times; time++) await withCluster(fault)
 }
 
-async function withCluster(use: (nodes: Machines) => Promise<void>): Promise<void> {
+async function withCluster(use: (nodes: Machines) => Promise<void>, checkout?: string): Promise<void> {
   await using dir = await tempDir()
-  await using nodes = await Machines.start({
+  await using nodes = await Machines.layOut({
     dir: dir.path,
     canBeCut: false,
     set: { 'tidelog.cluster.write.once': String(values.once) },
   })
+  if (checkout !== undefined) {
+    const program = resolve(checkout, 'bin', 'tidelog')
+    for (const node of nodes.nodes) node.options = { ...node.options, program }
+  }
+  await nodes.startAll()
   await use(nodes)
 }
 

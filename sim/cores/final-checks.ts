@@ -19,6 +19,8 @@ export interface Guarantees {
    * successor was first seen. Null disables the check.
    */
   readonly leaseMs: number | null
+  /** Whether acks=1 promises as much as acks=all. A broker does; the cores alone also serve `relaxed` topics. */
+  readonly isAcksOneSafe: boolean
 }
 
 type Report = (kind: AnomalyKind, text: string) => void

@@ -91,16 +91,18 @@ export class LogOracle {
   readonly #logStarts = new Map<number, number>()
   readonly #batchOf: (serial: number) => BatchFacts | undefined
   readonly #leaseMs: number | null
+  readonly #isAcksOneSafe: boolean
   readonly #report: Report
 
   constructor(
     partition: number,
-    leaseMs: number | null,
+    promised: { readonly leaseMs: number | null; readonly isAcksOneSafe: boolean },
     batchOf: (serial: number) => BatchFacts | undefined,
     report: Report,
   ) {
     this.partition = partition
-    this.#leaseMs = leaseMs
+    this.#leaseMs = promised.leaseMs
+    this.#isAcksOneSafe = promised.isAcksOneSafe
     this.#batchOf = batchOf
     this.#report = (kind, text) => report(kind, `p${partition}: ${text}`)
   }
@@ -113,7 +115,7 @@ export class LogOracle {
     // An acknowledgement with an unknown epoch is not attributed to any writer. With acks=all, its records must still
     // be there.
     const leaderEpoch = epoch ?? Number.POSITIVE_INFINITY
-    if (batch.acks !== 'all') {
+    if (batch.acks !== 'all' && !this.#isAcksOneSafe) {
       if (epoch === null) return
       this.#reigned(leaderEpoch, node, Number.POSITIVE_INFINITY, 0, nowMs)
       this.#checkLease(leaderEpoch, node, sentAtMs)

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProduceRequest, ReadRecord } from './client-gateway.ts'
 import type { Destroyed } from './history.ts'
+import { judge } from './oracle.ts'
 import { by, kinds, log, Story } from './testing/story.ts'
 
 test('the history checker accepts a valid history with retries, a failover, a zombie leader and a restart', () => {
@@ -57,6 +58,15 @@ test('the history checker lets a leader change lose acks=1 records, in strict mo
   assert.deepEqual(lose(false, false), [])
   assert.deepEqual(lose(true, true), [])
   assert.deepEqual(lose(true, false), ['lost write'])
+})
+
+test('the history checker refuses that loss if acks=1 promises as much as acks=all', () => {
+  const story = new Story()
+  const [a, b] = [story.batch(1, { acks: 1 }), story.batch()]
+  story.ok(a, 0).ok(b, 0, 2, 2)
+  story.drained(log(0, [b, 2]), { epoch: 2, isWriter: false })
+  assert.deepEqual(judge(story.history), [])
+  assert.notDeepEqual(judge(story.history, { isAcksOneSafe: true }), [])
 })
 
 test('the history checker lets a replaced leader acknowledge acks=1 batches for a short time', () => {

@@ -15,7 +15,12 @@ import { type BatchFacts, LogOracle, type ReadBaseline, type Sending } from './l
 /** Limit on the anomalies reported for one history. The first ones are the informative ones. */
 const anomaliesMax = 20
 
-export const leastPromised: Guarantees = { replicasMin: 1, tellsWriterLosses: false, leaseMs: null }
+export const leastPromised: Guarantees = {
+  replicasMin: 1,
+  tellsWriterLosses: false,
+  leaseMs: null,
+  isAcksOneSafe: false,
+}
 
 /** Checks a whole history and returns its anomalies. */
 export function judge(history: History, promised: Partial<Guarantees> = {}): readonly Anomaly[] {
@@ -137,7 +142,7 @@ export class Oracle {
   #logOf(partition: number): LogOracle {
     const known = this.#logs.get(partition)
     if (known !== undefined) return known
-    const log = new LogOracle(partition, this.#promised.leaseMs, this.#batchOf, this.#report)
+    const log = new LogOracle(partition, this.#promised, this.#batchOf, this.#report)
     this.#logs.set(partition, log)
     return log
   }

@@ -50,7 +50,7 @@ const storeWatchMs = 250
 export class NodesRun extends NodesCluster {
   readonly health = new Health(this)
   readonly partitions = this.plan.partitions
-  readonly #oracle = new Oracle({ replicasMin: 1 })
+  readonly #oracle = new Oracle({ replicasMin: 1, isAcksOneSafe: true })
   readonly history = new History(event => this.#take(event))
   readonly #gateway = new KafkaGateway(this, topicName, this.partitions)
   /** The number of history events of each type so far. */

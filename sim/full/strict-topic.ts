@@ -19,7 +19,7 @@ export function strictTopic(cluster: NodesCluster): Feature {
   }
 }
 
-/** Sends batches with acks=all or acks=1 until the run ends, without waiting for responses. */
+/** Sends batches until the run ends. Those with acks=0 are appended even when replicas are missing. */
 function writeStrictly(gateway: KafkaGateway): void {
   let serial = 0
   const send = () => {
@@ -28,7 +28,7 @@ function writeStrictly(gateway: KafkaGateway): void {
       if (writer === null) return
       gateway.produce(
         writer,
-        { ...notIdempotent, partition: 0, acks: gateway.prng.pick(['all', 1]), serials: [++serial] },
+        { ...notIdempotent, partition: 0, acks: gateway.prng.pick(['all', 0]), serials: [++serial] },
         () => {},
       )
     })

@@ -178,9 +178,18 @@ test('CreateTopics returns separate results for an existing, an invalid and a ne
   assert.deepEqual(topics.map(errorIn), ['TOPIC_ALREADY_EXISTS', 'INVALID_TOPIC_EXCEPTION', 'NONE'])
 })
 
-test('too few replicas for min.insync.replicas fail a produce with acks=-1, but not with acks=1', async () => {
+test('too few replicas for min.insync.replicas fail a produce with acks=-1 or acks=1', async () => {
   await using node = await startNode(new MemoryDisk(), { set: { 'min.insync.replicas': '2' } })
   await topicIdOf(node, 't')
+  assert.equal(errorIn(await produce(node, 't', batchOf(['a']), -1)), 'NOT_ENOUGH_REPLICAS')
+  assert.equal(errorIn(await produce(node, 't', batchOf(['a']), 1)), 'NOT_ENOUGH_REPLICAS')
+})
+
+test('on a relaxed topic, acks=1 ignores min.insync.replicas, as in Kafka', async () => {
+  await using node = await startNode(new MemoryDisk(), { set: { 'min.insync.replicas': '2' } })
+  const configs = [{ name: 'tidelog.flush', value: 'relaxed' }]
+  const topics = [{ name: 't', numPartitions: 1, replicationFactor: 1, assignments: [], configs }]
+  await node.ask(apis.createTopics, 7, { topics })
   assert.equal(errorIn(await produce(node, 't', batchOf(['a']), -1)), 'NOT_ENOUGH_REPLICAS')
   assert.equal(errorIn(await produce(node, 't', batchOf(['a']), 1)), 'NONE')
 })

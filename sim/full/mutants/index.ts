@@ -45,6 +45,14 @@ export const nodesMutants: readonly NodesMutant[] = [
   ...refusedDiskMutants,
   ...restoreMutants,
   {
+    name: 'a leader acknowledges acks=1 without its replicas',
+    scenario: 'nodes-partitions',
+    seedsMax: 30,
+    edits: [
+      { file: 'src/broker/handlers/produce.ts', find: "acks === 1 && settings.flush !== 'relaxed'", replace: 'false' },
+    ],
+  },
+  {
     name: 'a follower acknowledges a batch before it is synced',
     scenario: 'nodes-power-losses',
     seedsMax: 60,

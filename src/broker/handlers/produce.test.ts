@@ -59,7 +59,7 @@ for (const version of versionsOf(api.request)) {
           currentLeader: { leaderId: -1, leaderEpoch: -1 },
         },
       ])
-      assert.deepEqual(partitions[1]!.acks, [acks, acks])
+      assert.deepEqual(partitions[1]!.acks, [-1, -1])
     })
   }
 

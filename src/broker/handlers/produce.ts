@@ -1,7 +1,7 @@
 /**
- * Produce: appends one record batch per partition, in request order, each partition with its own result. With acks=1
- * the response is sent when the batches are on this node's disk, and with acks=-1 when the acknowledgement quorum has
- * them. acks=0 gets no response; on an error the connection is closed, which is the only way to signal it.
+ * Produce: appends one record batch per partition, in request order, each partition with its own result. With acks=-1
+ * or acks=1 (see `acksFor`), the response is sent when the acknowledgement quorum has the batches. acks=0 gets no
+ * response; on an error the connection is closed, which is the only way to signal it.
  *
  * A retriable error also applies to that partition's other batches in flight on the connection (`produce-order.ts`). In
  * a cluster, a batch is forwarded to its partition's leader (`relay/forwarded-appends.ts`).
@@ -175,8 +175,8 @@ function appendTopic(
       if (header !== null) orderSlot?.order.arrive(orderSlot, header, null)
       setOutcome(one, noPartition(partition as Refused))
     } else {
-      const acks = request.acks as Acks
-      const inTransaction = (batch: Batch) => appendIfAuthorized(topic.name, partition, batch, request, context)
+      const acks = acksFor(request, topic)
+      const inTransaction = (batch: Batch) => appendIfAuthorized(topic, partition, batch, request, context)
       const appending = appendBatch(topic, partition, records, acks, rules, { untilMs, orderSlot, inTransaction })
       if (appending instanceof Promise) appends.add(one, appending)
       else setOutcome(one, appending)
@@ -186,15 +186,24 @@ function appendTopic(
   return { name, topicId, appended }
 }
 
+/**
+ * acks=1 counts as acks=-1, because it is the default of several clients, and a failover would lose what only the
+ * leader has. A `relaxed` topic keeps Kafka's meaning. The leader cannot decide this: acks=0 reaches it as acks=1.
+ */
+function acksFor({ acks }: ProduceRequest, { settings }: Topic): Acks {
+  return acks === 1 && settings.flush !== 'relaxed' ? -1 : (acks as Acks)
+}
+
 function appendIfAuthorized(
-  topic: string,
+  topic: Topic,
   partition: PartitionStore,
   batch: Batch,
   request: ProduceRequest,
   context: RequestContext,
 ): RefusedAppend | Promise<AppendOutcome> {
   if (!mayUseTransactionalId(request, context)) return transactionalIdNotAuthorized
-  const asked = { transactionalId: request.transactionalId, topic, partition, batch, acks: request.acks as Acks }
+  const { transactionalId } = request
+  const asked = { transactionalId, topic: topic.name, partition, batch, acks: acksFor(request, topic) }
   return appendInTransaction(context.deps.transactionalAppends, asked, context.version)
 }
 
@@ -229,7 +238,7 @@ function relayBatch(
   if (isTransactional && !mayUseTransactionalId(request, context)) return transactionalIdNotAuthorized
   if (orderSlot !== null) orderSlot.mayOvertake = isTransactional
   const transactionalId = isTransactional ? request.transactionalId : null
-  const acks = request.acks as Acks
+  const acks = acksFor(request, topic)
   const batch = { topic, partition, records, acks, produceVersion: context.version, transactionalId, untilMs }
   return relaying.append(batch, header, orderSlot, context)
 }

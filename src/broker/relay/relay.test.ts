@@ -53,6 +53,20 @@ it('every API has a routing rule for a cluster behind one shared address', () =>
 describe('a broker that does not lead a partition', () => {
   const hostOf = (nodeId: number) => `node-${nodeId}`
 
+  it('forwards acks=1 as acks=all, while acks=0 needs no more than the leader', async () => {
+    await using cluster = await withTopic({ hostOf, set: { 'min.insync.replicas': '4' } })
+    const request = (acks: number) => {
+      const topicData = [{ name: 't', partitionData: all.map(index => ({ index, records: batchOf(['x']) })) }]
+      return { acks, timeoutMs: 30_000, topicData }
+    }
+    const client = clientOf(cluster.node(1).broker)
+    const errors = (await client.ask(apis.produce, 12, request(1))).responses[0]?.partitionResponses.map(errorIn)
+    assert.deepEqual(errors, ['NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS'])
+    await client.tell(apis.produce, 12, request(0))
+    const endOf = (index: number) => cluster.node(index + 1).engine.topicByName('t')?.partitions[index]?.logEndOffset
+    assert.deepEqual(all.map(endOf), [1, 1, 1])
+  })
+
   it('forwards produced batches to the leader, but refuses a fetch', async () => {
     await using cluster = await withTopic({ hostOf })
     assert.deepEqual((await produce(cluster, 1, 'x')).errors, ['NONE', 'NONE', 'NONE'])

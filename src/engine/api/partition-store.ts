@@ -225,7 +225,10 @@ export interface TransactionMarker {
   readonly transactionVersion?: number
 }
 
-/** As in Produce: 0 waits for nothing, 1 for this node's disk, and -1 for the acknowledgement quorum. */
+/**
+ * 0 waits for nothing, 1 for this node's disk, and -1 for the acknowledgement quorum. The Produce handler turns a
+ * client's acks=1 into -1, except on a `relaxed` topic.
+ */
 export type Acks = 0 | 1 | -1
 
 export interface Batch {
