@@ -41,7 +41,7 @@ export const queueCounts = {
   blocked: integer(),
   dead: integer(),
   expired: integer(),
-  completed: nullable(integer()),
+  completed: integer(),
   oldestAgeMs: nullable(number()),
   deadLettersWaiting: integer(),
   deadLetterProblem: nullable(string()),

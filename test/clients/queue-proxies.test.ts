@@ -1,4 +1,4 @@
-/** `tidelog/queue` behind nginx, haproxy and gateways that speak for an absent broker, and against older brokers. */
+/** `tidelog/queue` behind nginx, haproxy and gateways that speak for an absent broker. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -247,50 +247,5 @@ describe('a queue client behind an API gateway', () => {
     assert.deepEqual(await patient.take({ waitMs: 600_000, signal: AbortSignal.timeout(20) }), [])
     await worker.stop()
     await assert.rejects(brief.add({ value: 1 }), { code: 'TIMED_OUT', message: /token function/ })
-  })
-})
-
-describe('the queue client with a broker of an older release (001570d)', () => {
-  const oldFields = ['receipt', 'type', 'delayMs']
-  /** Refuses what that release does not know, in its words. */
-  function asOld({ action, body }: Asked) {
-    for (const one of action === 'acknowledge' ? (body['acknowledgements'] as { type: string }[]) : []) {
-      const field = Object.keys(one).find(name => !oldFields.includes(name))
-      if (field !== undefined) return problem(400, 'BAD_REQUEST', `acknowledgements[0] has no field '${field}'`)
-      if (one.type === 'giveBack') return problem(400, 'BAD_REQUEST', 'acknowledgements[0].type must be one of …')
-    }
-    if (action !== 'records') return null
-    if ('once' in body) return problem(400, 'BAD_REQUEST', "the body has no field 'once'; it has records")
-    const field = ['id', 'index'].find(name => (body['records'] as object[]).some(record => name in record))
-    return field === undefined ? null : problem(400, 'BAD_REQUEST', `records[0] has no field '${field}'`)
-  }
-
-  it('adds plain jobs, and explains that the broker is too old for job ids', async () => {
-    await using gateway = await startGateway(asOld)
-    const queue = await gateway.queue('old-adds', { codec: 'string' })
-    assert.equal((await queue.add(bulk)).at(-1)?.offset, bulk.length - 1)
-    await assert.rejects(queue.add({ value: 'x', id: 'a' }), { code: 'REFUSED', message: /'id'.*earlier release/ })
-  })
-
-  it('releases a failed job without its error text, and leaves a job locked when the queue closes', async () => {
-    await using gateway = await startGateway(asOld)
-    const queue = await gateway.queue('old-errors')
-    await queue.add({ value: 0 })
-    await (await queue.take())[0]?.release({ error: new Error('failed') })
-    assert.equal((await queue.take())[0]?.attempt, 2)
-    await queue.close()
-    const { locked, lastError } = await (await gateway.queue('old-errors')).info()
-    assert.deepEqual([locked, lastError], [1, null])
-  })
-
-  it('releases each job that an aborted worker did not start', async () => {
-    await using gateway = await startGateway(asOld)
-    const errors: unknown[] = []
-    const queue = await gateway.queue('old', { backoffMs: 60_000, onError: error => void errors.push(error) })
-    await queue.add([{ value: 0 }, { value: 1 }])
-    const controller = new AbortController()
-    await queue.work(() => controller.abort(), { concurrency: 2, signal: controller.signal }).done
-    const left = await queue.take({ max: 2 })
-    assert.deepEqual([left.map(({ value, attempt }) => [value, attempt]), errors], [[[1, 2]], []])
   })
 })

@@ -1,11 +1,8 @@
-/** Results and progress at their edges, and the newer options against a broker of release 0.4.0. */
+/** Results and progress at their edges. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { startBroker } from '../../src/index.ts'
 import { type Connection, connect, type TidelogError } from '../../src/queue.ts'
-import { isHistoryMissing, programOf } from '../support/released-program.ts'
-import { tempDir } from '../support/temp-dir.ts'
-import { Tidelog } from '../support/tidelog.ts'
 
 const waitMs = 60_000
 const keepResultsMs = 3_600_000
@@ -139,51 +136,3 @@ for (const way of ['in the program', 'over HTTP']) {
     })
   })
 }
-
-const commit = '198ae79'
-
-it('a queue client that uses options newer than its 0.4.0 broker gets errors; none is silently ignored', {
-  skip: isHistoryMissing(commit),
-}, async () => {
-  await using source = await tempDir()
-  await using dir = await tempDir()
-  const release = { program: programOf(commit, source.path), under: [process.execPath] }
-  await using broker = await Tidelog.start({ dataDir: dir.path, httpPort: 0, ...release })
-  await using connection = connect(['127.0.0.1', 'localhost'].map(host => `${host}:${broker.httpPort}`))
-  const errors: unknown[] = []
-  const queue = await connection.queue('old', { backoffMs: keepResultsMs, onError: error => void errors.push(error) })
-  const refusal = { code: 'REFUSED', message: /earlier release/ }
-  const options = [{ priority: 1 }, { attempts: 1 }, { backoffMs: 0 }]
-  for (const call of [
-    () => connection.queue('old', { keepResultsMs }),
-    ...options.map(option => () => queue.add({ value: 0 }, option)),
-    ...options.map(option => () => queue.schedule('tick', { everyMs: 1_000 }, { value: 0, ...option })),
-    ...(['skip', 'replace'] as const).map(ifUnfinished => () => queue.add({ id: 'a', value: 0, ifUnfinished })),
-    ...(['get', 'result', 'cancel', 'promote', 'retryDead'] as const).map(name => () => queue[name]('a')),
-    () => queue.schedule('tick', { everyMs: 1_000, skipIfUnfinished: true }, { value: 0 }),
-    () => queue.jobs({ state: 'ready' }),
-    () => queue.cancelAll(),
-  ]) {
-    await assert.rejects(call, refusal)
-  }
-  const added = await queue.add([{ id: 'a', value: 1 }, { value: 2 }])
-  assert.deepEqual(
-    added.map(({ isStored }) => isStored),
-    [null, true],
-  )
-  const [first, second] = await queue.take({ max: 2, waitMs })
-  assert.throws(() => first?.isLastAttempt, refusal)
-  await first?.progress(1)
-  await Promise.all([first?.accept({ result: 1 }), second?.release({ error: 'kept' })])
-  assert.match(
-    errors.join('\n'),
-    /^.*progress was not stored.*earlier release.*\n.*result was not stored.*earlier release.*$/,
-  )
-  assert.partialDeepStrictEqual(await queue.info(), {
-    ready: 0,
-    locked: 0,
-    delayed: 1,
-    completed: null,
-    lastError: { text: 'kept' },
-  })
-})

@@ -139,8 +139,8 @@ export interface QueueCounts {
   readonly dead: number
   /** Records that retention deleted before the queue had finished processing them. */
   readonly expired: number
-  /** Records accepted since the queue was created or reset. Null if the leader runs a release that does not count them. */
-  readonly completed: number | null
+  /** Records accepted since the queue was created or reset. */
+  readonly completed: number
   /** Age of the first record that is unfinished and not delayed; 0 if there is none, null if its time is unknown. */
   readonly oldestAgeMs: number | null
   /** Dead records that are not yet written to the dead-letter topic. */

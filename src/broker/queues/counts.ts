@@ -64,7 +64,7 @@ export function totalsOf(all: readonly QueueCounts[]): QueueTotals {
     blocked: sum(({ blocked }) => blocked),
     dead: sum(({ dead }) => dead),
     expired: sum(({ expired }) => expired),
-    completed: all.some(({ completed }) => completed === null) ? null : sum(({ completed }) => completed ?? 0),
+    completed: sum(({ completed }) => completed),
     oldestAgeMs: ages.includes(null) ? null : Math.max(0, ...(ages as number[])),
     deadLettersWaiting: sum(({ deadLettersWaiting }) => deadLettersWaiting),
     deadLetterProblem: all.find(({ deadLetterProblem }) => deadLetterProblem !== null)?.deadLetterProblem ?? null,

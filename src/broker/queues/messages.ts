@@ -46,7 +46,7 @@ export const leaderFailed = (error: KafkaErrorName) => ({
   message: `The request failed at the partition's leader: ${error}.`,
 })
 
-/** The job counts of one queue partition. An `oldestAgeMs` or `completed` of -1 means unknown. */
+/** The job counts of one queue partition. An `oldestAgeMs` of -1 means unknown. */
 export const countFields = {
   ready: int64,
   locked: int64,

@@ -3,7 +3,6 @@ import { exitCodes } from '../../base/errors.ts'
 import type { JobAddress } from '../../broker/queues/api.ts'
 import type { JobHandle } from '../../broker/queues/found-job.ts'
 import {
-  cancelJobApi,
   changeJobApi,
   listQueueJobsApi,
   pauseQueueApi,
@@ -116,11 +115,8 @@ export async function changeJob(
     if (change === 'cancel' && flags.yes !== true) return note(`nothing was cancelled; add --yes to cancel ${what}`)
     const doing = `${change} ${what}`
     const done = change === 'cancel' ? 'cancelled' : 'promoted'
-    const request = { doing, waitMs: cancelMsMax }
-    // Release 0.4.0 knows only CancelJob.
-    const response = await (change === 'cancel' && 'offset' in job
-      ? sendDirectRequest([coordinator], { ...request, api: cancelJobApi, body: { groupId, ...job } })
-      : sendDirectRequest([coordinator], { ...request, ...changeRequest(change, groupId, job) }))
+    const request = { doing, ...changeRequest(change, groupId, job), waitMs: cancelMsMax }
+    const response = await sendDirectRequest([coordinator], request)
     requireSuccess(doing, [response])
     const { outcome } = response
     if (outcome === 'unknown') throw new CliError(exitCodes.notFound, `there is no ${what}`)

@@ -1,7 +1,7 @@
 /** `queue retry` and `queue discard`, which handle a queue's dead letters. */
 
 import { exitCodes } from '../../base/errors.ts'
-import { discardDeadJobsApi, retryDeadJobApi, retryDeadLettersApi } from '../../services/queues/messages.ts'
+import { discardDeadJobsApi, retryDeadLettersApi } from '../../services/queues/messages.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
@@ -26,9 +26,7 @@ export async function retryQueue(
     const { job } = flags
     const response = await (job === undefined
       ? sendDirectRequest([coordinator], { doing, api: retryDeadLettersApi, body: { groupId: id }, waitMs })
-      : 'id' in job
-        ? sendDirectRequest([coordinator], { doing, ...changeRequest('retry', id, job), waitMs })
-        : sendDirectRequest([coordinator], { doing, api: retryDeadJobApi, body: { groupId: id, ...job }, waitMs }))
+      : sendDirectRequest([coordinator], { doing, ...changeRequest('retry', id, job), waitMs }))
     if (response.errorCode === kafkaErrors.INVALID_CONFIG) {
       const remedy = `'tidelog queue reset' delivers records again from an offset`
       throw new CliError(

@@ -1,6 +1,5 @@
 /** Implements a queue's calls as requests to the HTTP API (docs/http.md). */
 import { type ErrorCode, TidelogError } from '../../base/errors.ts'
-import { nodeClock } from '../../platform/clock.ts'
 import { bodyBytesMax, type JsonBytes } from '../../wire/json-bytes.ts'
 import type { ResultOf } from '../../wire/queue-operations.ts'
 import { type HttpClient, type Problem, RequestTooLarge } from './http-client.ts'
@@ -51,10 +50,9 @@ const listBytesMin = 4_096
 /** Sends an add immediately, because `JobBatcher` has already waited for the end of the event loop iteration. */
 const urgent = { isUrgent: true }
 
-/** How long requests omit a field after a node of an earlier release has refused it. */
-const olderNodeFallbackMs = 10_000
-
-const earlierRelease = 'the node runs an earlier release, which lacks this feature'
+const earlierRelease = 'the node runs an earlier release, which lacks this feature; upgrade it'
+/** The client sends only valid fields and values of `type` and `ifUnfinished`, so a node that refuses one is older. */
+const unknownField = / has no field '|(\.type|ifUnfinished) must be /
 const unknownRouteAdvice = `either the URL of connect() leads to another port or path than the HTTP API's, or ${earlierRelease}`
 
 export class HttpTransport implements Transport {
@@ -67,10 +65,6 @@ export class HttpTransport implements Transport {
    * refuses a smaller request.
    */
   #listBytesMax = 999_999
-  /** Until this monotonic time, adds omit `once`, because a node of an earlier release has refused that field. */
-  #omitRequestIdUntilMs = 0
-  /** The same for `mayWait`. */
-  #omitMayWaitUntilMs = 0
   #hasTestClock = false
 
   constructor(client: HttpClient, timeoutMs: number, report: (error: unknown) => void) {
@@ -84,23 +78,14 @@ export class HttpTransport implements Transport {
   }
 
   async add(queue: QueueName, records: readonly OutgoingRecord[], once: AddRequestId): Promise<AddOutcome> {
-    const sendsRequestId = nodeClock.monotonicMs() >= this.#omitRequestIdUntilMs
     const group = records.some(({ ifUnfinished = 'add' }) => ifUnfinished !== 'add') ? queue.group : undefined
-    const sent = {
-      records: records.map(record => recordToJson(record, sendsRequestId, this.#hasTestClock)),
-      once: sendsRequestId ? once : undefined,
-      group,
-    }
+    const sent = { records: records.map(record => recordToJson(record, this.#hasTestClock)), once, group }
     const response = await this.#postList(topicPath(queue.topic, 'records'), sent, records.length, urgent)
     if (response === null) return this.#addInHalves(queue, records, once)
     const body = response.body as Partial<Problem> & {
       records?: readonly (Added | null)[]
       stored?: boolean[]
       basis?: RequestIdBasis
-    }
-    if (sendsRequestId && unknownFieldIn(response) === 'once') {
-      this.#omitRequestIdUntilMs = nodeClock.monotonicMs() + olderNodeFallbackMs
-      return this.add(queue, records, once)
     }
     if (body.basis !== undefined) this.#hasTestClock = body.basis.hasTestClock === true
     const positions = body.records?.length === records.length ? body.records : []
@@ -134,33 +119,18 @@ export class HttpTransport implements Transport {
     const body = { topic: queue.topic, acknowledgements, mayWait: mayWait || undefined }
     const timeoutMs = this.#client.canFailOver ? Math.min(failOverMs, this.#timeoutMs) : this.#timeoutMs
     const response = await this.#postList(groupPath(queue.group, 'acknowledge'), body, length, { timeoutMs })
-    // A node of release 0.5.0 refuses the whole request if it contains a `postpone`, so split the request.
-    if (response === null || (length > 1 && isUnknownEnumValue(response) && acknowledgements.some(isPostponement))) {
+    if (response === null) {
       const send = (half: readonly Acknowledgement[]) =>
         this.acknowledge(queue, half, failOverMs).catch(error => half.map(() => error))
       return (await Promise.all(halvesOf(acknowledgements).map(send))).flat()
     }
     const { results } = response.body as { results?: readonly (Problem & Partial<AcknowledgeDetails>)[] }
-    if (results?.length === length) return results.map(resultOf)
-    // A node of an earlier release refuses the whole request if it does not know a part of it, and changes nothing.
-    if (mayWait && unknownFieldIn(response) === 'mayWait') {
-      this.#omitMayWaitUntilMs = nodeClock.monotonicMs() + olderNodeFallbackMs
-      return this.acknowledge(queue, acknowledgements, failOverMs)
-    }
-    const older = acknowledgements.map(
-      acknowledgements.some(hasResultOrProgress) ? withoutResultAndProgress : inOlderForm,
-    )
-    if (response.status !== 400 || older.every((acknowledgement, at) => acknowledgement === acknowledgements[at]))
-      throw errorOf(response)
-    return (await this.acknowledge(queue, older, failOverMs)).map((result, at) =>
-      typeof result === 'number' && hasResultOrProgress(acknowledgements[at])
-        ? { lockMs: result, notStored: errorOf(response).message }
-        : result,
-    )
+    if (results?.length !== length) throw errorOf(response)
+    return results.map(resultOf)
   }
 
   canShareSyncs(): boolean {
-    return this.#client.hasSpareFrames && nodeClock.monotonicMs() >= this.#omitMayWaitUntilMs
+    return this.#client.hasSpareFrames
   }
 
   async releaseUncounted({ topic, group }: QueueName, receipts: readonly string[]): Promise<void> {
@@ -230,18 +200,6 @@ function resultOf(result: Problem & Partial<AcknowledgeDetails>): AcknowledgeRes
   return result.code === 'OK' ? confirmationOf(result) : errorOf({ status: 0, body: result })
 }
 
-/** Release 0.4.0 supports neither results nor progress. */
-const hasResultOrProgress = (acknowledgement: Acknowledgement | undefined) =>
-  (acknowledgement?.result ?? acknowledgement?.progress) !== undefined
-const withoutResultAndProgress = ({ result: _, progress: __, ...known }: Acknowledgement): Acknowledgement => known
-
-/** Converts an acknowledgement to the closest form that release 0.3.0 supports. */
-function inOlderForm(acknowledgement: Acknowledgement): Acknowledgement {
-  const { error, ...known } = acknowledgement
-  if (known.type === 'giveBack') return { ...known, type: 'release', delayMs: 0 }
-  return error === undefined ? acknowledgement : known
-}
-
 function bodyOf<T>(response: JsonResponse): T {
   if (response.status !== 200) throw errorOf(response)
   return response.body as T
@@ -250,23 +208,11 @@ function bodyOf<T>(response: JsonResponse): T {
 function errorOf({ status, body }: JsonResponse): TidelogError {
   const { code = `status ${status}`, message = 'The response is not from tidelog.', hint } = body as Partial<Problem>
   const isUnknownRoute = code === 'METHOD_NOT_ALLOWED' || code === 'UNKNOWN_PATH'
-  const isUnknownField = unknownFieldIn({ status, body }) !== null || isUnknownEnumValue({ status, body })
+  const isUnknownField = status === 400 && unknownField.test(message)
   const advice = isUnknownRoute ? unknownRouteAdvice : isUnknownField ? earlierRelease : hint
   const text = `${message.replace(/\.$/, '')}${advice === undefined ? '' : `; ${advice}`} (${code})`
   return new TidelogError(errorCodes[code] ?? (status > 500 ? 'OVERLOADED' : 'REFUSED'), text)
 }
-
-/** The field of the request that the node does not know, if that is why it refused. */
-function unknownFieldIn({ status, body }: JsonResponse): string | null {
-  return status === 400 ? (/ has no field '(\w+)'/.exec((body as Problem).message)?.[1] ?? null) : null
-}
-
-/** Whether the node refused a value of `type` or `ifUnfinished`. The client sends valid ones, so the node is older. */
-function isUnknownEnumValue({ status, body }: JsonResponse): boolean {
-  return status === 400 && /(\.type|ifUnfinished) must be /.test((body as Problem).message)
-}
-
-const isPostponement = ({ type }: Acknowledgement) => type === 'postpone'
 
 function contentToJson({ key, value, headers, priority, attempts, backoffMs }: ScheduledRecord) {
   return {
@@ -279,7 +225,7 @@ function contentToJson({ key, value, headers, priority, attempts, backoffMs }: S
   }
 }
 
-function recordToJson(record: OutgoingRecord, sendsRequestId: boolean, hasTestClock: boolean) {
+function recordToJson(record: OutgoingRecord, hasTestClock: boolean) {
   const { key, value, headers, priority, attempts, backoffMs } = contentToJson(record)
   const { delayMs, id, index, ifUnfinished } = record
   const atMs = hasTestClock ? record.atMs : undefined
@@ -290,7 +236,7 @@ function recordToJson(record: OutgoingRecord, sendsRequestId: boolean, hasTestCl
     atMs,
     delayMs: delayMs === 0 ? undefined : delayMs,
     id,
-    index: sendsRequestId ? index : undefined,
+    index,
     ifUnfinished,
     priority,
     attempts,

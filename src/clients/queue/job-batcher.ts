@@ -178,7 +178,7 @@ export class JobBatcher {
     } = await transport.add(name, records, once).catch((error): AddOutcome => ({ positions: [], error }))
     for (const [at, position] of positions.entries()) {
       const batchIndex = batchIndexes[at] as number
-      const isStored = records[at]?.id === undefined || (stored?.[at] ?? null)
+      const isStored = records[at]?.id === undefined || stored?.[at] === true
       if (position !== null)
         markWritten(batch.calls[batchIndex] as AddCall, batch.indexes[batchIndex] as number, position, isStored)
     }
@@ -284,7 +284,7 @@ function unwrittenIndexesOf({ calls, indexes }: AddBatch): number[] {
   return batchIndexes
 }
 
-function markWritten(call: AddCall, index: number, { partition, offset }: Added, isStored: boolean | null): void {
+function markWritten(call: AddCall, index: number, { partition, offset }: Added, isStored: boolean): void {
   call.positions[index] = Object.defineProperty({ partition, offset }, 'isStored', { value: isStored }) as AddedJob
   while (call.positions[call.next] !== undefined) call.next++
   if (call.isDone || call.next < call.records.length) return

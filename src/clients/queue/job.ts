@@ -36,7 +36,7 @@ export interface Job<T> {
   readonly timestampMs: number
   /** 1 for the first delivery. */
   readonly attempt: number
-  /** How many attempts the job has in all. Like `isLastAttempt`, this throws `REFUSED` with a node of release 0.4.0. */
+  /** How many attempts the job has in all. */
   readonly attempts: number
   /** Whether the job is dead if this attempt fails. */
   readonly isLastAttempt: boolean
@@ -55,7 +55,7 @@ export interface Job<T> {
    * topic cannot keep the job for that long, this throws `REFUSED` and the job stays locked.
    */
   release(options?: ReleaseOptions): Promise<void>
-  /** Like `release` with a delay, but uses no attempt. Also throws `REFUSED` while a node runs release 0.5.0. */
+  /** Like `release` with a delay, but uses no attempt. */
   postpone(delayMs: number): Promise<void>
   /** Marks the job as dead, without further attempts. `error` says why, on the dead letter and in `info()`. */
   reject(error?: unknown): Promise<void>
@@ -134,9 +134,7 @@ export class LockedJob<T> implements Job<T> {
   }
 
   get attempts(): number {
-    const { attempts = 0 } = this.#lock.delivery
-    if (attempts > 0) return attempts
-    throw new TidelogError('REFUSED', "A node runs an earlier release, which does not tell a job's last attempt.")
+    return this.#lock.delivery.attempts
   }
 
   get isLastAttempt(): boolean {
@@ -168,9 +166,9 @@ export class LockedJob<T> implements Job<T> {
     return this.#lock.signal
   }
 
-  accept(options?: { readonly result?: unknown }): Promise<void> {
-    // Earlier releases ignore any argument, as in `then(job.accept.bind(job))`.
-    this.setResult(options?.result, true)
+  accept(options: { readonly result?: unknown } = {}): Promise<void> {
+    checkOptions(options, ['result'], 'accept()')
+    this.setResult(options.result, true)
     return this.#choose('accept', null)
   }
 

@@ -121,9 +121,8 @@ describe('queue.add()', () => {
     assert.throws(() => queue.work(() => {}, { concurrency: 0 }), { code: 'USAGE' })
     await assert.rejects(scripted({ retries: 3 } as never), /queue\(\) has no option retries/)
     await assert.rejects(scripted({ keyConcurrency: Number.NaN }), /keyConcurrency must be a whole number/)
-    const reported: string[] = []
-    await scripted({ lockMs: Number.NaN, onError: error => reported.push((error as Error).message) })
-    assert.deepEqual(reported, ['lockMs is NaN, so that setting is unchanged.'])
+    await assert.rejects(scripted({ lockMs: Number.NaN }), { code: 'USAGE', message: /lockMs must be a finite number/ })
+    await assert.rejects(queue.cancel('a', 0 as never), { code: 'USAGE' })
   })
 })
 

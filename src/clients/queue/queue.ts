@@ -106,16 +106,17 @@ export function queueOpener({ transport, clock = nodeClock, open = new OpenQueue
     checkOptions(options, optionNames, 'queue()')
     const { group = topic, named, codec, timeoutMs = timeoutMsDefault, onError, ...settings } = options
     if (settings.keyConcurrency != null) wholeNumber('keyConcurrency', settings.keyConcurrency, 0)
+    // JSON would turn NaN and Infinity into null, which leaves a setting unchanged.
+    for (const [setting, value] of Object.entries(settings))
+      if (typeof value === 'number' && !Number.isFinite(value))
+        throw usageError(`${setting} must be a finite number, not ${value}.`)
     const name = { topic: nameOf('topic', topic), group: nameOf('group', group) }
     const report = (error: unknown) => queue.report(error)
     const deps = { name, transport: transport(durationMs('timeoutMs', timeoutMs, 1), report), clock, timeoutMs }
     const queue: OpenedQueue<T> = new OpenedQueue(deps, codecOf(codec), onError, open, flag('named', named))
-    await retrying(deps, () => deps.transport.control(name.group, 'setup', { topic: name.topic, ...settings }))
-    // JSON serializes NaN and Infinity as null. Earlier releases accepted such values, so report them instead of
-    // throwing.
-    for (const [setting, value] of Object.entries(settings))
-      if (typeof value === 'number' && !Number.isFinite(value))
-        report(usageError(`${setting} is ${value}, so that setting is unchanged.`))
+    // Null changes nothing. It makes a broker refuse that is too old for this client, because it lacks the field.
+    const body = { topic: name.topic, ...settings, keyConcurrency: settings.keyConcurrency ?? null }
+    await retrying(deps, () => deps.transport.control(name.group, 'setup', body))
     open.queues.add(queue)
     return queue
   }
@@ -281,8 +282,7 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   async cancel(job: string | Added, options?: CancelOptions): Promise<CancelOutcome> {
-    // Ignore a number as the second argument, as earlier releases did: `ids.map(queue.cancel, queue)` passes an index.
-    if (options !== undefined && typeof options !== 'number') checkOptions(options, ['all', 'running'], 'cancel()')
+    if (options !== undefined) checkOptions(options, ['all', 'running'], 'cancel()')
     const all = flag('all', options?.all)
     if (all && typeof job !== 'string') throw usageError('cancel() with all needs an id.')
     const cancelFlags = { ...(all && { all }), ...(flag('running', options?.running) && { running: true }) }
@@ -364,7 +364,7 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   async #info(): Promise<QueueInfo> {
-    return { ...infoDefaults, ...(await this.#control('info', { topic: this.topic })) }
+    return await this.#control('info', { topic: this.topic })
   }
 
   /**
@@ -481,15 +481,6 @@ function checkJob(job: unknown, names: readonly string[], owner: string): void {
     throw usageError("A job is an object with a value, as in { value: 'hello' }.")
   }
   checkOptions(job, names, owner)
-}
-
-/** Defaults for the fields that a node of an earlier release leaves out. */
-const infoDefaults: Partial<QueueInfo> = {
-  lastError: null,
-  isPaused: false,
-  holdsLog: false,
-  isMemoryFull: false,
-  completed: null,
 }
 
 const closedError = () => new TidelogError('CLOSED', 'The queue is closed.')

@@ -141,11 +141,10 @@ export interface Added {
 
 export interface AddedJob extends Added {
   /**
-   * False if another job already had the id; the partition and offset are then those of that job. Null if a node of
-   * release 0.4.0 did not report it. The property is not enumerable, so that the results of two calls with one id
-   * compare as equal.
+   * False if another job already had the id; the partition and offset are then those of that job. The property is not
+   * enumerable, so that the results of two calls with one id compare as equal.
    */
-  readonly isStored: boolean | null
+  readonly isStored: boolean
 }
 
 export interface AddOutcome {
@@ -175,8 +174,8 @@ export interface Delivery extends Added, ReadContent {
   readonly isSuspect?: boolean | undefined
   readonly lockMs: number
   readonly timestampMs: number
-  /** The job's limit of deliveries. A node of release 0.4.0 leaves it out, or makes it 0. */
-  readonly attempts?: number | undefined
+  /** The job's limit of deliveries. */
+  readonly attempts: number
   readonly keepsResults?: boolean | undefined
   readonly keepsHistory?: boolean | undefined
 }
@@ -214,8 +213,8 @@ export interface QueueInfo {
   readonly blocked: number
   /** Jobs that were rejected or ran out of attempts, and have not been retried since. */
   readonly dead: number
-  /** Jobs that were accepted since the queue was created or reset. Null while a node runs release 0.4.0. */
-  readonly completed: number | null
+  /** Jobs that were accepted since the queue was created or reset. */
+  readonly completed: number
   /** Jobs that retention deleted before they were finished. */
   readonly expired: number
   /** Age of the oldest unfinished job: 0 if there is none, null if it is unknown. */

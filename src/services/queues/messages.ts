@@ -121,7 +121,7 @@ type SentPartition = Body<typeof countQueuesApi.response>['groups'][number]['par
 export function packDescription({ counts, ...rest }: QueueDescription): SentPartition {
   return {
     ...rest,
-    counts: counts && { ...counts, oldestAgeMs: counts.oldestAgeMs ?? -1, completed: counts.completed ?? -1 },
+    counts: counts && { ...counts, oldestAgeMs: counts.oldestAgeMs ?? -1 },
   }
 }
 

@@ -16,7 +16,6 @@ export function countsOf(told: Told, mayRead: () => boolean): QueueDescription['
     blocked,
     dead,
     expired,
-    completed: told.completed < 0 ? null : told.completed,
     oldestAgeMs: told.oldestAgeMs < 0 ? null : told.oldestAgeMs,
     deadLettersWaiting,
     deadLetterProblem,

@@ -128,6 +128,7 @@ export function delivery(offset: number, value = String(offset)): Delivery {
     partition: 0,
     offset,
     deliveryCount: 1,
+    attempts: 5,
     lockMs,
     timestampMs: 0,
     key: null,
