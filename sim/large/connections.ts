@@ -8,11 +8,9 @@ import type { Clock } from '../../src/io/clock.ts'
 import { type ClockMessage, ClusterClock } from '../../src/node/cluster-clock.ts'
 import type { PeerMessage } from '../../src/node/peer-messages.ts'
 import { type FrameUse, KeepAlive, keepAliveTiming, timingOf } from '../../src/wire/keep-alive.ts'
-import { peerVersions } from '../../src/wire/kinds.ts'
 import type { Cluster } from '../cores/cluster.ts'
 
 const channels = ['control', 'data', 'calls'] as const
-const [, version] = peerVersions
 
 interface End {
   readonly keepAlive: KeepAlive
@@ -38,7 +36,7 @@ export class Connections {
     const othersOf = (nodeId: NodeId) => nodeIds.filter(other => other !== nodeId)
     for (const nodeId of nodeIds) this.#add(nodeId, othersOf(nodeId))
     for (const [nodeId, clock] of this.#clocks) {
-      for (const other of othersOf(nodeId as NodeId)) clock.gainPeer(other, version)
+      for (const other of othersOf(nodeId as NodeId)) clock.gainPeer(other)
     }
     cluster.network.interceptors.push((from, to, message) => {
       this.#carry(from, to, (message as PeerMessage).type === 'chain' ? 1 : 0, 'message')
@@ -49,7 +47,7 @@ export class Connections {
   #add(nodeId: NodeId, others: readonly NodeId[]): void {
     const { timeline, nowMs, prng } = this.#cluster
     const end = (channel: string): End => {
-      const keepAlive = new KeepAlive(timingOf(keepAliveTiming, channel, version), nowMs)
+      const keepAlive = new KeepAlive(timingOf(keepAliveTiming, channel), nowMs)
       return { keepAlive, isPaused: false, heardAtMs: nowMs, spokeAtMs: nowMs }
     }
     this.#ends.set(nodeId, new Map(others.map(other => [other, channels.map(end)])))

@@ -40,7 +40,6 @@ import { isFatal } from '../engine/api/faults.ts'
 import { RequestForwarder } from '../engine/api/forward.ts'
 import type { FaultHooks } from '../engine/api/refusals.ts'
 import type { Storage } from '../engine/api/storage.ts'
-import { readOldClock } from '../engine/health/clock-skew.ts'
 import { PeerReplicas } from '../engine/partition/peer-replicas.ts'
 import { ProducerIdAllocator } from '../engine/producer-ids.ts'
 import { type Clock, machineClock } from '../io/clock.ts'
@@ -158,7 +157,6 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     groups,
     handleHere: (api, body) => broker.handleHere(api, body),
   })
-  if (storage.clusterClock !== null) storage.clusterClock.askOldRelease = nodeId => readOldClock(forwarder, nodeId)
   const queueStore = new RoutedQueueStore({ storage, clock, groups, forwarder })
   const markers = new MarkerWriter({ storage, groups })
   const transactions = new TransactionCoordinator({

@@ -46,22 +46,14 @@ export interface ClockSkew {
 export interface SkewedNode {
   readonly nodeId: NodeId
   readonly aheadMs: number
-  /** True if the node runs release 0.2.0 or earlier, which always uses its own clock. */
-  readonly isOldRelease: boolean
 }
 
 interface Connected {
-  readonly isOldRelease: boolean
   reading: ClockReading | null
   askedMs: number
 }
 
 export class ClusterClock implements Clock {
-  /**
-   * Reads the wall clock of a node whose release lacks the `askTime` message. Resolves with null if that node does not
-   * respond.
-   */
-  askOldRelease: (nodeId: NodeId) => Promise<number | null> = async () => null
   readonly calendar: Clock['calendar']
   readonly #deps: ClusterClockDeps
   readonly #clock: Clock
@@ -107,10 +99,8 @@ export class ClusterClock implements Clock {
     // The nodes of an embedded cluster share one wall clock. To them, a stall of their process looks like a jump of it.
     if (this.calendar !== undefined) return 'full'
     if (this.#connected.size === 0 && this.#deps.others().length === 0) return 'full'
-    const { hasMajority, nodes } = this.skew
-    // Timestamps written by an old release whose clock is behind make data seem older than it is.
-    const hasEarlyStamps = nodes.some(({ isOldRelease, aheadMs }) => isOldRelease && aheadMs < 0)
-    if (this.#time.by === 'guess' || hasEarlyStamps) return 'none'
+    const { hasMajority } = this.skew
+    if (this.#time.by === 'guess') return 'none'
     return hasMajority && agree(this.#ownWallMs, this.#time.clusterMs) ? 'full' : 'timeouts'
   }
 
@@ -123,8 +113,8 @@ export class ClusterClock implements Clock {
    * Called when a peer connects. Its clock is queried before any other message is sent, so the clock is known by the
    * time that peer is registered.
    */
-  gainPeer(nodeId: NodeId, version: number): void {
-    const peer = { isOldRelease: version < 1, reading: null, askedMs: 0 }
+  gainPeer(nodeId: NodeId): void {
+    const peer = { reading: null, askedMs: 0 }
     this.#connected.set(nodeId, peer)
     this.#ask(nodeId, peer)
     if (this.#timer === null) this.#askAllIn(askEveryMs)
@@ -179,7 +169,7 @@ export class ClusterClock implements Clock {
       this.#tellSkew()
       const longestAgoFirst = [...this.#connected].sort(([, a], [, b]) => a.askedMs - b.askedMs)
       for (const [place, [nodeId, peer]] of longestAgoFirst.entries()) {
-        if (place < askedMax || peer.isOldRelease || peer.reading?.isExact !== true) this.#ask(nodeId, peer)
+        if (place < askedMax || peer.reading?.isExact !== true) this.#ask(nodeId, peer)
       }
       if (this.#connected.size > 0) this.#askAllIn(askEveryMs)
     })
@@ -188,14 +178,7 @@ export class ClusterClock implements Clock {
   #ask(nodeId: NodeId, peer: Connected): void {
     const sentAtMs = this.#clock.monotonicMs()
     peer.askedMs = sentAtMs
-    if (!peer.isOldRelease) {
-      this.#deps.network.send(nodeId, 'control', { type: 'askTime', sentAtMs })
-      return
-    }
-    void this.askOldRelease(nodeId).then(wallMs => {
-      this.#readWall()
-      if (wallMs !== null) this.#note(nodeId, sentAtMs, wallMs, null)
-    })
+    this.#deps.network.send(nodeId, 'control', { type: 'askTime', sentAtMs })
   }
 
   #note(nodeId: NodeId, sentAtMs: number, wallMs: number, clusterMs: number | null): void {
@@ -221,10 +204,7 @@ export class ClusterClock implements Clock {
     if (by !== 'guess') this.#former = { clusterMs, holds: true }
     const nodes = [{ nodeId, wallMs: ownWallMs }, ...readings.filter(({ isExact }) => isExact)]
       .filter(({ wallMs }) => !agree(wallMs, clusterMs))
-      .map(({ nodeId, wallMs }) => {
-        const isOldRelease = this.#connected.get(nodeId)?.isOldRelease ?? false
-        return { nodeId, aheadMs: wallMs - clusterMs, isOldRelease }
-      })
+      .map(({ nodeId, wallMs }) => ({ nodeId, aheadMs: wallMs - clusterMs }))
       .sort((a, b) => a.nodeId - b.nodeId)
     this.#skew = { hasMajority: by === 'majority', ownMs: ownWallMs - clusterMs, nodes }
   }

@@ -29,7 +29,7 @@ export type Carry = (from: NodeId, to: NodeId, arrive: () => void) => void
 
 /** Implemented by a node (`node.ts`). */
 export interface LinkListener {
-  gainPeer(peer: Peer, version: number): void
+  gainPeer(peer: Peer): void
   losePeer(nodeId: NodeId): void
   receive(from: Peer, message: PeerMessage): void
 }
@@ -291,8 +291,8 @@ export class InProcessLink implements Network<PeerMessage>, Calls, Neighbors {
           if (other.#self === peer) peer.listener.losePeer(this.nodeId)
         })
       })
-      self.listener.gainPeer(peer.peer, version)
-      peer.listener.gainPeer(self.peer, version)
+      self.listener.gainPeer(peer.peer)
+      peer.listener.gainPeer(self.peer)
     })
   }
 

@@ -26,7 +26,6 @@ import { runSteps } from '../io/steps.ts'
 import type { Snapshot } from '../raft/events.ts'
 import { isVoter, type Membership } from '../raft/membership.ts'
 import type { RaftEntry } from '../raft/storage.ts'
-import { peerVersions } from '../wire/kinds.ts'
 import { AppliedMetadata } from './applied-metadata.ts'
 import { ChainDriver } from './chain-driver.ts'
 import { ClusterConditions } from './conditions/conditions.ts'
@@ -341,10 +340,10 @@ export class Node implements NodeView {
   // ── network events
 
   /** Called when a connection to `peer` is established, even if that node is not registered yet. */
-  gainPeer(peer: Peer, version: number = peerVersions[1]): void {
+  gainPeer(peer: Peer): void {
     this.#enter(() => {
       this.#witnesses.gainPeer(peer)
-      this.ports.clusterClock?.gainPeer(peer.nodeId, version)
+      this.ports.clusterClock?.gainPeer(peer.nodeId)
       this.#peers.gain(peer)
       this.conditions.noteConnection(peer)
       this.#greet()

@@ -14,7 +14,7 @@ import type { Symptom } from '../cluster/control/sickness.ts'
 import type { Refusal } from '../cluster/outcome.ts'
 import { diskId, nodeId, placement, replica, sealReason, segmentId } from '../cluster/state/record-tables.ts'
 import { raftCodec } from '../raft/message-codec.ts'
-import { betweenNodes, type Kinds, kind, PeerMessageUnionCodec, sinceVersion1, sinceVersion2 } from '../wire/kinds.ts'
+import { betweenNodes, type Kinds, kind, PeerMessageUnionCodec } from '../wire/kinds.ts'
 import {
   array,
   type Body,
@@ -142,16 +142,16 @@ const kinds: Kinds<OwnMessage> = {
     ({ token, index }) => ({ token, index: index < 0 ? null : (index as LogIndex) }),
   ),
   leaving: kind(71, message({ ...named('Leaving'), body: { incarnation: int64 } })),
-  askStored: kind(110, message({ ...sinceVersion1, name: 'AskStored', body: { applied: int64 } })),
+  askStored: kind(110, message({ ...betweenNodes, name: 'AskStored', body: { applied: int64 } })),
   stored: kind(
     111,
-    message({ ...sinceVersion1, name: 'Stored', body: { era: int64, applied: int64, nextProducerId: int64 } }),
+    message({ ...betweenNodes, name: 'Stored', body: { era: int64, applied: int64, nextProducerId: int64 } }),
   ),
-  synced: kind(74, message({ ...sinceVersion2, name: 'Synced', body: { diskId, incarnation: int64, group: int64 } })),
-  askTime: kind(72, message({ ...sinceVersion1, name: 'AskTime', body: { sentAtMs: float64 } })),
+  synced: kind(74, message({ ...betweenNodes, name: 'Synced', body: { diskId, incarnation: int64, group: int64 } })),
+  askTime: kind(72, message({ ...betweenNodes, name: 'AskTime', body: { sentAtMs: float64 } })),
   time: kind(
     73,
-    message({ ...sinceVersion1, name: 'Time', body: { sentAtMs: float64, wallMs: float64, clusterMs: float64 } }),
+    message({ ...betweenNodes, name: 'Time', body: { sentAtMs: float64, wallMs: float64, clusterMs: float64 } }),
   ),
 }
 
@@ -162,18 +162,6 @@ const ownCodec = new PeerMessageUnionCodec<OwnMessage>(kinds)
 
 /** The type codes of all messages between nodes. A test checks that none is used twice. */
 export const peerMessageCodes = [...raftCodec.codes, ...chainCodec.codes, ...ownCodec.codes]
-
-/** Whether a node that speaks `version` can read the message. If not, the sender drops it, as if it were lost. */
-export function isReadableAt(version: number, message: PeerMessage): boolean {
-  switch (message.type) {
-    case 'raft':
-      return raftCodec.isKnownAt(version, message.message)
-    case 'chain':
-      return chainCodec.isKnownAt(version, message.message)
-    default:
-      return ownCodec.isKnownAt(version, message)
-  }
-}
 
 export function encodePeerMessage(message: PeerMessage, version: number): PeerFrame {
   switch (message.type) {

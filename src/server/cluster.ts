@@ -4,7 +4,7 @@
  * all traffic between nodes.
  */
 
-import { firstFeatureLevel, newestFeatureLevel } from '../base/feature-levels.ts'
+import { floorLevel, newestFeatureLevel } from '../base/feature-levels.ts'
 import type { NodeId } from '../base/ids.ts'
 import {
   goesOn,
@@ -136,7 +136,7 @@ function listen(options: ClusterOptions, nodeId: NodeId, self: PeerDeps['self'])
   const { settings, clock, random, log, transport } = options
   const { listen, join: contacts } = settings
   const secret = options.rotatingSecret ?? (settings.secret && secretOf([settings.secret]))
-  const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
+  const featureLevels = [floorLevel, newestFeatureLevel] as const
   const own = { nodeId, listen, address: ownAddress(settings), peers: foundersOf(settings), contacts, secret }
   return PeerNetwork.listen(own, { clock, random, log, featureLevels, self, transport })
 }

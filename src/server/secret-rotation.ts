@@ -3,7 +3,6 @@
  * earlier ones until it restarts (decision 117).
  */
 import { readFile, stat } from 'node:fs/promises'
-import { decodeText, splitLines, unreadable } from '../base/text-file.ts'
 import { nodeClock } from '../platform/clock.ts'
 import type { Secret } from '../wire/peer-handshake.ts'
 import { secretOf } from './peers/secret.ts'
@@ -19,8 +18,7 @@ export async function followSecret({ settings, log, opened }: Startup): Promise<
   const { cluster, secretFile: path, oldSecret } = settings
   if (cluster?.secret == null || cluster.isOneMachine || path === undefined) return undefined
   const about = { component: 'peers' }
-  const values =
-    oldSecret === undefined ? [cluster.secret] : [oldSecret, plainFormOf(oldSecret) ?? oldSecret, cluster.secret]
+  const values = oldSecret === undefined ? [cluster.secret] : [oldSecret, cluster.secret]
   if (oldSecret !== undefined)
     log.warn(about, 'the old cluster secret is accepted while --old-cluster-secret-file is set')
   let current = cluster.secret
@@ -29,14 +27,10 @@ export async function followSecret({ settings, log, opened }: Startup): Promise<
     try {
       // A second read of a pipe could block for ever.
       if (!(await stat(path)).isFile()) return
-      const file = await readFile(path)
-      const value = secretIn(file)
+      const value = secretIn(await readFile(path))
       if (value === null) throw new Error(`it has fewer than ${secretBytesMin} characters`)
       complaint = ''
-      // Accept the raw bytes as well as the normalized text, because release 0.5.0 uses the raw bytes as the secret.
-      for (const form of [value, plainFormOf(file) ?? value]) {
-        if (!values.some(known => known.equals(form)) && values.push(form) > valuesMax) values.shift()
-      }
+      if (!values.some(known => known.equals(value)) && values.push(value) > valuesMax) values.shift()
       if (current.equals(value)) return
       current = value
       log.info(about, 'read a new cluster secret; this node also accepts the old one until it restarts')
@@ -59,10 +53,4 @@ export async function followSecret({ settings, log, opened }: Startup): Promise<
     timer.cancel()
   })
   return secretOf(values)
-}
-
-/** The secret as it would be in UTF-8 with Unix line ends. Null if the file is not text. */
-function plainFormOf(file: Buffer): Buffer | null {
-  const text = decodeText(file)
-  return text.includes(unreadable) ? null : secretIn(Buffer.from(splitLines(text).join('\n')))
 }

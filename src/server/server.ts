@@ -24,6 +24,7 @@ import { NodeReadiness } from './http/health.ts'
 import type { KafkaListeners } from './kafka/listeners.ts'
 import { AuthenticationLog } from './logging/authentication-log.ts'
 import type { Logger } from './logging/log.ts'
+import { refuseBesideOldNodes } from './old-nodes.ts'
 import { type OpenedBackend, openBackend, openCluster } from './open-engine.ts'
 import { type ListenerEndpoints, type Listeners, openHttp, openListeners } from './open-listeners.ts'
 import { checkNodeId, lockDataDir, openDisk, openObjectStore, restoreFromStore } from './open-storage.ts'
@@ -91,6 +92,7 @@ export class Server implements AsyncDisposable {
     const startedAtMs = nodeClock.nowMs()
     const startup: Startup = { settings, host, log, authenticationLog, health, startedAtMs, onFatal, signal, opened }
 
+    await refuseBesideOldNodes(startup)
     const addOns = await lockDataDir(startup)
     await noteJaasFile(settings)
     const tls = await openTls(startup)

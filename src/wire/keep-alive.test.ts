@@ -14,8 +14,8 @@ class End {
   sent = 0
   gaveUpMs: number | null = null
 
-  constructor(channel: string, version: number) {
-    this.keepAlive = new KeepAlive(timingOf(keepAliveTiming, channel, version), 0)
+  constructor(channel: string) {
+    this.keepAlive = new KeepAlive(timingOf(keepAliveTiming, channel), 0)
   }
 }
 
@@ -26,8 +26,8 @@ class Line {
   delayMs = 0
   isCut = false
 
-  constructor(channel = 'control', version = 1) {
-    this.ends = [new End(channel, version), new End(channel, version)]
+  constructor(channel = 'control') {
+    this.ends = [new End(channel), new End(channel)]
   }
 
   /** `takesMs`: from its first byte to its last. */
@@ -64,13 +64,12 @@ class Line {
 }
 
 describe('keep-alives between nodes', () => {
-  for (const [channel, version, frames] of [
-    ['control', 1, 24],
-    ['data', 1, 2],
-    ['data', 0, 480],
+  for (const [channel, frames] of [
+    ['control', 24],
+    ['data', 2],
   ] as const) {
-    it(`send ${frames} frames in two idle minutes on a ${channel} connection with protocol version ${version}`, () => {
-      const line = new Line(channel, version)
+    it(`send ${frames} frames in two idle minutes on a ${channel} connection`, () => {
+      const line = new Line(channel)
       line.run(10_000)
       const before = line.ends[0].sent
       line.run(120_000)

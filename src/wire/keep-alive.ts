@@ -118,19 +118,12 @@ export const keepAliveTiming: PeerKeepAlive = { aliveMs: 250, silentMsMax: 1_500
  */
 const otherChannelsFactor = 12
 
-/**
- * Returns the keep-alive timing of one connection. `version` is its inter-node protocol version; version 0, which
- * release 0.2.0 speaks, has no idle mode.
- */
-export function timingOf(
-  { aliveMs, silentMsMax, idleMs }: PeerKeepAlive,
-  channel: string,
-  version: number,
-): KeepAliveTiming {
+/** Returns the keep-alive timing of one connection. */
+export function timingOf({ aliveMs, silentMsMax, idleMs }: PeerKeepAlive, channel: string): KeepAliveTiming {
   return {
     aliveMs,
     silentMsMax,
-    idleAfterMs: version < 1 ? Number.POSITIVE_INFINITY : idleMs,
+    idleAfterMs: idleMs,
     idleMs: channel === 'control' ? idleMs : otherChannelsFactor * idleMs,
   }
 }

@@ -13,18 +13,13 @@ import type { WireWriter } from './writer.ts'
  * The lowest and highest inter-node protocol version that this build speaks. A connection uses the highest version that
  * both sides support.
  */
-export const peerVersions = [0, 2] as const
+export const peerVersions = [2, 2] as const
 
 /**
  * The properties shared by all schemas of inter-node messages. A field that is added later starts at the version that
  * introduces it.
  */
 export const betweenNodes = { apiKey: -1, flexibleSince: 0, versions: peerVersions } as const
-
-/** For a kind of message introduced in version 1. It is never sent to a node that speaks only version 0. */
-export const sinceVersion1 = { ...betweenNodes, versions: [1, peerVersions[1]] } as const
-
-export const sinceVersion2 = { ...betweenNodes, versions: [2, peerVersions[1]] } as const
 
 /** One kind of message in a union. `Fields` is the message without its `type`. */
 export interface Kind<Fields> {
@@ -75,11 +70,6 @@ export class PeerMessageUnionCodec<M extends Union> {
 
   has(code: number): boolean {
     return this.#byCode.has(code)
-  }
-
-  /** Whether a node that speaks `version` knows this kind of message. */
-  isKnownAt(version: number, message: M): boolean {
-    return this.#kindOf(message).table.versions[0] <= version
   }
 
   codeOf(message: M): number {

@@ -86,20 +86,18 @@ describe('the handshake between nodes', () => {
     assert.deepEqual(dialer.agreement.peer, empty)
   })
 
-  it('accepts the first message of tidelog 0.2.0, which lacks newer fields, and agrees on protocol version 0', () => {
+  it('reads the first message of tidelog 0.2.0, which lacks newer fields, and refuses its protocol version', () => {
     const head = Buffer.from(
       '7469646500000000c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c100000003d3d3d3d3d3d3d3d3d3d3d3d3d3d3d3d3000000000000000400010002040000000100000002000000030000210707070707070707070707070707070707070707070707070707070707070707020000000100',
       'hex',
     )
     const hello = sent(new DialerHandshake(introductionOf(3), 'data', 1 as NodeId).begin())
     const acceptor = new AcceptorHandshake(introductionOf(1))
-    assert.equal(acceptor.take({ ...hello, head }).is, 'under way')
-    const step = acceptor.take({ ...hello, kind: 5, head: Buffer.from([1, 0, 0]) })
-    assert.ok(step.is === 'agreed')
-    assert.deepEqual(step.agreement, {
+    assert.partialDeepStrictEqual(acceptor.take({ ...hello, head }), {
+      is: 'refused',
+      why: 'version',
       peer: factsOf(3, { lostDisks: [], address: null }),
-      channel: 'data',
-      version: 0,
+      versions: [0, 0],
     })
   })
 

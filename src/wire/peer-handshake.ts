@@ -85,7 +85,7 @@ export interface NodeFacts {
   readonly members: readonly NodeId[]
   /** The disks that the node's cluster most recently declared lost, at most `lostDisksMax`. */
   readonly lostDisks: readonly DiskId[]
-  /** The node's inter-node address, from its own settings. Null if its release does not send one. */
+  /** The node's inter-node address, from its own settings. Null if it names none. */
   readonly address: { readonly host: string; readonly port: number } | null
   /**
    * Whether the node's data directory has lost acknowledged data, or the node was restored from a backup or rejoining
@@ -100,7 +100,7 @@ export interface NodeFacts {
 
 /** Signs and verifies proofs with the cluster's shared secret, which has several values during a rotation. */
 export interface Secret {
-  /** Returns one proof for each value. The oldest is first, because release 0.5.0 reads only the first proof. */
+  /** Returns one proof for each value. */
   sign(message: Buffer): readonly Buffer[]
   /** Whether any proof matches any value. Compares in constant time. */
   verify(message: Buffer, proofs: readonly Buffer[]): boolean

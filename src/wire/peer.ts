@@ -58,12 +58,12 @@ export const connectionKinds = {
   proof: 5,
   verdict: 6,
   /**
-   * From protocol version 1 on: a keep-alive that announces that the sender switches to the long keep-alive interval
+   * A keep-alive that announces that the sender switches to the long keep-alive interval
    * until the next message.
    */
   idle: 7,
   /**
-   * From protocol version 1 on: ends the connection's idle state as a message would, so that the receiver sends
+   * Ends the connection's idle state as a message would, so that the receiver sends
    * frequent keep-alives again.
    */
   wake: 8,

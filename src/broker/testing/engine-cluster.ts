@@ -56,8 +56,6 @@ export interface EngineClusterOptions {
   readonly onEvent?: (nodeId: number, event: BrokerEvent) => void
   /** Takes the unexpected errors that a broker only logs. By default they fail the test. */
   readonly onFault?: (error: unknown) => void
-  /** Nodes that go by their own clock, and that the others take for those of release 0.2.0. */
-  readonly oldNodes?: readonly number[]
 }
 
 interface Member extends TestClient {
@@ -96,7 +94,6 @@ export class EngineCluster implements AsyncDisposable {
     }
     const engines = [...cluster.#members.values()].map(({ engine }) => engine)
     const registered = [...cluster.#members.values()].map(member => cluster.#register(member))
-    for (const id of options.oldNodes ?? []) cluster.node(id).engine.clusterClock?.close()
     await Promise.all(registered)
     await cluster.until('all nodes are known everywhere', () => engines.every(one => one.nodes().length === count))
     // As a real start does. Until then the first node is the only voter, and the cluster does not survive its loss.
@@ -235,12 +232,11 @@ export class EngineCluster implements AsyncDisposable {
   /** Connects a node with all others that have started. */
   #connect(id: NodeId): void {
     const { engine } = this.node(id)
-    const versionOf = ({ nodeId }: Engine) => (this.#options.oldNodes?.includes(nodeId) === true ? 0 : version)
     if (!this.#begun.has(engine)) return
     for (const { engine: other } of this.#members.values()) {
       if (other === engine || !this.#begun.has(other)) continue
-      other.node.gainPeer(engine.node.peer, versionOf(engine))
-      engine.node.gainPeer(other.node.peer, versionOf(other))
+      other.node.gainPeer(engine.node.peer)
+      engine.node.gainPeer(other.node.peer)
     }
   }
 

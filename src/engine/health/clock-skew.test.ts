@@ -27,7 +27,7 @@ const set = {
   'transaction.state.log.num.partitions': '1',
 }
 
-async function start(aheadMs: number, oldNodes: readonly number[] = []) {
+async function start(aheadMs: number) {
   const time = new ManualClock()
   const skew = { aheadMs }
   const events: (BrokerEvent & { at: number })[] = []
@@ -37,7 +37,6 @@ async function start(aheadMs: number, oldNodes: readonly number[] = []) {
   })()
   const cluster = await EngineCluster.start(3, {
     set,
-    oldNodes,
     retentionCheckMs: 100,
     onEvent: (at, event) => events.push({ ...event, at }),
     clockOf: nodeId => ({
@@ -134,21 +133,6 @@ test('records stamped by a clock that is an hour behind are not deleted early by
   await world.move('t', 1)
   await world.wait(500)
   assert.equal(world.partition(1, 't').logStartOffset, 0)
-})
-
-test('time-based retention pauses on all nodes while a node of an older release has a slow clock', async () => {
-  await using world = await start(-hourMs, [2, 3])
-  await world.create('t', 1, halfHour)
-  await world.wait(1500)
-  await world.write(1, 't', { value: 'old' }, hourMs)
-  await world.wait(500)
-  assert.equal(world.partition(1, 't').logStartOffset, 0)
-  assert.deepEqual(
-    world.cluster.node(1).engine.clusterClock?.skew.nodes.map(({ nodeId }) => nodeId),
-    [3],
-  )
-  world.skew.aheadMs = 0
-  await world.until('the old record is deleted', () => world.partition(1, 't').logStartOffset === 1)
 })
 
 test('a node with a wrong clock compacts, but keeps tombstones', async () => {

@@ -5,7 +5,7 @@
  */
 import { resolve } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
-import { firstFeatureLevel, newestFeatureLevel } from '../../base/feature-levels.ts'
+import { floorLevel, newestFeatureLevel } from '../../base/feature-levels.ts'
 import { type NodeId, type TopicId, topicIdText } from '../../base/ids.ts'
 import { StoredTransactionOutcomes } from '../../coordinator/transactions/stored-outcomes.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -135,7 +135,7 @@ async function refuseIfAlive(settings: ClusterSettings, clusterId: string, deps:
   const { nodeId, listen } = settings
   const secret = settings.secret && secretOf([settings.secret])
   const others = foundersOf(settings)
-  const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
+  const featureLevels = [floorLevel, newestFeatureLevel] as const
   // Announce the cluster id to the peers. Otherwise other nodes with empty directories, which are searching for a
   // cluster too, would found a second one.
   const self = { clusterId: clusterId as TopicId }

@@ -6,7 +6,7 @@ import type { NodeFacts, PeerChannel } from '../../wire/peer-handshake.ts'
 import type { Logger } from '../logging/log.ts'
 import { factsOf, type HandshakeResult } from './handshake.ts'
 import type { PeerRefusalLog } from './refusal-log.ts'
-import { refusalText } from './refusal-text.ts'
+import { isOldRelease, refusalText } from './refusal-text.ts'
 import type { HandshakeRejectionTracker } from './refusals.ts'
 import type { PeerRoutes } from './routes.ts'
 
@@ -108,7 +108,9 @@ export class PeerDialer {
       this.#absentSinceMs.delete(nodeId)
       return
     }
-    if (kind !== 'no answer') this.#deps.refusals.note(nodeId, kind, sentence)
+    // A member outlasts nodes of an old release, or their return would prevent its restart.
+    const isOutlasted = kind === 'version' && isOldRelease(factsOf(greeting)) && this.#deps.self().clusterId !== null
+    if (kind !== 'no answer' && !isOutlasted) this.#deps.refusals.note(nodeId, kind, sentence)
     if (kind === 'wrong secret')
       this.#deps.complaints.noteOtherSecret(nodeId, `node ${this.#deps.self().nodeId}: ${sentence}`)
     if (!this.#deps.isClosed()) this.#deps.complaints.say(nodeId, kind, sentence)

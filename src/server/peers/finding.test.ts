@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import { elastic } from '../../base/feature-levels.ts'
 import type { DiskId } from '../../base/ids.ts'
 import { sleep } from '../../io/clock.ts'
 import { nodeClock } from '../../platform/clock.ts'
@@ -114,7 +113,7 @@ describe('a node that has moved and has old metadata', { timeout: 60_000 }, () =
     const cluster = await PeerCluster.of(1, 2, 3)
     t.after(() => cluster.close())
     const start = async (nodeId: number, known: readonly number[]) => {
-      const node = await cluster.listen(nodeId, { newestLevel: elastic })
+      const node = await cluster.listen(nodeId)
       node.peers.follow(
         cluster.peersOf(nodeId).filter(peer => known.includes(peer.nodeId)),
         'disk',

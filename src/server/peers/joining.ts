@@ -3,9 +3,8 @@
  * are in `engine/joining/`.
  */
 import { TidelogError } from '../../base/errors.ts'
-import { elastic } from '../../base/feature-levels.ts'
 import type { DiskId } from '../../base/ids.ts'
-import { type Admitter, admit, oldRelease, runningNode } from '../../engine/joining/admission.ts'
+import { type Admitter, admit, runningNode } from '../../engine/joining/admission.ts'
 import type { ContactResponse } from '../../engine/joining/join.ts'
 import type { Clock } from '../../io/clock.ts'
 import { type Address, addressText, isLoopback } from '../../platform/sockets/address.ts'
@@ -84,7 +83,6 @@ function whyNotHeard({ facts: self }: PeerNetwork, contact: Address, greeting: F
   if (why === 'not ready' || (why === 'id in use' && peer?.clusterId === null)) {
     return { is: 'silent', why: `${where} (--join) has no cluster yet` }
   }
-  if (peer !== null && peer.featureLevels[1] < elastic) return oldRelease([peer.nodeId])
   if (why === 'id in use') return runningNode(self.nodeId)
   return { is: 'refused', why: refusalText({ ...greeting, self, where, dialer: 'self' }) }
 }

@@ -11,7 +11,6 @@
 import * as net from 'node:net'
 import { BufferPool } from '../../base/buffer-pool.ts'
 import { TidelogError } from '../../base/errors.ts'
-import { elastic } from '../../base/feature-levels.ts'
 import type { DiskId, NodeId, TopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
@@ -561,7 +560,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
         this.#refusals.letIn(nodeId)
         log.info({ component: 'peers', node: nodeId, start: incarnation }, 'connected with another node')
         this.#tellAddresses(session)
-        listener.gainPeer(session.peer, version)
+        listener.gainPeer(session.peer)
       },
       onOver: (why, wasUp) => {
         if (this.#sessions.get(nodeId) === session) this.#sessions.delete(nodeId)
@@ -591,7 +590,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
    * controller, and a node with old metadata can find a controller that it does not know.
    */
   #tellAddresses(to: PeerSession): void {
-    if (!this.#routes.areRecorded || (this.#factsOf.get(to)?.featureLevels[1] ?? 0) < elastic) return
+    if (!this.#routes.areRecorded) return
     const nodes = [...this.#sessions.values()].flatMap(session => {
       const address = session.isUp && session !== to ? (this.#factsOf.get(session)?.address ?? null) : null
       return address === null ? [] : [{ nodeId: session.peer.nodeId, ...address }]

@@ -1,4 +1,5 @@
 /** Explains why two nodes refuse to connect, and what to do about it. Both nodes log the same explanation. */
+import { floorLevel } from '../../base/feature-levels.ts'
 import { topicIdText } from '../../base/ids.ts'
 import { peerVersions } from '../../wire/kinds.ts'
 import type { NodeFacts, Refusal } from '../../wire/peer-handshake.ts'
@@ -15,6 +16,11 @@ export interface Refused {
   readonly dialer: 'self' | 'peer'
 }
 
+/** The oldest release whose nodes can be in one cluster with this one. Its highest feature level is `floorLevel`. */
+export const floorRelease = '0.9.0'
+
+export const isOldRelease = (peer: NodeFacts | null): boolean => peer !== null && peer.featureLevels[1] < floorLevel
+
 export function refusalText({ why, self, peer, where, versions, dialer }: Refused): string {
   const name = peer === null ? 'the peer' : peer.nodeId === anyNode ? 'a joining node' : `node ${peer.nodeId}`
   const other = `${name} at ${where}`
@@ -22,6 +28,8 @@ export function refusalText({ why, self, peer, where, versions, dialer }: Refuse
     case 'garbage':
       return `${other} is not a tidelog node: --peers needs the inter-node ports, not the client ports`
     case 'version': {
+      if (isOldRelease(peer))
+        return `${other} runs a release before ${floorRelease}, and cannot be in one cluster with this node: upgrade it, with its data directory`
       const spoken = areApart(versions ?? [0, 0], peerVersions)
         ? rangesText('protocol', versions ?? [0, 0], peerVersions)
         : rangesText('feature level', peer?.featureLevels ?? [0, 0], self.featureLevels)
@@ -38,7 +46,7 @@ export function refusalText({ why, self, peer, where, versions, dialer }: Refuse
     case 'no secret':
       return `of this node and ${other} only one has a cluster secret: start both with the same --cluster-secret-file`
     case 'wrong secret':
-      return `${other} has another cluster secret: write the same one to the --cluster-secret-file of all nodes, which needs no restart after release 0.5.0`
+      return `${other} has another cluster secret: write the same one to the --cluster-secret-file of all nodes, which needs no restart`
     case 'lost disk': {
       const how = 'was removed or replaced, or `tidelog cluster recover` gave up its disk'
       if (peer?.diskId != null && self.lostDisks.includes(peer.diskId))

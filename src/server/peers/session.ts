@@ -11,7 +11,7 @@ import { withinBudget } from '../../base/memory-budget.ts'
 import type { Peer } from '../../chain/messages.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Channel } from '../../io/network.ts'
-import { decodePeerMessage, encodePeerMessage, isReadableAt } from '../../node/peer-codec.ts'
+import { decodePeerMessage, encodePeerMessage } from '../../node/peer-codec.ts'
 import type { PeerMessage } from '../../node/peer-messages.ts'
 import { setImmediate } from '../../platform/real-time.ts'
 import type { ArrivedFrame } from '../../wire/frame.ts'
@@ -97,7 +97,7 @@ export class PeerSession {
       return
     }
     const { timing, clock } = this.#host
-    const keepAlive = new KeepAlive(timingOf(timing, channel, this.#version), clock.monotonicMs())
+    const keepAlive = new KeepAlive(timingOf(timing, channel), clock.monotonicMs())
     const connection = { stream, keepAlive }
     this.#connections.set(channel, connection)
     const calls = channel === 'calls' ? this.#openCalls(connection) : null
@@ -119,19 +119,12 @@ export class PeerSession {
     else if (this.#connections.size === sessionChannels.length) this.#begin()
   }
 
-  /**
-   * Returns false and drops the message if the queue is full, the peer is not connected, or the peer's release cannot
-   * read the message.
-   */
+  /** Returns false and drops the message if the queue is full, or the peer is not connected. */
   send(channel: Channel, message: PeerMessage): boolean {
     const connection = this.#connections.get(channel)
     if (!this.isUp || connection === undefined) return false
     const { stream, keepAlive } = connection
-    if (
-      stream.waitingBytes >= withinBudget('ceiling', waitingBytesMax[channel]) ||
-      !isReadableAt(this.#version, message)
-    )
-      return false
+    if (stream.waitingBytes >= withinBudget('ceiling', waitingBytesMax[channel])) return false
     if (!isRoutine(message)) keepAlive.sentMessage(this.#host.clock.monotonicMs())
     stream.send(frameOf(message, this.#version))
     return true

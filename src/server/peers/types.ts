@@ -15,11 +15,8 @@ export type PeerIdentity = Pick<NodeFacts, 'incarnation' | 'hasLostState' | 'awa
 
 /** The receiver of peer events and messages, which is the node (`node/node.ts`). */
 export interface PeerListener {
-  /**
-   * Called when a session with this incarnation of a node is up in both directions. `version` is the negotiated
-   * protocol version.
-   */
-  gainPeer(peer: Peer, version: number): void
+  /** Called when a session with this incarnation of a node is up in both directions. */
+  gainPeer(peer: Peer): void
   losePeer(nodeId: NodeId): void
   /** Adapts the timeouts to a slow cluster. If absent, they are fixed. */
   readonly conditions?: {

@@ -5,6 +5,7 @@
  * anything is opened.
  */
 
+import { decodeText, splitLines, unreadable } from '../../base/text-file.ts'
 import { hostname } from 'node:os'
 import type { NodeId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -61,9 +62,18 @@ export interface GivenCluster {
 /** The secret must be hard to guess, because it grants full read and write access. */
 export const secretBytesMin = 16
 
-/** The secret in a file, without surrounding whitespace. Null if it is too short. */
+/**
+ * The secret in a file, without surrounding whitespace. Null if it is too short. Text counts as it would be in UTF-8
+ * with Unix line ends, so that an editor cannot change it.
+ */
 export function secretIn(file: Uint8Array): Buffer | null {
-  const secret = Buffer.from(Buffer.from(file).toString('latin1').trim(), 'latin1')
+  const bytes = Buffer.from(file)
+  const text = decodeText(bytes)
+  return (text.includes(unreadable) ? null : trimmed(Buffer.from(splitLines(text).join('\n')))) ?? trimmed(bytes)
+}
+
+function trimmed(bytes: Buffer): Buffer | null {
+  const secret = Buffer.from(bytes.toString('latin1').trim(), 'latin1')
   return secret.length >= secretBytesMin ? secret : null
 }
 

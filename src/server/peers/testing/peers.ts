@@ -1,5 +1,6 @@
 /** For tests: nodes that talk over real sockets, all in one process, and a wire between two of them that can fail. */
 
+import { floorLevel, newestFeatureLevel } from '../../../base/feature-levels.ts'
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import * as net from 'node:net'
@@ -28,8 +29,6 @@ export interface TestNodeOptions {
   readonly timing?: Partial<PeerTiming>
   readonly identity?: Partial<PeerIdentity>
   readonly transport?: PeerTransport
-  /** The newest feature level that its program knows. */
-  readonly newestLevel?: number
 }
 
 /** Whatever happens at a node, in order: `up 2`, `down 2`, `leaving from 2`. */
@@ -127,7 +126,7 @@ export class PeerCluster {
   /** A node that listens and has no cluster yet. */
   async listen(
     nodeId: number,
-    { secret = null, timing = {}, transport, newestLevel = 2 }: TestNodeOptions = {},
+    { secret = null, timing = {}, transport }: TestNodeOptions = {},
   ): Promise<TestNode> {
     const logged: string[] = []
     const write = (line: Buffer, _encoding: string, done: () => void) => {
@@ -149,7 +148,7 @@ export class PeerCluster {
         clock: nodeClock,
         random: nodeRandom,
         log: pino(new Writable({ write })),
-        featureLevels: [1, newestLevel],
+        featureLevels: [floorLevel, newestFeatureLevel],
         timing,
         memory: this.#memory,
         ...(transport !== undefined && { transport }),
