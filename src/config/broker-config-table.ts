@@ -470,13 +470,6 @@ const otherConfigs = [
     doc: 'The time within which the bytes of a deleted record leave the disk and the object store. Only if this config is set, even to its default, does that cover trimmed records in a segment that has later ones.',
   },
   {
-    name: 'tidelog.fetch.sendfile',
-    type: 'boolean',
-    default: 'false',
-    unused: 'the broker verifies every record that it sends (see tidelog.fetch.threads)',
-    doc: 'Whether old records are sent to consumers with sendfile.',
-  },
-  {
     name: 'tidelog.fetch.threads',
     type: 'boolean',
     default: 'true',

@@ -227,23 +227,13 @@ describe('a fault with a topic, a partition or a number of times', () => {
     assert.deepEqual(statuses, [403, 403, 200, 200])
   })
 
-  it('warns of an option that has no effect, and refuses an invalid value', async t => {
-    const { client } = await prepared(t)
-    const warn = t.mock.method(process, 'emitWarning', () => {})
-    broker.faults.once('Produce', { error, topics: ['b'] } as Fault)
-    broker.faults.once('ListGroups', { drop: true, topic: 'a' })
-    broker.faults.once('Metadata', { error, topic: 'a', partition: 0 })
-    broker.faults.once('Fetch', { error, topic: 'a', partition: 0, times: 2, clientId: 'c', delayMs: 1 })
-    assert.deepEqual(
-      warn.mock.calls.map(call => call.arguments[0]),
-      [
-        "A fault has no option 'topics'; did you mean topic? The option is ignored.",
-        'A fault for ListGroups cannot be limited to a topic. The option is ignored.',
-        'A fault for Metadata cannot be limited to a partition. The option is ignored.',
-      ],
-    )
-    assert.equal((await client.produce('a', 0, batch())).error, error)
-    await assert.rejects(client.call(apis.listGroups, 0, {}), ConnectionClosed)
+  it('refuses an option that would have no effect, and an invalid value', () => {
+    for (const [api, fault, message] of [
+      ['Produce', { error, topics: ['b'] }, /no option 'topics'; did you mean topic/],
+      ['ListGroups', { drop: true, topic: 'a' }, /cannot be limited to a topic/],
+      ['Metadata', { error, topic: 'a', partition: 0 }, /cannot be limited to a partition/],
+    ] as const)
+      assert.throws(() => broker.faults.once(api, fault as Fault), { code: 'USAGE', message })
     for (const wrong of [{ times: 0 }, { times: 1.5 }, { topic: ['a'] }, { topic: '' }, { partition: -1 }])
       assert.throws(() => broker.faults.once('Produce', { error, ...wrong } as Fault), { code: 'USAGE' })
   })

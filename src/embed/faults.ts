@@ -180,7 +180,7 @@ export class Faults {
   #add(api: string, fault: Fault, timesDefault: number): FaultRule {
     checkApi(api)
     checkFault(fault)
-    for (const problem of unknownNames(fault, optionNames, 'A fault')) warnOfIgnored(problem)
+    for (const problem of unknownNames(fault, optionNames, 'A fault')) throw wrongUse(problem)
     const { times = timesDefault } = fault
     const rule: Rule = { api, fault: { ...fault }, matches: matchesOf(api, fault), times, met: 0 }
     this.#rules = [...this.#rules, rule]
@@ -205,15 +205,10 @@ function verdictOf({ error, drop, loseResponse }: Fault): FaultVerdict | null {
 function matchesOf(api: string, fault: Fault): Matches | null {
   const [topic, partition] = (['topic', 'partition'] as const).map(option => {
     if (fault[option] === undefined || api === everyApi || canLimit(api, option)) return fault[option]
-    return warnOfIgnored(`A fault for ${api} cannot be limited to a ${option}`)
+    throw wrongUse(`A fault for ${api} cannot be limited to a ${option}.`)
   })
   if (topic === undefined && partition === undefined) return null
   return (name, index) => (topic ?? name) === name && (partition ?? index) === index
-}
-
-/** Not an error, because earlier releases accepted any option. */
-function warnOfIgnored(problem: string): undefined {
-  process.emitWarning(`${problem}${problem.endsWith('?') ? '' : '.'} The option is ignored.`, 'TidelogWarning')
 }
 
 function checkApi(api: string): void {

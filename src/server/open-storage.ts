@@ -27,9 +27,12 @@ import type { Startup } from './startup.ts'
  * if this server uses none.
  */
 export async function lockDataDir({ settings, host, log, opened }: Startup): Promise<NativeAddOns | null> {
-  const misplaced = host.disk === null ? checkJournalStore(settings) : checkJournalStoreName(settings.journalStore)
+  if (host.disk !== null) {
+    checkJournalStoreName(settings.journalStore)
+    return null
+  }
+  const misplaced = checkJournalStore(settings)
   if (misplaced !== null) log.warn({ component: 'store' }, misplaced)
-  if (host.disk !== null) return null
   const { dataDir, acceptDataLoss, restore, shards, disks, journalDir } = settings
   const disk = disks === undefined ? null : { index: disks.indexOf(dataDir), count: disks.length }
   const warn = (message: string) => log.warn({ component: 'storage' }, message)
@@ -56,8 +59,7 @@ export async function lockDataDir({ settings, host, log, opened }: Startup): Pro
 
 export async function openObjectStore({ settings, host, log, opened }: Startup): Promise<ObjectStore | null> {
   if (settings.store === null) return null
-  const warn = (message: string) => log.warn({ component: 'store' }, message)
-  const store = await openStore(settings.store, process.env, { isKnown: true, warn })
+  const store = await openStore(settings.store, process.env, { isKnown: true })
   if (store !== null) opened.defer(() => store.close())
   if (host.disk === null && liesIn(settings.store, settings.dataDir)) {
     const url = storeText(settings.store)

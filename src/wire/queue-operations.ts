@@ -203,12 +203,12 @@ export const deliveryOperations = {
               partition: integer(),
               offset: integer(),
               deliveryCount: integer(),
+              attempts: integer('The `deliveryCount` of the last attempt.'),
               lockMs: integer(),
               timestampMs: integer(),
               ...content,
             },
             {
-              attempts: integer('The `deliveryCount` of the last attempt.'),
               isSuspect: boolean('The record may be what crashes its workers. Process it alone.'),
             },
           ),

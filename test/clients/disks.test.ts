@@ -84,13 +84,14 @@ it('a machine with two disks joins a cluster, and each disk is a node of it', as
   assert.match(await refusal({ dataDir: a, flags: ['--data-dir', b] }), /start with --join/)
 })
 
-it("of several --data-dir flags, only the last is used if it already has a standalone broker's data", async () => {
+it("several --data-dir flags are refused if the last one has a standalone broker's data", async () => {
   await using folder = await tempDir()
   const dataDir = join(folder.path, 'used')
   await using first = await Tidelog.start({ dataDir, flags: ['--rack', 'cellar'] })
   await produce(first, 'one')
   await first.stop()
-  await using second = await Tidelog.start({ dataDir: join(folder.path, 'overridden'), flags: ['--data-dir', dataDir] })
-  await second.logs(/only the last --data-dir is used/)
+  const said = await refusal({ dataDir: join(folder.path, 'new'), flags: ['--data-dir', dataDir] })
+  assert.match(said, /has the data of a node: give only that directory/)
+  await using second = await Tidelog.start({ dataDir })
   assert.equal(await consume(second), 'one\n')
 })

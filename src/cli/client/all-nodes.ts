@@ -6,7 +6,7 @@ import type { Body } from '../../wire/messages/schema.ts'
 import { withBroker } from './broker-connection.ts'
 
 /**
- * Returns null if no broker lists the nodes: it is Apache Kafka or an older release, or an ACL is missing. The caller
+ * Returns null if no broker lists the nodes: it is Apache Kafka, or an ACL is missing. The caller
  * must then use Metadata.
  */
 export async function allNodes(addresses: readonly Address[]): Promise<Body<typeof listNodesApi.response> | null> {

@@ -72,7 +72,7 @@ export function brokerConfigAt(
     }
     let results = await askAs(brokers)
     if (results.every(({ errorCode }) => errorCode !== 0)) {
-      // Metadata does not list storage nodes, so try the ids from ListNodes. Older releases close the connection on
+      // Metadata does not list storage nodes, so try the ids from ListNodes. Apache Kafka closes the connection on
       // that request.
       const { listNodesApi } = await import('../../broker/internal/messages.ts')
       const all = await broker.ask(listNodesApi, 0, {}).catch(() => null)

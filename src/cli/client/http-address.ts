@@ -1,7 +1,7 @@
 /**
  * Finds a broker's HTTP address. One machine may run several brokers, so the broker is asked for the config that holds
- * its HTTP address. The default port is tried if the broker does not report one, because it is an older release, or is
- * still starting and listens only on HTTP.
+ * its HTTP address. The default port is tried if the broker does not report one, because it is still starting and
+ * listens only on HTTP.
  */
 
 import { connect } from 'node:net'

@@ -71,6 +71,13 @@ export async function askApi(address: Address, path: string): Promise<unknown> {
   throw refusalIn(address, { status, body })
 }
 
+/** For a response that lacks fields. `what` names its subject. */
+export const otherRelease = (what: string) =>
+  new CliError(
+    exitCodes.runtime,
+    `the broker’s description of ${what} has an unsupported version: use the command line of the broker's release, or of the next one`,
+  )
+
 /** Builds the error for an unexpected response. Uses the broker's message if a tidelog broker sent the response. */
 export function refusalIn(address: Address, { status, body }: HttpResponse): CliError {
   const { code, message, hint } = isObject(body) ? body : {}

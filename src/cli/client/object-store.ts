@@ -6,7 +6,6 @@ import { needsOperator, retryingStore } from '../../objects/retry.ts'
 import { nodeClock, whileAlive } from '../../platform/clock.ts'
 import { openStore } from '../../platform/store/open.ts'
 import { CliError } from '../terminal/failure.ts'
-import { note } from '../terminal/output.ts'
 
 /** Longest backoff between retries. All retries together take about half a minute. */
 const retryMsMax = 15_000
@@ -17,7 +16,7 @@ export async function withStore<T>(
   signal: AbortSignal,
   work: (store: ObjectStore) => Promise<T>,
 ): Promise<T> {
-  const store = await openStore(url, process.env, { isKnown, warn: note })
+  const store = await openStore(url, process.env, { isKnown })
   if (store === null) throw new CliError(exitCodes.usage, '--store needs a bucket or a folder')
   const retrying = retryingStore(store, async (waitMs, error) => {
     if (needsOperator(error) || waitMs > retryMsMax) throw error

@@ -3,7 +3,7 @@ import { describePrincipalsApi } from '../../services/principals/messages.ts'
 import { withBroker } from './broker-connection.ts'
 import type { ClusterConnection } from './connection.ts'
 
-/** Null if no broker responds. Apache Kafka and earlier releases close the connection on this request. */
+/** Null if no broker responds. Apache Kafka closes the connection on this request. */
 export async function describePrincipals({ addresses }: ClusterConnection) {
   for (const address of addresses) {
     const told = await withBroker(address, broker => broker.ask(describePrincipalsApi, 0, {})).catch(() => null)

@@ -3,13 +3,15 @@ import { it } from 'node:test'
 import { affectedText, clusterText, survivalLines } from './show.ts'
 
 const node = { up: true, controller: false, voter: true, rack: 'a', doors: {}, leads: 1, copies: 2, behind: 0 }
-const cluster = { clusterId: 'id', status: 'healthy', partitions: { total: 2 }, problems: [], affected: [] }
+const survives = { metadata: { nodes: 2, machines: 2, racks: 1 }, records: { nodes: 1, machines: 0, racks: null } }
+const lists = { problems: [], affected: [], notes: [], lost: [], drains: [] }
+const cluster = { clusterId: 'id', status: 'healthy', partitions: { total: 2 }, missingBytes: 0, survives, ...lists }
 
 it('`cluster info` shows the state, roles and load of each node, and the partitions that are moving', () => {
   const load = { bytesInPerSecond: 2048, bytesOutPerSecond: 0 }
   const nodes = [
     { ...node, id: 1, state: 'draining', roles: ['broker', 'storage'], load },
-    { ...node, id: 2, voter: false, roles: ['broker'], load: null },
+    { ...node, id: 2, state: 'active', voter: false, roles: ['broker'], load: null },
   ]
   const moves = [2, 1, 2, 2].map((to, partition) => ({ topic: 'orders', partition, from: 1, to }))
   const [, moving, , head, first, second] = clusterText({ ...cluster, nodes, moves }).split('\n')
@@ -17,13 +19,6 @@ it('`cluster info` shows the state, roles and load of each node, and the partiti
   assert.match(head ?? '', /^NODE +STATE +ROLE +SERVES AS +LEADS +COPIES +BEHIND +IN +OUT +KAFKA +HTTP +RACK$/)
   assert.match(first ?? '', /1 +draining +voter +broker,storage .* 2(\.0)? KiB\/s +0 B\/s .* a$/)
   assert.match(second ?? '', /2 +up +learner +broker /)
-})
-
-it('`cluster info` leaves out the columns that an older broker does not report', () => {
-  assert.match(
-    clusterText({ ...cluster, nodes: [{ ...node, id: 1 }] }),
-    /^healthy.*\n\nNODE +STATE +ROLE +LEADS +COPIES +BEHIND +KAFKA/,
-  )
 })
 
 it('`cluster health` lists ten affected partitions if the cause is a missing volume, and all of them otherwise', () => {
@@ -34,7 +29,6 @@ it('`cluster health` lists ten affected partitions if the cause is a missing vol
 })
 
 it('cluster health says how many failures of nodes, machines and racks the cluster survives', () => {
-  const survives = { metadata: { nodes: 2, machines: 2, racks: 1 }, records: { nodes: 1, machines: 0, racks: null } }
   assert.equal(
     survivalLines(survives),
     'metadata survives the loss of: 2 nodes, 1 rack\nrecords survive the loss of: 1 node, 0 machines\n',

@@ -7,7 +7,7 @@ import type { Address } from '../../platform/sockets/address.ts'
 import type { Nodes } from '../../server/http/cluster/types.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { findHttpEndpoint } from '../client/http-address.ts'
-import { askApi, isObject, requireSameBroker } from '../client/http-api.ts'
+import { askApi, isObject, otherRelease, requireSameBroker } from '../client/http-api.ts'
 import { checkAddresses } from '../client/one-address.ts'
 import { pollUntil } from '../client/poll-until.ts'
 import { CliError } from '../terminal/failure.ts'
@@ -18,21 +18,18 @@ import { problemLines } from './problem-lines.ts'
 interface ShownNode {
   readonly id: number
   readonly up: boolean
-  /** Left out by older brokers. */
-  readonly state?: string
+  readonly state: string
   readonly controller: boolean
   readonly voter: boolean
   readonly rack: string | null
-  /** Left out by older releases. */
-  readonly roles?: readonly string[]
+  readonly roles: readonly string[]
   readonly doors: { readonly kafka?: string | null; readonly http?: string | null }
   readonly leads: number
   readonly copies: number
   readonly behind: number
   /** Null if the node does not report it. */
   readonly version?: string | null
-  /** Left out by older releases. */
-  readonly load?: { readonly bytesInPerSecond: number; readonly bytesOutPerSecond: number } | null
+  readonly load: { readonly bytesInPerSecond: number; readonly bytesOutPerSecond: number } | null
 }
 
 interface Move {
@@ -58,13 +55,12 @@ interface ClusterFacts {
   readonly partitions: { readonly total: number }
   readonly problems: readonly { readonly code: string; readonly message: string }[]
   readonly affected: readonly Affected[]
-  /** Older brokers leave out this field and the following ones. */
-  readonly notes?: readonly { readonly code: string; readonly message: string }[]
-  readonly missingBytes?: number
-  readonly survives?: Survival
-  readonly lost?: readonly Json[]
-  readonly drains?: readonly Json[]
-  readonly moves?: readonly Move[]
+  readonly notes: readonly { readonly code: string; readonly message: string }[]
+  readonly missingBytes: number
+  readonly survives: Survival
+  readonly lost: readonly Json[]
+  readonly drains: readonly Json[]
+  readonly moves: readonly Move[]
 }
 
 type Flags = BrokerFlags & HttpFlags & OutputFlags
@@ -80,7 +76,7 @@ export async function showCluster(flags: Flags): Promise<void> {
   })
 }
 
-/** The route is missing in older releases, and with `--console off`. */
+/** The route is missing with `--console off`. */
 async function askVersions(flags: Flags): Promise<Map<number, string | undefined>> {
   const { address } = await findHttpEndpoint(flags)
   const { nodes = [] } = (await askApi(address, '/api/v1/cluster/nodes').catch(() => ({}))) as Partial<Nodes>
@@ -88,7 +84,7 @@ async function askVersions(flags: Flags): Promise<Map<number, string | undefined
 }
 
 export function clusterText(cluster: ClusterFacts): string {
-  return `${headOf(cluster)}${movesLine(cluster.moves ?? [])}\n${nodeTable(cluster.nodes)}`
+  return `${headOf(cluster)}${movesLine(cluster.moves)}\n${nodeTable(cluster.nodes)}`
 }
 
 export async function showClusterHealth(flags: Flags & { readonly wait?: number }): Promise<void> {
@@ -98,8 +94,7 @@ export async function showClusterHealth(flags: Flags & { readonly wait?: number 
     () => askCluster(flags),
     ({ status }) => status === 'healthy',
   )
-  const { status, problems, affected, partitions, notes = [], missingBytes = null, lost = [], drains = [] } = cluster
-  const { survives = null } = cluster
+  const { status, problems, affected, partitions, notes, missingBytes, lost, drains, survives } = cluster
   await show(flags.output, {
     data: { status, problems, notes, survives, partitions, missingBytes, lost, drains, affected } as unknown as Json,
     names: () => [status],
@@ -119,18 +114,21 @@ export async function askCluster(flags: BrokerFlags & HttpFlags): Promise<Cluste
   await requireSameBroker(endpoint, flags)
   const answer = await askApi(endpoint.address, '/api/v1/cluster')
   if (isCluster(answer)) return answer
-  throw new CliError(exitCodes.runtime, 'the broker’s description of its cluster has an unsupported version')
+  throw otherRelease('its cluster')
 }
 
 function isCluster(answer: unknown): answer is ClusterFacts {
-  const { status, nodes, problems, affected, partitions } = isObject(answer) ? answer : {}
-  return typeof status === 'string' && isObject(partitions) && [nodes, problems, affected].every(Array.isArray)
+  const { status, partitions, survives, nodes, problems, notes, affected, lost, drains, moves } = isObject(answer)
+    ? answer
+    : {}
+  const lists = [nodes, problems, notes, affected, lost, drains, moves]
+  return typeof status === 'string' && [partitions, survives].every(isObject) && lists.every(Array.isArray)
 }
 
 const colours = { healthy: 'green', degraded: 'yellow', failing: 'red' } as const
 
 /** One summary line for the cluster, then one line for each problem and each note. */
-function headOf({ clusterId, status, nodes, partitions, problems, notes = [] }: ClusterFacts): string {
+function headOf({ clusterId, status, nodes, partitions, problems, notes }: ClusterFacts): string {
   const colour = colours[status as keyof typeof colours] ?? 'bold'
   const facts = `${counted(nodes.length, 'node')}, ${counted(partitions.total, 'partition')}`
   const lines = [`${paint(colour, printable(status))}  ${facts}  ${paint('dim', printable(clusterId))}`]
@@ -143,7 +141,7 @@ function headOf({ clusterId, status, nodes, partitions, problems, notes = [] }: 
  * Prints how many failures the metadata and the records tolerate. Machines are listed only if fewer machine failures
  * than node failures are tolerated.
  */
-export function survivalLines(survives: Survival | null): string {
+export function survivalLines(survives: Survival): string {
   const line = (what: string, tolerance: Tolerance | null) => {
     if (tolerance === null) return ''
     const { nodes, machines, racks } = tolerance
@@ -154,9 +152,7 @@ export function survivalLines(survives: Survival | null): string {
     ]
     return `${what} the loss of: ${counts.join(', ')}\n`
   }
-  return survives === null
-    ? ''
-    : line('metadata survives', survives.metadata) + line('records survive', survives.records)
+  return line('metadata survives', survives.metadata) + line('records survive', survives.records)
 }
 
 const movesNamedMax = 3
@@ -177,7 +173,7 @@ function stateText(isUp: boolean, state: string): string {
 }
 
 function nodeTable(nodes: readonly ShownNode[]): string {
-  const hasRoles = nodes.some(({ roles }) => roles?.length === 1)
+  const hasRoles = nodes.some(({ roles }) => roles.length === 1)
   const hasLoad = nodes.some(({ load }) => load != null && load.bytesInPerSecond + load.bytesOutPerSecond > 0)
   const rate = (title: string, field: keyof NonNullable<ShownNode['load']>) => ({
     title,
@@ -187,9 +183,9 @@ function nodeTable(nodes: readonly ShownNode[]): string {
   return tableOf<ShownNode>(
     [
       { title: 'node', of: ({ id }) => id, right: true },
-      { title: 'state', of: ({ up, state = 'active' }) => stateText(up, state) },
+      { title: 'state', of: ({ up, state }) => stateText(up, state) },
       { title: 'role', of: ({ controller, voter }) => (controller ? 'leader' : voter ? 'voter' : 'learner') },
-      ...(hasRoles ? [{ title: 'serves as', of: ({ roles }: ShownNode) => roles?.join(',') ?? null }] : []),
+      ...(hasRoles ? [{ title: 'serves as', of: ({ roles }: ShownNode) => roles.join(',') }] : []),
       { title: 'leads', of: ({ leads }) => leads, right: true },
       { title: 'copies', of: ({ copies }) => copies, right: true },
       { title: 'behind', of: ({ behind }) => behind, right: true },

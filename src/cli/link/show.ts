@@ -36,7 +36,7 @@ export type TopicLink = LinkSummary & { readonly promotedAt?: readonly (number |
 
 /** Null if the topic was never linked. */
 export async function linkOf(cluster: ClusterConnection, name: string): Promise<TopicLink | null> {
-  // Apache Kafka and earlier releases would close the connection on DescribeLinks, and do not return this config.
+  // Apache Kafka would close the connection on DescribeLinks, and does not return this config.
   const [described] = await describeConfigs(cluster, 'topic', [name], [linkStateConfig])
   if (described?.configs.some(config => config.name === linkStateConfig) !== true) return null
   const [topic] = await linksAt(cluster.addresses, [name])

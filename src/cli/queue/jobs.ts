@@ -2,12 +2,7 @@
 import { exitCodes } from '../../base/errors.ts'
 import type { JobAddress } from '../../broker/queues/api.ts'
 import type { JobHandle } from '../../broker/queues/found-job.ts'
-import {
-  changeJobApi,
-  listQueueJobsApi,
-  pauseQueueApi,
-  showJobApi,
-} from '../../services/queues/messages.ts'
+import { changeJobApi, listQueueJobsApi, pauseQueueApi, showJobApi } from '../../services/queues/messages.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectQuery, sendDirectRequest } from '../client/direct-request.ts'

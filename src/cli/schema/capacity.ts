@@ -20,11 +20,7 @@ export async function requireCapacity(addresses: readonly Address[], all: readon
   for (let at = 0; at < all.length; at += versionsPerRequest) {
     const some = all.slice(at, at + versionsPerRequest)
     const versions = some.map(({ subject, id }) => ({ subject, id }))
-    // Release 0.4.0 lacks the operation.
-    capacity = await askRegistry<Capacity>(addresses, 'capacity', { versions }).catch(error =>
-      error.exitCode === exitCodes.notFound ? null : Promise.reject(error),
-    )
-    if (capacity === null) return
+    capacity = await askRegistry<Capacity>(addresses, 'capacity', { versions })
     for (const [index, has] of capacity.has.entries()) {
       if (!has.version) added++
       if (!has.schema) sizes.set(some[index]!.id, sizeOf(some[index]!))

@@ -26,9 +26,7 @@ export async function listSubjects(subjectPrefix: string | undefined, flags: Fla
   const data: SubjectSummary[] = []
   for (const limit = 2000; ; ) {
     const after = data.at(-1)?.subject ?? ''
-    const all = await ask<SubjectSummary[]>(flags, 'summaries', { subjectPrefix, after, limit })
-    // Release 0.4.0 returns the whole list each time.
-    const page = all.filter(row => row.subject > after)
+    const page = await ask<SubjectSummary[]>(flags, 'summaries', { subjectPrefix, after, limit })
     data.push(...page)
     if (page.length !== limit) break
   }

@@ -1,7 +1,7 @@
 /** Reads the settings when `--data-dir` is repeated, which starts one shard for each disk. */
 import { resolve } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
-import { isOnlyLastUsed } from '../../server/data-dir/disks.ts'
+import { hasStrayLast } from '../../server/data-dir/disks.ts'
 import { readSettings, type SettingSources } from '../../server/settings/settings.ts'
 import { shardsMax } from '../../server/settings/shards.ts'
 
@@ -10,10 +10,9 @@ export async function readSettingsWithDisks(sources: SettingSources): Promise<Re
   const disks = [...new Map(given.map(one => [resolve(one), one])).values()]
   if (disks.length < 2) return readSettings(sources)
   const last = given.at(-1) as string
-  if (await isOnlyLastUsed([...disks.filter(one => resolve(one) !== resolve(last)), last])) {
-    const { settings, warnings } = readSettings(sources)
-    const warning = `only the last --data-dir is used, as ${last} has a node's data; to add disks to that node, name it first`
-    return { settings, warnings: [...warnings, warning] }
+  if (await hasStrayLast([...disks.filter(one => resolve(one) !== resolve(last)), last])) {
+    const advice = 'give only that directory, or name it first to add disks to its node'
+    throw new TidelogError('CONFIG', `the last --data-dir, ${last}, has the data of a node: ${advice}.`)
   }
   if (disks.some(one => one.trim() === '')) throw new TidelogError('CONFIG', "--data-dir: '' is not a folder.")
   if (disks.length > shardsMax) throw new TidelogError('CONFIG', `--data-dir can be given ${shardsMax} times at most.`)

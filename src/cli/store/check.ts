@@ -4,7 +4,7 @@ import { checkStore, type Finding, type StoreCheckName } from '../../platform/st
 import { openStore } from '../../platform/store/open.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { OutputFlags } from '../terminal/options.ts'
-import { note, show, tableOf } from '../terminal/output.ts'
+import { show, tableOf } from '../terminal/output.ts'
 
 /** For each test of the object store, the tidelog feature that does not work if the test fails. */
 const neededBy: Readonly<Record<StoreCheckName, string>> = {
@@ -20,7 +20,7 @@ export async function checkStoreAt(
   url: string,
   { output, races }: OutputFlags & { readonly races?: number },
 ): Promise<void> {
-  const store = await openStore(url, process.env, { warn: note })
+  const store = await openStore(url, process.env)
   if (store === null) throw new TidelogError('USAGE', 'off is not a store; name a bucket or a directory')
   try {
     const findings = await checkStore(store, undefined, { races })

@@ -13,9 +13,10 @@ it('the object store cost report has a row for diskless topics only if they caus
   ])
 })
 
-it('the object store cost report projects daily requests from the recent rate, or else from the mean since startup', () => {
+it('the object store cost report projects daily requests from the recent rate, and refuses a broker without one', () => {
   const total = 'tidelog_store_requests_total{op="put",why="journal"} 2400\n'
   const recent = 'tidelog_store_recent_seconds 600\ntidelog_store_recent_requests{op="put",why="journal"} 2400\n'
-  const perDay = (text: string) => perDayAt({ text, uptimeSeconds: 86_400 }, 'tidelog_store_requests_total')[0]?.value
-  assert.deepEqual([perDay(total + recent), perDay(total)], [4 * 86_400, 2400])
+  const perDay = (text: string) => perDayAt(text, 'tidelog_store_requests_total')[0]?.value
+  assert.equal(perDay(total + recent), 4 * 86_400)
+  assert.throws(() => perDay(total), /use the command line of the broker's release/)
 })

@@ -16,6 +16,7 @@ import {
   type HttpEndpoint,
   isObject,
   notOffered,
+  otherRelease,
   requireSameBroker,
   urlOf,
 } from '../client/http-api.ts'
@@ -146,29 +147,25 @@ const recentOf = {
   tidelog_topic_produced_bytes_total: 'tidelog_store_recent_produced_bytes',
 }
 
-/**
- * Extrapolates one broker's recent rate of a counter to a day. Release 0.3.0 lacks the gauges in `recentOf`, so for
- * such a broker the totals since startup are used.
- */
-export function perDayAt(
-  { text, uptimeSeconds }: Pick<Counts, 'text' | 'uptimeSeconds'>,
-  counter: keyof typeof recentOf,
-): Sample[] {
-  const recent = recentSecondsIn(text)
-  return samples(text, recent === null ? counter : recentOf[counter]).map(({ labels, value }) => {
-    return { labels, value: (value * daySeconds) / (recent ?? uptimeSeconds) }
-  })
+/** Extrapolates one broker's recent rate of a counter to a day. */
+export function perDayAt(text: string, counter: keyof typeof recentOf): Sample[] {
+  const seconds = recentSecondsIn(text)
+  return samples(text, recentOf[counter]).map(({ labels, value }) => ({
+    labels,
+    value: (value * daySeconds) / seconds,
+  }))
 }
 
-function recentSecondsIn(text: string): number | null {
+function recentSecondsIn(text: string): number {
   const [found] = samples(text, 'tidelog_store_recent_seconds')
-  return found === undefined ? null : Math.max(found.value, 1)
+  if (found === undefined) throw otherRelease('its use of the store')
+  return Math.max(found.value, 1)
 }
 
 async function showMeasured(flags: CostFlags, replicationPrices: string): Promise<void> {
   const { all, missing } = await countsOfCluster(flags)
   const { uptimeSeconds } = all[0] as Counts
-  const measuredSeconds = Math.round(Math.min(...all.map(one => recentSecondsIn(one.text) ?? one.uptimeSeconds)))
+  const measuredSeconds = Math.round(Math.min(...all.map(one => recentSecondsIn(one.text))))
   const prices = pricesOf(flags.prices ?? (await pricesAt(flags)) ?? amazonsPrices)
   /** Sums a metric over all brokers, each of which reports the partitions that it leads. */
   const totalOf = (samplesAt: (one: Counts) => Sample[]): Sample[] => {
@@ -176,7 +173,7 @@ async function showMeasured(flags: CostFlags, replicationPrices: string): Promis
     const groups = Map.groupBy(each, ({ labels }) => JSON.stringify([...labels]))
     return [...groups.values()].map(group => ({ ...(group[0] as Sample), value: sumOf(group, 'value') }))
   }
-  const perDayOf = (counter: keyof typeof recentOf) => totalOf(one => perDayAt(one, counter))
+  const perDayOf = (counter: keyof typeof recentOf) => totalOf(one => perDayAt(one.text, counter))
   const costOf = ({ labels, value: perDay }: Sample) => {
     const operation = labels.get('op') ?? ''
     return { operation, perDay, dollarsPerDay: perDay * (prices.request[operation as StoreOperation] ?? 0) }

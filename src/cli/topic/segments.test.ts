@@ -12,6 +12,8 @@ const segment = (fields: Partial<Segment>): Segment => ({
   writer: 1,
   epoch: 0,
   maxTimestamp: null,
+  place: 'disk',
+  copies: [],
   ...fields,
 })
 

@@ -10,10 +10,8 @@
  * and `both` one that is also on disks. The newest segment's replicas are listed once for the partition. A segment with
  * different replicas lists them in its cell.
  */
-import { exitCodes } from '../../base/errors.ts'
 import { findHttpEndpoint } from '../client/http-address.ts'
-import { askApi, isObject, requireSameBroker } from '../client/http-api.ts'
-import { CliError } from '../terminal/failure.ts'
+import { askApi, isObject, otherRelease, requireSameBroker } from '../client/http-api.ts'
 import type { BrokerFlags, HttpFlags, OutputFlags } from '../terminal/options.ts'
 import { bytesText, counted, type Json, paint, printable, show, timeText } from '../terminal/output.ts'
 
@@ -27,10 +25,10 @@ export interface Segment {
   readonly writer: number
   readonly epoch: number
   readonly maxTimestamp: number | null
-  /** Where the records are stored: `disk`, `both` or `store`. Older brokers leave it out, and use only disks. */
-  readonly place?: string
-  /** The nodes with a replica. Older brokers leave it out. */
-  readonly copies?: readonly number[]
+  /** Where the records are stored: `disk`, `both` or `store`. */
+  readonly place: string
+  /** The nodes with a replica. */
+  readonly copies: readonly number[]
   /** Why the segment was sealed. The value `compaction` means that compaction produced the segment from older ones. */
   readonly sealReason?: string | null
 }
@@ -51,12 +49,7 @@ export async function showSegments(name: string, flags: BrokerFlags & HttpFlags 
   do {
     const query: string = after === null ? '' : `?after=${encodeURIComponent(after)}`
     const page = await askApi(address, `/api/v1/topics/${encodeURIComponent(name)}/segments${query}`)
-    if (!isPage(page)) {
-      throw new CliError(
-        exitCodes.runtime,
-        `the broker’s description of the segments of ${name} has an unsupported version`,
-      )
-    }
+    if (!isPage(page)) throw otherRelease(`the segments of ${name}`)
     chains.push(...page.partitions)
     after = page.next === null ? null : String(page.next)
   } while (after !== null)
@@ -76,7 +69,7 @@ function isPage(
 
 function isChain(chain: unknown): chain is Chain {
   const { partition, segments } = isObject(chain) ? chain : {}
-  return typeof partition === 'number' && Array.isArray(segments)
+  return typeof partition === 'number' && Array.isArray(segments) && segments.every(one => one?.place !== undefined)
 }
 
 export function drawing(name: string, chains: readonly Chain[], columns: number): string {
@@ -119,7 +112,7 @@ const cellsInLine = 3
 const nodesOf = (segment: Segment | undefined): string => (segment?.copies ?? []).toSorted((a, b) => a - b).join(', ')
 
 function cellOf(segment: Segment, elsewhere: string, largestBytes: number, widest: number): Cell {
-  const { writer, epoch, base, end, bytes, state, place = 'disk', sealReason = null } = segment
+  const { writer, epoch, base, end, bytes, state, place, sealReason = null } = segment
   const where = place === 'disk' ? '' : ` ${place}`
   const origin = sealReason === 'compaction' ? ' compacted' : ''
   const nodes = elsewhere === '' ? '' : ` on ${elsewhere}`

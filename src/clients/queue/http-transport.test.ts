@@ -9,6 +9,8 @@ it('the queue client does not open a queue at a broker that is too old for it, a
   const refusal = { code: 'BAD_REQUEST', message: "the body has no field 'keyConcurrency'; it has topic, partitions" }
   const send = async ({ body }: JsonRequest) =>
     'keyConcurrency' in JSON.parse(body) ? { status: 400, body: refusal } : { status: 200, body: {} }
-  const open = queueOpener({ transport: () => new HttpTransport({ send } as HttpClient, 1_000, assert.ifError) })
+  const open = queueOpener({
+    transport: () => new HttpTransport({ send } as unknown as HttpClient, 1_000, assert.ifError),
+  })
   await assert.rejects(open('mail'), { code: 'REFUSED', message: /earlier release.*upgrade it/ })
 })

@@ -115,7 +115,7 @@ export function queueOpener({ transport, clock = nodeClock, open = new OpenQueue
     const deps = { name, transport: transport(durationMs('timeoutMs', timeoutMs, 1), report), clock, timeoutMs }
     const queue: OpenedQueue<T> = new OpenedQueue(deps, codecOf(codec), onError, open, flag('named', named))
     // Null changes nothing. It makes a broker refuse that is too old for this client, because it lacks the field.
-    const body = { topic: name.topic, ...settings, keyConcurrency: settings.keyConcurrency ?? null }
+    const body = { topic: name.topic, ...settings, keyConcurrency: settings.keyConcurrency ?? (null as never) }
     await retrying(deps, () => deps.transport.control(name.group, 'setup', body))
     open.queues.add(queue)
     return queue

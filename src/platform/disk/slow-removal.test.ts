@@ -27,18 +27,6 @@ it('removing a large file unlinks it, and then truncates it in steps', {
   assert.deepEqual([...new Set(sizes)], [3, 2, 1])
 })
 
-it('a removed file is truncated only at multiples of `cutBytes`', { skip: process.platform === 'win32' }, async () => {
-  await using dir = await tempDir()
-  const path = join(dir.path, 'long')
-  writeFileSync(path, Buffer.alloc(7.5 * mib))
-  const fd = openSync(path, 'r')
-  const sizes = new Set<number>()
-  const isWaitedFor = () => sizes.add(fstatSync(fd).size / mib).size === 0
-  assert.equal(await new Promise(resolve => removeSlowly(path, { isWaitedFor, cutBytes: 2 * mib }, resolve)), null)
-  closeSync(fd)
-  assert.deepEqual([...sizes], [6, 4, 2])
-})
-
 it('large files are removed one at a time, and a small file does not wait for them', {
   skip: process.platform === 'win32',
 }, async () => {
@@ -101,5 +89,4 @@ it('a removed file is truncated in steps of 1 MiB, and in larger or faster steps
   assert.deepEqual(removalPace(1000 * mib), { stepBytes: mib, restMs: 5 })
   assert.deepEqual(removalPace(2500 * mib), { stepBytes: 2 * mib, restMs: 4 })
   assert.deepEqual(removalPace(1e6 * mib), { stepBytes: 4 * mib, restMs: 4 })
-  assert.deepEqual(removalPace(1000 * mib, 2 * mib), { stepBytes: 2 * mib, restMs: 10 })
 })

@@ -41,8 +41,6 @@ export interface Removal {
   readonly isWaitedFor: () => boolean
   /** True if other work waits for this removal. It then goes first, in the largest steps. */
   readonly isUrgent?: boolean
-  /** The file is truncated only at multiples of this size. */
-  readonly cutBytes?: number
 }
 
 /** Calls back like `unlink`, once the space is free. */
@@ -109,8 +107,7 @@ function goOn(): void {
   const file = line[0]
   isUnderWay = file !== undefined
   if (file === undefined) return
-  const { cutBytes = 1 } = file
-  const pace = file.isUrgent === true ? hurried : removalPace(bytesLeft, cutBytes)
+  const pace = file.isUrgent === true ? hurried : removalPace(bytesLeft)
   const rest = () => void pause(file.isWaitedFor() ? pace.restMs : 0).then(goOn)
   // Closing the file frees the remainder.
   const end = () => {
@@ -119,7 +116,7 @@ function goOn(): void {
     file.done()
     rest()
   }
-  const left = Math.ceil((file.bytes - pace.stepBytes) / cutBytes) * cutBytes
+  const left = file.bytes - pace.stepBytes
   if (left <= 0) end()
   else {
     fs.ftruncate(file.fd, left, error => {
@@ -136,10 +133,9 @@ function goOn(): void {
 
 const hurried = { stepBytes: stepBytes.max, restMs: restMs.min }
 
-/** The step size (at least `cutBytes`) and the pause after each step, for a total backlog of `bytes`. */
-export function removalPace(bytes: number, cutBytes = 1): { readonly stepBytes: number; readonly restMs: number } {
-  const least = Math.max(stepBytes.min, cutBytes)
-  const earnedMs = (goneMs * least) / bytes
-  const larger = Math.min(least * Math.max(restMs.min / earnedMs, 1), stepBytes.max)
+/** The step size and the pause after each step, for a total backlog of `bytes`. */
+export function removalPace(bytes: number): { readonly stepBytes: number; readonly restMs: number } {
+  const earnedMs = (goneMs * stepBytes.min) / bytes
+  const larger = Math.min(stepBytes.min * Math.max(restMs.min / earnedMs, 1), stepBytes.max)
   return { stepBytes: Math.ceil(larger), restMs: Math.min(Math.max(earnedMs, restMs.min), restMs.max) }
 }

@@ -189,7 +189,7 @@ describe('an object store location', () => {
       assert.deepEqual(parseStoreLocation(path), { kind: 'folder', path })
   })
 
-  it('that looks mistyped is still used as a folder, with a warning, if it already holds data', {
+  it('that looks mistyped and holds data is refused, with advice that opens the data', {
     skip: process.platform === 'win32',
   }, async () => {
     await using dir = await tempDir()
@@ -197,11 +197,8 @@ describe('an object store location', () => {
     await mkdir(join(path, '.unfinished'), { recursive: true })
     assert.ok(parseStoreLocation(path) instanceof InvalidStoreLocation, 'as `store check` leaves it')
     await mkdir(join(path, 'ab'.repeat(16)))
-    const warnings: string[] = []
-    const store = await openStore(path, {}, { warn: text => warnings.push(text) })
-    await store?.close()
-    assert.match(warnings.join('|'), /^the store is a folder on this machine[^|]*$/)
-    assert.doesNotMatch(warnings.join(), /hush/)
+    await assert.rejects(openStore(path, {}), { code: 'CONFIG', message: /^(?!.*hush).*has data: begin it with \.\// })
+    assert.deepEqual(parseStoreLocation(`./${path}`), { kind: 'folder', path: `./${path}` })
   })
 
   it('on S3 fails to open without credentials in the environment, and the error names the missing variables', async () => {

@@ -20,8 +20,6 @@ export type StoreLocation = { readonly kind: 'off' } | FolderLocation | S3Locati
 export interface FolderLocation {
   readonly kind: 'folder'
   readonly path: string
-  /** Set if the path is probably a mistake, and is accepted only because an earlier release has put a store there. */
-  readonly warning?: string
 }
 
 export interface S3Location {
@@ -109,9 +107,9 @@ function parseFolder(path: string): FolderLocation | InvalidStoreLocation {
   const mistake = whyNotFolder(path)
   if (mistake === null) return { kind: 'folder', path }
   if (!holdsStore(path)) return new InvalidStoreLocation(mistake)
-  const warning =
-    'the store is a folder on this machine, although its name looks like that of a bucket. It has data, so do not just correct --store: stop all nodes, and copy the folder into the bucket first. If a folder is meant, begin it with ./'
-  return { kind: 'folder', path, warning }
+  return new InvalidStoreLocation(
+    'looks like a bucket, but is a folder on this machine that has data: begin it with ./ to use that folder, or stop all nodes and copy it into the bucket before you name that',
+  )
 }
 
 /** Whether the store is `folder` or lies below it. */

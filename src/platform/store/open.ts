@@ -23,7 +23,6 @@ export interface StoreOptions {
    * and is not created.
    */
   readonly isKnown?: boolean
-  readonly warn?: (message: string) => void
 }
 
 /**
@@ -33,13 +32,12 @@ export interface StoreOptions {
 export async function openStore(
   url: string | StoreLocation,
   environment: Environment,
-  { clock = nodeClock, limits = defaultTimeLimits, isKnown = false, warn }: StoreOptions = {},
+  { clock = nodeClock, limits = defaultTimeLimits, isKnown = false }: StoreOptions = {},
 ): Promise<ObjectStore | null> {
   const place = typeof url === 'string' ? parseStoreLocation(url) : url
   if (place instanceof InvalidStoreLocation) throw new TidelogError('CONFIG', `the store's URL ${place.sentence}`)
   if (place.kind === 'off') return null
   if (place.kind === 'folder') {
-    if (place.warning !== undefined) warn?.(place.warning)
     const { FolderStore } = await import('./folder.ts')
     const store = await FolderStore.open(place.path, clock, limits)
     if (!isKnown) await store.found()

@@ -44,10 +44,10 @@ export async function checkDisk(dataDir: string, given: Pick<DiskLabel, 'index' 
 }
 
 /**
- * Whether to use only the last of several `--data-dir` options, as earlier releases did. True if the last directory has
- * a node's data and nothing links it to the others, so that an existing command line keeps its meaning.
+ * Whether the last of several directories has a node's data, and nothing links it to the others. New nodes would then
+ * start beside that data, which its owner is unlikely to want.
  */
-export async function isOnlyLastUsed(dataDirs: readonly string[]): Promise<boolean> {
+export async function hasStrayLast(dataDirs: readonly string[]): Promise<boolean> {
   if ((await labelsOf(dataDirs)).at(-1) !== null) return false
   const identities = await Promise.all(dataDirs.map(one => loadIdentity(nodeDisk(one)).catch(() => null)))
   const last = identities.pop()

@@ -53,5 +53,5 @@ test('an address is refused as the journal store, unless a folder of that name a
   mkdirSync('host:/a/journals', { recursive: true })
   assert.throws(() => check('host:/a'), /looks like an address/)
   await new FolderJournalVolume('host:/a', nodeClock).open('1'.repeat(32))
-  assert.match(check('host:/a') ?? '', /is a folder on this machine.*It has a journal/)
+  assert.throws(() => check('host:/a'), /has a journal, so begin it with \.\//)
 })

@@ -18,7 +18,7 @@ const linksMax = 40
  */
 export function checkJournalStore({ journalStore, dataDir, disks = [], journalDir, store }: Folders): string | null {
   if (journalStore === undefined) return null
-  const mistaken = checkJournalStoreName(journalStore)
+  checkJournalStoreName(journalStore)
   const refusal = (why: string) => new TidelogError('CONFIG', `--journal-store ${resolve(journalStore)} ${why}`)
   const folder = realPath(journalStore)
   const others = [
@@ -41,22 +41,21 @@ export function checkJournalStore({ journalStore, dataDir, disks = [], journalDi
   } catch (error) {
     throw refusal(`cannot be used: ${(error as Error).message}`)
   }
-  if (mistaken !== null) return mistaken
   const local = [nearestExisting(realPath(dataDir)), parse(folder).root]
   if (local.every(path => statSync(path).dev !== statSync(existing).dev)) return null
   return `--journal-store ${resolve(journalStore)} is on the file system of the data directory or of the root folder; if it does not outlive this machine, acknowledged records are lost with it`
 }
 
 /**
- * Throws `CONFIG` for a URL, an NFS address or the like, which would become a local folder. Returns a warning if an
- * earlier release has put a journal there. The text may hold a secret, so no message quotes it.
+ * Throws `CONFIG` for a URL, an NFS address or the like, which would become a local folder. The text may hold a secret,
+ * so no message quotes it.
  */
-export function checkJournalStoreName(journalStore: string | undefined): string | null {
-  if (journalStore === undefined || whyNotFolder(journalStore.trim()) === null) return null
-  const advice = 'mount the volume and give its mount point, or begin a folder with ./'
-  if (!holdsStore(join(journalStore, 'journals')))
-    throw new TidelogError('CONFIG', `--journal-store must be a folder, and looks like an address: ${advice}`)
-  return `--journal-store is a folder on this machine, although it looks like an address, so acknowledged records are lost with the machine. It has a journal: first stop the node gracefully, which uploads that. Then ${advice}`
+export function checkJournalStoreName(journalStore: string | undefined): void {
+  if (journalStore === undefined || whyNotFolder(journalStore.trim()) === null) return
+  const advice = holdsStore(join(journalStore, 'journals'))
+    ? 'it is a folder on this machine that has a journal, so begin it with ./ and then stop the node gracefully, which uploads that'
+    : 'mount the volume and give its mount point, or begin a folder with ./'
+  throw new TidelogError('CONFIG', `--journal-store must be a folder, and looks like an address: ${advice}`)
 }
 
 const isWithin = (path: string, folder: string) => join(path, sep).startsWith(join(folder, sep))

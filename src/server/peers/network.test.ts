@@ -256,6 +256,14 @@ describe('nodes connected over sockets', () => {
     assert.equal(await Promise.race([others, nextIteration(300)]), undefined)
   })
 
+  it('keep a node running although all other nodes run an old release, and refuse those', async () => {
+    const timing = { refusedMsMax: 100 }
+    const upgraded = await cluster.start(1, { timing })
+    for (const nodeId of [2, 3]) await cluster.start(nodeId, { timing, isOld: true })
+    assert.equal(await Promise.race([upgraded.peers.whenRefused, nextIteration(1_000)]), undefined)
+    for (const { why } of upgraded.peers.status()) assert.match(why ?? '', /runs a release before 0\.9\.0/)
+  })
+
   it('stop a node with a config error if another process took its id while it was disconnected', async () => {
     await cluster.close()
     cluster = await PeerCluster.of(1, 2)

@@ -5,11 +5,11 @@
  * anything is opened.
  */
 
-import { decodeText, splitLines, unreadable } from '../../base/text-file.ts'
 import { hostname } from 'node:os'
 import type { NodeId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { maskedItem } from '../../base/secrets.ts'
+import { decodeText, splitLines, unreadable } from '../../base/text-file.ts'
 import { machineEntry, peerListener, sameHost } from '../../cluster/metadata.ts'
 import type { NodeAddress } from '../../cluster/state/nodes.ts'
 import { type Address, addressText, isLoopback, parseAddress } from '../../platform/sockets/address.ts'

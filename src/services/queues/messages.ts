@@ -128,6 +128,5 @@ export function packDescription({ counts, ...rest }: QueueDescription): SentPart
 export function unpackDescription({ counts, ...rest }: SentPartition): QueueDescription {
   if (counts === null) return { ...rest, counts }
   const oldestAgeMs = counts.oldestAgeMs < 0 ? null : counts.oldestAgeMs
-  const completed = counts.completed < 0 ? null : counts.completed
-  return { ...rest, counts: { ...counts, completed, startOffset: counts.startOffset as Offset, oldestAgeMs } }
+  return { ...rest, counts: { ...counts, startOffset: counts.startOffset as Offset, oldestAgeMs } }
 }

@@ -16,6 +16,7 @@ export function countsOf(told: Told, mayRead: () => boolean): QueueDescription['
     blocked,
     dead,
     expired,
+    completed: told.completed,
     oldestAgeMs: told.oldestAgeMs < 0 ? null : told.oldestAgeMs,
     deadLettersWaiting,
     deadLetterProblem,

@@ -1,12 +1,12 @@
 /** For tests: nodes that talk over real sockets, all in one process, and a wire between two of them that can fail. */
 
-import { floorLevel, newestFeatureLevel } from '../../../base/feature-levels.ts'
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import * as net from 'node:net'
 import { Writable } from 'node:stream'
 import { pino } from 'pino'
 import { BufferPool } from '../../../base/buffer-pool.ts'
+import { floorLevel, newestFeatureLevel } from '../../../base/feature-levels.ts'
 import type { DiskId, NodeId, TopicId } from '../../../base/ids.ts'
 import type { Peer } from '../../../chain/messages.ts'
 import type { PeerMessage } from '../../../node/peer-messages.ts'
@@ -29,6 +29,8 @@ export interface TestNodeOptions {
   readonly timing?: Partial<PeerTiming>
   readonly identity?: Partial<PeerIdentity>
   readonly transport?: PeerTransport
+  /** Whether it runs a release below the floor. */
+  readonly isOld?: boolean
 }
 
 /** Whatever happens at a node, in order: `up 2`, `down 2`, `leaving from 2`. */
@@ -126,7 +128,7 @@ export class PeerCluster {
   /** A node that listens and has no cluster yet. */
   async listen(
     nodeId: number,
-    { secret = null, timing = {}, transport }: TestNodeOptions = {},
+    { secret = null, timing = {}, transport, isOld }: TestNodeOptions = {},
   ): Promise<TestNode> {
     const logged: string[] = []
     const write = (line: Buffer, _encoding: string, done: () => void) => {
@@ -148,7 +150,7 @@ export class PeerCluster {
         clock: nodeClock,
         random: nodeRandom,
         log: pino(new Writable({ write })),
-        featureLevels: [floorLevel, newestFeatureLevel],
+        featureLevels: isOld ? [1, floorLevel - 1] : [floorLevel, newestFeatureLevel],
         timing,
         memory: this.#memory,
         ...(transport !== undefined && { transport }),
