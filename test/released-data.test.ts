@@ -16,8 +16,9 @@ import { continueLevel15, hasLevel15 } from './released/level-15.ts'
 import { assertAuditTopic, assertLevel16, hasLevel16, validatedTopic } from './released/level-16.ts'
 import { continueLevel17, hasLevel17 } from './released/level-17.ts'
 import { assertDelayedJobs, delayMs, finishJobs } from './released/queues.ts'
-import { folderOf, releases, soonAfter } from './released/releases.ts'
+import { folderOf, releases, releasesWith, soonAfter } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
+import { Cli } from './support/cli.ts'
 import { KafkaClient } from './support/kafka-client.ts'
 import { tempDir } from './support/temp-dir.ts'
 import { TextClient } from './support/text-client.ts'
@@ -126,4 +127,20 @@ for (const release of releases)
       assert.deepEqual(await read(), [1, 4, 2, 2, 'null three', 3, 'null four'])
       assert.deepEqual(await read(), [1, 5, 2, 2, 'null three', 3, 'null four', 4, 'null more'])
     })
+  })
+
+for (const release of releasesWith('backup'))
+  it(`the backup of a standalone broker that release ${release} wrote is restored completely, and keeps working`, async () => {
+    const path = join(folderOf(release), 'backup')
+    const { leftAtMs, contents } = JSON.parse(readFileSync(`${path}.json`, 'utf8')) as Left
+    await using dir = await tempDir()
+    const backups = join(dir.path, 'backups')
+    const dataDir = join(dir.path, 'data')
+    unpack(`${path}.tar.gz`, backups)
+    await new Cli('').text(['restore', backups, '--data-dir', dataDir])
+    await using tidelog = await Tidelog.start({ dataDir, textPort: 0, httpPort: 0, env: soonAfter(leftAtMs) })
+    assert.deepEqual(await contentsAt(tidelog.port), contents)
+    await finishJobs(tidelog.httpPort, 'lost')
+    await assertLevel13(tidelog)
+    await goOn(tidelog, await contentsAt(tidelog.port))
   })

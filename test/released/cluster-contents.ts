@@ -61,7 +61,8 @@ export async function clusterIn(dir: string, sample: Sample, env: Readonly<Recor
 export async function clusterContentsOf(cluster: Machines): Promise<ClusterContents> {
   await using stack = new AsyncDisposableStack()
   const nodes = new Map<number, KafkaClient>()
-  for (const { nodeId, port } of cluster.nodes) nodes.set(nodeId, stack.use(await KafkaClient.connect(port)))
+  for (const { nodeId, port } of cluster.nodes.filter(node => node.isRunning))
+    nodes.set(nodeId, stack.use(await KafkaClient.connect(port)))
   const client = nodes.get(1) as KafkaClient
   const { clusterId, topics, groups } = await contentsOf(client, nodes)
   const committed: Record<string, string[]> = {}

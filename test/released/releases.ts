@@ -7,6 +7,12 @@ export const releases: readonly string[] = readdirSync(import.meta.dirname, { wi
   .filter(entry => entry.isDirectory())
   .map(entry => entry.name)
 
+/** The only release whose nodes, clients and command line must work with today's. */
+export const previousRelease = 'e36d1f0'
+
+/** The one before it, whose nodes today's must refuse. */
+export const unsupportedRelease = '715c0d3'
+
 export const folderOf = (release: string) => join(import.meta.dirname, release)
 
 /** Earlier releases have fewer samples. */

@@ -5,7 +5,7 @@
  *
  *     node test/released/surface.ts CHECKOUT >test/released/NAME/surface.json
  *
- * records a release. What is recorded is never edited afterwards: it is what people use.
+ * records a release. Only the record of the previous release is kept, and it is never edited: it is what people use.
  */
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -17,7 +17,7 @@ import { avroOf, registryAt } from '../support/registry.ts'
 import { TextClient } from '../support/text-client.ts'
 
 export interface Surface {
-  /** What `import 'tidelog'` gives at run time; its types are in `types.ts` beside the record. */
+  /** What `import 'tidelog'` gives at run time. */
   readonly exports: readonly string[]
   readonly exitCodes: Readonly<Record<string, number>>
   readonly commands: Readonly<Record<string, CommandSurface>>
@@ -26,8 +26,7 @@ export interface Surface {
   /** What may be set, with a value that is taken: the default, where there is one. */
   readonly brokerConfigs: Readonly<Record<string, string>>
   readonly topicConfigs: Readonly<Record<string, string>>
-  /** From release 001570d on. */
-  readonly groupConfigs?: Readonly<Record<string, string>>
+  readonly groupConfigs: Readonly<Record<string, string>>
   readonly formatTokens: readonly string[]
   readonly templateFields: readonly string[]
   readonly textCommands: readonly string[]

@@ -13,6 +13,8 @@
  * From release bfb291b on, the same holds for `level-14.ts`. Only `cluster` has its merged segments.
  * From release 1db316c on, it holds for `level-15.ts`, and from release f258459 on for `level-16.ts`, with its table.
  * From release 715c0d3 on, it holds for `level-17.ts`.
+ * From release e36d1f0 on, the table has a time zone, of feature level 18. `cluster` and `joined` then have a backup set in `sets`,
+ * and `stateless` has a backup of its store in `store-backup`.
  *
  * `SAMPLE.tar.gz` has the files, and `SAMPLE.json` what the release itself read last. Both are made once, by the release, and never again.
  */
@@ -30,7 +32,7 @@ import { clusterContentsOf, clusterIn, samples } from './cluster-contents.ts'
 import { leaveLevel13, tenantCommands } from './level-13.ts'
 import { leaveLevel14, leaveMergedSegments } from './level-14.ts'
 import { leaveLevel15 } from './level-15.ts'
-import { leaveLevel16, leaveTable } from './level-16.ts'
+import { leaveLevel16, leaveTable, validatedTopic } from './level-16.ts'
 import { leaveLevel17, subnetCommand } from './level-17.ts'
 import { leaveJobs } from './queues.ts'
 
@@ -56,6 +58,8 @@ const first = cluster.node(1)
 await { cluster: fillCluster, joined: fillJoined, stateless: fillStateless }[sample]()
 const contents = await clusterContentsOf(cluster)
 if (sample === 'cluster') backUp()
+if (sample === 'stateless') run(`backup ${join(dir.path, 'store-backup')} --store ${join(dir.path, 'store')}`)
+else run(`backup ${join(dir.path, 'sets')} --all-nodes`)
 if (sample === 'stateless') await wipe()
 else await Promise.all(cluster.nodes.map(node => (node.nodeId === 3 ? node.kill() : node.process.stop())))
 writeFileSync(join(target, `${sample}.json`), JSON.stringify({ leftAtMs: Date.now(), contents }))
@@ -77,6 +81,7 @@ async function fillCluster(): Promise<void> {
   await leaveLevel15(first.httpPort)
   await leaveLevel16(first, { hasTable: true })
   await leaveLevel17(first, { hasTable: true })
+  run(`topic config ${validatedTopic} --add-config tidelog.table.time.zone=+01:00`)
   await leaveTable(cluster)
   await leaveMergedSegments(cluster)
   await secure()
@@ -117,6 +122,7 @@ async function useLevelsFrom12(): Promise<void> {
   await leaveLevel15(first.httpPort)
   await leaveLevel16(first, { hasTable: true })
   await leaveLevel17(first, { hasTable: true })
+  run(`topic config ${validatedTopic} --add-config tidelog.table.time.zone=+01:00`)
   await leaveTable(cluster)
   await leaveMember(client)
   run('cluster health --wait 1m')

@@ -3,10 +3,11 @@
  *
  *     node test/released/write-data.ts CHECKOUT test/released/NAME
  *
- * `stopped` was left in order, `killed` by SIGKILL, twice, with a damaged record between; `log` was written by `openLog`. The
- * first two have the contents of `queues.ts` and of `level-13.ts` to `level-17.ts`. Beside each archive stands what the release itself read from it last.
+ * `stopped` was left in order, `killed` by SIGKILL, twice, with a damaged record between. `backup` is what `tidelog backup` wrote of a
+ * running broker, and `log` was written by `openLog`. The first three have the contents of `queues.ts` and of `level-13.ts` to `level-17.ts`. Beside each archive stands what the release itself read from it last.
  * They are made once, by the release, and never again.
  */
+import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -62,6 +63,11 @@ await writeBroker('killed', async (dir, first) => {
   await produce(client, 'damaged', [{ value: 'behind the damage' }, { value: 'the last of its segment' }])
   await produce(client, 'damaged', [{ value: 'in the next segment' }])
   await keep('killed', dir, second, () => second.kill())
+})
+await writeBroker('backup', async (_, tidelog) => {
+  await using backups = await tempDir()
+  execFileSync(join(checkout, 'bin', 'tidelog'), ['backup', backups.path, '--brokers', tidelog.address])
+  await keep('backup', backups.path, tidelog, () => tidelog.stop())
 })
 await writeLog()
 
