@@ -218,7 +218,7 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
     const policiesWith = async (values: string) =>
       (await render(...set(`apply.topics[0].name=a,${values}`), '--no-hooks=false')).text.match(/output-log-policy/g)
     assert.equal(await policiesWith('replicas=3'), null)
-    assert.equal((await policiesWith('jobs.printLogs=true'))?.length, 3)
+    assert.equal((await policiesWith('jobs.printLogs=true'))?.length, 4)
   })
 
   it('declares no service port as plain HTTP, and its network policy can be extended or disabled', async () => {

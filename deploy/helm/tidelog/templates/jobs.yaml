@@ -91,10 +91,17 @@ spec:
 
 {{- $name := include "tidelog.name" . }}
 {{- $isBlind := not (include "tidelog.seesCluster" .) }}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $running := dig "spec" "replicas" 0 $live | int }}
 {{- if and (or $isBlind (gt $running (int .Values.replicas))) (not (.Values.allow).scaleDownWithoutDrain) }}
 {{- $command := list "node" "--input-type=module" "--eval" (.Files.Get "files/scale-check.mjs") $name (include "tidelog.domain" .) (toString .Values.replicas) }}
 {{- include "tidelog.job" (dict "root" . "name" "scaling" "hook" "pre-upgrade" "retries" 0 "command" $command) }}
+{{- end }}
+
+{{- $liveImage := dig "spec" "template" "spec" "containers" (list dict) $live | first | dig "image" "" }}
+{{- if and (gt (int .Values.replicas) 1) (or $isBlind (and (gt $running 0) (ne $liveImage .Values.image))) }}
+{{- $command := list "node" "--input-type=module" "--eval" (.Files.Get "files/release-check.mjs") $name .Release.Namespace }}
+{{- include "tidelog.job" (dict "root" . "name" "release" "hook" "pre-upgrade" "retries" 0 "command" $command) }}
 {{- end }}
 
 {{- $apply := .Values.apply | default dict }}

@@ -1,4 +1,4 @@
-{{- /* Refuses a change that the cluster, as it is now, would not survive. jobs.yaml has the check that must ask the nodes. */}}
+{{- /* Refuses a change that the cluster, as it is now, would not survive. jobs.yaml has the checks that must ask the nodes. */}}
 {{- $name := include "tidelog.name" . }}
 {{- $namespace := .Release.Namespace }}
 {{- $replicas := int .Values.replicas }}
